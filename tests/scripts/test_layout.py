@@ -115,6 +115,16 @@ class Layout(unittest.TestCase):
             ],
         )
 
+    def test_only_the_table_lists_promql_functions(self):
+        """Code that treats several functions alike asks for a column of the table, which no new row can omit."""
+        table = read("signals/metrics/promql/include/tide/promql/function_table.h")
+        ids = set(re.findall(r"(?m)^    X\((\w+),", table))
+        sources = [name for name in files("*.c", "*.h") if not re.search(r"(^|/)(tests?|bench|fuzz)/", name)]
+        named = {name: sorted(ids.intersection(re.findall(r"\bTIDE_FN_(\w+)", read(name)))) for name in sources}
+        self.assertGreater(len(ids), 80)
+        self.assertIn(["LOGQL"], named.values())
+        self.assertEqual({name: found for name, found in named.items() if len(found) > 1}, {})
+
     def test_links_lead_to_a_file_and_its_heading(self):
         broken, checked = [], 0
         for name in files("*.md"):

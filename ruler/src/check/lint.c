@@ -379,8 +379,8 @@ static bool explain_call(struct lint *l, const struct tide_expr *expr)
 
     if (tide__is_logql_call(expr, &logql))
         return explain_logql(l, expr, logql);
-    if (call->fn == TIDE_FN_ABSENT || call->fn == TIDE_FN_ABSENT_OVER_TIME ||
-        call->fn == TIDE_FN_SCALAR)
+    if (tide_call_properties(expr)->series == TIDE_SERIES_ABSENT ||
+        tide_call_properties(expr)->series == TIDE_SERIES_ONE)
         return true;
     for (size_t i = 0; i < call->arg_count; i++) {
         if (!explain(l, call->args[i]))

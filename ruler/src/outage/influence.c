@@ -70,60 +70,57 @@ static void match_by(struct tide__influence *child, bool on, const struct tide_s
     child->label_count = count;
 }
 
+static unsigned through_trend(const struct tide_call *call, unsigned changes)
+{
+    switch (tide_fn_properties(call->fn)->trend) {
+    case TIDE_TREND_FOLLOWS:
+        return changes;
+    case TIDE_TREND_POINTWISE:
+        return pointwise(changes);
+    case TIDE_TREND_COUNTS:
+        return growing(changes) | pointwise(changes); /* A fall counts as a reset. */
+    case TIDE_TREND_ADDS:
+        /* A subquery repeats the last value of a series that lags. */
+        return tide_expr_unparen(call->args[0])->kind == TIDE_EXPR_SUBQUERY ? unordered(changes)
+                                                                            : growing(changes);
+    case TIDE_TREND_HIGHEST:
+        return growing(changes);
+    case TIDE_TREND_LOWEST:
+        return shrinking(changes);
+    case TIDE_TREND_ANY:
+        break;
+    }
+    return unordered(changes);
+}
+
 static unsigned through_call(const struct tide_call *call, unsigned changes,
                              struct tide__influence *child)
 {
     static const struct tide_slice bound = {(const uint8_t *)"le", 2};
 
-    switch (call->fn) {
-    case TIDE_FN_ABSENT:
-    case TIDE_FN_ABSENT_OVER_TIME:
+    switch (tide_fn_properties(call->fn)->series) {
+    case TIDE_SERIES_ABSENT:
         match_by(child, true, NULL, 0);
         child->is_absent = true;
         return negated(changes);
-    case TIDE_FN_SCALAR:
-    case TIDE_FN_INFO:
-    case TIDE_FN_HISTOGRAM_QUANTILES:
+    case TIDE_SERIES_ONE:
+    case TIDE_SERIES_JOINED:
+    case TIDE_SERIES_FANNED_OUT:
         match_by(child, true, NULL, 0);
         return ANY;
-    case TIDE_FN_HISTOGRAM_QUANTILE:
-    case TIDE_FN_HISTOGRAM_FRACTION:
+    case TIDE_SERIES_BY_BUCKETS:
         match_by(child, false, &bound, 1);
-        return unordered(changes);
-    case TIDE_FN_LABEL_REPLACE:
-    case TIDE_FN_LABEL_JOIN:
+        break;
+    case TIDE_SERIES_RELABELED:
         match_by(child, false, &tide_expr_unparen(call->args[1])->u.string, 1);
-        return changes;
-    case TIDE_FN_LAST_OVER_TIME:
-    case TIDE_FN_SORT:
-    case TIDE_FN_SORT_DESC:
-    case TIDE_FN_ROUND:
-    case TIDE_FN_CEIL:
-    case TIDE_FN_FLOOR:
-    case TIDE_FN_CLAMP:
-    case TIDE_FN_CLAMP_MIN:
-    case TIDE_FN_CLAMP_MAX:
-    case TIDE_FN_HISTOGRAM_COUNT:
-        return changes;
-    case TIDE_FN_ABS:
-        return pointwise(changes);
-    case TIDE_FN_RATE:
-    case TIDE_FN_INCREASE:
-    case TIDE_FN_CHANGES:
-    case TIDE_FN_RESETS:
-        return growing(changes) | pointwise(changes); /* A fall counts as a reset. */
-    case TIDE_FN_SUM_OVER_TIME:
-    case TIDE_FN_COUNT_OVER_TIME:
-        /* A subquery repeats the last value of a series that lags. */
-        return tide_expr_unparen(call->args[0])->kind == TIDE_EXPR_SUBQUERY ? unordered(changes)
-                                                                            : growing(changes);
-    case TIDE_FN_MAX_OVER_TIME:
-        return growing(changes);
-    case TIDE_FN_MIN_OVER_TIME:
-        return shrinking(changes);
-    default:
-        return unordered(changes);
+        break;
+    case TIDE_SERIES_EACH:
+    case TIDE_SERIES_NAMED:
+    case TIDE_SERIES_SORTED:
+    case TIDE_SERIES_NO_INPUT:
+        break;
     }
+    return through_trend(call, changes);
 }
 
 static unsigned through_aggregation(const struct tide_aggregation *aggregation, unsigned changes,

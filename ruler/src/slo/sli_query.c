@@ -264,25 +264,19 @@ static bool is_window(const struct tide_expr *expr, bool may_be_subquery, size_t
 
 static enum unit unit_of_call(const struct tide_call *call, size_t *windows)
 {
-    switch (call->fn) {
-    case TIDE_FN_RATE:
+    switch (tide_fn_properties(call->fn)->events) {
+    case TIDE_EVENTS_RATE:
         return is_window(call->args[0], false, windows) ? EVENTS_PER_SECOND : NOT_ADDITIVE;
-    case TIDE_FN_INCREASE:
-    case TIDE_FN_DELTA:
+    case TIDE_EVENTS_INCREASE:
         return is_window(call->args[0], false, windows) ? EVENTS : NOT_ADDITIVE;
-    case TIDE_FN_SUM_OVER_TIME:
-    case TIDE_FN_COUNT_OVER_TIME:
+    case TIDE_EVENTS_TOTAL:
         return is_window(call->args[0], true, windows) ? EVENTS : NOT_ADDITIVE;
-    case TIDE_FN_HISTOGRAM_COUNT:
-    case TIDE_FN_HISTOGRAM_SUM:
-    case TIDE_FN_LABEL_REPLACE:
-    case TIDE_FN_LABEL_JOIN:
+    case TIDE_EVENTS_INPUT:
         return unit_of(call->args[0], windows);
-    case TIDE_FN_VECTOR:
-        return is_zero(call->args[0]) ? ZERO : NOT_ADDITIVE;
-    default:
-        return NOT_ADDITIVE;
+    case TIDE_EVENTS_NONE:
+        break;
     }
+    return call->fn == TIDE_FN_VECTOR && is_zero(call->args[0]) ? ZERO : NOT_ADDITIVE;
 }
 
 /* Returns whether a sum or a difference has a result in each minute in which it has events. It has
@@ -399,12 +393,12 @@ static bool count_exactly(struct tide_expr *expr)
     if (expr->kind == TIDE_EXPR_CALL && expr->u.call.arg_count == 1 &&
         expr->u.call.args[0]->kind == TIDE_EXPR_MATRIX) {
         const struct tide_matrix *matrix = &expr->u.call.args[0]->u.matrix;
-        const enum tide_fn fn = expr->u.call.fn;
+        const enum tide_fn_events events = tide_call_properties(expr)->events;
         const bool is_counted = take_minute(matrix->range);
 
-        is_rate = is_counted && fn == TIDE_FN_RATE;
+        is_rate = is_counted && events == TIDE_EVENTS_RATE;
         matrix->selector->u.selector.anchored |=
-            is_counted && (fn == TIDE_FN_RATE || fn == TIDE_FN_INCREASE || fn == TIDE_FN_DELTA);
+            is_counted && (events == TIDE_EVENTS_RATE || events == TIDE_EVENTS_INCREASE);
     }
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
         is_rate |= count_exactly(child);

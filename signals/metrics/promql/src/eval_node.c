@@ -1,13 +1,10 @@
 /* Evaluates the nodes of a syntax tree as scalars or vectors. */
-#include "functions/numeric_private.h"
 #include "optimizer/optimizer_private.h"
 #include "split_by_interval_private.h"
 #include "stats/node_stats_private.h"
 #include "stats/sample_stats_private.h"
 
 #include "tide/base/assert.h"
-
-#include <math.h>
 
 /* Sizes of arrays with an element for each step cannot overflow. */
 #define STEPS_MAX ((size_t)1 << 32)
@@ -56,100 +53,21 @@ static enum tide_err scalar_fill(struct tide__eval *eval, double v, const double
     return TIDE_OK;
 }
 
-static enum tide_err scalar_time(struct tide__eval *eval, const double **out)
-{
-    double *values = scalar_new(eval);
-
-    if (values == NULL)
-        return tide__eval_no_memory(eval);
-    for (size_t s = 0; s < eval->grid->step_count; s++)
-        values[s] = (double)eval->grid->times_ms[s] / 1000;
-    *out = values;
-    return TIDE_OK;
-}
-
-/* Evaluates scalar(v): the value of the only element, or NaN if there is not exactly one. */
-static enum tide_err scalar_of_vector(struct tide__eval *eval, const struct tide_expr *expr,
-                                      const double **out)
-{
-    struct tide__matrix *m = NULL;
-    double *values = scalar_new(eval);
-    enum tide_err err;
-
-    if (values == NULL)
-        return tide__eval_no_memory(eval);
-    err = tide__eval_vector(eval, expr, &m);
-    if (err != TIDE_OK)
-        return err;
-    TIDE_ASSERT(m != NULL);
-    for (size_t s = 0; s < m->step_count; s++) {
-        size_t count = 0;
-
-        /* If the query is only explained, there are no values. As a parameter, NaN is often an
-         * error, but hardly any function rejects one half. */
-        values[s] = eval->explains ? 0.5 : NAN;
-        for (size_t i = 0; i < m->row_count && count < 2; i++) {
-            if (!tide__bit(m->rows[i].present, s) || tide__row_histogram(&m->rows[i], s) != NULL)
-                continue; /* Histograms are ignored. */
-            values[s] = count == 0 ? m->rows[i].values[s] : NAN;
-            count++;
-        }
-    }
-    tide__matrix_free(m);
-    *out = values;
-    return TIDE_OK;
-}
-
-static enum tide_err scalar_pair(struct tide__eval *eval, const struct tide_expr *expr,
-                                 double (*function)(double, double), const double **out)
-{
-    const double *a = NULL;
-    const double *b = NULL;
-    double *values = scalar_new(eval);
-    enum tide_err err;
-
-    if (values == NULL)
-        return tide__eval_no_memory(eval);
-    err = tide__eval_scalar(eval, expr->u.call.args[0], &a);
-    if (err == TIDE_OK)
-        err = tide__eval_scalar(eval, expr->u.call.args[1], &b);
-    if (err != TIDE_OK)
-        return err;
-    for (size_t s = 0; s < eval->grid->step_count; s++)
-        values[s] = function(a[s], b[s]);
-    *out = values;
-    return TIDE_OK;
-}
-
 static enum tide_err scalar_call(struct tide__eval *eval, const struct tide_expr *expr,
                                  const double **out)
 {
-    const struct tide_promql_times *times = &eval->times;
+    struct tide__call call = {0};
+    double *values = scalar_new(eval);
+    enum tide_err err;
 
-    switch (expr->u.call.fn) {
-    case TIDE_FN_TIME:
-        return scalar_time(eval, out);
-    case TIDE_FN_PI:
-        return scalar_fill(eval, 3.14159265358979323846, out);
-    case TIDE_FN_START:
-        return scalar_fill(eval, (double)times->start_ms / 1000, out);
-    case TIDE_FN_END:
-        return scalar_fill(eval, (double)times->end_ms / 1000, out);
-    case TIDE_FN_STEP:
-        return scalar_fill(eval, (double)times->step_ms / 1000, out);
-    case TIDE_FN_RANGE:
-        return scalar_fill(eval, (double)(times->end_ms - times->start_ms) / 1000, out);
-    case TIDE_FN_SCALAR:
-        return scalar_of_vector(eval, expr->u.call.args[0], out);
-    case TIDE_FN_MIN_OF:
-        return scalar_pair(eval, expr, tide__go_min, out);
-    case TIDE_FN_MAX_OF:
-        return scalar_pair(eval, expr, tide__go_max, out);
-    default:
-        (void)tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED, "function %s is not available",
-                              tide_fn_signature(expr->u.call.fn).name);
-        return TIDE_ERR_UNSUPPORTED;
-    }
+    if (values == NULL)
+        return tide__eval_no_memory(eval);
+    err = tide__call_init(eval, expr, false, &call);
+    if (err == TIDE_OK)
+        tide__function(expr->u.call.fn)->scalar(&call, values);
+    tide__call_deinit(&call);
+    *out = values;
+    return err;
 }
 
 static enum tide_err scalar_binary(struct tide__eval *eval, const struct tide_expr *expr,
@@ -306,58 +224,21 @@ enum tide_err tide__eval_scalar_row(struct tide__eval *eval, const struct tide_e
     return err != TIDE_OK ? err : vector_of(eval, scalar, out);
 }
 
-/* Evaluates timestamp() for an argument that is not a selector: returns the time of each step. */
-static enum tide_err timestamp_of(struct tide__eval *eval, const struct tide_expr *arg,
-                                  struct tide__matrix **out)
-{
-    struct tide__matrix *m;
-    enum tide_err err = tide__eval_vector(eval, arg, &m);
-
-    if (err != TIDE_OK)
-        return err;
-    err = tide__matrix_merge_named(&m);
-    if (err != TIDE_OK) {
-        tide__matrix_free(m);
-        return err;
-    }
-    err = tide__matrix_own(m, out);
-    if (err != TIDE_OK)
-        return err;
-    for (size_t i = 0; i < (*out)->row_count; i++) {
-        (*out)->rows[i].drop_name = true;
-        (*out)->rows[i].histograms = NULL;
-        for (size_t s = 0; s < (*out)->step_count; s++)
-            (*out)->rows[i].values[s] = (double)eval->grid->times_ms[s] / 1000;
-    }
-    return TIDE_OK;
-}
-
-/* Evaluates start_timestamp() for an argument that is not a selector. The result is empty, because
- * only samples have a start time. */
-static enum tide_err start_timestamp_of(struct tide__eval *eval, const struct tide_expr *arg,
-                                        struct tide__matrix **out)
-{
-    struct tide__matrix *m;
-    enum tide_err err = tide__eval_vector(eval, arg, &m);
-
-    if (err != TIDE_OK)
-        return err;
-    tide__matrix_free(m);
-    return tide__matrix_new(eval, 0, out);
-}
-
 /* Evaluates hour() and similar functions without an argument, which use vector(time()). */
 static enum tide_err map_of_time(struct tide__eval *eval, const struct tide_expr *expr,
                                  const struct tide__function *function, struct tide__matrix **out)
 {
-    const double *time = NULL;
+    double *time = scalar_new(eval);
     struct tide__call call = {0};
-    enum tide_err err = scalar_time(eval, &time);
+    enum tide_err err;
 
-    if (err == TIDE_OK)
-        err = tide__call_init(eval, expr, true, &call);
-    if (err == TIDE_OK)
+    if (time == NULL)
+        return tide__eval_no_memory(eval);
+    err = tide__call_init(eval, expr, true, &call);
+    if (err == TIDE_OK) {
+        tide__fn_time(&call, time);
         err = vector_of(eval, time, out);
+    }
     if (err == TIDE_OK)
         function->map(&call, (*out)->rows[0].values, (*out)->rows[0].present);
     tide__call_deinit(&call);
@@ -393,38 +274,15 @@ static enum tide_err matrix_call(struct tide__eval *eval, const struct tide_expr
 static enum tide_err eval_call(struct tide__eval *eval, const struct tide_expr *expr,
                                struct tide__matrix **out)
 {
-    const struct tide_call *call = &expr->u.call;
-    const struct tide__function *function;
+    const struct tide__function *function = tide__function(expr->u.call.fn);
 
-    switch (call->fn) {
-    case TIDE_FN_VECTOR:
-        return tide__eval_scalar_row(eval, call->args[0], out);
-    case TIDE_FN_TIMESTAMP:
-        return timestamp_of(eval, call->args[0], out);
-    case TIDE_FN_START_TIMESTAMP:
-        return start_timestamp_of(eval, call->args[0], out);
-    case TIDE_FN_ABSENT:
-    case TIDE_FN_ABSENT_OVER_TIME:
-        return tide__absent(eval, expr, out);
-    case TIDE_FN_INFO:
-        return tide__info(eval, expr, out);
-    case TIDE_FN_LOGQL:
-        return tide__logql(eval, expr, out);
-    case TIDE_FN_SORT:
-    case TIDE_FN_SORT_DESC:
-    case TIDE_FN_SORT_BY_LABEL:
-    case TIDE_FN_SORT_BY_LABEL_DESC:
-        return tide__sort(eval, expr, out);
-    default:
-        break;
-    }
-    function = tide__function(call->fn);
-    if (function != NULL && function->matrix != NULL)
+    if (function->node != NULL)
+        return function->node(eval, expr, out);
+    if (function->matrix != NULL)
         return matrix_call(eval, expr, function, out);
-    if (function != NULL && function->map != NULL && (function->flags & TIDE__FN_DEFAULT_TIME) != 0)
-        return map_of_time(eval, expr, function, out);
-    return tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED, "function %s is not available yet",
-                           tide_fn_signature(call->fn).name);
+    /* All other calls with a vector argument are streams. */
+    TIDE_ASSERT(function->map != NULL);
+    return map_of_time(eval, expr, function, out);
 }
 
 /* ---- Vectors ---- */

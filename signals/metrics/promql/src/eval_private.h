@@ -383,18 +383,9 @@ TIDE_CHECK_RESULT enum tide_err tide__aggregate_grouped(struct tide__eval *eval,
                                                         struct tide__matrix **out);
 /* Returns true if the expression determines the order of its rows, as sort() and topk() do. */
 bool tide__is_ordered(const struct tide_expr *expr);
-/* Evaluates sort, sort_desc, sort_by_label and sort_by_label_desc. */
-TIDE_CHECK_RESULT enum tide_err tide__sort(struct tide__eval *eval, const struct tide_expr *expr,
-                                           struct tide__matrix **out);
-TIDE_CHECK_RESULT enum tide_err tide__info(struct tide__eval *eval, const struct tide_expr *expr,
-                                           struct tide__matrix **out);
 /* Finds the time shift of the info series for info(expr): the `@` and `offset` that all selectors
  * in expr have, with those of the subqueries around them up to the first with an `@`. Returns false
  * and leaves *out unchanged if they differ, or if some vector comes from no selector. */
 bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out);
-TIDE_CHECK_RESULT enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr,
-                                             struct tide__matrix **out);
-TIDE_CHECK_RESULT enum tide_err tide__logql(struct tide__eval *eval, const struct tide_expr *expr,
-                                            struct tide__matrix **out);
 
 #endif

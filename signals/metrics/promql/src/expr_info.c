@@ -18,29 +18,6 @@ struct info_walk {
     uint32_t *parents;              /* By id; the root is its own parent. */
 };
 
-/* Returns true for functions whose value may depend on the step even if their arguments do not.
- * Those of dates do so only without an argument, but Prometheus evaluates them at each step. */
-static bool depends_on_time(enum tide_fn fn)
-{
-    switch (fn) {
-    case TIDE_FN_DAYS_IN_MONTH:
-    case TIDE_FN_DAY_OF_MONTH:
-    case TIDE_FN_DAY_OF_WEEK:
-    case TIDE_FN_DAY_OF_YEAR:
-    case TIDE_FN_HOUR:
-    case TIDE_FN_LOGQL:
-    case TIDE_FN_MINUTE:
-    case TIDE_FN_MONTH:
-    case TIDE_FN_YEAR:
-    case TIDE_FN_PREDICT_LINEAR:
-    case TIDE_FN_TIME:
-    case TIDE_FN_TIMESTAMP:
-        return true;
-    default:
-        return false;
-    }
-}
-
 static void add_names(struct tide_buf *buf, const struct tide_slice *names, size_t count)
 {
     tide_buf_u64(buf, count);
@@ -152,10 +129,11 @@ static bool node_is_fixed(const struct tide__eval *eval, const struct tide_expr 
     case TIDE_EXPR_SUBQUERY:
         return expr->u.subquery.shift.at != TIDE_AT_NONE;
     case TIDE_EXPR_CALL:
-        if (depends_on_time(expr->u.call.fn))
+        if (tide_call_properties(expr)->depends == TIDE_DEPENDS_STEP ||
+            tide_call_properties(expr)->depends == TIDE_DEPENDS_LOGS)
             return false;
         /* Without an `@`, the step decides which info series are used. */
-        if (expr->u.call.fn == TIDE_FN_INFO &&
+        if (tide_call_properties(expr)->series == TIDE_SERIES_JOINED &&
             (!tide__info_shift(expr->u.call.args[0], &shift) || shift.at == TIDE_AT_NONE))
             return false;
         break;
@@ -181,20 +159,10 @@ static enum use use_below(const struct tide_expr *expr, enum use use)
         return USE_WHOLE;
     if (expr->kind != TIDE_EXPR_CALL)
         return use;
-    switch (expr->u.call.fn) {
-    case TIDE_FN_HISTOGRAM_AVG:
-    case TIDE_FN_HISTOGRAM_COUNT:
-    case TIDE_FN_HISTOGRAM_SUM:
-    case TIDE_FN_ABSENT:
-    case TIDE_FN_START_TIMESTAMP:
-    case TIDE_FN_TIMESTAMP:
+    switch (tide_call_properties(expr)->histograms) {
+    case TIDE_HISTOGRAMS_TOTALS:
         return USE_TOTALS;
-    case TIDE_FN_HISTOGRAM_FRACTION:
-    case TIDE_FN_HISTOGRAM_QUANTILE:
-    case TIDE_FN_HISTOGRAM_QUANTILES:
-    case TIDE_FN_HISTOGRAM_STDDEV:
-    case TIDE_FN_HISTOGRAM_STDVAR:
-    case TIDE_FN_CHANGES:
+    case TIDE_HISTOGRAMS_BUCKETS:
         return USE_WHOLE;
     default:
         return use;

@@ -477,9 +477,7 @@ static bool joins_annotations(const struct tide_expr *expr)
 {
     const struct tide_expr *child;
 
-    if (expr->kind == TIDE_EXPR_CALL && (expr->u.call.fn == TIDE_FN_HISTOGRAM_QUANTILE ||
-                                         expr->u.call.fn == TIDE_FN_HISTOGRAM_QUANTILES ||
-                                         expr->u.call.fn == TIDE_FN_HISTOGRAM_FRACTION))
+    if (expr->kind == TIDE_EXPR_CALL && tide_call_properties(expr)->notes == TIDE_NOTES_ALL_STEPS)
         return true;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
         if (joins_annotations(child))

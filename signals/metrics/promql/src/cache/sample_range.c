@@ -39,8 +39,8 @@ bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
         return needs_of_selector(&expr->u.matrix.selector->u.selector, lookback_ms,
                                  expr->u.matrix.range_ms, out);
     if (expr->kind == TIDE_EXPR_CALL &&
-        (expr->u.call.fn == TIDE_FN_START || expr->u.call.fn == TIDE_FN_END ||
-         expr->u.call.fn == TIDE_FN_RANGE || expr->u.call.fn == TIDE_FN_LOGQL))
+        (tide_call_properties(expr)->depends == TIDE_DEPENDS_QUERY ||
+         tide_call_properties(expr)->depends == TIDE_DEPENDS_LOGS))
         return false;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
         struct tide_promql_sample_range needs;
@@ -53,7 +53,7 @@ bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
     if (expr->kind == TIDE_EXPR_SUBQUERY)
         return extend(&expr->u.subquery.shift, expr->u.subquery.range_ms, out);
     /* The info series are selected at the time of the first selector in the argument. */
-    if (expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_INFO)
+    if (expr->kind == TIDE_EXPR_CALL && tide_call_properties(expr)->series == TIDE_SERIES_JOINED)
         out->before_ms += lookback_ms;
     return true;
 }

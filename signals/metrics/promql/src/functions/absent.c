@@ -66,13 +66,13 @@ static enum tide_err absent_labels(struct tide__eval *eval, const struct tide_ex
 static enum tide_err absent_stream(struct tide__eval *eval, const struct tide_expr *expr,
                                    struct tide__stream **out)
 {
-    if (expr->u.call.fn == TIDE_FN_ABSENT_OVER_TIME)
+    if (expr->u.call.args[0]->type == TIDE_PROMQL_MATRIX)
         return tide__stream_range(eval, expr, tide__function(TIDE_FN_PRESENT_OVER_TIME), out);
     return tide__stream_operand(eval, expr->u.call.args[0], out);
 }
 
-enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr,
-                           struct tide__matrix **out)
+enum tide_err tide__fn_absent(struct tide__eval *eval, const struct tide_expr *expr,
+                              struct tide__matrix **out)
 {
     struct tide__stream *stream;
     struct tide__matrix *m;
@@ -104,4 +104,10 @@ enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr
         m->rows[0].values[s] = 1;
     *out = m;
     return TIDE_OK;
+}
+
+enum tide_err tide__fn_absent_over_time(struct tide__eval *eval, const struct tide_expr *expr,
+                                        struct tide__matrix **out)
+{
+    return tide__fn_absent(eval, expr, out);
 }

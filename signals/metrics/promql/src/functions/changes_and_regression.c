@@ -130,7 +130,7 @@ void tide__fn_predict_linear(const struct tide__range_args *args)
 
 /* ---- Double exponential smoothing ---- */
 
-enum tide_err tide__fn_smoothing_check(const struct tide__range_args *args)
+enum tide_err tide__fn_double_exponential_smoothing_check(const struct tide__range_args *args)
 {
     const struct tide__call *call = args->call;
 
@@ -170,7 +170,7 @@ static double smooth(const double *values, size_t count, double smoothing, doubl
     return level;
 }
 
-void tide__fn_smoothing(const struct tide__range_args *args)
+void tide__fn_double_exponential_smoothing(const struct tide__range_args *args)
 {
     const struct tide__windows *w = args->windows;
 

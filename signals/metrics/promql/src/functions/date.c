@@ -1,5 +1,5 @@
 /* Calendar functions. They convert a Unix time in seconds to UTC. */
-#include "math_private.h"
+#include "numeric_private.h"
 
 #define DAY_SECONDS 86400u
 /* The Gregorian calendar repeats every 400 years. */

@@ -1,10 +1,7 @@
 /* The interface between functions and the evaluator. The evaluator walks the syntax tree, reads the
  * series, computes the windows and arguments, and handles metric names. A function computes plain
- * arrays.
- * dispatch_table.c has one row for each function. These functions have no row, because the
- * evaluator computes them itself: time, scalar, vector, absent, absent_over_time, sort, sort_desc,
- * sort_by_label, sort_by_label_desc, timestamp, start_timestamp, info, pi, start, end, step, range,
- * min_of and max_of. A call to any other function without a row fails with TIDE_ERR_UNSUPPORTED. */
+ * arrays. A new function needs its implementation, its row in tide/promql/function_table.h, and its
+ * test. */
 #ifndef TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H
 #define TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H
 
@@ -56,8 +53,8 @@ void tide__call_info(const struct tide__call *call, size_t arg, const char *form
 /* The windows over one array of timestamps, for the steps from its first sample to its last one.
  * Series with the same array share this, including what the function's `prepare` returned. */
 struct tide__windows {
-    /* Strictly increasing. Staleness markers are removed. May be NULL for functions with
-     * TIDE__FN_VALUES. */
+    /* Strictly increasing. Staleness markers are removed. May be NULL for functions that
+     * read no timestamps (enum tide_fn_reads). */
     const int64_t *times_ms;
     /* NULL, or samples within the windows are omitted, and these are their indexes among all. Only
      * `delta` and the functions that allow summaries (tide__edges_set()) get this. */
@@ -111,19 +108,9 @@ struct tide__range_args {
 
 /* ---- The table ---- */
 
-enum tide__function_flags {
-    /* The result keeps the metric name, as for last_over_time and label_replace. */
-    /* The info "metric might not be a counter…" applies. */
-    TIDE__FN_KEEP_NAME = 1,
-    TIDE__FN_COUNTER = 2,
-    TIDE__FN_DEFAULT_TIME = 4, /* Without arguments the function uses vector(time()). */
-    TIDE__FN_VALUES = 8,       /* With `range`: does not look at timestamps of floats. */
-};
-
-/* A row of the table. Exactly one of range, map, of_histogram and matrix is set. */
+/* The code of a function. Exactly one of range, map, of_histogram, matrix, scalar and node is set.
+ */
 struct tide__function {
-    unsigned flags;
-
     /* Computes one value for each step from a range vector. Called once for each series, from
      * several threads at once. */
     void (*range)(const struct tide__range_args *args);
@@ -138,7 +125,8 @@ struct tide__function {
 
     /* Computes each value on its own. Changes the values of one row in place, and removes an
      * element by clearing its bit in `present`. Scalar arguments are at their positions in
-     * call->args; the first MATRIX argument is the vector. Called from several threads at once. */
+     * call->args; the first MATRIX argument is the vector. Without one, the function gets the
+     * values of vector(time()). Called from several threads at once. */
     void (*map)(const struct tide__call *call, double *values, uint64_t *present);
     /* Computes a number from each histogram and removes floats. Functions without it remove
      * histograms. */
@@ -149,6 +137,13 @@ struct tide__function {
      * The evaluator then checks for rows with equal labels. Called from one thread. */
     enum tide_err (*matrix)(const struct tide__call *call, struct tide__matrix **out);
 
+    /* Computes a scalar for each step. */
+    void (*scalar)(const struct tide__call *call, double *out);
+    /* Evaluates the arguments of the call itself, for example because it does not need all their
+     * values. Otherwise as tide__eval_vector(). */
+    enum tide_err (*node)(struct tide__eval *eval, const struct tide_expr *expr,
+                          struct tide__matrix **out);
+
     /* Optional, not with `range`. Validates the parameters before the computation. Reports errors
      * with tide__eval_fail() and TIDE_ERR_EXECUTION. */
     enum tide_err (*check)(const struct tide__call *call);
@@ -156,7 +151,33 @@ struct tide__function {
     enum tide_err (*check_range)(const struct tide__range_args *args);
 };
 
-/* Returns the table row of a function, or NULL if it has none. */
+/* Returns the code of a function. */
 const struct tide__function *tide__function(enum tide_fn fn);
+
+/* The last column of the table names the member that computes a function, and these macros declare
+ * the code as tide__fn_NAME(). With CHECKED, tide__fn_NAME_check() validates the parameters. MIXED
+ * names the member `mixed`, as tide__mixed_KERNEL(). With PREPARED, that is tide__mixed_NAME(), and
+ * `prepare` is tide__PLAN_prepare(). */
+#define TIDE__DECLARE_RANGE(name) void tide__fn_##name(const struct tide__range_args *args);
+#define TIDE__DECLARE_CHECKED_RANGE(name)                                                          \
+    TIDE__DECLARE_RANGE(name)                                                                      \
+    enum tide_err tide__fn_##name##_check(const struct tide__range_args *args);
+#define TIDE__DECLARE_MIXED(name, kernel) TIDE__DECLARE_RANGE(name)
+#define TIDE__DECLARE_PREPARED(name, plan) TIDE__DECLARE_RANGE(name)
+#define TIDE__DECLARE_MAP(name)                                                                    \
+    void tide__fn_##name(const struct tide__call *call, double *values, uint64_t *present);
+#define TIDE__DECLARE_OF_HISTOGRAM(name) double tide__fn_##name(const struct tide_histogram *h);
+#define TIDE__DECLARE_MATRIX(name)                                                                 \
+    enum tide_err tide__fn_##name(const struct tide__call *call, struct tide__matrix **out);
+#define TIDE__DECLARE_CHECKED_MATRIX(name)                                                         \
+    TIDE__DECLARE_MATRIX(name) enum tide_err tide__fn_##name##_check(const struct tide__call *call);
+#define TIDE__DECLARE_SCALAR(name) void tide__fn_##name(const struct tide__call *call, double *out);
+#define TIDE__DECLARE_NODE(name)                                                                   \
+    enum tide_err tide__fn_##name(struct tide__eval *eval, const struct tide_expr *expr,           \
+                                  struct tide__matrix **out);
+#define TIDE__DECLARE(id, name, args, variadic, result, status, series, depends, reads, modifiers, \
+                      histograms, notes, trend, events, code)                                      \
+    TIDE__DECLARE_##code
+TIDE_PROMQL_FUNCTION_MAP(TIDE__DECLARE)
 
 #endif

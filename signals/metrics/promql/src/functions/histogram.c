@@ -164,6 +164,11 @@ double tide__fn_histogram_avg(const struct tide_histogram *h)
     return h->sum / h->count;
 }
 
+double tide__fn_histogram_stdvar(const struct tide_histogram *h)
+{
+    return tide__hist_variance(h);
+}
+
 double tide__fn_histogram_stddev(const struct tide_histogram *h)
 {
     return sqrt(tide__hist_variance(h));

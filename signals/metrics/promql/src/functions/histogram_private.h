@@ -77,16 +77,6 @@ size_t tide__histogram_at(const struct tide__histogram *histogram, size_t step,
 
 /* ---- The functions ---- */
 
-double tide__fn_histogram_count(const struct tide_histogram *h);
-double tide__fn_histogram_sum(const struct tide_histogram *h);
-double tide__fn_histogram_avg(const struct tide_histogram *h);
-double tide__fn_histogram_stddev(const struct tide_histogram *h);
-enum tide_err tide__fn_histogram_quantile(const struct tide__call *call, struct tide__matrix **out);
-enum tide_err tide__fn_histogram_quantiles(const struct tide__call *call,
-                                           struct tide__matrix **out);
-enum tide_err tide__fn_histogram_fraction(const struct tide__call *call, struct tide__matrix **out);
-enum tide_err tide__fn_histogram_quantiles_check(const struct tide__call *call);
-
 /* Adds the infos about decreasing counts that the intervals of a query have collected. */
 void tide__forced_infos_report(struct tide__eval *eval);
 

@@ -374,8 +374,8 @@ bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out)
     return !common.differs;
 }
 
-enum tide_err tide__info(struct tide__eval *eval, const struct tide_expr *expr,
-                         struct tide__matrix **out)
+enum tide_err tide__fn_info(struct tide__eval *eval, const struct tide_expr *expr,
+                            struct tide__matrix **out)
 {
     const struct tide_call *call = &expr->u.call;
     const struct tide_expr *given = call->arg_count < 2 ? NULL : tide_expr_unparen(call->args[1]);

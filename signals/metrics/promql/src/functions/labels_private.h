@@ -13,9 +13,4 @@ TIDE_CHECK_RESULT enum tide_err tide__labels_with(struct tide__eval *eval,
 /* Returns true if Prometheus 3 accepts the label name: it must be UTF-8 and not empty. */
 bool tide__label_name_is_valid(struct tide_slice name);
 
-enum tide_err tide__fn_label_replace(const struct tide__call *call, struct tide__matrix **out);
-enum tide_err tide__fn_label_join(const struct tide__call *call, struct tide__matrix **out);
-enum tide_err tide__fn_label_replace_check(const struct tide__call *call);
-enum tide_err tide__fn_label_join_check(const struct tide__call *call);
-
 #endif

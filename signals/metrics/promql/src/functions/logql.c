@@ -47,8 +47,8 @@ static enum tide_err add_row(void *context, const struct tide_result_series *ser
     return tide__matrix_append(m, &row, 1);
 }
 
-enum tide_err tide__logql(struct tide__eval *eval, const struct tide_expr *expr,
-                          struct tide__matrix **out)
+enum tide_err tide__fn_logql(struct tide__eval *eval, const struct tide_expr *expr,
+                             struct tide__matrix **out)
 {
     struct tide_logql_call call = {.expr = tide_expr_unparen(expr->u.call.args[0])->u.string,
                                    .tenant = eval->tenant,

@@ -1,7 +1,6 @@
 /* Functions of one value. Results are bit for bit those of Go's math package where the C library
  * agrees with it. */
-#include "functions/numeric_private.h"
-#include "math_private.h"
+#include "numeric_private.h"
 
 #include <stdlib.h>
 

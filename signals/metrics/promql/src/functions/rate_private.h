@@ -32,11 +32,6 @@ static inline double tide__intervals(const struct tide__windows *w, uint32_t fir
 
 void *tide__rate_prepare(const struct tide__windows *w, struct tide_arena *arena);
 void *tide__increase_prepare(const struct tide__windows *w, struct tide_arena *arena);
-void tide__fn_rate(const struct tide__range_args *args);
-void tide__fn_increase(const struct tide__range_args *args);
-void tide__fn_delta(const struct tide__range_args *args);
-void tide__fn_irate(const struct tide__range_args *args);
-void tide__fn_idelta(const struct tide__range_args *args);
 
 /* Returns the selector of the call's range vector if it is `anchored` or `smoothed`, otherwise
  * NULL. */

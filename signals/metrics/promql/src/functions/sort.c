@@ -90,10 +90,10 @@ static int by_label(const void *x, const void *y)
     return a->descending ? -order : order;
 }
 
-static bool sorts_by_label(enum tide_fn fn)
-{
-    return fn == TIDE_FN_SORT_BY_LABEL || fn == TIDE_FN_SORT_BY_LABEL_DESC;
-}
+struct order {
+    bool by_label;
+    bool descending;
+};
 
 static bool some_row_has(const struct tide__matrix *m, struct tide_slice name)
 {
@@ -130,9 +130,8 @@ static enum tide_err labels_to_compare(const struct tide__call *call, const stru
 }
 
 static enum tide_err sort_rows(struct tide__eval *eval, const struct tide__call *call,
-                               struct tide__matrix *m)
+                               struct order order, struct tide__matrix *m)
 {
-    enum tide_fn fn = call->expr->u.call.fn;
     struct tide_slice *labels;
     size_t label_count;
     struct sort_item *items;
@@ -148,16 +147,16 @@ static enum tide_err sort_rows(struct tide__eval *eval, const struct tide__call 
             .row = m->rows[i],
             .labels = labels,
             .label_count = label_count,
-            .descending = fn == TIDE_FN_SORT_DESC || fn == TIDE_FN_SORT_BY_LABEL_DESC,
+            .descending = order.descending,
         };
-    qsort(items, m->row_count, sizeof(*items), sorts_by_label(fn) ? by_label : by_value);
+    qsort(items, m->row_count, sizeof(*items), order.by_label ? by_label : by_value);
     for (size_t i = 0; i < m->row_count; i++)
         m->rows[i] = items[i].row;
     return TIDE_OK;
 }
 
-enum tide_err tide__sort(struct tide__eval *eval, const struct tide_expr *expr,
-                         struct tide__matrix **out)
+static enum tide_err sort(struct tide__eval *eval, const struct tide_expr *expr, struct order order,
+                          struct tide__matrix **out)
 {
     struct tide__call call;
     struct tide__matrix *m;
@@ -175,18 +174,42 @@ enum tide_err tide__sort(struct tide__eval *eval, const struct tide_expr *expr,
     if (err != TIDE_OK)
         return err;
     /* Histograms cannot be sorted by value. They are removed even if the order is not visible. */
-    for (size_t i = 0; !sorts_by_label(expr->u.call.fn) && i < m->row_count; i++)
+    for (size_t i = 0; !order.by_label && i < m->row_count; i++)
         (void)tide__row_drop_histograms(&m->rows[i], m->step_count);
     tide__matrix_compact(m);
     /* With more than one step, in a range query or a subquery, the order is not visible. */
     if (m->step_count == 1)
-        err = sort_rows(eval, &call, m);
+        err = sort_rows(eval, &call, order, m);
     if (err != TIDE_OK) {
         tide__matrix_free(m);
         return err;
     }
     *out = m;
     return TIDE_OK;
+}
+
+enum tide_err tide__fn_sort(struct tide__eval *eval, const struct tide_expr *expr,
+                            struct tide__matrix **out)
+{
+    return sort(eval, expr, (struct order){.by_label = false, .descending = false}, out);
+}
+
+enum tide_err tide__fn_sort_desc(struct tide__eval *eval, const struct tide_expr *expr,
+                                 struct tide__matrix **out)
+{
+    return sort(eval, expr, (struct order){.by_label = false, .descending = true}, out);
+}
+
+enum tide_err tide__fn_sort_by_label(struct tide__eval *eval, const struct tide_expr *expr,
+                                     struct tide__matrix **out)
+{
+    return sort(eval, expr, (struct order){.by_label = true, .descending = false}, out);
+}
+
+enum tide_err tide__fn_sort_by_label_desc(struct tide__eval *eval, const struct tide_expr *expr,
+                                          struct tide__matrix **out)
+{
+    return sort(eval, expr, (struct order){.by_label = true, .descending = true}, out);
 }
 
 /* Returns the operand whose rows a binary operator goes through, or NULL if there is none. */
@@ -204,7 +227,6 @@ static const struct tide_expr *leading_operand(const struct tide_binary *binary)
 bool tide__is_ordered(const struct tide_expr *expr)
 {
     const struct tide_expr *operand = NULL;
-    enum tide_fn fn;
 
     expr = tide_expr_unparen(expr);
     switch (expr->kind) {
@@ -212,8 +234,7 @@ bool tide__is_ordered(const struct tide_expr *expr)
         return expr->u.aggregation.op == TIDE_AGG_TOPK ||
                expr->u.aggregation.op == TIDE_AGG_BOTTOMK;
     case TIDE_EXPR_CALL:
-        fn = expr->u.call.fn;
-        if (fn == TIDE_FN_SORT || fn == TIDE_FN_SORT_DESC || sorts_by_label(fn))
+        if (tide_call_properties(expr)->series == TIDE_SERIES_SORTED)
             return true;
         for (size_t i = 0; i < expr->u.call.arg_count && operand == NULL; i++)
             if (expr->u.call.args[i]->type == TIDE_PROMQL_VECTOR)

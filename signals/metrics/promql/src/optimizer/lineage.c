@@ -10,16 +10,14 @@
 bool tide__is_label_function(const struct tide_expr *expr)
 {
     return expr->kind == TIDE_EXPR_CALL &&
-           (expr->u.call.fn == TIDE_FN_LABEL_REPLACE || expr->u.call.fn == TIDE_FN_LABEL_JOIN);
+           tide_call_properties(expr)->series == TIDE_SERIES_RELABELED;
 }
 
 bool tide__is_row_function(enum tide_fn fn)
 {
-    const struct tide__function *function = tide__function(fn);
+    const enum tide_fn_series series = tide_fn_properties(fn)->series;
 
-    if (fn == TIDE_FN_TIMESTAMP || fn == TIDE_FN_START_TIMESTAMP)
-        return true;
-    return function != NULL && function->matrix == NULL;
+    return series == TIDE_SERIES_EACH || series == TIDE_SERIES_NAMED;
 }
 
 static const struct tide_slice *string_argument(const struct tide_expr *call, size_t i)
@@ -318,11 +316,11 @@ static bool may_report(const struct tide_expr *expr, const struct tide_selector 
     case TIDE_EXPR_BINARY:
         return expr->u.binary.op == TIDE_OP_TRIM_UPPER || expr->u.binary.op == TIDE_OP_TRIM_LOWER;
     case TIDE_EXPR_CALL:
-        if (call->fn == TIDE_FN_RATE || call->fn == TIDE_FN_INCREASE)
+        if (tide_call_properties(expr)->notes == TIDE_NOTES_NAME)
             return selector->name.len == 0 || !tide__is_counter_name(selector->name);
-        if (call->fn == TIDE_FN_QUANTILE_OVER_TIME)
+        if (tide_call_properties(expr)->notes == TIDE_NOTES_QUANTILE)
             return !is_number_within(call->args[0], 0, 1);
-        return call->fn == TIDE_FN_DOUBLE_EXPONENTIAL_SMOOTHING || call->fn == TIDE_FN_INTEGRAL;
+        return tide_call_properties(expr)->notes == TIDE_NOTES_PARAMETER;
     default:
         return false;
     }

@@ -1,4 +1,4 @@
-/* The signatures of PromQL functions, and their lookup by name. */
+/* The signatures and properties of PromQL functions, and their lookup by name. */
 #include "tide/promql/functions.h"
 
 #include "tide/base/assert.h"
@@ -44,21 +44,36 @@ struct fn_row {
     int variadic;
     char result;
     bool experimental;
+    struct tide_fn_properties properties;
 };
 
-static const struct fn_row fn_rows[] = {
-#define FN_ROW(id, name, args, variadic, result, experimental)                                     \
-    {#name, args, variadic, result, experimental},
-    TIDE_PROMQL_FUNCTION_MAP(FN_ROW)
-#undef FN_ROW
-        [TIDE_FN_LOGQL] = {"logql", "t", 0, 'v', false}};
+enum status { STATUS_STABLE, STATUS_EXPERIMENTAL };
+
+/* The prefixes make sure that each column has a constant of its own enum. */
+#define FN_ROW(id, name, args, variadic, result, status, series, depends, reads, modifiers,        \
+               histograms, notes, trend, events, code)                                             \
+    {#name,                                                                                        \
+     args,                                                                                         \
+     variadic,                                                                                     \
+     result,                                                                                       \
+     STATUS_##status == STATUS_EXPERIMENTAL,                                                       \
+     {TIDE_SERIES_##series, TIDE_DEPENDS_##depends, TIDE_READS_##reads,                            \
+      TIDE_MODIFIERS_##modifiers, TIDE_HISTOGRAMS_##histograms, TIDE_NOTES_##notes,                \
+      TIDE_TREND_##trend, TIDE_EVENTS_##events}},
+static const struct fn_row fn_rows[TIDE_FN_ROWS] = {TIDE_PROMQL_FUNCTION_MAP(FN_ROW)};
+
+const struct tide_fn_properties *tide_fn_properties(enum tide_fn fn)
+{
+    TIDE_ASSERT(fn < TIDE_FN_ROWS);
+    return &fn_rows[fn].properties;
+}
 
 struct tide_fn_signature tide_fn_signature(enum tide_fn fn)
 {
     const struct fn_row *row;
     struct tide_fn_signature signature = {0};
 
-    TIDE_ASSERT(fn < TIDE_FN_COUNT || fn == TIDE_FN_LOGQL);
+    TIDE_ASSERT(fn < TIDE_FN_ROWS);
     row = &fn_rows[fn];
     signature.name = row->name;
     signature.variadic = row->variadic;
@@ -71,16 +86,15 @@ struct tide_fn_signature tide_fn_signature(enum tide_fn fn)
     return signature;
 }
 
-/* Uses binary search, because the list is sorted by name. */
+/* Uses binary search, because Prometheus' functions are sorted by name. */
 bool tide_fn_find(struct tide_slice name, enum tide_fn *out)
 {
     size_t at;
 
-    if (tide_slice_eq(name, tide_slice_str(fn_rows[TIDE_FN_LOGQL].name))) {
-        *out = TIDE_FN_LOGQL;
-        return true;
-    }
     TIDE_FIND(at, TIDE_FN_COUNT, tide_slice_cmp(tide_slice_str(fn_rows[at].name), name));
+    for (size_t own = TIDE_FN_COUNT; at == SIZE_MAX && own < TIDE_FN_ROWS; own++)
+        if (tide_slice_eq(name, tide_slice_str(fn_rows[own].name)))
+            at = own;
     if (at != SIZE_MAX)
         *out = (enum tide_fn)at;
     return at != SIZE_MAX;

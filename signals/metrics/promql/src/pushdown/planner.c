@@ -45,7 +45,7 @@ static void plan_call(const struct tide__eval *eval, const struct tide_expr *exp
     struct tide__plan_node *node = &nodes[expr->id];
 
     join_children(expr, nodes);
-    if (expr->u.call.fn == TIDE_FN_LOGQL)
+    if (tide_call_properties(expr)->depends == TIDE_DEPENDS_LOGS)
         needs_all_series(node, "the function reads logs, with requests of its own");
     else if (node->reach == TIDE__REACH_ROWS && !tide__is_row_function(expr->u.call.fn) &&
              !tide__has_rule(eval, expr, TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN))
@@ -159,7 +159,8 @@ static void mark_pushdowns(const struct tide_expr *expr, struct tide__plan_node 
     }
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
         /* The second argument of info() only names series; the function selects them itself. */
-        if (expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_INFO && i > 0)
+        if (expr->kind == TIDE_EXPR_CALL &&
+            tide_call_properties(expr)->series == TIDE_SERIES_JOINED && i > 0)
             break;
         mark_pushdowns(child, nodes);
     }

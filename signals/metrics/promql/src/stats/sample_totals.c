@@ -243,16 +243,15 @@ static enum tide_err add_call(struct sum *sum, const struct tide_expr *expr, uin
     if (call->arg_count == 0)
         return add_operation(sum, expr, held);
     first = tide_expr_unparen(call->args[0]);
-    switch (call->fn) {
-    case TIDE_FN_TIMESTAMP:
-        if (first->kind != TIDE_EXPR_SELECTOR)
-            return add_operation(sum, expr, held);
+    if (tide_call_properties(expr)->reads == TIDE_READS_SAMPLE_TIME &&
+        first->kind == TIDE_EXPR_SELECTOR) {
         add_timestamp(sum, first, held);
         return TIDE_OK;
-    case TIDE_FN_LABEL_REPLACE:
-    case TIDE_FN_LABEL_JOIN:
+    }
+    switch (tide_call_properties(expr)->series) {
+    case TIDE_SERIES_RELABELED:
         return add_node(sum, first, held);
-    case TIDE_FN_INFO: /* The counts of the call are those of the info series. */
+    case TIDE_SERIES_JOINED: /* The counts of the call are those of the info series. */
         err = add_node(sum, first, held);
         load(sum, tide__sample_stats_find(sum->eval, expr, sum->eval->grid));
         *held += size_of(sum->eval, expr);

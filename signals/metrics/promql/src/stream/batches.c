@@ -354,11 +354,9 @@ static bool sees_starts(const struct tide__stream *stream)
 {
     if (stream->kind != TIDE__STREAM_RANGE)
         return !stream->extended;
-    switch (stream->call.expr->u.call.fn) {
-    case TIDE_FN_RATE:
-    case TIDE_FN_INCREASE:
-    case TIDE_FN_IRATE:
-    case TIDE_FN_RESETS:
+    switch (tide_call_properties(stream->call.expr)->reads) {
+    case TIDE_READS_COUNTER:
+    case TIDE_READS_RESETS:
         return stream->eval->use_start_timestamps;
     default:
         return true;

@@ -26,26 +26,21 @@ static struct need need_of(const struct tide__stream *stream)
 
     if (stream->kind != TIDE__STREAM_RANGE)
         return (struct need){edges, !stream->smoothed, false};
-    switch (stream->call.expr->u.call.fn) {
-    case TIDE_FN_RATE:
-    case TIDE_FN_INCREASE:
+    switch (tide_call_properties(stream->call.expr)->reads) {
+    case TIDE_READS_COUNTER:
         return (struct need){edges | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS), !stream->extended,
                              true};
-    case TIDE_FN_DELTA:
+    case TIDE_READS_DIFFERENCE:
         return (struct need){edges, !stream->extended, true};
-    case TIDE_FN_FIRST_OVER_TIME:
-    case TIDE_FN_LAST_OVER_TIME:
-    case TIDE_FN_PRESENT_OVER_TIME:
-    case TIDE_FN_TS_OF_FIRST_OVER_TIME:
-    case TIDE_FN_TS_OF_LAST_OVER_TIME:
+    case TIDE_READS_ENDS:
+    case TIDE_READS_END_TIMES:
         return (struct need){edges, true, false};
-    case TIDE_FN_MIN_OVER_TIME:
+    case TIDE_READS_MIN:
         return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN), true, false};
-    case TIDE_FN_MAX_OVER_TIME:
+    case TIDE_READS_MAX:
         return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX), true, false};
-    case TIDE_FN_SUM_OVER_TIME:
-    case TIDE_FN_COUNT_OVER_TIME:
-    case TIDE_FN_AVG_OVER_TIME:
+    case TIDE_READS_SUM:
+    case TIDE_READS_COUNT:
         return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM), true, false};
     default:
         return (struct need){edges, false, false};

@@ -10,6 +10,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
+#include <stdio.h>
+
 /* Number of series in a batch. It is large enough to spread the cost of a read, and small enough
  * that a batch of long rows fits in the cache. */
 #define BATCH_SERIES_MIN 32
@@ -371,27 +373,21 @@ static const struct tide_expr *range_argument(const struct tide_expr *call, size
 static enum tide_err check_extended(struct tide__eval *eval, const struct tide_selector *selector,
                                     enum tide_fn fn)
 {
-    bool smoothed = fn == TIDE_FN_DELTA || fn == TIDE_FN_INCREASE || fn == TIDE_FN_RATE;
-    bool anchored = smoothed || fn == TIDE_FN_CHANGES || fn == TIDE_FN_RESETS;
+    const enum tide_fn_modifiers needed = selector->smoothed   ? TIDE_MODIFIERS_SMOOTHED
+                                          : selector->anchored ? TIDE_MODIFIERS_ANCHORED
+                                                               : TIDE_MODIFIERS_PLAIN;
+    char names[256] = "";
+    size_t len = 0;
 
-    if (selector->smoothed && !smoothed)
-        return tide__eval_fail(eval, TIDE_ERR_EXECUTION,
-                               "smoothed modifier can only be used with: delta, increase, rate - "
-                               "not with %s",
-                               tide_fn_signature(fn).name);
-    if (selector->anchored && !anchored)
-        return tide__eval_fail(eval, TIDE_ERR_EXECUTION,
-                               "anchored modifier can only be used with: changes, delta, increase, "
-                               "rate, resets - not with %s",
-                               tide_fn_signature(fn).name);
-    return TIDE_OK;
-}
-
-/* Returns true for functions that warn about a mix of reset hints in a window. They need the sample
- * before the window to get the hint of the first histogram. */
-static bool reports_resets(enum tide_fn fn)
-{
-    return fn == TIDE_FN_SUM_OVER_TIME || fn == TIDE_FN_AVG_OVER_TIME;
+    if (tide_fn_properties(fn)->modifiers >= needed)
+        return TIDE_OK;
+    for (enum tide_fn other = 0; other < TIDE_FN_ROWS && len < sizeof(names); other++)
+        if (tide_fn_properties(other)->modifiers >= needed)
+            len += (size_t)snprintf(names + len, sizeof(names) - len, "%s%s", len > 0 ? ", " : "",
+                                    tide_fn_signature(other).name);
+    return tide__eval_fail(
+        eval, TIDE_ERR_EXECUTION, "%s modifier can only be used with: %s - not with %s",
+        selector->smoothed ? "smoothed" : "anchored", names, tide_fn_signature(fn).name);
 }
 
 static enum tide_err open_range_samples(struct tide__stream *stream, const struct tide_expr *range)
@@ -427,7 +423,10 @@ static enum tide_err open_range_samples(struct tide__stream *stream, const struc
     if (selector->u.selector.smoothed)
         stream->maxt_ms = tide_saturating_add(stream->maxt_ms, eval->lookback_ms);
     stream->finds_resets = eval->finds_resets[selector->id];
-    if (stream->finds_resets && !stream->extended && reports_resets(stream->call.expr->u.call.fn))
+    /* Sums warn about a mix of reset hints in a window. They need the sample before the window to
+     * get the hint of the first histogram. */
+    if (stream->finds_resets && !stream->extended &&
+        tide_call_properties(stream->call.expr)->reads == TIDE_READS_SUM)
         stream->mint_ms = sub_sat(stream->mint_ms, eval->lookback_ms);
     stream->counter_one_name = selector->u.selector.name.len > 0;
     return select_series(stream, selector);
@@ -445,8 +444,8 @@ enum tide_err tide__stream_range(struct tide__eval *eval, const struct tide_expr
         return err;
     stream->expr = call;
     stream->function = function;
-    stream->drop_name = (function->flags & TIDE__FN_KEEP_NAME) == 0;
-    atomic_init(&stream->counter_check, (function->flags & TIDE__FN_COUNTER) != 0);
+    stream->drop_name = tide_call_properties(call)->series != TIDE_SERIES_NAMED;
+    atomic_init(&stream->counter_check, tide_call_properties(call)->notes == TIDE_NOTES_NAME);
     stream->counter_pos = call->u.call.args[range_index]->pos;
     err = tide__call_init(eval, call, true, &stream->call);
     if (err == TIDE_OK)
@@ -506,7 +505,7 @@ static enum tide_err open_map(struct tide__eval *eval, const struct tide_expr *e
         return err;
     }
     (*out)->ops[(*out)->op_count++] = op;
-    if ((function->flags & TIDE__FN_KEEP_NAME) == 0)
+    if (tide_call_properties(expr)->series != TIDE_SERIES_NAMED)
         (*out)->drop_name = true;
     return TIDE_OK;
 }
@@ -540,18 +539,19 @@ static enum tide_err open_call(struct tide__eval *eval, const struct tide_expr *
 {
     const struct tide_call *call = &expr->u.call;
     const struct tide__function *function = tide__function(call->fn);
+    const enum tide_fn_reads reads = tide_call_properties(expr)->reads;
 
-    if (call->fn == TIDE_FN_TIMESTAMP || call->fn == TIDE_FN_START_TIMESTAMP) {
+    if (reads == TIDE_READS_SAMPLE_TIME || reads == TIDE_READS_SAMPLE_START) {
         const struct tide_expr *arg = tide_expr_unparen(call->args[0]);
 
         if (arg->kind == TIDE_EXPR_SELECTOR && !arg->u.selector.smoothed)
             return open_selector(
                 eval, arg,
-                call->fn == TIDE_FN_TIMESTAMP ? TIDE__STREAM_TIMESTAMP : TIDE__STREAM_START, out);
+                reads == TIDE_READS_SAMPLE_TIME ? TIDE__STREAM_TIMESTAMP : TIDE__STREAM_START, out);
     }
-    if (function != NULL && function->range != NULL && call->fn != TIDE_FN_ABSENT_OVER_TIME)
+    if (function->range != NULL)
         return tide__stream_range(eval, expr, function, out);
-    if (function != NULL && (function->map != NULL || function->of_histogram != NULL))
+    if (function->map != NULL || function->of_histogram != NULL)
         return open_map(eval, expr, function, out);
     *out = NULL;
     return TIDE_OK;

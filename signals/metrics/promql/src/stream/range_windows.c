@@ -56,24 +56,19 @@ static void all_after(const int64_t *times_ms, size_t count, const int64_t *boun
     }
 }
 
-static enum tide_window_summary summary_for(enum tide_fn fn, bool uses_starts)
+static enum tide_window_summary summary_for(enum tide_fn_reads reads, bool uses_starts)
 {
-    switch (fn) {
-    case TIDE_FN_RATE:
-    case TIDE_FN_INCREASE:
+    switch (reads) {
+    case TIDE_READS_COUNTER:
         return uses_starts ? TIDE_WINDOW_RESETS_AND_STARTS : TIDE_WINDOW_RESETS;
-    case TIDE_FN_MIN_OVER_TIME:
+    case TIDE_READS_MIN:
         return TIDE_WINDOW_MIN;
-    case TIDE_FN_MAX_OVER_TIME:
+    case TIDE_READS_MAX:
         return TIDE_WINDOW_MAX;
-    case TIDE_FN_SUM_OVER_TIME:
-    case TIDE_FN_AVG_OVER_TIME:
+    case TIDE_READS_SUM:
         return TIDE_WINDOW_SUM;
-    case TIDE_FN_COUNT_OVER_TIME:
-    case TIDE_FN_FIRST_OVER_TIME:
-    case TIDE_FN_LAST_OVER_TIME:
-    case TIDE_FN_PRESENT_OVER_TIME:
-    case TIDE_FN_ABSENT_OVER_TIME:
+    case TIDE_READS_COUNT:
+    case TIDE_READS_ENDS:
         return TIDE_WINDOW_COUNT;
     default:
         return TIDE_WINDOW_SAMPLES;
@@ -83,14 +78,16 @@ static enum tide_window_summary summary_for(enum tide_fn fn, bool uses_starts)
 void tide__edges_set(struct tide__stream *stream)
 {
     const bool is_range = stream->kind == TIDE__STREAM_RANGE;
-    const enum tide_fn fn = is_range ? stream->call.expr->u.call.fn : TIDE_FN_COUNT;
-    const bool values = is_range && (stream->function->flags & TIDE__FN_VALUES) != 0;
+    const enum tide_fn_reads reads =
+        is_range ? tide_call_properties(stream->call.expr)->reads : TIDE_READS_NO_WINDOW;
+    const bool values = reads == TIDE_READS_VALUES || reads == TIDE_READS_ENDS ||
+                        reads == TIDE_READS_COUNT || reads == TIDE_READS_SUM ||
+                        reads == TIDE_READS_MIN || reads == TIDE_READS_MAX;
 
     stream->edges = (struct tide_window_edges){.count = 0};
     /* Statistics count the samples of each window, and these modifiers look beyond it. */
     if (stream->eval->wants_sample_stats || stream->extended ||
-        stream->kind == TIDE__STREAM_START ||
-        (is_range && !values && fn != TIDE_FN_RATE && fn != TIDE_FN_INCREASE))
+        stream->kind == TIDE__STREAM_START || (is_range && !values && reads != TIDE_READS_COUNTER))
         return;
     stream->edges = (struct tide_window_edges){.end_ms = stream->end_ms,
                                                .start_ms = is_range ? stream->start_ms : NULL,
@@ -98,7 +95,7 @@ void tide__edges_set(struct tide__stream *stream)
                                                .all_values = values,
                                                .omits_buckets = stream->finds_resets};
     if (is_range)
-        stream->edges.summary = summary_for(fn, stream->eval->use_start_timestamps);
+        stream->edges.summary = summary_for(reads, stream->eval->use_start_timestamps);
 }
 
 /* Replaces indexes of timestamps with those of the values. The timestamps next to all ends of

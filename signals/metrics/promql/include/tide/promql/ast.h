@@ -234,4 +234,10 @@ struct tide_expr *tide_expr_child(const struct tide_expr *expr, size_t i);
 /* Returns the expression without the parentheses around it. */
 const struct tide_expr *tide_expr_unparen(const struct tide_expr *expr);
 
+/* Returns the properties of the function that an expression calls. It must be a call. */
+static inline const struct tide_fn_properties *tide_call_properties(const struct tide_expr *call)
+{
+    return tide_fn_properties(call->u.call.fn);
+}
+
 #endif
