@@ -111,7 +111,7 @@ static void test_prefilter__finds_the_literals(void **state)
         {"^a+ (get|put) \\d+", " get   put  "},
         {"user=\\w+|x{2}", "user= x "},
         {"(ab)+", "ab! "},
-        {"[a-b]|[aA]", "a b A "},
+        {"[a-b]|[aA]", "a! b! A! "},
         {"a*", "! "},
         {"a|\\d", " "},
     };
