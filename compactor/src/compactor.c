@@ -497,6 +497,7 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->env.signals = options->signals;
     c->env.identity_seed = options->identity_seed;
     c->env.oldest_exemplar = options->oldest_exemplar;
+    c->env.downsamples_hourly_only = options->downsamples_hourly_only;
     c->env.context = options->context;
     c->env.exemplar_traces = options->exemplar_traces;
     c->env.throttle.bytes_per_s = options->bytes_per_s;

@@ -170,7 +170,8 @@ static enum tide_err output_add(void *context, const struct tide_block_entry *en
 }
 
 /* Discards the finest of the new downsampled blocks until the others together are smaller than
- * their raw block. Returns how many. */
+ * their raw block. Returns the number of resolutions in whose place the raw block has to stay. It
+ * does not stay for a resolution that was never wanted, unless the next one is discarded. */
 static uint32_t skip_large_resolutions(struct run *run)
 {
     struct tide__job_result *result = run->result;
@@ -189,7 +190,7 @@ static uint32_t skip_large_resolutions(struct run *run)
     result->count -= skipped;
     for (size_t i = 0; i < result->count; i++)
         result->blocks[i] = result->blocks[i + skipped];
-    return (uint32_t)skipped;
+    return skipped == 0 ? 0 : run->compaction.first_resolution + (uint32_t)skipped;
 }
 
 /* Reads the new blocks back, because the sources will be deleted. */
@@ -380,6 +381,8 @@ enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planne
     *out = (struct tide__job_result){.blocks = NULL};
     if (env->oldest_exemplar != NULL)
         run.compaction.oldest_exemplar_ms = env->oldest_exemplar(env->context, job->tenant);
+    if (env->downsamples_hourly_only != NULL && env->downsamples_hourly_only(env->context))
+        run.compaction.first_resolution = TIDE_RESOLUTIONS - 1;
     err = run.arena == NULL ? TIDE_ERR_NO_MEMORY : run_job(&run, diag);
     for (size_t i = 0; i < out->count; i++) {
         (void)unlink(out->blocks[i].path);

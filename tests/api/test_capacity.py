@@ -372,6 +372,15 @@ class Capacity(unittest.TestCase):
             [0, 300, 3600],
         )
 
+    def test_hourly_data_alone_saves_space_at_long_intervals(self):
+        args = ("--series", "1M", "--interval", "1m", "--retention", "90d", "--downsample", "--retention-1h", "2y")
+        both, hourly = (*args, "--retention-5m", "2y"), (*args, "--hourly-only")
+        self.assertLess(ask(*hourly)["blocks"]["rowsBytes"], ask(*both)["blocks"]["rowsBytes"] / 5)
+        self.assertIn("Consider --hourly-only", run(*both).stdout)
+        self.assertNotIn("Consider --hourly-only", run(*hourly).stdout)
+        self.assertIn("downsample_hourly_only: true", run(*hourly, "--helm").stdout)
+        self.assertEqual(run(*both, "--hourly-only").returncode, 2)
+
     def test_a_profile_with_a_history_gives_the_size_of_blocks(self):
         history = {
             "range_s": 30 * 86400,

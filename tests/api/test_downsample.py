@@ -249,6 +249,21 @@ class Downsample(unittest.TestCase):
         wait_until(lambda: self.status(tide)["samples"] == 2700)
         self.assertEqual(self.instant(tide, "sum(count_over_time(g[30d]))", self.end), (2 * 2700, []))
 
+    def test_hourly_data_can_be_kept_alone(self):
+        """Without the key, the dense block range would get 5-minute data. The sparse one has a sample every hour."""
+        config = "shards: 1\nretention: %s\nblocks: {downsample: true, downsample_hourly_only: true, retention_1h: 0s}\n"
+        tide, rng = self.start(config % "0s"), random.Random(3)
+        for start, step, count in (self.first, 5000, 3000), (self.end - BLOCK_RANGE, 60 * STEP, 300):
+            for i in range(10):
+                samples = [(start + 7 + n * step, rng.random()) for n in range(count)]
+                self.assertEqual(tide.write(v1_series({"__name__": "g", "i": str(i)}, samples)).status, 204)
+        self.compact(tide)
+        self.assertEqual(self.row_blocks(tide), [60])
+        # The sparse samples are smaller than their hourly data, so they stay for its retention.
+        self.again(tide, config % "30d")
+        wait_until(lambda: self.status(tide)["samples"] == 10 * 300)
+        self.assertEqual(self.instant(tide, "sum(count_over_time(g[30d]))", self.end), (10 * 3300, []))
+
     def test_every_role_by_itself(self):
         """Three processes create, list and read the rows."""
         with tempfile.TemporaryDirectory() as store:

@@ -508,6 +508,17 @@ bool cluster_settings_downsamples(void *context)
     return downsamples;
 }
 
+bool cluster_settings_downsamples_hourly_only(void *context)
+{
+    struct cluster_settings *cluster_settings = context;
+    bool is_hourly_only;
+
+    pthread_mutex_lock(&cluster_settings->lock);
+    is_hourly_only = cluster_settings->now.blocks_downsample_hourly_only;
+    pthread_mutex_unlock(&cluster_settings->lock);
+    return is_hourly_only;
+}
+
 enum tide_err cluster_settings_config(struct cluster_settings *cluster_settings,
                                       struct tide_config *out, struct tide_diag *diag)
 {

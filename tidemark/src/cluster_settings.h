@@ -45,6 +45,7 @@ struct tide_limits *cluster_settings_limits(const struct cluster_settings *clust
 uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
                                            enum tide_signal_id signal);
 bool cluster_settings_downsamples(void *context);
+bool cluster_settings_downsamples_hourly_only(void *context);
 int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant);
 /* Implements tide_storage_options.oldest_exemplar. Unlike the above, it has no grace period. */
 int64_t cluster_settings_oldest_visible_exemplar(void *context, struct tide_slice tenant);

@@ -611,6 +611,10 @@ static const struct config_key keys[] = {
     {"blocks.downsample", CONFIG_BOOL, AT(blocks_downsample), "false", SHARED,
      .help = "Adds downsampled data at resolutions of 5 minutes and 1 hour to each two-week block "
              "range."},
+    {"blocks.downsample_hourly_only", CONFIG_BOOL, AT(blocks_downsample_hourly_only), NULL, SHARED,
+     .help = "Makes `blocks.downsample` add only the resolution of 1 hour. That of 5 minutes saves "
+             "little at scrape intervals of 30 s or more.",
+     .default_help = "`false`"},
     {"blocks.retention_5m", CONFIG_RETENTION, RETENTION(METRICS, rows_ms[0]), NULL,
      SHARED | CONFIG_ZERO_IS_UNLIMITED,
      .help = "How long data downsampled to 5 minutes is kept. 0 keeps it forever.",

@@ -40,7 +40,7 @@ struct arguments {
     struct tide_option_texts from, costs;
     struct tide_client_options client;
     const char *store, *prices, *workload, *costs_file, *bucket;
-    bool downsample, scraped, json, helm;
+    bool downsample, hourly_only, scraped, json, helm;
 };
 
 static enum tide_err read_json(const char *path, json_t **out, struct tide_diag *diag)
@@ -146,6 +146,9 @@ static enum tide_err check_arguments(const struct arguments *a, struct tide_diag
     if (!a->downsample && (a->row_retention_ms[0] > 0 || a->row_retention_ms[1] > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--retention-5m and --retention-1h need --downsample");
+    if (a->hourly_only && (!a->downsample || a->row_retention_ms[0] > 0))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--hourly-only needs --downsample, and excludes --retention-5m");
     if (a->replicas > 5 || a->replicas % 2 == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--replicas: must be 1, 3 or 5");
     if (a->shards > TIDE_SHARDS_MAX)
@@ -240,6 +243,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
          "Move older blocks from the disks to S3 (default: never)."},
         {"--downsample", TIDE_OPTION_FLAG, &a->downsample,
          "Add data downsampled to 5 minutes and 1 hour."},
+        {"--hourly-only", TIDE_OPTION_FLAG, &a->hourly_only, "Leave out the first of these."},
         {"--retention-5m DURATION", TIDE_OPTION_TEXT, &retention_5m,
          "Retention of the first (default: as samples)."},
         {"--retention-1h DURATION", TIDE_OPTION_TEXT, &retention_1h,
@@ -317,7 +321,8 @@ static enum tide_err find_history(const struct arguments *a, struct asked *asked
     load->s3 = strcmp(a->store, "s3") == 0;
     load->cold_after_s = (double)a->cold_after_ms / 1000;
     load->downsample = a->downsample;
-    for (int i = 0; a->downsample && i < CAPACITY_RESOLUTIONS; i++) {
+    load->first_resolution = a->hourly_only ? CAPACITY_RESOLUTIONS - 1 : 0;
+    for (int i = load->first_resolution; a->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         load->row_retention_s[i] =
             choose(seconds_of(a->row_retention_ms[i]), load->retention_s, &asked->row_retention[i]);
         kept_s = fmax(kept_s, load->row_retention_s[i]);

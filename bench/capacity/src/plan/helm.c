@@ -45,8 +45,11 @@ static void print_config(const struct answer *answer, const char *bucket)
     if (answer->asked->tenants >= TENANTS_DEFAULT)
         printf("  limits:\n    max_tenants: %u\n", 2 * answer->asked->tenants);
     if (load->downsample) {
-        print_duration("  blocks:\n    downsample: true\n    retention_5m",
-                       load->row_retention_s[0]);
+        printf("  blocks:\n    downsample: true\n");
+        if (load->first_resolution > 0)
+            printf("    downsample_hourly_only: true\n");
+        else
+            print_duration("    retention_5m", load->row_retention_s[0]);
         print_duration("    retention_1h", load->row_retention_s[1]);
     }
     if (load->cold_after_s > 0) {

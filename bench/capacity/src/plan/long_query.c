@@ -173,7 +173,7 @@ static double row_length_of(const struct capacity_load *load)
 {
     double kept_s = load->retention_s, row_s = 0;
 
-    for (int i = 0; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
+    for (int i = load->first_resolution; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         if (load->long_step_s >= WINDOW_ROWS_MIN * tide__capacity_row_lengths_s[i] ||
             kept_s < load->long_offset_s + load->long_range_s)
             row_s = tide__capacity_row_lengths_s[i];

@@ -99,6 +99,12 @@ static uint32_t shards_of(const struct capacity_load *load, const struct capacit
 
 /* ---- Blocks ---- */
 
+/* Returns how many downsampled blocks each merged block gets. */
+static double resolution_count(const struct capacity_load *load)
+{
+    return load->downsample ? CAPACITY_RESOLUTIONS - load->first_resolution : 0;
+}
+
 /* Returns at which rate blocks or downsampling intervals of a length get entries: each series has
  * one for each such length in which it has a sample. */
 static double entries_per_s(const struct capacity_load *load, double length_s)
@@ -164,7 +170,7 @@ static struct capacity_blocks blocks_of(const struct capacity_load *load, struct
 
     blocks.logs = bulk_blocks(&load->logs, costs->line_block_bytes);
     blocks.traces = bulk_blocks(&load->traces, costs->span_block_bytes);
-    for (int i = 0; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
+    for (int i = load->first_resolution; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         const double rows =
             entries_per_s(load, tide__capacity_row_lengths_s[i]) * costs->row_bytes +
             entries_per_s(load, merged_s) * costs->index_bytes;
@@ -230,7 +236,7 @@ static struct capacity_s3 s3_of(const struct capacity_load *load, struct deploym
 {
     const struct capacity_costs *costs = on.costs;
     const struct capacity_blocks blocks = blocks_of(load, on);
-    const double rows = load->downsample ? CAPACITY_RESOLUTIONS : 0;
+    const double rows = resolution_count(load);
     const double objects =
         on.shards * (1 / CAPACITY_FLUSH_S + 1 / DAY_S +
                      (1 + rows) / tide__capacity_merged_s(load, costs, on.shards));
@@ -255,7 +261,7 @@ static struct capacity_s3 cold_store_of(const struct capacity_load *load, struct
 {
     const struct capacity_load hot = hot_load(load);
     const struct capacity_blocks blocks = blocks_of(load, on);
-    const double objects = on.shards * (load->downsample ? 1 + CAPACITY_RESOLUTIONS : 1) /
+    const double objects = on.shards * (1 + resolution_count(load)) /
                            tide__capacity_merged_s(load, on.costs, on.shards);
     const double moved = (blocks.samples_bytes_per_day + blocks.rows_bytes_per_day) / DAY_S;
 
@@ -305,7 +311,7 @@ static double block_cores(const struct capacity_load *load, struct deployment on
     const struct capacity_costs *costs = on.costs;
     const double entries = entries_per_s(load, CAPACITY_FLUSH_S) + entries_per_s(load, DAY_S) +
                            entries_per_s(load, tide__capacity_merged_s(load, costs, on.shards)) *
-                               (1 + (load->downsample ? CAPACITY_RESOLUTIONS : 0));
+                               (1 + resolution_count(load));
 
     return samples_per_s(load) * (costs->block_cpu + (load->downsample ? costs->row_cpu : 0)) +
            entries * costs->index_cpu;

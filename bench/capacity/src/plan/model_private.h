@@ -50,6 +50,7 @@ struct capacity_load {
     double samples_read; /* By each query. */
     bool s3;             /* Blocks are stored there, and not on the disks of the replicas. */
     bool downsample;
+    int first_resolution; /* The index of the finest one that downsampling writes. */
     bool scraped; /* By Tidemark. Otherwise samples are pushed. */
     double row_retention_s[CAPACITY_RESOLUTIONS];
     /* The long query: a graph such as sum by (service) (rate(…)) over data that is stored. If it

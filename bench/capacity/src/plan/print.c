@@ -23,6 +23,8 @@ struct row {
     enum origin origin;
     bool is_guess; /* If it is assumed, it has a range. The others are settings or examples. */
 };
+/* Downsampled data that takes more than this share of the space of its samples gets a warning. */
+#define POOR_DOWNSAMPLING_SHARE 0.5
 #define METRIC_ROWS 17
 #define HISTOGRAM_ROWS 2
 #define BULK_ROWS 3
@@ -79,11 +81,12 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
          asked->traces_retention, false},
         {"spans scanned a second", "spansScannedPerSecond", load->traces.scanned_per_day / 86400,
          ROW_COUNT, asked->spans_scanned, true}};
-    size_t count = load->series == 0  ? 0
-                   : load->downsample ? METRIC_ROWS
-                                      : METRIC_ROWS - CAPACITY_RESOLUTIONS;
+    const struct row *const retentions = &all[METRIC_ROWS - CAPACITY_RESOLUTIONS];
+    size_t count = load->series == 0 ? 0 : METRIC_ROWS - CAPACITY_RESOLUTIONS;
 
     memcpy(rows, all, sizeof(all));
+    for (int i = load->first_resolution; count > 0 && load->downsample && i < CAPACITY_RESOLUTIONS; i++)
+        rows[count++] = retentions[i];
     memcpy(&rows[count], histograms, sizeof(histograms));
     count += load->histograms > 0 ? HISTOGRAM_ROWS : 0;
     memcpy(&rows[count], logs, sizeof(logs));
@@ -296,6 +299,11 @@ static void print_parts(const struct answer *answer)
         printf(", downsampled %s (%s a day)", bytes_text(blocks->rows_bytes, a),
                bytes_text(blocks->rows_bytes_per_day, b));
     printf(". Compaction needs %s on each node.\n", bytes_text(plan->normal.compaction_bytes, a));
+    if (answer->asked->load.downsample && answer->asked->load.first_resolution == 0 &&
+        blocks->rows_bytes_per_day > POOR_DOWNSAMPLING_SHARE * blocks->samples_bytes_per_day)
+        printf("Warning: downsampling saves little at this interval: a day of it takes %.0f %% of a "
+               "day of samples.\nConsider --hourly-only.\n",
+               100 * blocks->rows_bytes_per_day / blocks->samples_bytes_per_day);
     print_size(answer, "a value", CAPACITY_COST_INDEX(block_bytes));
     if (answer->asked->load.histograms > 0)
         print_size(answer, "a bucket", CAPACITY_COST_INDEX(bucket_block_bytes));

@@ -45,6 +45,8 @@ struct tide_compactor_options {
     /* Returns whether to downsample completed block ranges. The result may change. NULL means no.
      * Threads: called from any thread. */
     bool (*downsamples)(void *context);
+    /* Returns whether downsampling writes only the coarsest resolution. The same rules apply. */
+    bool (*downsamples_hourly_only)(void *context);
     /* Returns a shard's part of the size limit for a tenant's blocks of a signal. 0 means no limit.
      * Merges create blocks of at most an eighth of it, so that little is dropped at once. NULL
      * means that no tenant has a limit. Threads: called from any thread. */

@@ -1,6 +1,7 @@
 /* Merges the series of blocks into one block for each block range, or downsamples a block. */
 #include "input_blocks_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -272,8 +273,10 @@ static int64_t slice_choose(const struct compaction *c)
 /* Returns the resolution of part i, or 0 if it is raw. */
 static int64_t resolution_of(const struct compaction *c, size_t i)
 {
-    return c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? tide_resolutions_ms[i]
-                                                      : c->input.resolution_ms;
+    if (c->job->kind != TIDE_COMPACTION_DOWNSAMPLE)
+        return c->input.resolution_ms;
+    TIDE_ASSERT(c->job->first_resolution + i < TIDE_RESOLUTIONS);
+    return tide_resolutions_ms[c->job->first_resolution + i];
 }
 
 static void options_init(const struct compaction *c, size_t i,
@@ -437,7 +440,7 @@ static enum tide_err pass_run(struct compaction *c, struct pass *pass, bool is_l
 
 static enum tide_err write_parts(struct compaction *c, struct tide_diag *diag)
 {
-    size_t count = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? TIDE_RESOLUTIONS : 1;
+    size_t count = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? TIDE_RESOLUTIONS - c->job->first_resolution : 1;
     enum tide_err err = TIDE_OK;
 
     if (resolution_of(c, 0) == 0) {

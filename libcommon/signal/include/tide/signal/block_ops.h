@@ -52,7 +52,8 @@ enum tide_compaction_kind {
     /* Does the same with a single block, but only if a tombstone hides some of its data. */
     TIDE_COMPACTION_ERASE,
     /* Writes a block for each of the signal's resolutions from a single raw block, the finest
-     * first. They have the time range of that block. */
+     * first, beginning with tide_compaction.first_resolution. They have the time range of that
+     * block. */
     TIDE_COMPACTION_DOWNSAMPLE
 };
 
@@ -77,6 +78,7 @@ struct tide_conflicts {
 
 struct tide_compaction {
     enum tide_compaction_kind kind;
+    uint32_t first_resolution;     /* For downsampling: an index into tide_resolutions_ms. */
     struct tide_block_input input; /* Blocks of one shard. */
     struct tide_block_output output;
     uint64_t memory_bytes;            /* Approximate memory limit. */

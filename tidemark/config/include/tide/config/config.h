@@ -119,7 +119,7 @@ struct tide_config {
     int64_t blocks_flush_delay_ms;
     uint64_t blocks_cache_bytes_max, blocks_compaction_bytes_per_s;
     uint32_t blocks_compaction_concurrency;
-    bool blocks_downsample;
+    bool blocks_downsample, blocks_downsample_hourly_only;
     bool blocks_read_only;
     bool blocks_require_history;
     bool blocks_disk_cache_is_default; /* Derived: the next key is not given. */
