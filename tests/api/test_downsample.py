@@ -251,7 +251,9 @@ class Downsample(unittest.TestCase):
 
     def test_hourly_data_can_be_kept_alone(self):
         """Without the key, the dense block range would get 5-minute data. The sparse one has a sample every hour."""
-        config = "shards: 1\nretention: %s\nblocks: {downsample: true, downsample_hourly_only: true, retention_1h: 0s}\n"
+        config = (
+            "shards: 1\nretention: %s\nblocks: {downsample: true, downsample_hourly_only: true, retention_1h: 0s}\n"
+        )
         tide, rng = self.start(config % "0s"), random.Random(3)
         for start, step, count in (self.first, 5000, 3000), (self.end - BLOCK_RANGE, 60 * STEP, 300):
             for i in range(10):
@@ -382,13 +384,13 @@ class Downsample(unittest.TestCase):
 
     def test_a_window_shorter_than_a_row_gets_a_warning(self):
         tide, noon = self.only_rows("retention_1h: 0s"), self.first + DAY // 2
-        for query in (
-            "sum(sum_over_time(theirs[5m]))",
-            "sum(count_over_time(theirs[59m]))",
-            "max(max_over_time(theirs[1m]))",
+        for query, expected in (
+            ("sum(sum_over_time(theirs[5m]))", 8 * 5),
+            ("sum(count_over_time(theirs[59m]))", 8 * 59),
+            ("sum(max_over_time(theirs[1m]))", 8),
         ):
             value, warnings = self.instant(tide, query, noon)
-            self.assertEqual((value, len(warnings)), (None, 1), query)
+            self.assertEqual((value, len(warnings)), (expected, 1), query)
             self.assertIn("resolution of 1h", warnings[0])
         self.assertEqual(self.instant(tide, "sum(sum_over_time(theirs[1h]))", noon), (8 * 60, []))
         self.assertEqual(self.instant(tide, "sum(sum_over_time(others[5m]))", noon), (None, []))

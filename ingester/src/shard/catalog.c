@@ -1010,9 +1010,14 @@ static void list_tombstones(const struct catalog *blocks, const struct catalog_f
 {
     for (size_t i = 0; i < blocks->tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &blocks->tombstones[i]->tombstone;
+        /* A deletion hides whole downsampling intervals, which may reach into the range. */
+        const int64_t margin_ms =
+            tombstone->signal == TIDE_SIGNAL_METRICS && tombstone->step_ms == 0 ? RESOLUTION_MS_MAX
+                                                                                : 0;
 
-        if ((tombstone->step_ms > 0 ? overwrites : others) && tombstone->min_ms <= filter->max_ms &&
-            tombstone->max_ms >= filter->min_ms &&
+        if ((tombstone->step_ms > 0 ? overwrites : others) &&
+            tombstone->min_ms <= tide_saturating_add(filter->max_ms, margin_ms) &&
+            tombstone->max_ms >= tide_saturating_add(filter->min_ms, -margin_ms) &&
             tide__catalog_filter_has(filter, tombstone->signal, tombstone->tenant))
             sink->tombstone(sink->context, tombstone);
     }

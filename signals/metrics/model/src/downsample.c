@@ -2,6 +2,16 @@
 
 #define DAY_MS INT64_C(86400000)
 
+const char *tide_downsample_aggregate_name(enum tide_downsample_aggregate aggregate)
+{
+    static const char *const names[TIDE_DOWNSAMPLE_AGGREGATES] = {
+        [TIDE_DOWNSAMPLE_LAST] = "last",     [TIDE_DOWNSAMPLE_FIRST] = "first",
+        [TIDE_DOWNSAMPLE_RESETS] = "resets", [TIDE_DOWNSAMPLE_MIN] = "min",
+        [TIDE_DOWNSAMPLE_MAX] = "max",       [TIDE_DOWNSAMPLE_SUM] = "sum"};
+
+    return names[aggregate];
+}
+
 int64_t tide_downsample_interval_end(int64_t ts_ms, int64_t resolution_ms)
 {
     const int64_t over = ts_ms % resolution_ms;

@@ -31,7 +31,7 @@ struct tide__set_entry {
     int64_t mint_ms;
     int64_t maxt_ms;
     struct tide_downsample_hints downsample;
-    int64_t too_coarse_ms; /* See struct tide_downsample_hints. */
+    unsigned too_coarse; /* See struct tide_downsample_hints. */
     struct tide_series_set *set;
     struct tide__set_entry *next;
 };

@@ -1,6 +1,7 @@
 /* Copies the blocks and tombstones of a selection from a catalog. */
 #include "storage_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 void tide__block_list_deinit(struct tide__block_list *list)
@@ -26,6 +27,9 @@ static void take_block(void *context, const struct tide_block_entry *block)
     char *name;
 
     if (!is_wanted(list, block->tenant, block->min_ms, block->max_ms))
+        return;
+    if (list->downsample.is_exact &&
+        tide_level_resolution_ms(block->level) != list->downsample.resolution_max_ms)
         return;
     list->err = tide_mem_grow((void **)&list->blocks, &list->block_capacity, list->block_count + 1,
                               sizeof(*list->blocks));
@@ -64,8 +68,11 @@ static bool is_for_others(const struct tide__block_list *list,
 static void take_tombstone(void *context, const struct tide_tombstone *tombstone)
 {
     struct tide__block_list *list = context;
+    /* A deletion hides whole intervals of downsampled data, which may reach into the range. */
+    const int64_t margin_ms = tombstone->step_ms == 0 ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
 
-    if (!is_wanted(list, tombstone->tenant, tombstone->min_ms, tombstone->max_ms) ||
+    if (!is_wanted(list, tombstone->tenant, tide_saturating_add(tombstone->min_ms, -margin_ms),
+                   tide_saturating_add(tombstone->max_ms, margin_ms)) ||
         is_for_others(list, tombstone))
         return;
     list->err = tide_mem_grow((void **)&list->tombstones, &list->tombstone_capacity,

@@ -86,7 +86,7 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
     if (err != TIDE_OK)
         return err;
     out->by_labels = select->any_order;
-    if (resolution_ms > 0 && select->downsample.windows.count > 0)
+    if (resolution_ms > 0 && tide_downsampled_is_interpolated(&select->downsample, resolution_ms))
         return tide_downsampled_interpolated_set(set, resolution_ms, &select->downsample, a->limits,
                                                  &out->set);
     if (resolution_ms > 0)
@@ -134,9 +134,13 @@ static unsigned aggregates_of(const struct tide_select *select,
                               const struct tide_block_entry *entry)
 {
     const struct tide_downsample_hints *use = &select->downsample;
+    const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
 
-    if (tide_level_resolution_ms(entry->level) == 0 || select->present || use->windows.count > 0)
+    if (resolution_ms == 0 || select->present ||
+        tide_downsampled_is_interpolated(use, resolution_ms))
         return 1;
+    if (use->windows.count > 0) /* The stored resets are no samples that a window could use. */
+        return use->aggregates & ~TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS);
     if (use->aggregates != 0)
         return use->aggregates;
     return TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
@@ -159,23 +163,17 @@ static bool has_finer_resolution(const struct tide__block_list *list,
     return false;
 }
 
-/* Returns whether the reader can use an aggregate of block i, and reports a resolution that is
- * coarser than its windows. The first and the last sample of an interval are real ones, which fit
- * into any window. */
-static bool fits_windows(const struct tide__block_list *list, size_t i,
-                         const struct tide_merge_input *input,
-                         enum tide_downsample_aggregate aggregate)
+/* Reports the resolution of an input of block i if it is too coarse for the reader's windows. */
+static void report_too_coarse(const struct tide__block_list *list, size_t i,
+                              const struct tide_merge_input *input)
 {
     const struct tide_downsample_hints *use = &list->downsample;
 
-    if (use->window_ms == 0 || input->resolution_ms <= use->window_ms ||
-        input->resolution_ms <= use->resolution_max_ms || input->set->count == 0)
-        return true;
-    if (use->too_coarse_ms != NULL && input->resolution_ms > *use->too_coarse_ms &&
-        !has_finer_resolution(list, &list->blocks[i]))
-        *use->too_coarse_ms = input->resolution_ms;
-    return aggregate != TIDE_DOWNSAMPLE_MIN && aggregate != TIDE_DOWNSAMPLE_MAX &&
-           aggregate != TIDE_DOWNSAMPLE_SUM;
+    for (size_t k = 0; use->too_coarse != NULL && k < TIDE_RESOLUTIONS; k++)
+        if (input->resolution_ms == tide_resolutions_ms[k] && input->set->count > 0 &&
+            tide_downsampled_is_too_coarse(use, input->resolution_ms) &&
+            !has_finer_resolution(list, &list->blocks[i]))
+            *use->too_coarse |= 1u << k;
 }
 
 /* ---- All blocks ---- */
@@ -266,26 +264,18 @@ static enum tide_err block_select(void *context, size_t i)
     return err;
 }
 
-/* Moves the inputs that the reader can use to the front, and frees the others. Returns their
- * number. */
+/* Moves the inputs that have a set to the front. Returns their number. */
 static size_t inputs_gather(struct selection *s)
 {
     const struct tide__block_list *list = &s->query.list;
     size_t count = 0;
 
     for (size_t i = 0; i < list->block_count; i++) {
-        const unsigned aggregates = aggregates_of(&s->select, &list->blocks[i]);
-        struct tide_merge_input *input = &s->inputs[s->blocks[i].first];
-
-        for (unsigned aggregate = 0; aggregate < TIDE_DOWNSAMPLE_AGGREGATES; aggregate++) {
-            if ((aggregates & TIDE_DOWNSAMPLE_BIT(aggregate)) == 0)
+        for (size_t k = s->blocks[i].first; k < s->blocks[i + 1].first; k++) {
+            if (s->inputs[k].set == NULL)
                 continue;
-            if (input->set != NULL &&
-                !fits_windows(list, i, input, (enum tide_downsample_aggregate)aggregate))
-                input_free(input);
-            if (input->set != NULL)
-                s->inputs[count++] = *input;
-            input++;
+            report_too_coarse(list, i, &s->inputs[k]);
+            s->inputs[count++] = s->inputs[k];
         }
     }
     return count;
@@ -334,8 +324,11 @@ static enum tide_err select_all(struct selection *s, struct tide_series_set *rec
         recent->ops->free(recent);
         return err;
     }
-    s->inputs[count++] =
-        (struct tide_merge_input){.set = recent, .shard = TIDE__RECENT_SHARD, .present = true};
+    if (s->select.downsample.is_exact && s->select.downsample.resolution_max_ms > 0)
+        recent->ops->free(recent); /* Heads have only raw samples. */
+    else
+        s->inputs[count++] =
+            (struct tide_merge_input){.set = recent, .shard = TIDE__RECENT_SHARD, .present = true};
     err = tide_merge_sets(&options, s->inputs, count, &set);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "selecting series: %s", tide_err_text(err));

@@ -35,6 +35,13 @@ enum tide_err tide_histograms_interpolate(const struct tide_histogram *before,
                                                                          : TIDE_ERR_NO_MEMORY;
 }
 
+enum tide_err tide_histograms_divide(const struct tide_histogram *h, double divisor,
+                                     struct tide_arena *arena, const struct tide_histogram **out)
+{
+    *out = tide__hist_divide(h, divisor, arena);
+    return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
 bool tide_histograms_is_reset(const struct tide_histogram *before,
                               const struct tide_histogram *after, struct tide_arena *scratch)
 {

@@ -2,7 +2,9 @@
  * the enclosing function needs.
  * If the windows are aligned to the downsampling intervals, the result is the same as with raw
  * samples. Otherwise a window is off by less than one interval at each end. That is accepted only
- * if the window is much longer than the resolution. */
+ * if the window is much longer than the resolution.
+ * Where no raw samples are left, the source estimates those that the windows need, so nothing else
+ * in the engine knows the resolution: docs/design/downsampling.md. */
 #include "stream_private.h"
 
 /* Minimum number of downsampling intervals in a window that is not aligned with them. */
@@ -13,37 +15,51 @@
 
 struct need {
     unsigned aggregates;
+    enum tide_downsample_need samples;
     /* Downsampled data gives the same result as raw samples. If false, it is used only where no raw
      * samples are left. */
     bool answered;
-    bool interpolates; /* See tide_downsample_hints.windows. */
 };
 
 static struct need need_of(const struct tide__stream *stream)
 {
     const unsigned edges =
         TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
+    const unsigned counter = edges | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS);
+    const struct tide_fn_properties *function;
 
+    if (stream->kind != TIDE__STREAM_RANGE && stream->smoothed)
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_SLOPES, false};
     if (stream->kind != TIDE__STREAM_RANGE)
-        return (struct need){edges, !stream->smoothed, false};
-    switch (tide_call_properties(stream->call.expr)->reads) {
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_ENDS, true};
+    function = tide_call_properties(stream->call.expr);
+    switch (function->reads) {
     case TIDE_READS_COUNTER:
-        return (struct need){edges | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS), !stream->extended,
-                             true};
+        return (struct need){counter, TIDE_DOWNSAMPLE_NEEDS_GROWTH, !stream->extended};
     case TIDE_READS_DIFFERENCE:
-        return (struct need){edges, !stream->extended, true};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_GROWTH, !stream->extended};
     case TIDE_READS_ENDS:
     case TIDE_READS_END_TIMES:
-        return (struct need){edges, true, false};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_ENDS, true};
     case TIDE_READS_MIN:
-        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN), true, false};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN), TIDE_DOWNSAMPLE_NEEDS_VALUES,
+                             true};
     case TIDE_READS_MAX:
-        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX), true, false};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX), TIDE_DOWNSAMPLE_NEEDS_VALUES,
+                             true};
     case TIDE_READS_SUM:
     case TIDE_READS_COUNT:
-        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM), true, false};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM), TIDE_DOWNSAMPLE_NEEDS_VALUES,
+                             true};
+    case TIDE_READS_RESETS:
+        return (struct need){counter, TIDE_DOWNSAMPLE_NEEDS_SLOPES, false};
+    case TIDE_READS_SAMPLES:
+        /* A function that counts changes would count each interpolated sample. */
+        if (function->trend != TIDE_TREND_COUNTS)
+            return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_SLOPES, false};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_VALUES, false};
     default:
-        return (struct need){edges, false, false};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_VALUES, false};
     }
 }
 
@@ -58,15 +74,16 @@ static bool all_multiples(const int64_t *times_ms, size_t count, int64_t resolut
 struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *stream)
 {
     const struct need need = need_of(stream);
-    struct tide_downsample_hints use = {.aggregates = need.aggregates,
-                                        .window_ms = stream->kind == TIDE__STREAM_RANGE
-                                                         ? stream->range_ms
-                                                         : stream->eval->lookback_ms};
+    const bool is_range = stream->kind == TIDE__STREAM_RANGE;
+    /* For an instant selector, only the samples next to the end of its lookback matter. */
+    struct tide_downsample_hints use = {
+        .aggregates = need.aggregates,
+        .windows = {.start_ms = is_range ? stream->start_ms : stream->end_ms,
+                    .end_ms = stream->end_ms,
+                    .count = stream->grid->step_count},
+        .need = need.samples,
+        .window_ms = stream->range_ms};
 
-    if (need.interpolates)
-        use.windows = (struct tide_window_edges){.start_ms = stream->start_ms,
-                                                 .end_ms = stream->end_ms,
-                                                 .count = stream->grid->step_count};
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
         const int64_t resolution_ms = tide_resolutions_ms[i];
         const bool edges = all_multiples(stream->end_ms, stream->grid->step_count, resolution_ms);
@@ -74,9 +91,9 @@ struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *s
             edges && all_multiples(stream->start_ms, stream->grid->step_count, resolution_ms);
         bool may;
 
-        if (stream->kind != TIDE__STREAM_RANGE) /* Only the last sample before the end matters. */
+        if (!is_range)
             may = edges;
-        else if (need.interpolates)
+        else if (need.samples == TIDE_DOWNSAMPLE_NEEDS_GROWTH)
             may = stream->range_ms / resolution_ms >= ROWS_MIN_INTERPOLATED;
         else
             may = aligned || stream->range_ms / resolution_ms >= ROWS_MIN;

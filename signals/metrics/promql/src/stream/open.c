@@ -46,27 +46,34 @@ static bool is_same_use(struct tide_downsample_hints a, struct tide_downsample_h
 {
     /* Steps are evenly spaced, so the first window and their number tell all windows in a range. */
     return a.aggregates == b.aggregates && a.resolution_max_ms == b.resolution_max_ms &&
-           a.window_ms == b.window_ms && a.windows.count == b.windows.count &&
-           (a.windows.count == 0 || a.windows.end_ms[0] == b.windows.end_ms[0]);
+           a.need == b.need && a.window_ms == b.window_ms && a.windows.count == b.windows.count &&
+           (a.windows.count == 0 || (a.windows.start_ms[0] == b.windows.start_ms[0] &&
+                                     a.windows.end_ms[0] == b.windows.end_ms[0]));
 }
 
-/* Warns if some series have only rows that are longer than the window. */
+/* Warns of each resolution that is too coarse for the windows of some series. So the warnings are
+ * the same whether these series are selected together or on several ingesters. */
 static void warn_resolution(struct tide__eval *eval, const struct tide_expr *selector,
                             const struct tide__set_entry *entry)
 {
-    char window[65], row[65];
+    const bool is_linear = entry->downsample.need == TIDE_DOWNSAMPLE_NEEDS_GROWTH ||
+                           entry->downsample.need == TIDE_DOWNSAMPLE_NEEDS_SLOPES;
+    char window[65], resolution[65];
 
-    if (entry->too_coarse_ms == 0)
-        return;
-    window[tide_duration_format(entry->downsample.window_ms, window)] = '\0';
-    row[tide_duration_format(entry->too_coarse_ms, row)] = '\0';
-    eval->reads_downsampled =
-        true; /* The warning belongs to no single step, so the result is not kept. */
-    tide__annotate(eval, false, selector->pos,
-                   "only downsampled data with a resolution of %s is available for part of this "
-                   "time range; the window of %s is shorter, so the result %s",
-                   row, window,
-                   entry->downsample.windows.count > 0 ? "is interpolated" : "has gaps");
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
+        if ((entry->too_coarse & 1u << i) == 0)
+            continue;
+        window[tide_duration_format(entry->downsample.window_ms, window)] = '\0';
+        resolution[tide_duration_format(tide_resolutions_ms[i], resolution)] = '\0';
+        /* The warning belongs to no single step, so the result is not kept. */
+        eval->reads_downsampled = true;
+        tide__annotate(
+            eval, false, selector->pos,
+            "only downsampled data with a resolution of %s is available for part of this "
+            "time range; the window of %s is too short for it, so %s",
+            resolution, window,
+            is_linear ? "the result is interpolated" : "it is widened to whole intervals");
+    }
 }
 
 /* Fails the query with an error of its source. `counted` names the limit that the source checks
@@ -121,8 +128,8 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     entry = tide__eval_alloc(eval, sizeof(*entry));
     if (entry == NULL)
         return tide__eval_no_memory(eval);
-    entry->too_coarse_ms = 0;
-    select.downsample.too_coarse_ms = &entry->too_coarse_ms;
+    entry->too_coarse = 0;
+    select.downsample.too_coarse = &entry->too_coarse;
     err = tide__optimized_select(eval, expr, &select, &entry->set, &diag);
     if (err != TIDE_OK)
         return source_failed(eval, err, &diag, "series");

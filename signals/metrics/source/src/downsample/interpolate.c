@@ -1,8 +1,16 @@
-/* Restores from the aggregates of a series what rate(), increase() and delta() need of its raw
- * samples: those next to the edges of each window, and how many lie between them. The samples of an
- * interval are assumed to be evenly spaced between its first and its last one, and to change
- * linearly between those that are known. Nothing is assumed outside of these two, so a series that
- * begins or ends is extrapolated as far as its raw samples were. */
+/* Estimates from the aggregates of a series the raw samples that the windows of a reader need.
+ *
+ * The samples of an interval are assumed to be evenly spaced between its first and its last one,
+ * whose times are known, as is their number. Nothing is assumed outside of these two, so a series
+ * begins and ends when its raw samples did. The values depend on the reader's need:
+ *
+ *     growth, slopes   They change linearly between those that are known.
+ *     ends, values     They repeat the last one that is known. A gauge such as `up` must not get
+ *                      values that it never had.
+ *     an aggregate     All have the minimum, the maximum or the mean of their interval.
+ *
+ * The k-th sample of an interval depends only on that interval. The windows merely decide which
+ * samples are put: those next to their edges, or all within them. */
 #include "downsample_private.h"
 
 #include "tide/base/assert.h"
@@ -29,6 +37,7 @@ struct interpolator {
     const struct tide__interpolation *options;
     struct tide_arena *arena;
     struct cursor lasts, firsts, resets, sums;
+    struct cursor aggregate;     /* That of options->values_from, unless that is LAST. */
     size_t next_start, next_end; /* The first edges of windows that have not been passed. */
     struct point previous;       /* The last point that was put. */
     /* The result. */
@@ -38,6 +47,12 @@ struct interpolator {
     size_t count, capacity;
     enum tide_err err;
 };
+
+static bool needs_all(const struct interpolator *p)
+{
+    return p->options->need == TIDE_DOWNSAMPLE_NEEDS_VALUES ||
+           p->options->need == TIDE_DOWNSAMPLE_NEEDS_SLOPES;
+}
 
 /* ---- Points ---- */
 
@@ -51,9 +66,45 @@ static struct point point_at(const struct cursor *c, size_t i)
                           .histogram = s->histograms == NULL ? NULL : s->histograms[i]};
 }
 
+/* Returns a column with the new capacity, and the items of the old one, which may be NULL. */
+static void *column_new(struct interpolator *p, const void *old, size_t item_bytes)
+{
+    void *column = tide_arena_alloc(p->arena, p->capacity * item_bytes);
+
+    if (column == NULL)
+        p->err = TIDE_ERR_NO_MEMORY;
+    else if (old != NULL)
+        memcpy(column, old, p->count * item_bytes);
+    return column;
+}
+
+/* Doubles the capacity. Only readers of all samples need more than result_begin() allocates. */
+static void result_grow(struct interpolator *p)
+{
+    const uint64_t bytes_max = p->options->arena_bytes_max;
+
+    TIDE_ASSERT(needs_all(p));
+    if (bytes_max > 0 && tide_arena_bytes(p->arena) > bytes_max) {
+        p->err = TIDE_ERR_LIMIT;
+        return;
+    }
+    p->capacity *= 2;
+    p->times_ms = column_new(p, p->times_ms, sizeof(*p->times_ms));
+    p->values = column_new(p, p->values, sizeof(*p->values));
+    if (p->histograms != NULL)
+        p->histograms = column_new(p, p->histograms, sizeof(struct tide_histogram *));
+    if (p->starts_ms != NULL)
+        p->starts_ms = column_new(p, p->starts_ms, sizeof(*p->starts_ms));
+}
+
 static void put(struct interpolator *p, const struct point *point)
 {
-    if (point->ts_ms >= p->options->mint_ms && point->ts_ms <= p->options->maxt_ms) {
+    const bool is_wanted =
+        point->ts_ms >= p->options->mint_ms && point->ts_ms <= p->options->maxt_ms;
+
+    if (p->err == TIDE_OK && is_wanted && p->count == p->capacity)
+        result_grow(p);
+    if (p->err == TIDE_OK && is_wanted) {
         TIDE_ASSERT(p->count < p->capacity);
         p->times_ms[p->count] = point->ts_ms;
         p->values[p->count] = point->value;
@@ -61,7 +112,9 @@ static void put(struct interpolator *p, const struct point *point)
             p->histograms[p->count] = point->histogram;
         if (p->starts_ms != NULL)
             p->starts_ms[p->count] = point->start_ms;
-        p->omitted[p->count++] = point->index - p->previous.index - 1;
+        if (p->omitted != NULL)
+            p->omitted[p->count] = point->index - p->previous.index - 1;
+        p->count++;
     }
     p->previous = *point;
 }
@@ -93,43 +146,93 @@ static bool is_continuous(const struct interpolator *p, const struct point *a,
                                 : !tide_histograms_is_reset(a->histogram, b->histogram, p->arena);
 }
 
-/* Puts the k-th raw sample after a, if it lies before b and has not been put. */
-static void put_between(struct interpolator *p, const struct point *a, const struct point *b,
-                        int64_t k)
+/* The raw samples between two points of an interval. */
+struct line {
+    struct point from, to;
+    bool is_flat; /* They repeat the value of `from`. */
+};
+
+/* Returns the number of the last raw sample up to a time, counted from the start of the line. */
+static int64_t line_index(const struct line *line, int64_t ts_ms)
 {
+    const int64_t within_ms = tide_max_i64(line->from.ts_ms, tide_min_i64(ts_ms, line->to.ts_ms));
+
+    return (within_ms - line->from.ts_ms) * (line->to.index - line->from.index) /
+           (line->to.ts_ms - line->from.ts_ms);
+}
+
+/* Puts the k-th raw sample of a line, if it lies before its end and has not been put. */
+static void put_between(struct interpolator *p, const struct line *line, int64_t k)
+{
+    const struct point *a = &line->from, *b = &line->to;
     const int64_t steps = b->index - a->index;
     const double part = (double)k / (double)steps;
-    struct point point = {.ts_ms = a->ts_ms + ((b->ts_ms - a->ts_ms) * k + steps - 1) / steps,
-                          .start_ms = a->start_ms,
-                          .value = a->value + (b->value - a->value) * part,
-                          .index = a->index + k};
+    struct point point = *a;
 
+    point.ts_ms += ((b->ts_ms - a->ts_ms) * k + steps - 1) / steps;
+    point.index += k;
     if (p->err != TIDE_OK || point.ts_ms <= p->previous.ts_ms || point.ts_ms >= b->ts_ms)
         return;
-    if (a->histogram != NULL)
+    if (!line->is_flat && a->histogram == NULL)
+        point.value += (b->value - a->value) * part;
+    else if (!line->is_flat)
         p->err = tide_histograms_interpolate(a->histogram, b->histogram, part, p->arena,
                                              &point.histogram);
     if (a->histogram == NULL || point.histogram != NULL)
         put(p, &point);
 }
 
-/* Puts a later point of the same interval, after the samples on both sides of each edge before
- * it. */
-static void put_line_to(struct interpolator *p, const struct point *b)
+/* Puts the samples on both sides of each edge. */
+static void put_at_edges(struct interpolator *p, const struct line *line)
 {
-    const struct point a = p->previous;
-    const int64_t steps = b->index - a.index;
-    int64_t edge_ms = edge_from(p, a.ts_ms);
-
-    if (edge_ms < b->ts_ms && steps > 1 && is_continuous(p, &a, b)) {
-        for (; edge_ms < b->ts_ms; edge_ms = edge_from(p, edge_ms + 1)) {
-            const int64_t k = (edge_ms - a.ts_ms) * steps / (b->ts_ms - a.ts_ms);
-
-            put_between(p, &a, b, k);
-            put_between(p, &a, b, k + 1);
-        }
+    for (int64_t edge_ms = edge_from(p, line->from.ts_ms); edge_ms < line->to.ts_ms;
+         edge_ms = edge_from(p, edge_ms + 1)) {
+        put_between(p, line, line_index(line, edge_ms));
+        put_between(p, line, line_index(line, edge_ms) + 1);
     }
-    put(p, b);
+}
+
+/* Puts the samples in each window, and the next one on each side. */
+static void put_in_windows(struct interpolator *p, const struct line *line)
+{
+    const struct tide_window_edges *w = p->options->windows;
+    int64_t k = 1;
+
+    for (size_t i = p->next_end; i < w->count && w->start_ms[i] < line->to.ts_ms; i++) {
+        const int64_t last = line_index(line, w->end_ms[i]) + 1;
+
+        for (k = tide_max_i64(k, line_index(line, w->start_ms[i])); k <= last && p->err == TIDE_OK;
+             k++)
+            put_between(p, line, k);
+    }
+}
+
+/* Returns whether any sample from one time to another may be needed. min_ms must not decrease. */
+static bool is_needed(struct interpolator *p, int64_t min_ms, int64_t max_ms)
+{
+    const struct tide_window_edges *w = p->options->windows;
+    const bool has_edge = edge_from(p, min_ms) < max_ms;
+
+    return has_edge ||
+           (needs_all(p) && p->next_end < w->count && w->start_ms[p->next_end] < max_ms);
+}
+
+/* Puts a later point of the same interval, after the samples before it that are needed. */
+static void put_line_to(struct interpolator *p, const struct point *to)
+{
+    const enum tide_downsample_need need = p->options->need;
+    struct line line = {p->previous, *to, true};
+
+    if (to->index - line.from.index > 1 && line.from.ts_ms < to->ts_ms &&
+        is_needed(p, line.from.ts_ms, to->ts_ms)) {
+        if (need == TIDE_DOWNSAMPLE_NEEDS_GROWTH || need == TIDE_DOWNSAMPLE_NEEDS_SLOPES)
+            line.is_flat = !is_continuous(p, &line.from, to);
+        if (needs_all(p))
+            put_in_windows(p, &line);
+        else if (need == TIDE_DOWNSAMPLE_NEEDS_ENDS || !line.is_flat)
+            put_at_edges(p, &line);
+    }
+    put(p, to);
 }
 
 /* ---- Counter resets ---- */
@@ -147,9 +250,14 @@ static void put_summed_resets(struct interpolator *p, const struct point *first,
     const int64_t index =
         (int64_t)fmin(fmax(part * (double)last->index, 1), (double)(last->index - 1));
     const int64_t ts_ms = first->ts_ms + tide_max_i64(length_ms * index / last->index, 2);
+    const struct point zero = {ts_ms, last->start_ms, 0, NULL, index};
 
     put_line_to(p, &(struct point){ts_ms - 1, first->start_ms, lost, NULL, index});
-    put_line_to(p, &(struct point){ts_ms, last->start_ms, 0, NULL, index});
+    /* The 0 is no raw sample, and would be a slope of 0. The next sample shows the reset, too. */
+    if (needs_all(p))
+        p->previous = zero;
+    else
+        put_line_to(p, &zero);
 }
 
 /* Returns whether the resets of an interval are stored as a sum, and not as samples. */
@@ -198,18 +306,48 @@ static void cursor_advance(struct cursor *c, int64_t end_ms)
         c->end++;
 }
 
+static bool is_stale(const struct point *point)
+{
+    return point->histogram != NULL ? tide_histogram_is_stale(point->histogram)
+                                    : tide_value_is_stale(point->value);
+}
+
+/* Gives the first and last point of an interval the value of the aggregate that is read. Returns
+ * false if it has none: histograms have no minimum. Of several sums, the last one counts. */
+static bool take_aggregate(struct interpolator *p, struct point *first, struct point *last)
+{
+    struct point aggregate;
+
+    if (p->aggregate.at == p->aggregate.end)
+        return false;
+    aggregate = point_at(&p->aggregate, p->aggregate.end - 1);
+    if (p->options->values_from == TIDE_DOWNSAMPLE_SUM) {
+        const double count = fmax(tide_downsample_count(aggregate.start_ms), 1);
+
+        aggregate.value /= count;
+        if (aggregate.histogram != NULL)
+            p->err =
+                tide_histograms_divide(aggregate.histogram, count, p->arena, &aggregate.histogram);
+    }
+    first->value = last->value = aggregate.value;
+    first->histogram = last->histogram = aggregate.histogram;
+    return p->err == TIDE_OK;
+}
+
+/* Puts the samples of the current interval, but no stale marker. */
 static void put_interval(struct interpolator *p)
 {
     struct point first, last = point_at(&p->lasts, p->lasts.at);
     double count = 0;
 
-    if (last.histogram != NULL ? tide_histogram_is_stale(last.histogram)
-                               : tide_value_is_stale(last.value))
+    if (is_stale(&last))
         return;
     first = p->firsts.at < p->firsts.end ? point_at(&p->firsts, p->firsts.at) : last;
     /* Only a block that another program has written can have it outside of the interval. */
     if (first.ts_ms > last.ts_ms || last.ts_ms - first.ts_ms > p->options->resolution_ms)
         first = last;
+    if (p->options->values_from != TIDE_DOWNSAMPLE_LAST && !take_aggregate(p, &first, &last))
+        return;
     p->previous.index = -1;
     put(p, &first);
     if (first.ts_ms == last.ts_ms)
@@ -221,21 +359,22 @@ static void put_interval(struct interpolator *p)
     put_line_to(p, &last);
 }
 
+/* Puts the marker that ends a series in the current interval. Only a selector of the last sample
+ * looks at it. */
+static void put_stale_marker(struct interpolator *p)
+{
+    const struct point point = point_at(&p->lasts, p->lasts.end - 1);
+
+    if (p->options->need == TIDE_DOWNSAMPLE_NEEDS_ENDS && is_stale(&point))
+        put(p, &point);
+}
+
 /* Returns how many of the sorted edges are from min_ms on and before max_ms, and sets *first. */
 static size_t edges_find(const int64_t *edges_ms, size_t count, int64_t min_ms, int64_t max_ms,
                          size_t *first)
 {
     *first = tide_search_steps(edges_ms, count, min_ms);
     return tide_search_steps(edges_ms, count, max_ms) - *first;
-}
-
-static void *column_new(struct interpolator *p, size_t item_bytes)
-{
-    void *column = tide_arena_alloc(p->arena, p->capacity * item_bytes);
-
-    if (column == NULL)
-        p->err = TIDE_ERR_NO_MEMORY;
-    return column;
 }
 
 static void result_begin(struct interpolator *p)
@@ -249,13 +388,19 @@ static void result_begin(struct interpolator *p)
     p->capacity = lasts->count + firsts->count + 2 * resets->count +
                   2 * edges_find(w->start_ms, w->count, min_ms, max_ms, &p->next_start) +
                   2 * edges_find(w->end_ms, w->count, min_ms, max_ms, &p->next_end);
-    p->times_ms = column_new(p, sizeof(*p->times_ms));
-    p->values = column_new(p, sizeof(*p->values));
-    p->omitted = column_new(p, sizeof(*p->omitted));
+    p->times_ms = column_new(p, NULL, sizeof(*p->times_ms));
+    p->values = column_new(p, NULL, sizeof(*p->values));
+    if (p->options->need == TIDE_DOWNSAMPLE_NEEDS_GROWTH)
+        p->omitted = column_new(p, NULL, sizeof(*p->omitted));
+    if (p->options->values_from != TIDE_DOWNSAMPLE_LAST) {
+        if (p->aggregate.samples->histograms != NULL)
+            p->histograms = column_new(p, NULL, sizeof(struct tide_histogram *));
+        return;
+    }
     if (lasts->histograms != NULL || firsts->histograms != NULL || resets->histograms != NULL)
-        p->histograms = column_new(p, sizeof(struct tide_histogram *));
+        p->histograms = column_new(p, NULL, sizeof(struct tide_histogram *));
     if (lasts->starts_ms != NULL || firsts->starts_ms != NULL || resets->starts_ms != NULL)
-        p->starts_ms = column_new(p, sizeof(*p->starts_ms));
+        p->starts_ms = column_new(p, NULL, sizeof(*p->starts_ms));
 }
 
 enum tide_err tide__downsample_interpolate(
@@ -269,7 +414,8 @@ enum tide_err tide__downsample_interpolate(
                              .lasts.samples = lasts,
                              .firsts.samples = &aggregates[TIDE_DOWNSAMPLE_FIRST],
                              .resets.samples = &aggregates[TIDE_DOWNSAMPLE_RESETS],
-                             .sums.samples = &aggregates[TIDE_DOWNSAMPLE_SUM]};
+                             .sums.samples = &aggregates[TIDE_DOWNSAMPLE_SUM],
+                             .aggregate.samples = &aggregates[options->values_from]};
 
     if (lasts->count > 0)
         result_begin(&p);
@@ -281,7 +427,9 @@ enum tide_err tide__downsample_interpolate(
         cursor_advance(&p.firsts, end_ms);
         cursor_advance(&p.resets, end_ms);
         cursor_advance(&p.sums, end_ms);
+        cursor_advance(&p.aggregate, end_ms);
         put_interval(&p);
+        put_stale_marker(&p);
     }
     *out = (struct tide_series_samples){.times_ms = p.times_ms,
                                         .values = p.values,

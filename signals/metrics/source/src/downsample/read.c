@@ -9,6 +9,10 @@
 /* Series that share timestamps are near each other. This many earlier series are searched for an
  * array that was shifted already. */
 #define SHIFTED_LOOKED_THROUGH 64u
+/* A window of this many intervals has at least two stored samples, wherever it begins. */
+#define INTERVALS_FOR_SAMPLES 2
+/* With this many, one interval more or less changes a sum by a tenth at most. */
+#define INTERVALS_FOR_AGGREGATES 10
 
 struct view {
     struct tide_series_set base;
@@ -17,6 +21,8 @@ struct view {
     /* Only for interpolation: */
     int64_t resolution_ms;
     struct tide_window_edges windows;
+    enum tide_downsample_need need;
+    enum tide_downsample_aggregate values_from;
     struct tide_query_limits *limits;
 };
 
@@ -171,6 +177,51 @@ static void range_widen(const struct view *view, int64_t *mint_ms, int64_t *maxt
 
 /* ---- Interpolation ---- */
 
+/* Returns the aggregate from which a reader takes its values. LAST stands for the samples. */
+static enum tide_downsample_aggregate values_from(const struct tide_downsample_hints *hints)
+{
+    for (enum tide_downsample_aggregate a = TIDE_DOWNSAMPLE_MIN; a <= TIDE_DOWNSAMPLE_SUM; a++)
+        if (hints->aggregates == TIDE_DOWNSAMPLE_BIT(a))
+            return a;
+    return TIDE_DOWNSAMPLE_LAST;
+}
+
+static bool cuts_intervals(const struct tide_window_edges *windows, int64_t resolution_ms)
+{
+    for (size_t i = 0; i < windows->count; i++)
+        if (windows->start_ms[i] % resolution_ms != 0 || windows->end_ms[i] % resolution_ms != 0)
+            return true;
+    return false;
+}
+
+/* The result of a window must not depend on the other windows, which change when a query is split
+ * or cached. So the choice follows their length, unless both ways give the same samples. */
+bool tide_downsampled_is_interpolated(const struct tide_downsample_hints *hints,
+                                      int64_t resolution_ms)
+{
+    const int64_t intervals = hints->window_ms / resolution_ms;
+
+    if (hints->windows.count == 0)
+        return false;
+    if (hints->need == TIDE_DOWNSAMPLE_NEEDS_GROWTH)
+        return true;
+    if (hints->need == TIDE_DOWNSAMPLE_NEEDS_ENDS)
+        return cuts_intervals(&hints->windows, resolution_ms);
+    if (values_from(hints) == TIDE_DOWNSAMPLE_LAST)
+        return intervals < INTERVALS_FOR_SAMPLES;
+    return intervals < INTERVALS_FOR_AGGREGATES && hints->window_ms % resolution_ms != 0;
+}
+
+bool tide_downsampled_is_too_coarse(const struct tide_downsample_hints *hints,
+                                    int64_t resolution_ms)
+{
+    if (hints->windows.count == 0 || resolution_ms <= hints->resolution_max_ms)
+        return false;
+    if (hints->need == TIDE_DOWNSAMPLE_NEEDS_GROWTH || hints->need == TIDE_DOWNSAMPLE_NEEDS_ENDS)
+        return hints->window_ms < resolution_ms;
+    return tide_downsampled_is_interpolated(hints, resolution_ms);
+}
+
 /* The aggregates of the last read. They are kept with the caller's batch. */
 struct reader {
     struct tide_batch batches[TIDE_DOWNSAMPLE_AGGREGATES];
@@ -230,11 +281,15 @@ static enum tide_err reader_fill(const struct view *view, size_t first, size_t c
 static enum tide_err interpolated_read(const struct view *view, size_t first, size_t count,
                                        int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
-    const struct tide__interpolation options = {.windows = &view->windows,
-                                                .resolution_ms = view->resolution_ms,
-                                                .is_counter = reads(view, TIDE_DOWNSAMPLE_RESETS),
-                                                .mint_ms = mint_ms,
-                                                .maxt_ms = maxt_ms};
+    const struct tide__interpolation options = {
+        .windows = &view->windows,
+        .resolution_ms = view->resolution_ms,
+        .need = view->need,
+        .is_counter = reads(view, TIDE_DOWNSAMPLE_RESETS),
+        .values_from = view->values_from,
+        .arena_bytes_max = view->limits == NULL ? 0 : view->limits->memory_bytes_max,
+        .mint_ms = mint_ms,
+        .maxt_ms = maxt_ms};
     enum tide_err err = reader_fill(view, first, count, mint_ms, maxt_ms, batch);
     const struct reader *reader = batch->kept;
 
@@ -251,6 +306,10 @@ static enum tide_err interpolated_read(const struct view *view, size_t first, si
                 aggregates[a] = reader->batches[a].series[i];
         err = tide__downsample_interpolate(aggregates, &options, batch->arena, &samples);
         batch->series[i] = samples;
+        if (err == TIDE_ERR_LIMIT)
+            tide_diag_set(batch->diag,
+                          "the samples that are estimated from downsampled data exceed "
+                          "the query's memory limit: use longer windows");
         if (err == TIDE_OK && !batch->keeps) /* The histograms go with the reader. */
             err = tide_batch_copy(batch, i, &(struct tide_batch){.series = &samples, .count = 1});
     }
@@ -340,12 +399,16 @@ enum tide_err tide_downsampled_interpolated_set(struct tide_series_set *downsamp
                                                 struct tide_query_limits *limits,
                                                 struct tide_series_set **out)
 {
-    /* The sums have the numbers of samples. */
+    /* The first and last samples have the times, and the sums have the numbers of samples. */
     const struct view view = {.inner = downsampled,
-                              .aggregates =
-                                  hints->aggregates | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM),
+                              .aggregates = hints->aggregates |
+                                            TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST) |
+                                            TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) |
+                                            TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM),
                               .resolution_ms = resolution_ms,
                               .windows = hints->windows,
+                              .need = hints->need,
+                              .values_from = values_from(hints),
                               .limits = limits};
 
     return view_new(&view, out);

@@ -34,10 +34,27 @@ enum tide_downsample_aggregate {
     TIDE_DOWNSAMPLE_AGGREGATES
 };
 #define TIDE_DOWNSAMPLE_BIT(aggregate) (1u << (aggregate))
+/* Returns "last", "first", "resets", "min", "max" or "sum". */
+const char *tide_downsample_aggregate_name(enum tide_downsample_aggregate aggregate);
 /* In a block, the timestamps of aggregate n are shifted by n times this, so that an aggregate is
  * read as a time range. It is a multiple of the block range. Intervals can be up to half of it
  * before and after 1970. */
 #define TIDE_DOWNSAMPLE_SHIFT_MS (INT64_C(14) * 86400000 << 20)
+
+/* What a reader needs of each of its windows. Where an interval is too long for that, the source
+ * estimates its raw samples: docs/design/downsampling.md. */
+enum tide_downsample_need {
+    /* The growth. The reader gets no stale markers of downsampled data, but interpolated samples
+     * next to each edge of a window, and the numbers of those that are omitted. */
+    TIDE_DOWNSAMPLE_NEEDS_GROWTH,
+    /* The samples next to the edges. They repeat the last value that is known. */
+    TIDE_DOWNSAMPLE_NEEDS_ENDS,
+    /* All samples. They repeat the last value that is known, or have the minimum, maximum or mean
+     * of their interval if that is the aggregate that is read. */
+    TIDE_DOWNSAMPLE_NEEDS_VALUES,
+    /* All samples, with interpolated values. */
+    TIDE_DOWNSAMPLE_NEEDS_SLOPES
+};
 
 /* Describes which downsampled data a reader accepts. If it is zeroed, downsampled data never
  * replaces existing raw samples; where there are none, the FIRST and LAST aggregates are
@@ -46,17 +63,17 @@ struct tide_downsample_hints {
     unsigned aggregates; /* Any of TIDE_DOWNSAMPLE_BIT(). 0 means FIRST and LAST. */
     /* Resolutions up to this one may be used even if the raw samples still exist. */
     int64_t resolution_max_ms;
-    /* If there are any, the reader computes differences over these windows. It then gets no stale
-     * markers of downsampled data, but interpolated samples next to each edge of a window, and
-     * tide_series_samples.omitted. `aggregates` must be FIRST and LAST, and for counters RESETS.
-     * The series set borrows the arrays. */
+    /* Only data of exactly that resolution is read, or with 0 only raw samples. */
+    bool is_exact;
+    /* The reader's windows. Without any, it gets the aggregates as they are stored. With them,
+     * `aggregates` is one of MIN, MAX and SUM, or else FIRST and LAST, and for counters RESETS. The
+     * series set borrows the arrays. start_ms is set, and may be the same as end_ms. */
     struct tide_window_edges windows;
-    /* The length of the reader's windows; 0: it has none. Where only a coarser resolution is
-     * available, its minima, maxima and sums are omitted, because they cover more than a window. */
-    int64_t window_ms;
-    /* If that happens for selected series, *too_coarse_ms is raised to the resolution. May be
-     * NULL. */
-    int64_t *too_coarse_ms;
+    enum tide_downsample_need need;
+    int64_t window_ms; /* The length of the windows, or the lookback. */
+    /* Bit i is set here if selected series have only tide_resolutions_ms[i] for some of the time,
+     * and that is too coarse for the windows. May be NULL. */
+    unsigned *too_coarse;
 };
 
 /* Base of the number of samples in the start timestamp of a sum. No real sample starts this

@@ -20,6 +20,10 @@ TIDE_CHECK_RESULT enum tide_err tide_histograms_interpolate(const struct tide_hi
                                                             const struct tide_histogram *after,
                                                             double part, struct tide_arena *arena,
                                                             const struct tide_histogram **out);
+/* Divides a histogram by a positive number, into `arena`. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_histograms_divide(const struct tide_histogram *h,
+                                                       double divisor, struct tide_arena *arena,
+                                                       const struct tide_histogram **out);
 /* Returns whether the counts of two histograms show a counter reset between them, whatever their
  * reset hints say. A gauge has none. Without memory in scratch, a changed layout counts as one. */
 bool tide_histograms_is_reset(const struct tide_histogram *before,
