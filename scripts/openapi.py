@@ -150,6 +150,8 @@ PARAMETERS = {
     "limit": (INTEGER, "The most items to return."),
     "timeout": (STRING, DURATION),
     "max_source_resolution": (STRING, "The coarsest downsampled data to use: 0, 5m, 1h or auto."),
+    "resolution": (STRING, "Reads only the data of this resolution: 0, 5m or 1h."),
+    "aggregate": (enum("first", "last", "resets", "min", "max", "sum", "count"), "The aggregate of downsampled data."),
     "nocache": (STRING, "1 bypasses the results cache."),
     "optimize": (BOOLEAN, "False evaluates the query as it is written."),
     "browse": (STRING, "1: the query does not count as a use of its metrics."),
@@ -353,6 +355,7 @@ OPERATIONS = {
             "/api/v1/read",
             "Remote read",
             content("application/x-protobuf", "application/x-streamed-protobuf"),
+            "resolution aggregate",
             body=PROTOBUF,
         ),
         Operation(

@@ -131,7 +131,7 @@ struct tide__job_env {
     struct tide_exemplar_traces exemplar_traces;
     struct tide__throttle throttle;
     int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant); /* May be NULL. */
-    bool (*downsamples_hourly_only)(void *context); /* May be NULL. */
+    bool (*downsamples_hourly_only)(void *context);                      /* May be NULL. */
     void *context;
 };
 

@@ -157,25 +157,45 @@ class Import(ImportCase):
         def value(query, tenant, at=END):
             return float(tide.query(query, at, tenant)[0]["value"][1])
 
-        middle = self.blocks(series("temperature", range(2 * HOUR, 4 * HOUR, 60)), cluster="eu")
-        for tenant, blocks, count in (
-            ("raw", [raw, five_minutes, hourly], 720),
-            ("5m", [five_minutes, hourly], 144),
-            ("1h", [hourly], 12),
-            ("mixed", [hourly, middle], 10 + 120),
+        middle = self.blocks(series("temperature", range(2 * HOUR + 1, 4 * HOUR, 60)), cluster="eu")
+        for tenant, blocks, sent in (
+            ("raw", [raw, five_minutes, hourly], 3 * 720),
+            ("5m", [five_minutes, hourly], 3 * (144 + 12)),
+            ("1h", [five_minutes, hourly, "--hourly-only"], 3 * 12),
+            ("mixed", [hourly, middle], 3 * 12 - 2 + 120),  # The raw block has only one of the series.
         ):
-            self.call(tide, *blocks, "--tenant", tenant)
-            self.call(tide, *blocks, "--tenant", tenant, "--verify")
-            self.assertEqual(value("count_over_time(temperature[1d])", tenant), count)
-        self.assertEqual(value("count_over_time(requests_total[1d])", "mixed"), 12)  # The raw block lacks it.
+            self.assertIn("sent %d samples" % sent, self.call(tide, *blocks, "--tenant", tenant))
+            self.assertIn("compared %d samples" % sent, self.call(tide, *blocks, "--tenant", tenant, "--verify"))
+            self.assertEqual(value("count_over_time(temperature[1d])", tenant), 720)
+        self.call(tide, hourly, "--tenant", "1h")  # A second import changes no result.
         for query, tolerance in (
             ("avg_over_time(temperature[1d])", 1e-9),
+            ("max_over_time(temperature[1d]) - min_over_time(temperature[1d])", 0),
+            ("requests_total + max_over_time(requests_total[1d])", 0),
             ("resets(requests_total[1d]) + resets(latency[1d])", 0),
-            ("rate(requests_total[10h])", 0.01),
-            ("histogram_count(rate(latency[10h]))", 0.1),
+            ("increase(requests_total[1d])", 0.001),
+            ("irate(requests_total[5m] offset 9h10m)", 0.001),
+            ("histogram_count(sum_over_time(latency[1d]))", 0),
+            ("histogram_count(rate(latency[10h]))", 0.01),
         ):
             for tenant in "5m", "1h":
                 self.assertAlmostEqual(value(query, tenant) / value(query, "raw"), 1, delta=tolerance, msg=query)
+
+    def test_verify_compares_aggregates_and_expired_ones_are_refused(self):
+        _, five_minutes, hourly = sorted((GOLDEN / "thanos").iterdir())
+        tide = self.server("retention: 30d\nblocks: {retention_1h: 0s}\n")
+        said = self.call(tide, five_minutes, hourly, status=3)
+        self.assertIn("older than blocks.retention_5m", said)
+        self.assertIn("sent 468 samples, 432 of them refused", said)
+        self.call(tide, hourly, "--verify")
+        path = "/api/v1/admin/tsdb/delete_series?match[]=temperature&start=%d&end=%d" % (START + 9, START + 10)
+        self.assertEqual(tide.request("POST", path).status, 204)
+        said = self.call(tide, hourly, "--verify", status=3)
+        self.assertEqual(
+            sorted(re.findall(r"temperature.* \((\w+) of 1h\) at .*: missing in Tidemark", said)),
+            ["count", "first", "last", "max", "min", "resets", "sum"],
+        )
+        self.assertIn("--querier-url", self.call(self.server("http: {admin: off}\n"), hourly, status=1))
 
     def test_resumes_within_a_block_after_a_kill(self):
         blocks, tide = self.blocks(*(series("m", range(700), i=str(i)) for i in range(100))), self.server()

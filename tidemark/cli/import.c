@@ -1,4 +1,5 @@
 /* The command line of tidemark import. */
+#include "backup_client.h"
 #include "cli.h"
 
 #include "tide/base/clock.h"
@@ -32,7 +33,8 @@ struct command_line {
     struct tide_import_options options;
     struct tide_option_texts label_texts;
     struct tide_label labels[TIDE_OPTION_TEXTS_MAX];
-    const char *victoria_url, *remote_read_url, *relabel_path;
+    const char *victoria_url, *remote_read_url, *relabel_path, *querier_url;
+    struct backup_client *store_client;
     struct tide_buf relabel_text;
     struct tide_arena *arena;
 };
@@ -43,6 +45,8 @@ static enum tide_err read_options(int argc, char **argv, struct command_line *li
     struct tide_import_options *o = &line->options;
     const struct tide_option_row rows[] = {
         {"--url URL", TIDE_OPTION_TEXT, &o->target.url, "The Tidemark to write to."},
+        {"--querier-url URL", TIDE_OPTION_TEXT, &line->querier_url,
+         "A querier of the same cluster, for downsampled blocks and --verify (default: --url)."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &o->target.tenant,
          "The tenant that receives the data."},
         TIDE_CLIENT_LOGIN_OPTION(&o->target.login),
@@ -78,6 +82,8 @@ static enum tide_err read_options(int argc, char **argv, struct command_line *li
          "The external label that names the tenant, such as tenant_id of Thanos Receive."},
         {"--replica-label NAME", TIDE_OPTION_TEXTS, &o->replica_labels,
          "Remove this external label, and deduplicate the replicas. May be repeated."},
+        {"--hourly-only", TIDE_OPTION_FLAG, &o->hourly_only,
+         "Skip the 5-minute blocks of Thanos that have an hourly copy."},
         {"--path-style", TIDE_OPTION_FLAG, &o->path_style,
          "For S3 servers that want the bucket in the path."},
         TIDE_OPTION_SECTION("Servers"),
@@ -112,6 +118,8 @@ static void derive_options(struct command_line *line)
     remote->client.retry_for_ms = o->target.retry_for_ms;
     remote->client.is_anonymous =
         remote->client.login == NULL; /* It must not get TIDEMARK_TOKEN. */
+    if (o->verify && line->querier_url != NULL)
+        o->target.url = line->querier_url;
     if (o->step_ms == 0)
         o->step_ms = remote->is_victoria ? VICTORIA_STEP_MS : TIDE_IMPORT_READ_STEP_MS;
     if (o->range.end_ms == INT64_MAX && remote->client.url != NULL)
@@ -220,6 +228,22 @@ static uint64_t fingerprint(const struct command_line *line)
     return hash_texts(hash, line->label_texts.items, line->label_texts.count);
 }
 
+/* Makes the client through which downsampled blocks are stored. It connects only if there are any.
+ */
+static enum tide_err store_client_new(struct command_line *line, struct tide_diag *diag)
+{
+    struct tide_client_options client = line->options.target;
+    enum tide_err err;
+
+    client.body = TIDE_CLIENT_BODY_FILE;
+    if (line->querier_url != NULL)
+        client.url = line->querier_url;
+    err = backup_client_new(&client, &line->store_client, diag);
+    if (err == TIDE_OK)
+        line->options.store = backup_client_store(line->store_client);
+    return err;
+}
+
 static enum tide_err read_command_line(int argc, char **argv, struct command_line *line,
                                        struct tide_diag *diag)
 {
@@ -243,6 +267,8 @@ static enum tide_err read_command_line(int argc, char **argv, struct command_lin
         err = parse_selectors("--verify-match", &o->verify_match, line->arena, diag);
     if (err == TIDE_OK && line->relabel_path != NULL)
         err = read_relabel_config(line, diag);
+    if (err == TIDE_OK && o->path_count > 0 && !o->dry_run && !o->verify)
+        err = store_client_new(line, diag);
     o->fingerprint = fingerprint(line);
     return err;
 }
@@ -263,6 +289,7 @@ int import_cli(int argc, char **argv)
         tide_promql_release(&line.options.match.parsed[i]);
         tide_promql_release(&line.options.verify_match.parsed[i]);
     }
+    backup_client_free(line.store_client);
     tide_relabel_free(line.options.relabel);
     tide_buf_deinit(&line.relabel_text);
     tide_arena_free(line.arena);

@@ -73,7 +73,8 @@ struct tide_compactor_options process_compactor_options(const struct tide_config
                                            .threads = config->blocks_compaction_concurrency,
                                            .bytes_per_s = config->blocks_compaction_bytes_per_s,
                                            .downsamples = cluster_settings_downsamples,
- .downsamples_hourly_only = cluster_settings_downsamples_hourly_only,
+                                           .downsamples_hourly_only =
+                                               cluster_settings_downsamples_hourly_only,
                                            .tenant_bytes_max = cluster_settings_tenant_bytes_max,
                                            .oldest_exemplar = cluster_settings_oldest_exemplar,
                                            .context = cluster_settings};

@@ -21,7 +21,9 @@ struct reading {
     struct tide_buf out;             /* Frames to send, or the whole response. */
     struct tide_buf chunks;          /* Scratch memory for frames. */
     struct tide_query_memory memory; /* For result and out. It owns the arena of the batch. */
-    bool streaming;                  /* The response has begun. */
+    struct tide_downsample_hints downsample;
+    bool reads_counts; /* The values of sums are replaced by their numbers of samples. */
+    bool streaming;    /* The response has begun. */
 };
 
 static enum tide_err flush(struct reading *r)
@@ -136,6 +138,23 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     return err;
 }
 
+/* Replaces sums by their numbers of samples, or else drops these: they are no start timestamps. */
+static enum tide_err sums_resolve(struct reading *r, struct tide_series_samples *sums)
+{
+    if (r->reads_counts) {
+        double *counts = tide_arena_new_array(r->batch.arena, sums->count, sizeof(*counts));
+
+        if (counts == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        for (size_t i = 0; i < sums->count; i++)
+            counts[i] = sums->starts_ms == NULL ? 1 : tide_downsample_count(sums->starts_ms[i]);
+        *sums = (struct tide_series_samples){
+            .times_ms = sums->times_ms, .values = counts, .count = sums->count};
+    }
+    sums->starts_ms = NULL;
+    return TIDE_OK;
+}
+
 /* Adds series i of a sorted list to the response. */
 static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
                               struct series_list *list, size_t i, size_t query)
@@ -149,7 +168,10 @@ static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
         err = tide_query_memory_charge(&r->memory, 0);
     if (err != TIDE_OK || r->batch.series[0].count == 0)
         return err;
-    err = tide__series_list_get(list, i, &labels);
+    if (r->downsample.aggregates == TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM))
+        err = sums_resolve(r, &r->batch.series[0]);
+    if (err == TIDE_OK)
+        err = tide__series_list_get(list, i, &labels);
     if (err != TIDE_OK)
         return err;
     return r->request.streamed ? add_frames(r, labels, &r->batch.series[0], query)
@@ -182,7 +204,8 @@ static enum tide_err read_query(struct reading *r, size_t query)
                                        .matcher_count = asked->matcher_count,
                                        .mint_ms = asked->start_ms,
                                        .maxt_ms = asked->end_ms,
-                                       .any_order = true};
+                                       .any_order = true,
+                                       .downsample = r->downsample};
     struct tide_series_set *set;
     enum tide_err err = TIDE_OK;
 
@@ -267,6 +290,34 @@ static void response(struct reading *r)
     send_samples(r, &body);
 }
 
+/* Reads the parameters that ask for the data of one resolution as it is stored. */
+static enum tide_err read_resolution(struct reading *r)
+{
+    struct call *call = r->call;
+    const struct tide_slice aggregate = tide__param_text(call, "aggregate");
+    int64_t resolution_ms = 0;
+    enum tide_err err = tide__param_duration(call, "resolution", false, 0, &resolution_ms);
+
+    if (err != TIDE_OK)
+        return err;
+    if (resolution_ms != 0 && resolution_ms != tide_resolutions_ms[0] &&
+        resolution_ms != tide_resolutions_ms[1])
+        return tide__param_invalid(call, "resolution", "0, 5m or 1h");
+    r->downsample.resolution_max_ms = resolution_ms;
+    r->downsample.is_exact = tide__param_text(call, "resolution").len > 0;
+    if (aggregate.len == 0)
+        return TIDE_OK;
+    r->reads_counts = tide_slice_eq(aggregate, TIDE_SLICE("count"));
+    for (enum tide_downsample_aggregate a = 0; a < TIDE_DOWNSAMPLE_AGGREGATES; a++)
+        if (tide_slice_eq(aggregate, tide_slice_str(tide_downsample_aggregate_name(a))) ||
+            (r->reads_counts && a == TIDE_DOWNSAMPLE_SUM))
+            r->downsample.aggregates = TIDE_DOWNSAMPLE_BIT(a);
+    if (r->downsample.aggregates == 0 || resolution_ms == 0)
+        return tide__param_invalid(
+            call, "aggregate", "first, last, resets, min, max, sum or count, with a resolution");
+    return TIDE_OK;
+}
+
 void tide__handle_remote_read(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
@@ -277,7 +328,7 @@ void tide__handle_remote_read(void *context, struct tide_http_exchange *x)
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
     r.batch.arena = r.memory.arena = tide_arena_new(call.limits.memory_bytes_max);
-    err = r.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    err = r.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : read_resolution(&r);
     if (err == TIDE_OK)
         err = tide_write_decompress(TIDE_ENCODING_SNAPPY, tide_http_body(x), REQUEST_BYTES_MAX,
                                     &body, &call.diag);

@@ -262,7 +262,8 @@ static void handle_state(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
-/* Responds with a Backup that has the retention of the parameter "tenant". */
+/* Responds with a Backup that has the retention of the parameter "tenant". If that is empty, it is
+ * the tenant that a write of the same sender would go to. */
 static void handle_retention(void *context, struct tide_http_exchange *x)
 {
     const struct tide_backup_api *api = context;
@@ -272,7 +273,8 @@ static void handle_retention(void *context, struct tide_http_exchange *x)
     struct tide_diag diag = {""};
     enum tide_err err;
 
-    (void)tide_http_param(x, "tenant", &tenant);
+    if (!tide_http_param(x, "tenant", &tenant) || tenant.len == 0)
+        tenant = tide_http_tenant(x);
     err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
     if (err == TIDE_OK)
         err = api->store->retention(api->store->context, tenant, &body, &diag);

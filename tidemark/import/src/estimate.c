@@ -69,7 +69,7 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
     m->bytes += m->is_new_series ? SERIES_BYTES : 0;
     m->is_new_series = false;
     for (size_t i = 0; i < run->count; i++) {
-        if (run->histograms != NULL)
+        if (run->histograms != NULL && run->histograms[i] != NULL)
             m->bytes += HISTOGRAM_BYTES + run->histograms[i]->positive_count +
                         run->histograms[i]->negative_count;
         else
@@ -80,6 +80,29 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
     return tide_buf_ok(&m->encoded);
 }
 
+/* Measures each aggregate like a series of samples, but counts a window as one. */
+static enum tide_err on_windows(struct import_sink *sink, const struct import_windows *windows,
+                                struct tide_diag *diag)
+{
+    struct meter *m = (struct meter *)sink;
+    const uint64_t samples = m->samples + windows->count;
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (enum tide_downsample_aggregate a = 0; err == TIDE_OK && a < TIDE_DOWNSAMPLE_AGGREGATES;
+         a++) {
+        struct tide_series_samples aggregate;
+
+        err = tide__import_aggregate(windows, a, arena, &aggregate);
+        if (err == TIDE_OK)
+            err = on_samples(sink, &aggregate, diag);
+        end_chunk(m);
+    }
+    m->samples = samples;
+    tide_arena_free(arena);
+    return err;
+}
+
 static enum tide_err measure_task(void *context, size_t index, struct tide_diag *diag)
 {
     struct estimate *estimate = context;
@@ -87,7 +110,7 @@ static enum tide_err measure_task(void *context, size_t index, struct tide_diag 
     const struct import_task *task =
         &import->plan.tasks[index * estimate->stride % import->plan.task_count];
     struct meter m = {
-        .sink = {on_series, on_samples},
+        .sink = {on_series, on_samples, on_windows},
         .reading = {.import = import, .task = task, .range = task->range, .share = task->share}};
     enum tide_err err = has_enough(import) ? TIDE_OK : tide__import_read(&m.reading, &m.sink, diag);
 

@@ -28,6 +28,8 @@ struct import_task {
     uint64_t id; /* The same in each run. */
     const char *tenant;
     struct tide_import_range range;
+    /* Above 0 if it reads downsampled blocks. Its raw blocks then only say what to leave out. */
+    int64_t resolution_ms;
     struct import_block **blocks;
     size_t block_count;
     uint32_t part, part_count; /* A single large block is divided by series. */
@@ -40,7 +42,7 @@ struct import_plan {
     size_t location_count;
     struct import_block *blocks;
     size_t block_count, block_capacity;
-    struct import_task *tasks; /* Sorted by tenant and start. */
+    struct import_task *tasks; /* Sorted by tenant, resolution and start. */
     size_t task_count, task_capacity;
     unsigned unreadable_blocks; /* Those that could not even be planned. */
 };
@@ -91,6 +93,13 @@ struct import_text tide__import_duration_text(double ms);
 /* A response broke off after the sink had got a part of it. */
 #define IMPORT_INTERRUPTED TIDE_ERR_CONFLICT
 
+/* The downsampled data of one series, in order of time. */
+struct import_windows {
+    const struct tide_tsdb_window *items;
+    size_t count;
+    int64_t resolution_ms;
+};
+
 /* The first member of whatever receives series. Arguments are borrowed during the call. An error
  * ends the reading. */
 struct import_sink {
@@ -99,6 +108,9 @@ struct import_sink {
                             struct tide_diag *diag);
     /* Takes at least one sample: all floats or all histograms, in order of time. */
     enum tide_err (*samples)(struct import_sink *sink, const struct tide_series_samples *run,
+                             struct tide_diag *diag);
+    /* Takes all windows of the series instead, at least one, if the task has a resolution. */
+    enum tide_err (*windows)(struct import_sink *sink, const struct import_windows *windows,
                              struct tide_diag *diag);
 };
 
@@ -137,6 +149,18 @@ TIDE_CHECK_RESULT enum tide_err tide__import_read_remote(const struct tide_impor
                                                          struct import_sink *sink,
                                                          struct tide_diag *diag);
 
+/* ---- aggregates.c ---- */
+
+/* Gets one aggregate of at least one window, with its real timestamps. It is in the arena, and
+ * borrows the histograms. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__import_aggregate(const struct import_windows *windows,
+                                                       enum tide_downsample_aggregate aggregate,
+                                                       struct tide_arena *arena,
+                                                       struct tide_series_samples *out);
+/* Returns the times that the aggregates of the windows in a range can have. */
+struct tide_import_range tide__import_intervals_of(struct tide_import_range range,
+                                                   int64_t resolution_ms);
+
 /* ---- journal.c: how far each task is stored ---- */
 
 #define IMPORT_TASK_DONE UINT64_MAX
@@ -156,6 +180,23 @@ uint64_t tide__import_journal_get(const struct import_journal *journal, uint64_t
 /* A failure is only printed, because it costs no sample. */
 void tide__import_journal_put(struct import_journal *journal, uint64_t task, uint64_t position);
 void tide__import_journal_close(struct import_journal *journal, bool removes);
+
+/* ---- Storing ---- */
+
+#define IMPORT_REFUSALS_PRINTED_MAX 10
+
+/* What the threads share while they store tasks. A window counts as one sample. */
+struct import_transfer {
+    struct import *import;
+    struct import_journal journal;
+    _Atomic uint64_t refused, deleted;
+    atomic_uint refusals;
+};
+
+/* upload.c: reads and stores a task with a resolution, and records it in the journal. */
+TIDE_CHECK_RESULT enum tide_err tide__import_upload(struct import_transfer *transfer,
+                                                    const struct import_reading *reading,
+                                                    struct tide_diag *diag);
 
 /* ---- The three modes. Each prints a summary and returns the exit code. ---- */
 

@@ -133,6 +133,15 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
     return next->samples(next, run, diag);
 }
 
+static enum tide_err on_windows(struct import_sink *sink, const struct import_windows *windows,
+                                struct tide_diag *diag)
+{
+    struct import_sink *next = ((struct pipeline *)sink)->next;
+
+    TIDE_ASSERT(windows->count > 0);
+    return next->windows(next, windows, diag);
+}
+
 static enum tide_err read_server(struct import_reading *reading, struct import_sink *sink,
                                  struct tide_diag *diag)
 {
@@ -158,7 +167,7 @@ static enum tide_err read_server(struct import_reading *reading, struct import_s
 enum tide_err tide__import_read(struct import_reading *reading, struct import_sink *sink,
                                 struct tide_diag *diag)
 {
-    struct pipeline p = {.sink = {on_series, on_samples},
+    struct pipeline p = {.sink = {on_series, on_samples, on_windows},
                          .next = sink,
                          .import = reading->import,
                          .arena = tide_arena_new(0)};

@@ -4,21 +4,24 @@
  * A server is simply divided at the multiples of the step.
  *
  * Blocks are harder, because several may have samples of the same series and time: the copies from
- * Mimir's ingesters, the replicas of an HA pair, or a raw block and a downsampled one. Only a
- * thread that reads them together can choose among these samples. So the plan has three steps:
+ * Mimir's ingesters, or the replicas of an HA pair. Only a thread that reads them together can
+ * choose among these samples. So the plan has three steps:
  *
  * 1. Blocks with the same tenant and external labels, apart from replica labels, form a group.
- * 2. The time of a group is cut into ranges, from the earliest time on. A range ends with the
- *    longest of the finest blocks at its start, or earlier if a finer block begins. Raw blocks are
- *    thus mostly read in one piece, and a long downsampled block is cut where they lie.
- * 3. Each range becomes a task with all blocks that overlap it, except for downsampled copies of
- *    finer blocks. A range with a single large block becomes several tasks, the parts, each of
- *    which takes some of its series.
+ * 2. For each resolution, the time of a group is cut into ranges, from the earliest time on. A
+ *    range ends with the longest block at its start, so blocks are mostly read in one piece.
+ * 3. Each range becomes a task with all blocks of the resolution that overlap it. A range with a
+ *    single large block becomes several tasks, the parts, each of which takes some of its series.
  *
- *     raw          |---A---|
- *     raw              |---B---|           |---D---|
- *     downsampled  |-------------C-------------|
- *     tasks        |  ABC  |BC |     C     |  CD   |
+ * In Tidemark, downsampled data hides the raw samples of its series, so it is imported only where
+ * there are none. A downsampled copy of a raw block is skipped. Other raw blocks join the tasks of
+ * the downsampled ones that they overlap, to say which series to leave out.
+ *
+ *     raw                |---A---|
+ *     raw                    |---B---|           |---D---|
+ *     downsampled        |-------------C-------------|
+ *     raw tasks          |  AB   | B |           |   D   |
+ *     downsampled task   |      C without ABD        |
  *
  * The id of a task is a hash of its tenant, range, part and blocks. If the source has changed since
  * an earlier run, the tasks that differ get new ids, and the journal does not apply to them. */
@@ -62,6 +65,7 @@ static enum tide_err add_task(struct import_plan *plan, struct import_task task,
                       sizeof(task)) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     task.id = tide_hash64(TIDE_MAP_KEY(numbers), tide_hash64(tide_slice_str(task.tenant), 0));
+    task.id += (uint64_t)task.resolution_ms;
     for (size_t i = 0; i < task.block_count; i++) {
         const struct tide_tsdb_folder *folder = task.blocks[i]->folder;
 
@@ -159,6 +163,10 @@ static enum tide_err add_block(const struct tide_import_options *options, struct
         return TIDE_ERR_NO_MEMORY;
     if (folder->meta.start_ms >= folder->meta.end_ms)
         tide_diag_set(&why, "%s/meta.json: maxTime is not after minTime", folder->path);
+    if (folder->resolution_ms != 0 && folder->resolution_ms != tide_resolutions_ms[0] &&
+        folder->resolution_ms != tide_resolutions_ms[1])
+        tide_diag_set(&why, "%s/meta.json: the resolution is neither 5 minutes nor 1 hour",
+                      folder->path);
     if (why.text[0] != '\0' ||
         (block.tenant[0] != '\0' &&
          tide_tenant_check(folder->path, tide_slice_str(block.tenant), &why) != TIDE_OK)) {
@@ -208,53 +216,83 @@ static enum tide_err add_location(const struct tide_import_options *options,
 struct group {
     struct import_block *blocks; /* Sorted by start. */
     size_t count;
+    int64_t resolution_ms; /* The one that is being planned. */
 };
 
-/* Ends a range where the finest blocks at its start end, or where a finer one begins. The blocks
- * are sorted by start, so those that cover the start come first, and decide the resolution. If
- * there is none, the range is a gap that ends with the next block. */
-static void cut_range(struct group group, struct tide_import_range *range)
+/* Returns whether the group has a block with the same samples at another resolution. A block that
+ * only overlaps it, such as a backfill of some rules, may have quite different series. */
+static bool has_copy(struct group group, const struct import_block *block, int64_t resolution_ms)
 {
-    int64_t resolution_ms = INT64_MAX, end_ms = range->end_ms;
+    const struct tide_tsdb_meta *own = &block->folder->meta;
 
-    for (size_t i = 0; i < group.count && group.blocks[i].folder->meta.start_ms < end_ms; i++) {
+    for (size_t i = 0; i < group.count && group.blocks[i].folder->meta.start_ms <= own->start_ms;
+         i++) {
         const struct tide_tsdb_folder *f = group.blocks[i].folder;
 
-        if (f->meta.start_ms > range->start_ms) {
-            if (f->resolution_ms < resolution_ms)
-                end_ms = f->meta.start_ms;
-        } else if (f->meta.end_ms > range->start_ms &&
-                   (f->resolution_ms < resolution_ms ||
-                    (f->resolution_ms == resolution_ms && f->meta.end_ms > end_ms))) {
-            resolution_ms = f->resolution_ms;
-            end_ms = f->meta.end_ms;
-        }
-    }
-    range->end_ms = tide_min_i64(range->end_ms, end_ms);
-    TIDE_ASSERT(range->start_ms < range->end_ms); /* Otherwise planning would never end. */
-}
-
-/* Returns whether a block looks like the downsampled copy of another. A finer block that only
- * overlaps it, such as a backfill of some rules, may have quite different series. */
-static bool is_downsampled_copy(struct group group, const struct import_block *block)
-{
-    const struct tide_tsdb_folder *copy = block->folder;
-
-    for (size_t i = 0; i < group.count && copy->resolution_ms > 0; i++) {
-        const struct tide_tsdb_folder *f = group.blocks[i].folder;
-
-        if (f->resolution_ms < copy->resolution_ms && group.blocks[i].replica == block->replica &&
-            f->meta.start_ms == copy->meta.start_ms && f->meta.end_ms == copy->meta.end_ms &&
-            f->meta.series >= copy->meta.series)
+        if (f->resolution_ms == resolution_ms && group.blocks[i].replica == block->replica &&
+            f->meta.start_ms == own->start_ms && f->meta.end_ms == own->end_ms &&
+            f->meta.series >= own->series)
             return true;
     }
     return false;
 }
 
+/* Marks the blocks of a group that are imported, and says so of downsampled ones. */
+static void choose_blocks(const struct tide_import_options *options, struct group group)
+{
+    const int64_t hour_ms = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
+
+    for (struct import_block *block = group.blocks; block < group.blocks + group.count; block++) {
+        const struct tide_tsdb_folder *f = block->folder;
+
+        if (f->resolution_ms > 0 && has_copy(group, block, 0))
+            printf("%s: skipped: it is downsampled, and a raw block has its samples\n", f->path);
+        else if (f->resolution_ms == tide_resolutions_ms[0] && options->hourly_only &&
+                 has_copy(group, block, hour_ms))
+            printf("%s: skipped: an hourly block has its data\n", f->path);
+        else
+            block->is_used = true;
+        if (block->is_used && f->resolution_ms > 0)
+            printf("%s: downsampled to %" PRId64 " s; used where no raw block has the series\n",
+                   f->path, f->resolution_ms / 1000);
+    }
+}
+
+static bool is_planned(struct group group, const struct import_block *block)
+{
+    return block->is_used && block->folder->resolution_ms == group.resolution_ms;
+}
+
+/* Ends a range where the blocks at its start end. The blocks are sorted by start, so these come
+ * first. If there is none, the range is a gap that ends with the next block. */
+static void cut_range(struct group group, struct tide_import_range *range)
+{
+    int64_t end_ms = range->start_ms;
+
+    for (const struct import_block *block = group.blocks; block < group.blocks + group.count;
+         block++) {
+        const struct tide_tsdb_meta *meta = &block->folder->meta;
+
+        if (!is_planned(group, block))
+            continue;
+        if (meta->start_ms > range->start_ms) {
+            end_ms = end_ms > range->start_ms ? end_ms : meta->start_ms;
+            break;
+        }
+        end_ms = tide_max_i64(end_ms, meta->end_ms);
+    }
+    if (end_ms > range->start_ms)
+        range->end_ms = tide_min_i64(range->end_ms, end_ms);
+    TIDE_ASSERT(range->start_ms < range->end_ms); /* Otherwise planning would never end. */
+}
+
 static enum tide_err plan_range(struct import_plan *plan, struct group group,
                                 struct tide_import_range range, struct tide_diag *diag)
 {
-    struct import_task task = {.tenant = group.blocks[0].tenant, .range = range, .part_count = 1};
+    struct import_task task = {.tenant = group.blocks[0].tenant,
+                               .range = range,
+                               .resolution_ms = group.resolution_ms,
+                               .part_count = 1};
     size_t begun = 0;
     enum tide_err err = TIDE_OK;
 
@@ -266,22 +304,27 @@ static enum tide_err plan_range(struct import_plan *plan, struct group group,
     for (struct import_block *block = group.blocks; block < group.blocks + begun; block++) {
         const double fraction = overlap(&block->folder->meta, range);
 
-        if (fraction == 0 || is_downsampled_copy((struct group){group.blocks, begun}, block))
+        if (fraction == 0 || (!is_planned(group, block) && block->folder->resolution_ms > 0))
             continue;
         /* The whole task gets the tenant and the labels of its first block. */
         TIDE_ASSERT(strcmp(block->tenant, task.tenant) == 0);
         TIDE_ASSERT(tide_labels_eq(block->labels, group.blocks[0].labels));
-        block->is_used = true;
         task.blocks[task.block_count++] = block;
-        task.share += 1 + fraction * (double)block->folder->meta.samples;
+        if (is_planned(group, block))
+            task.share += 1 + fraction * (double)block->folder->meta.samples;
     }
-    /* A share is about a number of samples until the plan is complete. */
-    if (task.block_count == 1)
+    if (task.share == 0)
+        return TIDE_OK;
+    /* A share is about a number of samples until the plan is complete. Each part of a downsampled
+     * block leaves blocks that are never merged, so it has few parts, too. */
+    if (task.block_count == 1) {
+        const bool is_cheap = task.blocks[0]->bucket == NULL && task.resolution_ms == 0;
+
         task.part_count = (uint32_t)fmin(
-            PARTS_MAX,
-            1 + task.share / (task.blocks[0]->bucket != NULL ? BUCKET_PART_SAMPLES : PART_SAMPLES));
+            PARTS_MAX, 1 + task.share / (is_cheap ? PART_SAMPLES : BUCKET_PART_SAMPLES));
+    }
     task.share /= task.part_count;
-    for (; err == TIDE_OK && task.block_count > 0 && task.part < task.part_count; task.part++)
+    for (; err == TIDE_OK && task.part < task.part_count; task.part++)
         err = add_task(plan, task, diag);
     return err;
 }
@@ -298,7 +341,7 @@ static enum tide_err plan_group(struct import_plan *plan, struct group group,
         err = plan_range(plan, group, range, diag);
         rest.start_ms = range.end_ms;
         while (group.count > 0 && group.blocks[0].folder->meta.end_ms <= rest.start_ms)
-            group = (struct group){group.blocks + 1, group.count - 1};
+            group = (struct group){group.blocks + 1, group.count - 1, group.resolution_ms};
     }
     return err;
 }
@@ -321,16 +364,6 @@ static int compare_blocks(const void *a, const void *b)
     return order != 0 ? order : strcmp(x->path, y->path);
 }
 
-static void print_downsampled(const struct import_block *block)
-{
-    if (block->is_used)
-        printf("%s: downsampled to %" PRId64 " s; used where no finer block has the series\n",
-               block->folder->path, block->folder->resolution_ms / 1000);
-    else
-        printf("%s: skipped: it is downsampled, and finer blocks cover its time\n",
-               block->folder->path);
-}
-
 static enum tide_err plan_blocks(const struct tide_import_options *options,
                                  struct import_plan *plan, struct tide_diag *diag)
 {
@@ -344,15 +377,18 @@ static enum tide_err plan_blocks(const struct tide_import_options *options,
         err = add_location(options, plan, options->paths[i], diag);
     tide_sort(plan->blocks, plan->block_count, sizeof(*plan->blocks), compare_blocks);
     for (size_t first = 0, end = 0; err == TIDE_OK && first < plan->block_count; first = end) {
-        while (end < plan->block_count &&
-               compare_groups(&plan->blocks[first], &plan->blocks[end]) == 0)
+        struct group group = {.blocks = plan->blocks + first};
+
+        while (end < plan->block_count && compare_groups(group.blocks, &plan->blocks[end]) == 0)
             end++;
-        err = plan_group(plan, (struct group){plan->blocks + first, end - first}, options->range,
-                         diag);
+        group.count = end - first;
+        choose_blocks(options, group);
+        err = plan_group(plan, group, options->range, diag);
+        for (size_t i = 0; err == TIDE_OK && i < TIDE_RESOLUTIONS; i++) {
+            group.resolution_ms = tide_resolutions_ms[i];
+            err = plan_group(plan, group, options->range, diag);
+        }
     }
-    for (size_t i = 0; err == TIDE_OK && i < plan->block_count; i++)
-        if (plan->blocks[i].folder->resolution_ms > 0)
-            print_downsampled(&plan->blocks[i]);
     return err;
 }
 
@@ -361,6 +397,8 @@ static int compare_tasks(const void *a, const void *b)
     const struct import_task *x = a, *y = b;
     int order = strcmp(x->tenant, y->tenant);
 
+    if (order == 0) /* Downsampled data comes first, so that a missing right shows at once. */
+        order = tide_compare_i64(&y->resolution_ms, &x->resolution_ms);
     if (order == 0)
         order = tide_compare_i64(&x->range.start_ms, &y->range.start_ms);
     return order != 0 ? order : tide_compare_u32(&x->part, &y->part);

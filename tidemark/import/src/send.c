@@ -11,19 +11,11 @@
  * fsync is a small part, and a tenth of what the server accepts (docs/limits.md). */
 #define REQUEST_SAMPLES 50000u
 #define REQUEST_BYTES ((size_t)4 << 20)
-#define REFUSALS_PRINTED_MAX 10
 #define JOURNAL_INTERVAL_MS 10000
-
-struct transfer {
-    struct import *import;
-    struct import_journal journal;
-    _Atomic uint64_t refused, deleted;
-    atomic_uint refusals;
-};
 
 struct sender {
     struct import_sink sink;
-    struct transfer *transfer;
+    struct import_transfer *transfer;
     struct import_reading reading;
     struct tide_client *client;
     struct tide_buf series; /* The current TimeSeries: its labels, then samples. */
@@ -78,7 +70,7 @@ static enum tide_err send_body(struct sender *s, struct tide_diag *diag)
             answer.status);
     if (answer.status == 400) {
         s->refused += answer.written < s->unsent ? s->unsent - answer.written : 0;
-        if (s->transfer->refusals++ < REFUSALS_PRINTED_MAX)
+        if (s->transfer->refusals++ < IMPORT_REFUSALS_PRINTED_MAX)
             fprintf(stderr, "tidemark import: refused: %s\n", answer.text);
     }
     s->sent += s->unsent;
@@ -121,13 +113,13 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
 
 static enum tide_err send_task(void *context, size_t index, struct tide_diag *diag)
 {
-    struct transfer *transfer = context;
+    struct import_transfer *transfer = context;
     struct import *import = transfer->import;
     const struct import_task *task = &import->plan.tasks[index];
     /* A server still gets samples for a range that has not ended. */
     const bool is_final = task->block_count > 0 || task->range.end_ms <= tide_clock_wall_ms();
     struct tide_client_options target = import->options->target;
-    struct sender s = {.sink = {on_series, on_samples},
+    struct sender s = {.sink = {.series = on_series, .samples = on_samples},
                        .transfer = transfer,
                        .reading = {.import = import,
                                    .task = task,
@@ -140,6 +132,8 @@ static enum tide_err send_task(void *context, size_t index, struct tide_diag *di
         tide__import_progress(import, task->share, true);
         return TIDE_OK;
     }
+    if (task->resolution_ms > 0)
+        return tide__import_upload(transfer, &s.reading, diag);
     target.tenant = task->tenant[0] != '\0' ? task->tenant : NULL;
     target.header = import->options->within_limits ? NULL : "X-Tidemark-Import: true";
     err = tide_client_new(&target, &s.client, diag);
@@ -163,7 +157,7 @@ static enum tide_err send_task(void *context, size_t index, struct tide_diag *di
 
 int tide__import_send(struct import *import)
 {
-    struct transfer transfer = {.import = import};
+    struct import_transfer transfer = {.import = import};
     struct tide_diag diag = {""};
     const enum tide_err err = tide__import_journal_open(import->options, &transfer.journal, &diag);
     int status = TIDE_IMPORT_EXIT_FAILED;

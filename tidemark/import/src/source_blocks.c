@@ -5,11 +5,10 @@
  * so the next series is the lowest one among the cursors. The cursors that have this series are the
  * current ones, and their samples are merged by time. Only one chunk of each block is in memory.
  *
- * Each sample is either passed on or dropped, in is_taken(). There are three reasons to drop one:
+ * Each sample is either passed on or dropped, in is_taken(). There are two reasons to drop one:
  *
  * - It is a copy. Of the samples of one replica with the same time, the one that the server would
  *   keep comes first (tide_sample_wins()), and the others are dropped.
- * - It is downsampled, and a finer block has the series and covers its time.
  * - It belongs to another replica than the one that the series follows. The replicas of an HA pair
  *   scrape at different times, and may see slightly different values. Both together would double
  *   the samples, and could make a counter go back. So a series stays with one replica until that
@@ -21,6 +20,9 @@
  *       result      0       16      32          56      72      88
  *
  *   A failed scrape leaves a stale marker. That is dropped if another replica continues the series.
+ *
+ * Downsampled series are small, and are read whole. Each window is taken from the block that has
+ * the most samples in it, unless a raw block has the series and covers its time.
  *
  * The result depends only on the blocks of the task. Therefore a later run can skip the series that
  * an earlier one has stored, and --verify can repeat the choice.
@@ -37,6 +39,9 @@
 #define FAILURES_MAX 100u
 #define FAILURES_PRINTED_MAX 5u
 #define PROGRESS_SERIES 64u
+/* Limits the decoded chunks of one downsampled series. Two weeks of large histograms take 10 MiB.
+ */
+#define WINDOW_CHUNKS_BYTES_MAX ((size_t)256 << 20)
 /* The scrape interval of a chunk with one sample, and the longest that PromQL's lookback allows. */
 #define INTERVAL_UNKNOWN_MS 60000
 #define INTERVAL_MS_MAX 300000
@@ -58,7 +63,8 @@ struct merge {
     struct cursor **current; /* Those that have the current series. */
     size_t count, current_count;
     uint64_t series_total, series_unreported; /* Of all cursors together. */
-    int64_t failed_resolution_ms; /* The finest of a block with a failure, or INT64_MAX. */
+    /* For a task with a resolution: the windows of the current series in one block, and in all. */
+    struct tide_tsdb_windows block_windows, windows;
 
     /* The last sample that was passed on. */
     int64_t last_ms;
@@ -74,8 +80,6 @@ static void report(struct merge *m, struct cursor *c, enum tide_err err,
     struct tide_buf lost = {0};
 
     m->reading->is_damaged = true;
-    m->failed_resolution_ms =
-        tide_min_i64(m->failed_resolution_ms, c->block->folder->resolution_ms);
     c->failures = err == TIDE_ERR_UNAVAILABLE || c->reader == NULL ? FAILURES_MAX : c->failures + 1;
     if (c->block->failures++ >= FAILURES_PRINTED_MAX && c->failures < FAILURES_MAX)
         return;
@@ -130,9 +134,6 @@ static void next_run(struct merge *m, struct cursor *c)
     enum tide_err err = TIDE_OK;
 
     c->at = c->run.count = 0;
-    /* After a repair, the series would have samples of both resolutions. */
-    if (c->block->folder->resolution_ms > m->failed_resolution_ms)
-        return;
     while (c->run.count == 0 && (err = tide_tsdb_next_samples(c->reader, &run, &why)) == TIDE_OK) {
         check_times(m, c, &run);
         c->run = tide__import_clip(&run, m->reading->task->range);
@@ -149,7 +150,7 @@ static void open_cursor(struct merge *m, struct cursor *c, struct import_block *
     const struct tide_import_range range = m->count > 1 ? task->range : m->reading->range;
     /* At the ends of the block, check_times() has to see what lies beyond. */
     const struct tide_import_range all = m->reading->import->options->range;
-    const struct tide_tsdb_read_options options = {
+    struct tide_tsdb_read_options options = {
         .bucket = block->bucket,
         .start_ms = range.start_ms <= block->folder->meta.start_ms ? all.start_ms : range.start_ms,
         .end_ms = range.end_ms >= block->folder->meta.end_ms ? all.end_ms : range.end_ms,
@@ -157,9 +158,14 @@ static void open_cursor(struct merge *m, struct cursor *c, struct import_block *
         .part = task->part,
         .part_count = task->part_count};
     struct tide_diag why = {""};
-    const enum tide_err err = tide_tsdb_open_with(block->folder->path, &options, &c->reader, &why);
+    enum tide_err err;
 
     TIDE_ASSERT(block->is_used);
+    if (task->resolution_ms > 0) { /* A window depends on the chunks before and after it. */
+        options.start_ms = INT64_MIN;
+        options.end_ms = INT64_MAX;
+    }
+    err = tide_tsdb_open_with(block->folder->path, &options, &c->reader, &why);
     c->block = block;
     if (err == TIDE_OK)
         m->series_total += tide_tsdb_series_left(c->reader);
@@ -225,28 +231,13 @@ static bool is_continued(const struct merge *m, const struct cursor *c)
     return false;
 }
 
-/* Returns whether a block of a finer resolution has this series, and covers the time of c. */
-static bool has_finer(const struct merge *m, const struct cursor *c)
-{
-    const int64_t resolution_ms = c->block->folder->resolution_ms;
-
-    for (size_t i = 0; i < m->current_count && resolution_ms > 0; i++) {
-        const struct tide_tsdb_folder *f = m->current[i]->block->folder;
-
-        if (f->resolution_ms < resolution_ms && f->meta.start_ms <= time_of(c) &&
-            time_of(c) < f->meta.end_ms)
-            return true;
-    }
-    return false;
-}
-
 /* As at ingestion, another replica takes over with a sample that is nearly an interval newer than
  * the last one. So counters do not seem to go back. */
 static bool is_taken(const struct merge *m, const struct cursor *c)
 {
     const bool is_same = c->block->replica == m->last_replica;
 
-    if (time_of(c) == m->last_ms || has_finer(m, c))
+    if (time_of(c) == m->last_ms)
         return false;
     if (time_of(c) < m->last_ms) /* The chunks of its block are out of order. */
         return is_same;
@@ -300,6 +291,111 @@ static enum tide_err merge_samples(struct merge *m, struct tide_diag *diag)
     return err;
 }
 
+/* ---- One downsampled series ---- */
+
+/* Returns whether a raw block covers a time, and has the current series. One that could not be read
+ * may have it, and its samples would stay hidden after a repair. */
+static bool has_raw_samples(const struct merge *m, int64_t time_ms)
+{
+    for (const struct cursor *c = m->cursors; c < m->cursors + m->count; c++) {
+        const struct tide_tsdb_folder *f = c->block->folder;
+
+        if (f->resolution_ms > 0 || time_ms < f->meta.start_ms || time_ms >= f->meta.end_ms)
+            continue;
+        if (c->failures > 0)
+            return true;
+        for (size_t i = 0; i < m->current_count; i++)
+            if (m->current[i] == c)
+                return true;
+    }
+    return false;
+}
+
+/* Adds the windows of a block that are wanted to those of the series. */
+static enum tide_err gather_windows(struct merge *m, struct cursor *c)
+{
+    const struct tide_import_range range = m->reading->task->range;
+    const struct tide_tsdb_windows *own = &m->block_windows;
+    struct tide_diag why = {""};
+    enum tide_err err = tide_tsdb_read_windows(c->reader, &m->block_windows, &why);
+
+    if (err != TIDE_OK)
+        report(m, c, err, &why);
+    err = tide_mem_grow((void **)&m->windows.items, &m->windows.capacity,
+                        m->windows.count + own->count + 1, sizeof(*own->items));
+    for (size_t i = 0; err == TIDE_OK && i < own->count; i++) {
+        const struct tide_tsdb_window *w = &own->items[i];
+
+        check_times(
+            m, c,
+            &(struct tide_series_samples){.times_ms = &w->time_ms, .values = &w->last, .count = 1});
+        if (w->time_ms >= range.start_ms && w->time_ms < range.end_ms &&
+            !has_raw_samples(m, w->time_ms))
+            m->windows.items[m->windows.count++] = *w;
+    }
+    return err;
+}
+
+/* Merges the windows from `first_new` on into those before them. Both are sorted. Of two for the
+ * same time, the one with more samples stays, and otherwise the earlier one. */
+static enum tide_err merge_windows(struct tide_tsdb_windows *windows, size_t first_new)
+{
+    const struct tide_tsdb_window *a = windows->items, *const a_end = a + first_new;
+    const struct tide_tsdb_window *b = a_end, *const b_end = windows->items + windows->count;
+    struct tide_tsdb_window *merged;
+    size_t count = 0;
+
+    if (a == a_end || b == b_end)
+        return TIDE_OK;
+    merged = tide_mem_array(windows->count, sizeof(*merged));
+    if (merged == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (a < a_end || b < b_end) {
+        const int64_t at_a =
+            a < a_end ? tide_floor_div(a->time_ms, windows->resolution_ms) : INT64_MAX;
+        const int64_t at_b =
+            b < b_end ? tide_floor_div(b->time_ms, windows->resolution_ms) : INT64_MAX;
+
+        merged[count++] = at_a < at_b || (at_a == at_b && a->count >= b->count) ? *a : *b;
+        a += at_a <= at_b;
+        b += at_b <= at_a;
+    }
+    memcpy(windows->items, merged, count * sizeof(*merged));
+    windows->count = count;
+    tide_mem_free(merged);
+    return TIDE_OK;
+}
+
+static enum tide_err read_windows(struct merge *m, struct tide_diag *diag)
+{
+    const struct tide_import_range range = m->reading->range;
+    struct import_windows all = {.resolution_ms = m->windows.resolution_ms};
+    enum tide_err err = TIDE_OK;
+
+    tide_arena_reset(m->block_windows.arena);
+    m->windows.count = 0;
+    for (size_t i = 0; err == TIDE_OK && i < m->current_count; i++) {
+        const size_t first_new = m->windows.count;
+
+        if (m->current[i]->block->folder->resolution_ms == 0)
+            continue;
+        err = gather_windows(m, m->current[i]);
+        if (err == TIDE_OK)
+            err = merge_windows(&m->windows, first_new);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < m->windows.count; i++) {
+        const struct tide_tsdb_window *w = &m->windows.items[i];
+
+        if (w->time_ms < range.start_ms || w->time_ms >= range.end_ms)
+            continue;
+        if (all.count++ == 0)
+            all.items = w;
+    }
+    return err == TIDE_OK && all.count > 0 ? m->sink->windows(m->sink, &all, diag) : err;
+}
+
+/* ---- All series ---- */
+
 static enum tide_err read_series(struct merge *m, struct tide_diag *diag)
 {
     struct cursor *first = m->current[0];
@@ -307,6 +403,8 @@ static enum tide_err read_series(struct merge *m, struct tide_diag *diag)
 
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
+    if (m->reading->task->resolution_ms > 0)
+        return read_windows(m, diag);
     for (size_t i = 0; i < m->current_count; i++)
         next_run(m, m->current[i]);
     if (m->current_count > 1)
@@ -315,8 +413,6 @@ static enum tide_err read_series(struct merge *m, struct tide_diag *diag)
         next_run(m, first);
     return err;
 }
-
-/* ---- All series ---- */
 
 /* Finds the cursors with the lowest labels. Returns false at the end. */
 static bool find_current(struct merge *m)
@@ -356,11 +452,16 @@ enum tide_err tide__import_read_blocks(struct import_reading *reading, struct im
                       .cursors = tide_mem_array(count, sizeof(struct cursor)),
                       .current = tide_mem_array(count, sizeof(struct cursor *)),
                       .count = count,
-                      .failed_resolution_ms = INT64_MAX};
+                      .block_windows.resolution_ms = reading->task->resolution_ms,
+                      .windows.resolution_ms = reading->task->resolution_ms};
     enum tide_err err = m.cursors == NULL || m.current == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     TIDE_ASSERT(count > 0);
     TIDE_ASSERT(reading->position == 0);
+    if (err == TIDE_OK && reading->task->resolution_ms > 0) {
+        m.block_windows.arena = tide_arena_new(WINDOW_CHUNKS_BYTES_MAX);
+        err = m.block_windows.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         open_cursor(&m, &m.cursors[i], reading->task->blocks[i]);
     while (err == TIDE_OK && find_current(&m)) {
@@ -379,6 +480,9 @@ enum tide_err tide__import_read_blocks(struct import_reading *reading, struct im
             reading->deleted += tide_tsdb_deleted_samples(m.cursors[i].reader);
         tide_tsdb_close(m.cursors[i].reader);
     }
+    tide_arena_free(m.block_windows.arena);
+    tide_mem_free(m.block_windows.items);
+    tide_mem_free(m.windows.items);
     tide_mem_free(m.cursors);
     tide_mem_free(m.current);
     return err;

@@ -12,7 +12,11 @@
  *    cells as fit into memory. The first pass has counted how much each cell needs.
  * 3. The collected samples are sorted by series and time. Each time of a series must come from both
  *    sides, and with a single value. The first pass that finds a difference ends the window.
- *    Otherwise step 2 continues with the next cells. */
+ *    Otherwise step 2 continues with the next cells.
+ *
+ * Each resolution is compared by itself. In downsampled data, each aggregate of a series counts as
+ * a series, and so do the numbers of samples. Tidemark may have downsampled raw samples itself, so
+ * aggregates that only it has are no difference. */
 #include "import_private.h"
 
 #include "tide/base/compare.h"
@@ -28,9 +32,15 @@
 #define CELL_MS_BITS 22
 #define SERIES_PRINTED_MAX 20
 
+/* A request for downsampled data covers as many intervals as one for raw samples covers minutes. */
+#define RAW_INTERVAL_MS 60000
+
 enum side { SOURCE = 1, TARGET = 2 };
 
-/* A time range of one tenant, with the tasks that may overlap it. */
+/* The numbers of samples are read like one more aggregate. */
+static const char count_name[] = "count";
+
+/* A time range of one tenant and resolution, with the tasks that may overlap it. */
 struct window {
     struct tide_import_range range;
     size_t first_task, end_task;
@@ -67,7 +77,12 @@ struct comparison {
     size_t entry_count, entry_capacity;
     uint64_t samples; /* Of Tidemark. */
 
-    struct tide_buf name; /* The current series. */
+    int64_t resolution_ms;
+    const char *aggregate;    /* The one that is being read. NULL for raw samples. */
+    struct tide_arena *arena; /* For the aggregates of one series of the source. */
+
+    struct tide_buf name; /* The current series, and after label_bytes its aggregate. */
+    size_t label_bytes;
     uint64_t name_hash;
     size_t last_cell;
     enum side side;
@@ -119,6 +134,18 @@ static uint64_t hash_sample(uint64_t series, const struct tide_series_samples *r
 
 /* ---- One pass ---- */
 
+/* Completes the name of the current series with that of the current aggregate. */
+static enum tide_err name_finish(struct comparison *c)
+{
+    c->name.len = c->label_bytes;
+    if (c->aggregate != NULL)
+        tide_buf_printf(&c->name, " (%s of %s)", c->aggregate,
+                        tide__import_duration_text((double)c->resolution_ms).text);
+    c->name_hash = tide_hash64(tide_buf_view(&c->name), 0);
+    c->last_cell = CELLS;
+    return tide_buf_ok(&c->name);
+}
+
 static enum tide_err on_series(struct import_sink *sink, struct tide_labels labels,
                                struct tide_diag *diag)
 {
@@ -130,9 +157,8 @@ static enum tide_err on_series(struct import_sink *sink, struct tide_labels labe
         return TIDE_END;
     c->name.len = 0;
     tide_labels_print(labels, &c->name);
-    c->name_hash = tide_hash64(tide_buf_view(&c->name), 0);
-    c->last_cell = CELLS;
-    return tide_buf_ok(&c->name);
+    c->label_bytes = c->name.len;
+    return name_finish(c);
 }
 
 static enum tide_err collect(struct comparison *c, const struct tide_series_samples *run, size_t i,
@@ -172,7 +198,7 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
             cell->bytes += sizeof(struct entry) +
                            (at == c->last_cell ? 0 : sizeof(struct tide_map_node) + c->name.len);
             c->last_cell = at;
-            c->samples += c->side == TARGET;
+            c->samples += c->side == TARGET && (c->aggregate == NULL || c->aggregate == count_name);
         } else if (at >= c->first_cell && at < c->end_cell && cell->sum != 0) {
             err = collect(c, run, i, diag);
         }
@@ -180,15 +206,57 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
     return err;
 }
 
-/* Reads all series of Tidemark that the import could have written, not only those of the source. */
+static enum tide_err take_aggregate(struct comparison *c, const char *name,
+                                    const struct tide_series_samples *samples,
+                                    struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    c->aggregate = name;
+    err = name_finish(c);
+    return err == TIDE_OK ? on_samples(&c->sink, samples, diag) : err;
+}
+
+static enum tide_err on_windows(struct import_sink *sink, const struct import_windows *windows,
+                                struct tide_diag *diag)
+{
+    struct comparison *c = (struct comparison *)sink;
+    struct tide_series_samples samples = {.count = 0};
+    double *counts;
+    enum tide_err err = TIDE_OK;
+
+    _Static_assert(TIDE_DOWNSAMPLE_SUM + 1 == TIDE_DOWNSAMPLE_AGGREGATES,
+                   "the counts get the times of the last aggregate");
+    tide_arena_reset(c->arena);
+    for (enum tide_downsample_aggregate a = 0; err == TIDE_OK && a < TIDE_DOWNSAMPLE_AGGREGATES;
+         a++) {
+        err = tide__import_aggregate(windows, a, c->arena, &samples);
+        if (err == TIDE_OK)
+            err = take_aggregate(c, tide_downsample_aggregate_name(a), &samples, diag);
+    }
+    if (err != TIDE_OK)
+        return err;
+    counts = tide_arena_new_array(c->arena, windows->count, sizeof(*counts));
+    if (counts == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < windows->count; i++)
+        counts[i] = (double)windows->items[i].count;
+    samples.values = counts;
+    samples.histograms = NULL;
+    return take_aggregate(c, count_name, &samples, diag);
+}
+
+/* Reads the current aggregate, or the raw samples, of all series of Tidemark that the import could
+ * have written, not only of those of the source. */
 static enum tide_err read_target(struct comparison *c, double share, struct tide_diag *diag)
 {
     struct import *import = c->verification->import;
     const struct tide_import_options *options = import->options;
-    const struct tide_import_range all = c->window->range;
-    const int64_t step_ms = tide_min_i64(options->step_ms, TIDE_IMPORT_READ_STEP_MS);
+    struct tide_import_range all = c->window->range;
+    int64_t step_ms = tide_min_i64(options->step_ms, TIDE_IMPORT_READ_STEP_MS);
+    char path[96] = "/api/v1/read?resolution=0";
     struct tide_import_remote target = {.client = options->target,
-                                        .path = "/api/v1/read",
+                                        .path = path,
                                         .selectors = options->verify_match.texts.count > 0 ||
                                                              options->relabel != NULL
                                                          ? &options->verify_match
@@ -198,6 +266,12 @@ static enum tide_err read_target(struct comparison *c, double share, struct tide
 
     target.client.tenant = c->tenant[0] != '\0' ? c->tenant : NULL;
     c->side = TARGET;
+    if (c->aggregate != NULL) {
+        all = tide__import_intervals_of(all, c->resolution_ms);
+        step_ms = tide_max_i64(step_ms / RAW_INTERVAL_MS, 1) * c->resolution_ms;
+        snprintf(path, sizeof(path), "/api/v1/read?resolution=%" PRId64 "&aggregate=%s",
+                 c->resolution_ms / 1000, c->aggregate);
+    }
     for (int64_t at_ms = all.start_ms; err == TIDE_OK && at_ms < all.end_ms; at_ms += step_ms) {
         const struct tide_import_range range = {at_ms, tide_min_i64(at_ms + step_ms, all.end_ms)};
 
@@ -232,7 +306,15 @@ static enum tide_err read_both(struct comparison *c, struct tide_diag *diag)
         share += r.share;
         err = tide__import_read(&r, &c->sink, diag);
     }
-    return err == TIDE_OK ? read_target(c, share, diag) : err;
+    if (c->resolution_ms == 0)
+        return err == TIDE_OK ? read_target(c, share, diag) : err;
+    for (enum tide_downsample_aggregate a = 0; err == TIDE_OK && a <= TIDE_DOWNSAMPLE_AGGREGATES;
+         a++) {
+        c->aggregate =
+            a < TIDE_DOWNSAMPLE_AGGREGATES ? tide_downsample_aggregate_name(a) : count_name;
+        err = read_target(c, share / (TIDE_DOWNSAMPLE_AGGREGATES + 1), diag);
+    }
+    return err;
 }
 
 /* ---- Differences ---- */
@@ -262,7 +344,7 @@ static bool report_differences(struct comparison *c)
             sides |= c->entries[end++].side;
         TIDE_ASSERT(end > first);
         /* The hashes of one time are sorted, so they are all equal if the first and last are. */
-        if (e->series == reported ||
+        if (e->series == reported || (sides == TARGET && c->resolution_ms > 0) ||
             (sides == (SOURCE | TARGET) && c->entries[end - 1].hash == e->hash))
             continue;
         reported = e->series;
@@ -297,12 +379,15 @@ static enum tide_err verify_window(void *context, size_t index, struct tide_diag
 {
     struct verification *v = context;
     const struct window *w = &v->windows[index];
-    struct comparison c = {.sink = {on_series, on_samples},
+    struct comparison c = {.sink = {on_series, on_samples, on_windows},
                            .verification = v,
                            .window = w,
                            .tenant = v->import->plan.tasks[w->first_task].tenant,
+                           .resolution_ms = v->import->plan.tasks[w->first_task].resolution_ms,
+                           .arena = tide_arena_new(0),
                            .cells = tide_mem_array(CELLS, sizeof(struct cell))};
-    enum tide_err err = c.cells == NULL ? TIDE_ERR_NO_MEMORY : read_both(&c, diag);
+    enum tide_err err =
+        c.cells == NULL || c.arena == NULL ? TIDE_ERR_NO_MEMORY : read_both(&c, diag);
     bool differs = false;
 
     while (err == TIDE_OK && !differs && choose_cells(&c)) {
@@ -320,12 +405,13 @@ static enum tide_err verify_window(void *context, size_t index, struct tide_diag
     if (err == TIDE_OK)
         v->import->samples += c.samples;
     tide_buf_deinit(&c.name);
+    tide_arena_free(c.arena);
     tide_mem_free(c.cells);
     return err;
 }
 
-/* Covers the time from the first to the last task of a tenant, gaps included. Each window ends with
- * the longest task at its start, so no task is read more than twice. */
+/* Covers the time from the first to the last task of a tenant and resolution, gaps included. Each
+ * window ends with the longest task at its start, so no task is read more than twice. */
 static void plan_windows(struct verification *v, size_t first, size_t end)
 {
     const struct import_task *tasks = v->import->plan.tasks;
@@ -361,6 +447,7 @@ int tide__import_verify(struct import *import)
     }
     for (size_t first = 0, end = 0; first < plan->task_count; first = end) {
         while (end < plan->task_count &&
+               plan->tasks[first].resolution_ms == plan->tasks[end].resolution_ms &&
                strcmp(plan->tasks[first].tenant, plan->tasks[end].tenant) == 0)
             end++;
         plan_windows(&v, first, end);

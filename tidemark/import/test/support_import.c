@@ -3,12 +3,18 @@
 #include "support_import.h"
 
 #include "support_labels.h"
+#include "tide/base/file.h"
 #include "tide/base/mem.h"
+#include "tide/block/block.h"
 #include "tide/codec/compression.h"
 #include "tide/codec/protobuf_writer.h"
 #include "tide/formats/remote_read.h"
 #include "tide/formats/tsdb_chunk.h"
 #include "tide/formats/write_encode.h"
+#include "tide/proto/proto.h"
+#include "tide/source/downsampled.h"
+
+#include "backup.pb-c.h"
 
 #include <fcntl.h>
 #include <ftw.h>
@@ -49,10 +55,9 @@ static struct tide_series_samples parse_samples(const char *text)
     return (struct tide_series_samples){.times_ms = times_ms, .values = values, .count = count};
 }
 
-const char *stored(const char *name)
+static const char *series_text(const struct server_series *series)
 {
     static char text[4096];
-    const struct server_series *series = server_find(&target, "", name);
     size_t len = 0;
 
     text[0] = '\0';
@@ -66,6 +71,16 @@ const char *stored(const char *name)
         assert_true(len < sizeof(text));
     }
     return text;
+}
+
+const char *stored(const char *name)
+{
+    return series_text(server_find(&target, "", name));
+}
+
+const char *stored_maxima(const char *name)
+{
+    return series_text(server_find(&target, "max", name));
 }
 
 /* ---- The data of a server. It is in memory from malloc(), whose calls no test fails. ---- */
@@ -342,6 +357,95 @@ enum tide_err tide_client_post(struct tide_client *client, const char *path, str
     return err;
 }
 
+/* ---- The target as a store of blocks, with one shard and no retention ---- */
+
+static enum tide_err store_retention(void *context, struct tide_slice tenant, struct tide_buf *out,
+                                     struct tide_diag *diag)
+{
+    int64_t downsampled_ms[TIDE_RESOLUTIONS] = {0, 0};
+    Backup__Retention retention, *retentions = &retention;
+    Backup__Backup message;
+
+    (void)context, (void)diag;
+    backup__retention__init(&retention);
+    backup__backup__init(&message);
+    retention.tenant = tide_proto_bytes(tenant.len > 0 ? tenant : TIDE_SLICE("anonymous"));
+    retention.downsampled_ms = downsampled_ms;
+    retention.n_downsampled_ms = TIDE_RESOLUTIONS;
+    message.retentions = &retentions;
+    message.n_retentions = 1;
+    tide_proto_write(&message, out);
+    return tide_buf_ok(out);
+}
+
+static enum tide_err store_list(void *context, const struct tide_backup_listing *listing,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    Backup__Backup message;
+
+    (void)context, (void)listing, (void)diag;
+    backup__backup__init(&message);
+    message.shards = 1;
+    tide_proto_write(&message, out);
+    return tide_buf_ok(out);
+}
+
+/* Keeps the maxima of a block's series, as samples of the tenant "max". */
+static enum tide_err keep_maxima(struct tide_block *block, struct tide_batch *batch)
+{
+    const struct tide_select all = {.tenant = tide_slice_str(tide_block_info(block)->tenant),
+                                    .mint_ms = INT64_MIN,
+                                    .maxt_ms = INT64_MAX};
+    struct tide_series_set *stored_set = NULL, *set = NULL;
+    enum tide_err err = tide_block_select(block, &all, NULL, &stored_set);
+
+    if (err == TIDE_OK)
+        err = tide_downsampled_set(stored_set, TIDE_DOWNSAMPLE_MAX, &set);
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        struct server_series *series;
+        struct tide_labels labels;
+
+        err = set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, batch);
+        if (err == TIDE_OK)
+            err = set->ops->labels(set, i, batch->arena, &labels);
+        if (err != TIDE_OK)
+            break;
+        series = find_or_add(&target, "max", labels);
+        reserve(series, batch->series[0].count);
+        for (size_t k = 0; k < batch->series[0].count; k++)
+            append(&target, series, batch->series[0].times_ms[k], batch->series[0].values[k]);
+    }
+    if (set != NULL)
+        set->ops->free(set);
+    return err;
+}
+
+static enum tide_err store_add(void *context, const struct tide_backup_upload *upload,
+                               struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_block *block = NULL;
+    struct tide_blob blob;
+    char path[96];
+    enum tide_err err;
+
+    (void)context, (void)upload;
+    snprintf(path, sizeof(path), "%s/uploaded", dir);
+    err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : tide_file_save(path, bytes, diag);
+    if (err == TIDE_OK)
+        err = tide_blob_open_file(path, &blob, diag);
+    if (err == TIDE_OK)
+        err = tide_block_open(&blob, NULL, &block, diag);
+    if (err == TIDE_OK)
+        err = keep_maxima(block, &batch);
+    tide_block_unref(block);
+    tide_arena_free(batch.arena);
+    return err;
+}
+
+static const struct tide_backup_store store = {
+    .list = store_list, .add = store_add, .retention = store_retention};
+
 /* ---- Blocks ---- */
 
 static void write_series(struct block *block, struct tide_tsdb_meta *meta)
@@ -457,6 +561,7 @@ int import_setup(void **state)
     snprintf(output_path, sizeof(output_path), "%s/output", dir);
     options = (struct tide_import_options){
         .target = {.url = "http://target"},
+        .store = &store,
         .remote = {.path = "", .selectors = &options.match, .response_bytes_max = 1 << 20},
         .step_ms = TIDE_IMPORT_READ_STEP_MS,
         .paths = paths,

@@ -49,6 +49,8 @@ const struct server_series *server_find(const struct server *server, const char 
                                         const char *name);
 /* Returns the samples of a series of the target in that notation, until the next call. */
 const char *stored(const char *name);
+/* Does the same for the maxima in the downsampled blocks that the target has got. */
+const char *stored_maxima(const char *name);
 void server_clear(struct server *server);
 
 /* ---- Blocks ---- */

@@ -91,16 +91,31 @@ static void write_raw_and_downsampled(const char **raw_path)
         (struct block){.start_s = 200, .end_s = 400, .series = SERIES("both", "250=1")});
 }
 
-static void
-test_merge__uses_downsampled_samples_only_where_no_finer_block_has_the_series(void **state)
+static void test_merge__uses_downsampled_data_only_where_no_raw_block_has_the_series(void **state)
 {
     const char *raw_path;
 
     (void)state;
     write_raw_and_downsampled(&raw_path);
     assert_int_equal(run_import(), 0);
-    assert_string_equal(stored("both"), "0=9 250=1 600=9");
-    assert_string_equal(stored("rule"), "0=9 300=9");
+    assert_string_equal(stored("both"), "250=1");
+    assert_string_equal(stored_maxima("both"), "300=9 900=9");
+    assert_string_equal(stored_maxima("rule"), "300=9 600=9");
+}
+
+static void test_merge__takes_each_window_from_the_replica_with_most_samples(void **state)
+{
+    (void)state;
+    block_write((struct block){.end_s = 1200,
+                               .resolution_s = 300,
+                               .labels = "\"replica\":\"a\"",
+                               .series = SERIES("m", "10=1 20=1 310=1 910=1")});
+    block_write((struct block){.end_s = 1200,
+                               .resolution_s = 300,
+                               .labels = "\"replica\":\"b\"",
+                               .series = SERIES("m", "15=2 315=2 325=2 615=2")});
+    assert_int_equal(run_import(), 0);
+    assert_string_equal(stored_maxima("m"), "300=1 600=2 900=2 1200=1");
 }
 
 static void test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one(void **state)
@@ -113,7 +128,7 @@ static void test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one(
     snprintf(index, sizeof(index), "%s/index", raw_path);
     assert_int_equal(remove(index), 0);
     assert_int_equal(run_import(), 3);
-    assert_string_equal(stored("both"), "0=9 600=9");
+    assert_string_equal(stored_maxima("both"), "300=9 900=9");
     expect_output("1 blocks could not be read completely");
 }
 
@@ -168,7 +183,8 @@ int main(void)
         IMPORT_TEST(test_merge__passes_on_the_union_of_copies_with_the_larger_values),
         IMPORT_TEST(test_merge__follows_one_replica_until_it_fails),
         IMPORT_TEST(test_merge__keeps_the_interval_of_replicas_with_random_outages),
-        IMPORT_TEST(test_merge__uses_downsampled_samples_only_where_no_finer_block_has_the_series),
+        IMPORT_TEST(test_merge__uses_downsampled_data_only_where_no_raw_block_has_the_series),
+        IMPORT_TEST(test_merge__takes_each_window_from_the_replica_with_most_samples),
         IMPORT_TEST(test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one),
         IMPORT_TEST(test_merge__reports_samples_outside_the_times_of_their_block),
         IMPORT_TEST(test_merge__reads_each_series_of_a_divided_block_once),

@@ -92,6 +92,30 @@ static void test_no_memory__an_import_from_a_server_is_complete_or_can_be_resume
     fail_each_allocation(import_and_resume, NULL);
 }
 
+static enum tide_err import_downsampled(void *context, uint64_t *digest)
+{
+    int status;
+
+    (void)context;
+    server_clear(&target);
+    status = run_import();
+    if (status != 0)
+        assert_int_equal(run_import(), 0);
+    assert_int_equal(times_of("max", "a"), UINT64_C(1) << 300 % 64 | UINT64_C(1) << 600 % 64);
+    assert_int_not_equal(access(options.state_path, F_OK), 0);
+    digest_add(digest, &target.sample_count, sizeof(target.sample_count));
+    return status == 0 ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+}
+
+static void
+test_no_memory__an_import_of_downsampled_blocks_is_complete_or_can_be_resumed(void **state)
+{
+    (void)state;
+    block_write((struct block){.end_s = 600, .resolution_s = 300, .series = SERIES("a", "9=1")});
+    block_write((struct block){.end_s = 600, .resolution_s = 300, .series = SERIES("a", "309=2")});
+    fail_each_allocation(import_downsampled, NULL);
+}
+
 /* context: a part of the right output. */
 static enum tide_err estimate(void *context, uint64_t *digest)
 {
@@ -169,6 +193,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         IMPORT_TEST(test_no_memory__an_import_of_blocks_is_complete_or_can_be_resumed),
         IMPORT_TEST(test_no_memory__an_import_from_a_server_is_complete_or_can_be_resumed),
+        IMPORT_TEST(test_no_memory__an_import_of_downsampled_blocks_is_complete_or_can_be_resumed),
         IMPORT_TEST(test_no_memory__a_dry_run_is_right_or_fails),
         IMPORT_TEST(test_no_memory__a_verification_is_right_or_fails),
         IMPORT_TEST(test_no_memory__a_journal_is_read_completely_or_not_at_all),

@@ -38,14 +38,14 @@ static void test_plan__cuts_a_server_at_multiples_of_the_step(void **state)
 }
 
 /* This is the drawing in plan.c. */
-static void test_plan__cuts_a_downsampled_block_where_raw_ones_lie(void **state)
+static void test_plan__gives_a_downsampled_block_the_raw_ones_that_it_overlaps(void **state)
 {
     (void)state;
     block_write((struct block){.start_s = 0, .end_s = 8});
     block_write((struct block){.start_s = 4, .end_s = 12});
     block_write((struct block){.start_s = 0, .end_s = 28, .resolution_s = 300});
     block_write((struct block){.start_s = 24, .end_s = 32});
-    expect_tasks("0-8/3 8-12/2 12-24/1 24-32/2 ");
+    expect_tasks("0-28/4 0-8/2 8-12/1 24-32/1 ");
 }
 
 static void test_plan__leaves_out_blocks_with_impossible_times_or_tenants(void **state)
@@ -115,9 +115,8 @@ static bool is_copy(const struct drawn *all, const struct drawn *one)
 {
     for (const struct drawn *other = all; other < all + BLOCK_COUNT; other++)
         if (strcmp(other->labels, one->labels) == 0 && other->block.start_s == one->block.start_s &&
-            other->block.end_s == one->block.end_s &&
-            other->block.resolution_s < one->block.resolution_s &&
-            other->block.series_count >= one->block.series_count)
+            other->block.end_s == one->block.end_s && other->block.resolution_s == 0 &&
+            one->block.resolution_s > 0 && other->block.series_count >= one->block.series_count)
             return true;
     return false;
 }
@@ -144,15 +143,18 @@ static void check_time(const struct import_plan *plan, const struct drawn *all,
     uint32_t parts = 0, all_parts = 1;
 
     for (const struct import_task *t = plan->tasks; t < plan->tasks + plan->task_count; t++) {
-        if (!has_block(t, one) || time_s * 1000 < t->range.start_ms ||
-            time_s * 1000 >= t->range.end_ms)
+        if (!has_block(t, one) || t->resolution_ms != 1000 * one->block.resolution_s ||
+            time_s * 1000 < t->range.start_ms || time_s * 1000 >= t->range.end_ms)
             continue;
         assert_int_equal(parts & 1u << t->part, 0);
         parts |= 1u << t->part;
         all_parts = (1u << t->part_count) - 1;
         for (const struct drawn *other = all; other < all + BLOCK_COUNT; other++)
             if (is_wanted(all, other, time_s))
-                assert_int_equal(has_block(t, other), other->cluster == one->cluster);
+                assert_int_equal(has_block(t, other),
+                                 other->cluster == one->cluster &&
+                                     (other->block.resolution_s == 0 ||
+                                      other->block.resolution_s == one->block.resolution_s));
     }
     if (is_wanted(all, one, time_s))
         assert_int_equal(parts, all_parts);
@@ -192,7 +194,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         IMPORT_TEST(test_plan__cuts_a_server_at_multiples_of_the_step),
-        IMPORT_TEST(test_plan__cuts_a_downsampled_block_where_raw_ones_lie),
+        IMPORT_TEST(test_plan__gives_a_downsampled_block_the_raw_ones_that_it_overlaps),
         IMPORT_TEST(test_plan__leaves_out_blocks_with_impossible_times_or_tenants),
         IMPORT_TEST(test_plan__changes_only_the_ids_of_tasks_whose_blocks_change),
         IMPORT_TEST(test_plan__reads_each_time_of_each_block_once_with_its_whole_group),

@@ -51,7 +51,7 @@ struct capacity_load {
     bool s3;             /* Blocks are stored there, and not on the disks of the replicas. */
     bool downsample;
     int first_resolution; /* The index of the finest one that downsampling writes. */
-    bool scraped; /* By Tidemark. Otherwise samples are pushed. */
+    bool scraped;         /* By Tidemark. Otherwise samples are pushed. */
     double row_retention_s[CAPACITY_RESOLUTIONS];
     /* The long query: a graph such as sum by (service) (rate(…)) over data that is stored. If it
      * selects more series than there are targets, these are the buckets of a histogram. */

@@ -85,7 +85,8 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
     size_t count = load->series == 0 ? 0 : METRIC_ROWS - CAPACITY_RESOLUTIONS;
 
     memcpy(rows, all, sizeof(all));
-    for (int i = load->first_resolution; count > 0 && load->downsample && i < CAPACITY_RESOLUTIONS; i++)
+    for (int i = load->first_resolution; count > 0 && load->downsample && i < CAPACITY_RESOLUTIONS;
+         i++)
         rows[count++] = retentions[i];
     memcpy(&rows[count], histograms, sizeof(histograms));
     count += load->histograms > 0 ? HISTOGRAM_ROWS : 0;
@@ -301,9 +302,10 @@ static void print_parts(const struct answer *answer)
     printf(". Compaction needs %s on each node.\n", bytes_text(plan->normal.compaction_bytes, a));
     if (answer->asked->load.downsample && answer->asked->load.first_resolution == 0 &&
         blocks->rows_bytes_per_day > POOR_DOWNSAMPLING_SHARE * blocks->samples_bytes_per_day)
-        printf("Warning: downsampling saves little at this interval: a day of it takes %.0f %% of a "
-               "day of samples.\nConsider --hourly-only.\n",
-               100 * blocks->rows_bytes_per_day / blocks->samples_bytes_per_day);
+        printf(
+            "Warning: downsampling saves little at this interval: a day of it takes %.0f %% of a "
+            "day of samples.\nConsider --hourly-only.\n",
+            100 * blocks->rows_bytes_per_day / blocks->samples_bytes_per_day);
     print_size(answer, "a value", CAPACITY_COST_INDEX(block_bytes));
     if (answer->asked->load.histograms > 0)
         print_size(answer, "a bucket", CAPACITY_COST_INDEX(bucket_block_bytes));

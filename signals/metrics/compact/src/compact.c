@@ -440,7 +440,9 @@ static enum tide_err pass_run(struct compaction *c, struct pass *pass, bool is_l
 
 static enum tide_err write_parts(struct compaction *c, struct tide_diag *diag)
 {
-    size_t count = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? TIDE_RESOLUTIONS - c->job->first_resolution : 1;
+    size_t count = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE
+                       ? TIDE_RESOLUTIONS - c->job->first_resolution
+                       : 1;
     enum tide_err err = TIDE_OK;
 
     if (resolution_of(c, 0) == 0) {

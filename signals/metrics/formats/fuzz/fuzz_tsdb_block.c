@@ -74,6 +74,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     /* Many series may refer to one chunk. This bounds the work, since speed is not under test. */
     for (int runs = 0; err == TIDE_OK && runs < 1000;) {
         err = tide_tsdb_next_series(reader, &labels, &diag);
+        if (err == TIDE_OK && size % 4 == 0) { /* Any block can be read as a downsampled one. */
+            struct tide_tsdb_windows windows = {.resolution_ms = 300000,
+                                                .arena = reader->chunks[0]};
+
+            tide_arena_reset(windows.arena);
+            err = tide_tsdb_read_windows(reader, &windows, &diag);
+            tide_mem_free(windows.items);
+            runs += 100;
+            continue;
+        }
         while (err == TIDE_OK && runs++ < 1000) {
             err = tide_tsdb_next_samples(reader, &samples, &diag);
             TIDE_ASSERT(err != TIDE_OK || samples.count > 0);

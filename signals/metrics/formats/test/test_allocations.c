@@ -64,6 +64,26 @@ static enum tide_err series_read(struct tide_tsdb_reader *reader, uint64_t *dige
     return err == TIDE_END ? TIDE_OK : err;
 }
 
+static enum tide_err windows_read(struct tide_tsdb_reader *reader, int64_t resolution_ms,
+                                  uint64_t *digest)
+{
+    struct tide_tsdb_windows windows = {.resolution_ms = resolution_ms, .arena = tide_arena_new(0)};
+    struct tide_labels labels;
+    enum tide_err err =
+        windows.arena == NULL ? TIDE_ERR_NO_MEMORY : tide_tsdb_next_series(reader, &labels, NULL);
+
+    if (err == TIDE_OK)
+        err = tide_tsdb_read_windows(reader, &windows, NULL);
+    for (size_t i = 0; i < windows.count; i++) {
+        digest_add(digest, &windows.items[i].last, sizeof(double));
+        if (windows.items[i].last_histogram != NULL)
+            histogram_digest(windows.items[i].last_histogram, digest);
+    }
+    tide_mem_free(windows.items);
+    tide_arena_free(windows.arena);
+    return err;
+}
+
 static enum tide_err folder_read(const struct tide_tsdb_folder *folder, uint64_t *digest)
 {
     struct tide_tsdb_reader *reader = NULL;
@@ -73,7 +93,8 @@ static enum tide_err folder_read(const struct tide_tsdb_folder *folder, uint64_t
     labels_digest(folder->labels, digest);
     err = tide_tsdb_open(folder->path, &reader, NULL);
     while (err == TIDE_OK)
-        err = series_read(reader, digest);
+        err = folder->resolution_ms > 0 ? windows_read(reader, folder->resolution_ms, digest)
+                                        : series_read(reader, digest);
     tide_tsdb_close(reader);
     return err == TIDE_END ? TIDE_OK : err;
 }

@@ -214,12 +214,15 @@ static uint64_t next_xor2(struct bits *bits, struct number *time, struct number 
     return ones == 0 ? value->v : ones == 3 ? TIDE_STALE_BITS : take_xor(bits, value, ones == 2);
 }
 
-static enum tide_err decode_floats(struct bits *bits, size_t count, bool is_xor2,
+enum float_chunk { FLOATS_XOR, FLOATS_XOR2, FLOATS_THANOS_COUNTER };
+
+static enum tide_err decode_floats(struct bits *bits, size_t count, enum float_chunk kind,
                                    struct tide_arena *arena, struct tide_series_samples *out,
                                    struct tide_diag *diag)
 {
     int64_t *times_ms = tide_arena_new_array(arena, count + 1, sizeof(*times_ms));
     double *values = tide_arena_new_array(arena, count + 1, sizeof(*values));
+    const bool is_xor2 = kind == FLOATS_XOR2;
     const unsigned start_header = is_xor2 ? (unsigned)take(bits, 8) : 0;
     struct number time = {0}, value = {0};
     enum tide_err err = TIDE_OK;
@@ -235,7 +238,10 @@ static enum tide_err decode_floats(struct bits *bits, size_t count, bool is_xor2
             times_ms[i] = (int64_t)next_time(bits, &time, i);
             values[i] = tide_value(next_float(bits, &value, i == 0));
         }
-        err = bits->over ? cut_off(diag) : check_time(times_ms, i, diag);
+        if (bits->over)
+            err = cut_off(diag);
+        else if (kind != FLOATS_THANOS_COUNTER)
+            err = check_time(times_ms, i, diag);
     }
     *out = (struct tide_series_samples){.times_ms = times_ms, .values = values, .count = count};
     return err;
@@ -483,10 +489,22 @@ enum tide_err tide_tsdb_chunk_decode(unsigned encoding, struct tide_slice data,
     if (bits.over || count > bits.end)
         return cut_off(diag);
     if (encoding == TIDE_TSDB_XOR || encoding == TIDE_TSDB_XOR2)
-        return decode_floats(&bits, count, encoding == TIDE_TSDB_XOR2, arena, out, diag);
+        return decode_floats(&bits, count, encoding == TIDE_TSDB_XOR2 ? FLOATS_XOR2 : FLOATS_XOR,
+                             arena, out, diag);
     histograms.flags = has_starts ? first >> 8 : (unsigned)take(&bits, 8);
     histograms.start_header = has_starts ? (unsigned)take(&bits, 8) : 0;
     histograms.bits = bits;
     histograms.integers = encoding == TIDE_TSDB_HISTOGRAM || encoding == TIDE_TSDB_HISTOGRAM_ST;
     return decode_histograms(&histograms, count, before, out);
+}
+
+enum tide_err tide__tsdb_counter_decode(struct tide_slice data, struct tide_arena *arena,
+                                        struct tide_series_samples *out, struct tide_diag *diag)
+{
+    struct bits bits = {.bytes = data.ptr, .end = 8 * data.len};
+    const size_t count = (size_t)take(&bits, 16);
+
+    if (bits.over || count > bits.end)
+        return cut_off(diag);
+    return decode_floats(&bits, count, FLOATS_THANOS_COUNTER, arena, out, diag);
 }

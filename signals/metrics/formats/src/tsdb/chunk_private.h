@@ -2,6 +2,7 @@
 #ifndef TIDE_FORMATS_TSDB_CHUNK_PRIVATE_H
 #define TIDE_FORMATS_TSDB_CHUNK_PRIVATE_H
 
+#include "tide/formats/tsdb_block.h"
 #include "tide/formats/tsdb_chunk.h"
 
 /* Widths of integers in histograms. A number is written as n ones, a zero, and width[n - 1] bits; a
@@ -27,11 +28,15 @@ bool tide__histogram_shows_reset(const struct tide_histogram *before,
 
 /* The encoding of chunks in Thanos' downsampled blocks. */
 #define TSDB_AGGREGATE_ENCODING 0xffu
-/* Decodes such a chunk of the named metric, like tide_tsdb_chunk_decode(). */
-TIDE_CHECK_RESULT enum tide_err tide__tsdb_aggregate_decode(struct tide_slice data,
-                                                            struct tide_slice metric,
-                                                            struct tide_arena *arena,
-                                                            struct tide_series_samples *out,
-                                                            struct tide_diag *diag);
+/* Appends the windows of such a chunk, or of an ordinary one. Errors: those of
+ * tide_tsdb_chunk_decode(). */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_windows_decode(unsigned encoding, struct tide_slice data,
+                                                          struct tide_tsdb_windows *windows,
+                                                          struct tide_diag *diag);
+/* Decodes the XOR chunk with Thanos' counter, which repeats timestamps. They are not checked. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_counter_decode(struct tide_slice data,
+                                                          struct tide_arena *arena,
+                                                          struct tide_series_samples *out,
+                                                          struct tide_diag *diag);
 
 #endif

@@ -192,6 +192,27 @@ static enum tide_err seek_chunk(struct tide_tsdb_reader *reader, struct tide_dia
     return err;
 }
 
+/* Gets the encoding and the data of that chunk. */
+static enum tide_err load_chunk(struct tide_tsdb_reader *reader, struct tide_slice *out,
+                                struct tide_diag *diag)
+{
+    enum tide_err err = seek_chunk(reader, diag);
+
+    if (err == TIDE_OK)
+        err = turn_to_segment(reader, reader->series.chunk >> 32, diag);
+    if (err == TIDE_OK)
+        err = read_chunk(&reader->segment, (uint32_t)reader->series.chunk, out, diag);
+    return err;
+}
+
+static enum tide_err fail_chunk(const struct tide_tsdb_reader *reader, enum tide_err err,
+                                const struct tide_diag *why, struct tide_diag *diag)
+{
+    return tide_diag_err(diag, err, "%s, byte %" PRIu32 ": cannot decode a chunk: %s",
+                         reader->segment.path, (uint32_t)reader->series.chunk,
+                         why->text[0] != '\0' ? why->text : tide_err_text(err));
+}
+
 static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_diag *diag)
 {
     const struct tide_series_samples last = reader->samples;
@@ -199,29 +220,16 @@ static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_dia
         last.count == 0 || last.histograms == NULL ? NULL : last.histograms[last.count - 1];
     struct tide_slice chunk = {NULL, 0};
     struct tide_diag why = {""};
-    enum tide_err err = seek_chunk(reader, diag);
-    const uint32_t at = (uint32_t)reader->series.chunk;
+    enum tide_err err = load_chunk(reader, &chunk, diag);
 
-    if (err == TIDE_OK)
-        err = turn_to_segment(reader, reader->series.chunk >> 32, diag);
-    if (err == TIDE_OK)
-        err = read_chunk(&reader->segment, at, &chunk, diag);
     if (err != TIDE_OK)
         return err;
     reader->turn ^= 1;
     tide_arena_reset(reader->chunks[reader->turn]);
-    if (chunk.ptr[0] == TSDB_AGGREGATE_ENCODING)
-        err = tide__tsdb_aggregate_decode(
-            tide_slice_from(chunk, 1),
-            tide_labels_get(reader->series.labels, TIDE_SLICE(TIDE_LABEL_METRIC)),
-            reader->chunks[reader->turn], &reader->samples, &why);
-    else
-        err = tide_tsdb_chunk_decode(chunk.ptr[0], tide_slice_from(chunk, 1), before,
-                                     reader->chunks[reader->turn], &reader->samples, &why);
+    err = tide_tsdb_chunk_decode(chunk.ptr[0], tide_slice_from(chunk, 1), before,
+                                 reader->chunks[reader->turn], &reader->samples, &why);
     if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "%s, byte %" PRIu32 ": cannot decode a chunk: %s",
-                             reader->segment.path, at,
-                             why.text[0] != '\0' ? why.text : tide_err_text(err));
+        return fail_chunk(reader, err, &why, diag);
     reader->tombstone = reader->series_tombstone;
     return TIDE_OK;
 }
@@ -283,4 +291,32 @@ enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *reader,
         .histograms = all->histograms == NULL ? NULL : all->histograms + first,
         .count = reader->sample_next - first};
     return TIDE_OK;
+}
+
+enum tide_err tide_tsdb_read_windows(struct tide_tsdb_reader *reader,
+                                     struct tide_tsdb_windows *windows, struct tide_diag *diag)
+{
+    struct tide_slice chunk = {NULL, 0};
+    size_t kept = 0;
+    enum tide_err err;
+
+    windows->count = 0;
+    while ((err = load_chunk(reader, &chunk, diag)) == TIDE_OK) {
+        struct tide_diag why = {""};
+
+        err = tide__tsdb_windows_decode(chunk.ptr[0], tide_slice_from(chunk, 1), windows, &why);
+        if (err != TIDE_OK) {
+            err = fail_chunk(reader, err, &why, diag);
+            break;
+        }
+    }
+    reader->tombstone = reader->series_tombstone;
+    for (size_t i = 0; err == TIDE_END && i < windows->count; i++) {
+        if (is_deleted(reader, windows->items[i].time_ms))
+            reader->deleted_samples++;
+        else
+            windows->items[kept++] = windows->items[i];
+    }
+    windows->count = kept;
+    return err == TIDE_END ? TIDE_OK : err;
 }

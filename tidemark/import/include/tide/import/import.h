@@ -3,12 +3,14 @@
 #ifndef TIDE_IMPORT_IMPORT_H
 #define TIDE_IMPORT_IMPORT_H
 
+#include "tide/backup/store.h"
 #include "tide/command/client.h"
 #include "tide/command/options.h"
 #include "tide/promql/parse.h"
 #include "tide/relabel/relabel.h"
 
-/* The threads share this much memory for reading blocks or responses, and as much for verifying. */
+/* The threads share this much memory for reading blocks or responses, and as much for verifying, or
+ * for sorting downsampled data. */
 #define TIDE_IMPORT_BUFFER_BYTES ((size_t)128 << 20)
 /* The time range of one remote read, which the limits of servers allow. */
 #define TIDE_IMPORT_READ_STEP_MS INT64_C(7200000)
@@ -41,6 +43,8 @@ struct tide_import_remote {
 /* All pointers are borrowed. The `canceled` of both clients is not used. */
 struct tide_import_options {
     struct tide_client_options target;
+    /* The same Tidemark, which gets downsampled data as blocks. Only an import needs it. */
+    const struct tide_backup_store *store;
 
     /* The source is either a server or blocks. */
     struct tide_import_remote remote; /* client.url is NULL if the source is blocks. */
@@ -49,6 +53,7 @@ struct tide_import_options {
     int path_count;
     bool all_tenants;                        /* Each path has a folder for each tenant. */
     bool path_style;                         /* S3 gets the bucket in the path. */
+    bool hourly_only;                        /* Skips 5-minute blocks that have an hourly copy. */
     const char *tenant_label;                /* The external label that names a tenant, or NULL. */
     struct tide_option_texts replica_labels; /* The external labels that tell replicas apart. */
 

@@ -65,8 +65,7 @@ void tide_tsdb_folders_deinit(struct tide_tsdb_folders *folders);
 
 /* Reads a block once, from the first series to the last. Besides its buffers, the reader needs
  * memory for tombstones, for one chunk at a time, and a byte for every 16 symbols. From a bucket,
- * it copies the symbol table to TMPDIR. A downsampled block of Thanos gives one sample for each
- * window: see docs/importing.md. Threads: one at a time. Errors of these functions:
+ * it copies the symbol table to TMPDIR. Threads: one at a time. Errors of these functions:
  * TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY, and
  * those of the bucket. diag names the file and the byte. After an error, reading can continue with
  * the next series. */
@@ -102,7 +101,33 @@ TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *r
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *reader,
                                                        struct tide_series_samples *out,
                                                        struct tide_diag *diag);
-/* Returns the number of deleted samples skipped so far. */
+
+/* What a downsampled block of Thanos says about the samples of a series in [t, t + resolution),
+ * where t is a multiple of the resolution. The count, sum, minimum and maximum are stored. The rest
+ * is derived from them and from Thanos' counter: see docs/importing.md. */
+struct tide_tsdb_window {
+    int64_t time_ms;           /* Thanos' timestamp, which is in the window. */
+    int64_t first_ms, last_ms; /* Of its first and last sample. Both are after t. */
+    int64_t count;             /* At least 1. */
+    double first, last, min, max, sum;
+    double lost; /* The sum of the values after which the series drops within the window. */
+    /* If these are not NULL, they replace the floats. */
+    const struct tide_histogram *first_histogram, *last_histogram, *sum_histogram;
+};
+/* The caller sets the first two members, zeroes the rest, and frees `items` with tide_mem_free().
+ */
+struct tide_tsdb_windows {
+    int64_t resolution_ms;    /* That of the block. */
+    struct tide_arena *arena; /* Gets the histograms, and the decoded chunks. */
+    struct tide_tsdb_window *items;
+    size_t count, capacity;
+};
+/* Replaces the items by all windows of the series, in order of time and without deleted ones. Use
+ * it instead of tide_tsdb_next_samples() for a downsampled block. After an error there are none. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_read_windows(struct tide_tsdb_reader *reader,
+                                                       struct tide_tsdb_windows *windows,
+                                                       struct tide_diag *diag);
+/* Returns the number of deleted samples and windows skipped so far. */
 uint64_t tide_tsdb_deleted_samples(const struct tide_tsdb_reader *reader);
 
 /* ---- Writing ---- */
