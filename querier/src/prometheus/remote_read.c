@@ -138,20 +138,17 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     return err;
 }
 
-/* Replaces sums by their numbers of samples, or else drops these: they are no start timestamps. */
-static enum tide_err sums_resolve(struct reading *r, struct tide_series_samples *sums)
+/* Replaces sums by their numbers of samples. */
+static enum tide_err sums_count(struct reading *r, struct tide_series_samples *sums)
 {
-    if (r->reads_counts) {
-        double *counts = tide_arena_new_array(r->batch.arena, sums->count, sizeof(*counts));
+    double *counts = tide_arena_new_array(r->batch.arena, sums->count, sizeof(*counts));
 
-        if (counts == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        for (size_t i = 0; i < sums->count; i++)
-            counts[i] = sums->starts_ms == NULL ? 1 : tide_downsample_count(sums->starts_ms[i]);
-        *sums = (struct tide_series_samples){
-            .times_ms = sums->times_ms, .values = counts, .count = sums->count};
-    }
-    sums->starts_ms = NULL;
+    if (counts == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < sums->count; i++)
+        counts[i] = tide_samples_raw(sums, i);
+    *sums = (struct tide_series_samples){
+        .times_ms = sums->times_ms, .values = counts, .count = sums->count};
     return TIDE_OK;
 }
 
@@ -168,8 +165,8 @@ static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
         err = tide_query_memory_charge(&r->memory, 0);
     if (err != TIDE_OK || r->batch.series[0].count == 0)
         return err;
-    if (r->downsample.aggregates == TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM))
-        err = sums_resolve(r, &r->batch.series[0]);
+    if (r->reads_counts)
+        err = sums_count(r, &r->batch.series[0]);
     if (err == TIDE_OK)
         err = tide__series_list_get(list, i, &labels);
     if (err != TIDE_OK)

@@ -2,7 +2,7 @@ tide_library(block DEPS base blockfile model chunk)
 
 # Loops over values are written for the vectoriser, which -O2 holds back.
 set_source_files_properties(src/encoding/kernels_scalar.c src/encoding/integers_decode.c src/encoding/values_decode.c src/query/sample_page.c src/query/random_access.c
-    src/query/summary_page.c src/query/read_summaries.c src/write/summaries.c
+    src/query/summary_page.c src/query/read_summaries.c src/query/read_window_edges.c src/write/summaries.c
     PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 
 # Not a test: bytes a sample and speed on recorded series. Build it by name.

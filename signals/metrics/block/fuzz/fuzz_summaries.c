@@ -16,7 +16,7 @@ static void windows_read(struct tide_series_set *set, const struct tide_window_e
     for (size_t s = 0; s < set->count && s < SERIES_MAX; s++) {
         if (set->ops->read(set, s, 1, edges->start_ms[0], edges->end_ms[0], &batch) != TIDE_OK)
             break;
-        for (size_t i = 1; batch.series->summarized > 0 && i < batch.series->count; i++)
+        for (size_t i = 1; batch.series->omitted > 0 && i < batch.series->count; i++)
             TIDE_ASSERT(batch.series->times_ms[i] > batch.series->times_ms[i - 1]);
     }
     tide_batch_end(&batch);

@@ -123,7 +123,7 @@ static enum tide_err set_read(struct reading *reading, struct tide_series_set *s
         err = set->ops->read(set, i, 1, 0, INT32_MAX, &batch);
         if (err == TIDE_OK) {
             samples_digest(batch.series, digest);
-            reading->summarized_series += batch.series->summarized > 0;
+            reading->summarized_series += batch.series->omitted > 0;
         }
     }
     tide_batch_end(&batch);

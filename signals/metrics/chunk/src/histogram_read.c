@@ -6,7 +6,7 @@ struct tide_histogram_picker tide_histogram_picker(const struct tide_histogram_r
 {
     const struct tide_window_edges *edges = read->edges;
 
-    if (edges == NULL || edges->all_values)
+    if (edges == NULL || (edges->start_ms != NULL && !tide_window_edges_find_resets(edges)))
         return (struct tide_histogram_picker){.edges = NULL};
     return (struct tide_histogram_picker){.edges = edges,
                                           .marks = edges->start_ms != NULL,

@@ -684,7 +684,7 @@ static double rows_count(struct world *w, const struct fake_entry *entry)
     assert_int_equal(set->ops->read(set, 0, set->count, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
     for (size_t i = 0; i < batch.count; i++)
         for (size_t k = 0; k < batch.series[i].count; k++)
-            count += tide_downsample_count(batch.series[i].starts_ms[k]);
+            count += tide_samples_raw(&batch.series[i], k);
     set->ops->free(set);
     tide_arena_free(batch.arena);
     tide_block_unref(o->blocks[0]);

@@ -26,13 +26,13 @@ static enum tide_err copy_histograms(struct tide_arena *arena, const struct tide
     return TIDE_OK;
 }
 
-static void *copy_column(struct tide_arena *arena, const void *column, size_t count)
+static void *copy_column(struct tide_arena *arena, const void *column, size_t bytes)
 {
-    void *copy = tide_arena_alloc(arena, count * sizeof(int64_t));
+    void *copy = tide_arena_alloc(arena, bytes);
 
-    if (copy != NULL && count > 0) {
+    if (copy != NULL && bytes > 0) {
         TIDE_ASSERT(column != NULL);
-        memcpy(copy, column, count * sizeof(int64_t));
+        memcpy(copy, column, bytes);
     }
     return copy;
 }
@@ -49,21 +49,24 @@ enum tide_err tide_batch_copy(struct tide_batch *batch, size_t at, const struct 
 
         if (s->times_ms != shared_from || s->count > shared_count) {
             shared_from = s->times_ms;
-            shared_to = copy_column(batch->arena, s->times_ms, s->count);
+            shared_to = copy_column(batch->arena, s->times_ms, s->count * sizeof(*s->times_ms));
             shared_count = s->count;
         }
-        *to = (struct tide_series_samples){.times_ms = shared_to,
-                                           .values = copy_column(batch->arena, s->values, s->count),
-                                           .count = s->count};
+        *to = (struct tide_series_samples){
+            .times_ms = shared_to,
+            .values = copy_column(batch->arena, s->values, s->count * sizeof(*s->values)),
+            .count = s->count,
+            .omitted = s->omitted};
         if (s->starts_ms != NULL)
-            to->starts_ms = copy_column(batch->arena, s->starts_ms, s->count);
-        if (s->omitted != NULL)
-            to->omitted = copy_column(batch->arena, s->omitted, s->count);
+            to->starts_ms =
+                copy_column(batch->arena, s->starts_ms, s->count * sizeof(*s->starts_ms));
+        if (s->weights != NULL)
+            to->weights = copy_column(batch->arena, s->weights, s->count * sizeof(*s->weights));
         if (s->histograms != NULL)
             err = copy_histograms(batch->arena, s, &to->histograms);
         if (err != TIDE_OK || (s->count > 0 && to->times_ms == NULL) || to->values == NULL ||
             (s->starts_ms != NULL && to->starts_ms == NULL) ||
-            (s->omitted != NULL && to->omitted == NULL))
+            (s->weights != NULL && to->weights == NULL))
             return TIDE_ERR_NO_MEMORY;
     }
     return TIDE_OK;

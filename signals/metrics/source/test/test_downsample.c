@@ -109,8 +109,9 @@ static struct window window_of(const struct tide_series_samples *s, int64_t from
     double first = NAN;
 
     for (size_t i = 0; i < s->count; i++) {
-        const double value = s->values[i],
-                     samples = s->starts_ms == NULL ? 1 : tide_downsample_count(s->starts_ms[i]);
+        const double value = s->values[i], samples = s->starts_ms == NULL
+                                                         ? tide_samples_raw(s, i)
+                                                         : tide_downsample_count(s->starts_ms[i]);
 
         if (s->times_ms[i] <= from_ms || s->times_ms[i] > to_ms)
             continue;

@@ -1,6 +1,7 @@
 /* Queries that use the summaries of blocks must have the same bits as those that read all samples.
  * Times are small numbers, so that samples, slices and windows often have the same borders. */
 #include "support_rounds.h"
+#include "tide/base/metrics.h"
 #include "tide/block/block.h"
 #include "tide/promql/engine.h"
 #include "tide/source/merge.h"
@@ -11,6 +12,7 @@
 #include <cmocka.h>
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define TENANT TIDE_SLICE("t")
@@ -169,6 +171,23 @@ static enum tide_err world_select(void *context, const struct tide_select *selec
     return tide_merge_sets(&options, inputs, w->count, out);
 }
 
+/* Returns the counter of samples that summaries have replaced. Others are omitted as well. */
+static double summarized_samples(void)
+{
+    static const char name[] = "\ntide_block_summarized_samples_total ";
+    struct tide_buf text = {0};
+    const char *line;
+    double samples;
+
+    tide_metrics_write(&text);
+    tide_buf_byte(&text, 0);
+    assert_int_equal(tide_buf_ok(&text), TIDE_OK);
+    line = strstr((const char *)tide_buf_view(&text).ptr, name);
+    samples = line == NULL ? 0 : strtod(line + strlen(name), NULL);
+    tide_buf_deinit(&text);
+    return samples;
+}
+
 /* Returns the number of series of which a long window takes few samples, if they are read one by
  * one. */
 static size_t summarized_series(struct world *w, enum tide_window_summary summary)
@@ -183,8 +202,10 @@ static size_t summarized_series(struct world *w, enum tide_window_summary summar
 
     assert_int_equal(world_select(w, &select, NULL, &set, NULL), TIDE_OK);
     for (size_t i = 0; i < set->count; i++) {
+        const double before = summarized_samples();
+
         assert_int_equal(set->ops->read(set, i, 1, start_ms + 1, end_ms, &batch), TIDE_OK);
-        count += batch.series->summarized > 4 * batch.series->count;
+        count += summarized_samples() > before && batch.series->omitted > 4 * batch.series->count;
     }
     tide_batch_end(&batch);
     tide_arena_free(batch.arena);
@@ -201,11 +222,11 @@ static int64_t duration_draw(int64_t below_ms)
 static void query_compare(struct tide_engine *engine, struct world *w)
 {
     static const char *const functions[] = {
-        "rate",           "increase",         "min_over_time",   "max_over_time",
-        "sum_over_time",  "avg_over_time",    "count_over_time", "first_over_time",
-        "last_over_time", "present_over_time"};
+        "rate",           "increase",          "min_over_time",   "max_over_time",
+        "sum_over_time",  "avg_over_time",     "count_over_time", "first_over_time",
+        "last_over_time", "present_over_time", "delta",           "ts_of_last_over_time"};
     const struct tide_source source = {.context = w, .select = world_select};
-    const char *function = functions[draw(10)];
+    const char *function = functions[draw(12)];
     const int low = 'a' + (int)draw(SERIES), high = low + (int)draw(4);
     struct tide_engine_params params = {.tenant = TENANT};
     struct tide_query_limits limits[2] = {{0}, {0}};
@@ -218,6 +239,10 @@ static void query_compare(struct tide_engine *engine, struct world *w)
     params.start_ms = BEGIN_MS + duration_draw(LENGTH_MS + 5000);
     params.step_ms = duration_draw(draw(2) == 0 ? 100 : 5000);
     params.end_ms = params.start_ms + draw(6) * params.step_ms;
+    if (draw(4) == 0) { /* A graph, which has many edges in a slice. */
+        params.step_ms = 5 + draw(60);
+        params.end_ms = params.start_ms + draw(100) * params.step_ms;
+    }
     for (int all = 0; all < 2; all++) {
         params.wants_sample_stats = all == 1; /* Statistics need all samples. */
         assert_int_equal(tide_engine_query(engine, &params, &source, &limits[all], &results[all],
@@ -276,6 +301,36 @@ static void test_summaries__queries_answer_as_with_all_samples(void **state)
         world_end(&w);
     }
     assert_true(summarized > TEST_INPUT_ROUNDS(30) * SERIES / 3);
+}
+
+static void test_summaries__are_used_by_graphs(void **state)
+{
+    struct world w = {.count = 0};
+    const struct tide_source source = {.context = &w, .select = world_select};
+    /* Each end of the windows has 20 edges in a slice, and the middle has none. */
+    const struct tide_engine_params params = {.tenant = TENANT,
+                                              .expr = TIDE_SLICE("max_over_time({n=\"a\"}[17s])"),
+                                              .start_ms = BEGIN_MS + 17100,
+                                              .end_ms = BEGIN_MS + 19900,
+                                              .step_ms = 100};
+    struct tide_engine_result *result;
+    struct tide_engine *engine;
+    double before;
+
+    (void)state;
+    seed = 1;
+    model_init(&models[0], NATURAL, true);
+    block_add(&w, 1, 0, SAMPLES, 2000, BALLAST);
+    assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = 1}, &engine),
+                     TIDE_OK);
+    before = summarized_samples();
+    assert_int_equal(
+        tide_engine_query(engine, &params, &source, NULL, &result, &(struct tide_diag){""}),
+        TIDE_OK);
+    assert_true(summarized_samples() - before > 0.75 * SAMPLES);
+    tide_engine_result_free(result);
+    tide_engine_free(engine);
+    world_end(&w);
 }
 
 static void test_summaries__a_late_sample_slows_only_its_own_series(void **state)
@@ -384,6 +439,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_summaries__queries_answer_as_with_all_samples),
+        cmocka_unit_test(test_summaries__are_used_by_graphs),
         cmocka_unit_test(test_summaries__a_late_sample_slows_only_its_own_series),
         cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_series),
         cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_blocks),

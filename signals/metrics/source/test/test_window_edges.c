@@ -142,7 +142,8 @@ struct seen {
     int64_t first_ms, last_ms;
     uint64_t first, last; /* Bits of the values. */
     double before_resets; /* The sum of all values that a reset followed. */
-    uint32_t between;     /* Distance of the first and the last sample. */
+    double least;
+    uint32_t samples;
 };
 
 /* Looks at the window (start_ms, end_ms]. Without markers if it belongs to a counter. */
@@ -150,76 +151,35 @@ static struct seen look(const struct tide_series_samples *s, int64_t start_ms, i
                         bool is_counter)
 {
     struct seen seen = {0};
-    uint32_t markers = 0;
     double before = NAN;
     bool any = false;
 
     for (size_t i = 0; i < s->count; i++) {
         const double v = s->values[i];
-        const uint32_t place = s->places == NULL ? (uint32_t)i : s->places[i];
 
-        if (is_counter && tide_value_is_stale(v)) {
-            markers++;
+        if (is_counter && tide_value_is_stale(v))
             continue;
-        }
         if (s->times_ms[i] <= start_ms || s->times_ms[i] > end_ms)
             continue;
         if (!any) {
             seen.first_ms = s->times_ms[i];
             seen.first = tide_value_bits(v);
-            seen.between = place - markers;
         } else if (is_counter && v < before) {
             seen.before_resets += before;
         }
         any = true;
+        seen.samples += tide_samples_raw(s, i);
         seen.last_ms = s->times_ms[i];
         seen.last = tide_value_bits(v);
+        seen.least = seen.samples == tide_samples_raw(s, i) ? v : fmin(seen.least, v);
         before = v;
-    }
-    if (!any)
-        return seen;
-    markers = 0;
-    for (size_t i = 0; i < s->count; i++) {
-        const uint32_t place = s->places == NULL ? (uint32_t)i : s->places[i];
-
-        if (is_counter && tide_value_is_stale(s->values[i]))
-            markers++;
-        else if (s->times_ms[i] == seen.last_ms)
-            seen.between = place - markers - seen.between;
     }
     if (!is_counter) { /* Only the last sample is needed. */
         seen.first_ms = 0;
         seen.first = 0;
-        seen.between = 0;
+        seen.samples = 0;
     }
     return seen;
-}
-
-/* Returns how many samples there are up to a time. */
-static size_t samples_until(const struct tide_series_samples *samples, int64_t at_ms)
-{
-    size_t i = 0;
-
-    while (i < samples->count && samples->times_ms[i] <= at_ms)
-        i++;
-    if (!samples->all_values)
-        return i;
-    return i == samples->count ? samples->all_count : samples->places[i];
-}
-
-/* Checks samples of which only timestamps were omitted. */
-static void expect_same_values(const struct tide_series_samples *needed,
-                               const struct tide_series_samples *all,
-                               const struct tide_window_edges *edges)
-{
-    assert_int_equal(tide_samples_values(needed), all->count);
-    assert_memory_equal(needed->values, all->values, all->count * sizeof(*all->values));
-    for (size_t i = 0; i < edges->count; i++) {
-        assert_int_equal(samples_until(needed, edges->start_ms[i]),
-                         samples_until(all, edges->start_ms[i]));
-        assert_int_equal(samples_until(needed, edges->end_ms[i]),
-                         samples_until(all, edges->end_ms[i]));
-    }
 }
 
 static void expect_same(const struct tide_series_samples *needed,
@@ -227,10 +187,6 @@ static void expect_same(const struct tide_series_samples *needed,
                         const struct tide_window_edges *edges, int64_t range_ms)
 {
     assert_int_equal(tide_samples_all(needed), all->count);
-    if (edges->all_values) {
-        expect_same_values(needed, all, edges);
-        return;
-    }
     for (size_t i = 0; needed->no_nan && i < needed->count; i++)
         assert_true(!isnan(needed->values[i]));
     for (size_t i = 0; i < edges->count; i++) {
@@ -239,12 +195,16 @@ static void expect_same(const struct tide_series_samples *needed,
         const struct seen want = look(all, start_ms, end_ms, is_counter),
                           got = look(needed, start_ms, end_ms, is_counter);
 
-        assert_int_equal(got.first_ms, want.first_ms);
+        assert_int_equal(got.samples, want.samples);
         assert_int_equal(got.last_ms, want.last_ms);
+        if (edges->summary == TIDE_WINDOW_MIN) {
+            assert_true(got.least == want.least || (isnan(got.least) && isnan(want.least)));
+            continue;
+        }
+        assert_int_equal(got.first_ms, want.first_ms);
         assert_true(got.first == want.first);
         assert_true(got.last == want.last);
-        assert_true(got.before_resets == want.before_resets);
-        assert_int_equal(got.between, want.between);
+        assert_true(edges->summary == TIDE_WINDOW_COUNT || got.before_resets == want.before_resets);
     }
 }
 
@@ -353,7 +313,8 @@ static void test_window_edges__windows_look_as_with_all_samples(void **state)
             start_ms[i] = end_ms[i] - range_ms;
         }
         edges.start_ms = round % 2 == 0 ? start_ms : NULL;
-        edges.all_values = round % 4 == 0;
+        if (round % 4 == 0)
+            edges.summary = round % 8 == 0 ? TIDE_WINDOW_MIN : TIDE_WINDOW_COUNT;
         /* The second time, the blocks have changed their pages, which are read often. */
         for (int time = 0; time < 2; time++)
             left_out += read_both(&b, &edges, range_ms, &tombstone, round % 7 == 6);
@@ -457,6 +418,11 @@ static void test_window_edges__queries_answer_as_with_all_samples(void **state)
         {"quantile_over_time(0.9, {n=~\".\"}[", "])"},
         {"stddev_over_time({n=~\".\"}[", "])"},
         {"count_over_time({n=~\".\"}[", "])"},
+        {"sum_over_time({n=~\".\"}[", "])"},
+        {"min_over_time({n=~\".\"}[", "])"},
+        {"first_over_time({n=~\".\"}[", "])"},
+        {"ts_of_first_over_time({n=~\".\"}[", "])"},
+        {"delta({n=~\".\"}[", "])"},
         {"last_over_time({n=~\".\"}[", "])"},
     };
     const size_t query_count = sizeof(queries) / sizeof(queries[0]);

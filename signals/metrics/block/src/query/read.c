@@ -401,19 +401,17 @@ static bool may_skip_samples(const struct reader *rd, size_t samples)
            tide__edges_are_cheaper(rd->window_edges, &rd->ranges, samples);
 }
 
-/* Decodes the samples of one series. If room is not NULL, values are written there. If `needed` is
- * not NULL, it has the timestamps that are needed. */
+/* Decodes the samples of one series. If room is not NULL, values are written there. */
 static enum tide_err series_decode(struct reader *rd, size_t samples, double *room,
-                                   const struct tide__shared_times *needed,
                                    struct tide_series_samples *out)
 {
     struct columns c = {.values = room, .room = samples, .no_nan = true};
-    const int64_t *times_ms = needed == NULL ? NULL : needed->times_ms;
+    const int64_t *times_ms = NULL;
     const bool own_times = (rd->kinds & TIDE__CHUNK_HISTOGRAMS) != 0;
     enum tide_err err = charge(rd, samples * 2 * sizeof(double));
 
     rd->gave_own_times |= own_times;
-    if (err == TIDE_OK && !own_times && needed == NULL)
+    if (err == TIDE_OK && !own_times)
         err = times_share(rd, samples, &times_ms);
     if (err != TIDE_OK)
         return err;
@@ -435,12 +433,6 @@ static enum tide_err series_decode(struct reader *rd, size_t samples, double *ro
                                         .starts_ms = c.starts_ms,
                                         .count = c.count,
                                         .no_nan = c.no_nan};
-    if (needed != NULL) {
-        out->count = needed->count;
-        out->places = needed->places;
-        out->all_count = c.count;
-        out->all_values = true;
-    }
     return TIDE_OK;
 }
 
@@ -448,16 +440,11 @@ static enum tide_err series_decode(struct reader *rd, size_t samples, double *ro
 static enum tide_err needed_decode(struct reader *rd, size_t samples, double *room,
                                    struct tide_series_samples *out)
 {
-    struct tide__shared_times *needed;
-    enum tide_err err;
+    const enum tide_err err =
+        tide__edges_read(rd->window_edges, &rd->ranges, samples, &rd->times, rd->arena, out);
 
-    if (rd->window_edges->all_values) {
-        err = tide__edges_times(rd->window_edges, &rd->ranges, &rd->times, &needed);
-        return err == TIDE_OK ? series_decode(rd, samples, room, needed, out) : err;
-    }
-    err = tide__edges_read(rd->window_edges, &rd->ranges, samples, &rd->times, rd->arena, out);
     if (err == TIDE_OK && out->count == 0)
-        return series_decode(rd, samples, room, NULL, out);
+        return series_decode(rd, samples, room, out);
     return err == TIDE_OK ? charge(rd, out->count * 2 * sizeof(double)) : err;
 }
 
@@ -506,7 +493,7 @@ static enum tide_err summary_read(struct reader *rd, uint32_t series,
     if (err != TIDE_OK || out->count == 0)
         return err;
     rd->gave_own_times = true;
-    rd->summarized += out->summarized;
+    rd->summarized += out->omitted;
     return charge(rd, out->count * 3 * sizeof(double));
 }
 
@@ -554,7 +541,7 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
         else if (may_skip_samples(rd, samples))
             err = needed_decode(rd, samples, room, out);
         else
-            err = series_decode(rd, samples, room, NULL, out);
+            err = series_decode(rd, samples, room, out);
         total += tide_samples_all(out);
     }
     return err == TIDE_OK ? tide_query_count_samples(rd->memory.limits, total) : err;

@@ -87,7 +87,9 @@ struct tide__shared_times {
     const struct tide__chunk_range *ranges;
     size_t range_count; /* 0 if the entry is free. */
     const int64_t *times_ms;
-    const uint32_t *places; /* NULL: the array has the times of all samples. */
+    /* The index of each sample among all, and tide_series_samples.weights. NULL: the array has the
+     * times of all samples. */
+    const uint32_t *places, *weights;
     size_t count;
 };
 /* Series with one regular column of up to this many samples are short. */
@@ -129,15 +131,10 @@ void tide__times_forget(struct tide__times_memo *memo);
 /* Returns whether so many samples are omitted that this is faster than reading all. */
 bool tide__edges_are_cheaper(const struct tide_window_edges *edges,
                              const struct tide__chunk_ranges *ranges, size_t samples);
-/* Finds the samples that are needed. */
-TIDE_CHECK_RESULT enum tide_err tide__edges_times(const struct tide_window_edges *edges,
-                                                  const struct tide__chunk_ranges *ranges,
-                                                  struct tide__times_memo *memo,
-                                                  struct tide__shared_times **out);
 /* Decodes the samples of a series that are needed. All its chunks have floats without start
  * timestamps. The values are allocated in `arena`, the timestamps with the memo. If it turns out
- * that most samples are needed, out->count is 0, and the caller should read all. Errors:
- * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+ * that most samples are needed, or that their sums would be rounded, out->count is 0, and the
+ * caller should read all. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__edges_read(const struct tide_window_edges *edges,
                                                  const struct tide__chunk_ranges *ranges,
                                                  size_t samples, struct tide__times_memo *memo,

@@ -5,12 +5,12 @@
  * windows. So no window can tell the inner samples of a run apart, and they may be replaced by
  * their number and by one result: their minimum, maximum or sum.
  *
- *   samples   a b c d e f | g h i j k | l m n      (| is an edge)
- *   points    a       * f | g     * k | l * n      (* stands for the samples between two others)
+ *   samples        a b c d e f | g h i j k | l m n      (| is an edge)
+ *   for a rate     a         f | g       k | l   n
+ *   for a maximum            * |         * |     *      (* has the maximum of its run)
  *
- * The result of a read is such points. Each says how many samples were omitted before it. A point *
- * has the time of the next sample minus 1 ms, which is in the same run. Counting and rate() need no
- * result for the inner samples, and get no points *.
+ * The result of a read is such points. Each has the time of a sample, and stands for it and for the
+ * samples that were omitted before it (struct tide_series_samples).
  *
  * The reader passes over the slices once, and alternates between two steps:
  *
@@ -34,8 +34,9 @@
 #define KEPT_COLUMNS 2u
 /* With edges in more slices, one round of requests for each takes longer than reading all pages. */
 #define AHEAD_SLICES_MAX 2u
-/* Series do not share the work for an edge here, so with more of them reading all is faster. */
-#define EDGES_PER_SLICE_MAX 4u
+/* Series do not share the work for an edge here, which takes as long as reading this many samples.
+ */
+#define EDGE_SAMPLES 16u
 /* Points are charged to the query only once they are complete. So a series with more samples in
  * slices with flags is read in full, which checks the limits on memory and time first. */
 #define FLAGGED_SAMPLES_MAX (1u << 17)
@@ -43,7 +44,7 @@
 struct point {
     int64_t time_ms;
     double value;
-    int64_t omitted;
+    uint32_t weight;
 };
 
 struct tide__summary_reader {
@@ -53,7 +54,8 @@ struct tide__summary_reader {
     enum tide__summary_column column; /* TIDE__SUMMARY_COLUMNS: the caller needs none. */
     uint32_t decoded_flags;           /* Slices with these flags are decoded. */
     bool needs_starts;
-    size_t edge_slices; /* How many slices have an edge. */
+    size_t slices;      /* How many slices the time range has, */
+    size_t edge_slices; /* and how many of them have an edge. */
     struct tide__summary_cursor cursor;
     struct tide__pins pins;
     size_t ahead_end; /* All pages of the set's series before this one were prefetched. */
@@ -85,7 +87,7 @@ struct tide__summary_reader {
 /* Makes room for this many calls of keep(). */
 static enum tide_err reserve(struct tide__summary_reader *r, size_t calls)
 {
-    const size_t count = r->count + 2 * calls;
+    const size_t count = r->count + calls;
 
     return count <= r->capacity
                ? TIDE_OK
@@ -102,16 +104,12 @@ static void skip(struct tide__summary_reader *r, uint32_t samples, double result
     r->skipped += samples;
 }
 
-/* Adds a point for a sample, after one for the samples that were omitted before it. */
+/* Adds a point for a sample and for those that were omitted before it. */
 static void keep(struct tide__summary_reader *r, int64_t time_ms, double value)
 {
-    TIDE_ASSERT_SLOW(r->count + 2 <= r->capacity); /* The caller has called reserve(). */
-    if (r->reduces && r->skipped > 0) {
-        r->points[r->count++] =
-            (struct point){tide_wrapping_sub(time_ms, 1), r->result, r->skipped - 1};
-        r->skipped = 0;
-    }
-    r->points[r->count++] = (struct point){time_ms, value, r->skipped};
+    TIDE_ASSERT_SLOW(r->count < r->capacity); /* The caller has called reserve(). */
+    skip(r, 1, value);
+    r->points[r->count++] = (struct point){time_ms, r->reduces ? r->result : value, r->skipped};
     r->skipped = 0;
 }
 
@@ -210,10 +208,13 @@ static enum tide_err run_take(struct tide__summary_reader *r, const struct view 
             sample_keep(r, v, low++);
         return TIDE_OK;
     }
-    TIDE_ASSERT(!r->reduces || v->values != NULL);
-    sample_keep(r, v, low);
-    skip(r, count - 2,
-         r->reduces ? tide__summary_reduce(r->column, v->values + low + 1, count - 2) : 0);
+    if (r->reduces) {
+        TIDE_ASSERT(v->values != NULL);
+        skip(r, count - 1, tide__summary_reduce(r->column, v->values + low, count - 1));
+    } else {
+        sample_keep(r, v, low);
+        skip(r, count - 2, 0);
+    }
     sample_keep(r, v, high - 1);
     return TIDE_OK;
 }
@@ -517,31 +518,40 @@ static enum tide_err points_copy(const struct tide__summary_reader *r, struct ti
                                  struct tide_series_samples *out)
 {
     const size_t count = r->count;
-    int64_t *times_ms = tide_arena_alloc(arena, count * sizeof(*r->points)), *omitted;
-    double *values;
-    uint32_t summarized = 0;
+    int64_t *times_ms = tide_arena_alloc(arena, count * sizeof(*times_ms));
+    double *values = tide_arena_alloc(arena, count * sizeof(*values));
+    uint32_t *weights = tide_arena_alloc(arena, count * sizeof(*weights));
+    uint32_t omitted = 0;
 
-    if (times_ms == NULL)
+    if (times_ms == NULL || values == NULL || weights == NULL)
         return TIDE_ERR_NO_MEMORY;
-    omitted = times_ms + count;
-    values = (double *)(void *)(omitted + count);
     for (size_t i = 0; i < count; i++) {
         times_ms[i] = r->points[i].time_ms;
         values[i] = r->points[i].value;
-        omitted[i] = r->points[i].omitted;
-        summarized += (uint32_t)omitted[i];
+        weights[i] = r->points[i].weight;
+        omitted += weights[i] - 1;
         if (i > 0 && times_ms[i] <= times_ms[i - 1])
             return mismatch(r);
     }
-    if (summarized > 0)
+    if (omitted > 0)
         *out = (struct tide_series_samples){
             .times_ms = times_ms,
             .values = values,
             .count = count,
+            .weights = weights,
             .omitted = omitted,
-            .no_nan = (r->summary->all.flags & TIDE__SLICE_UNORDERED) == 0,
-            .summarized = summarized};
+            .no_nan = (r->summary->all.flags & TIDE__SLICE_UNORDERED) == 0};
     return TIDE_OK;
+}
+
+/* Returns whether the samples that a summary spares outweigh the work for the edges. */
+static bool is_worthwhile(const struct tide__summary_reader *r,
+                          const struct tide__series_summary *s)
+{
+    const uint64_t spared = (uint64_t)(s->all.samples / s->slices) * (r->slices - r->edge_slices);
+
+    /* A few edges cost less than finding the chunks of the other slices. */
+    return r->edge_count <= r->slices || spared >= EDGE_SAMPLES * (uint64_t)r->edge_count;
 }
 
 enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position, uint32_t series,
@@ -555,7 +565,7 @@ enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position
     r->cursor.position = position;
     err = tide__summary_find(&r->cursor, series, &s, diag);
     if (err != TIDE_OK || s == NULL || (s->has_starts && r->needs_starts) ||
-        s->last_ms < r->mint_ms || s->first_ms > r->maxt_ms)
+        s->last_ms < r->mint_ms || s->first_ms > r->maxt_ms || !is_worthwhile(r, s))
         return err;
     /* A series without extremes rises, so they are at the ends of runs. */
     r->reduces = r->column < TIDE__SUMMARY_COLUMNS && s->columns[r->column].len > 0;
@@ -587,13 +597,13 @@ static struct times times_between(const int64_t *times_ms, size_t count, int64_t
                           times_ms + tide_search_steps(times_ms, count, to_ms)};
 }
 
-/* Merges the edges of the windows and of the time range. Returns false if they are too many. */
+/* Merges the edges of the windows and of the time range. Returns false if most slices have one. */
 static bool edges_merge(struct tide__summary_reader *r, struct times a, struct times b)
 {
     const struct tide_block_info *info = &r->set->block->info;
-    const size_t slices = (size_t)((r->maxt_ms - r->mint_ms) / r->slice_ms + 1);
     int64_t slice_end_ms = INT64_MIN;
 
+    r->slices = (size_t)((r->maxt_ms - r->mint_ms) / r->slice_ms + 1);
     if (r->mint_ms > info->min_ms)
         r->edges_ms[r->edge_count++] = r->mint_ms - 1;
     while (a.next < a.end || b.next < b.end)
@@ -608,21 +618,7 @@ static bool edges_merge(struct tide__summary_reader *r, struct times a, struct t
         slice_end_ms = (tide_floor_div(r->edges_ms[i], r->slice_ms) + 1) * r->slice_ms;
         r->edge_slices++;
     }
-    return 2 * r->edge_slices <= slices && r->edge_count <= EDGES_PER_SLICE_MAX * slices;
-}
-
-static enum tide__summary_column column_for(enum tide_window_summary summary)
-{
-    switch (summary) {
-    case TIDE_WINDOW_MIN:
-        return TIDE__SUMMARY_MIN;
-    case TIDE_WINDOW_MAX:
-        return TIDE__SUMMARY_MAX;
-    case TIDE_WINDOW_SUM:
-        return TIDE__SUMMARY_SUM;
-    default:
-        return TIDE__SUMMARY_COLUMNS;
-    }
+    return 2 * r->edge_slices <= r->slices;
 }
 
 enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
@@ -658,7 +654,7 @@ enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
         tide_mem_free(r);
         return TIDE_OK;
     }
-    r->column = column_for(edges->summary);
+    r->column = tide__summary_column_for(edges->summary);
     r->needs_starts = edges->summary == TIDE_WINDOW_RESETS_AND_STARTS;
     r->decoded_flags = TIDE__SLICE_UNORDERED;
     if (r->needs_starts || edges->summary == TIDE_WINDOW_RESETS)

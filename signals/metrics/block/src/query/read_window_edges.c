@@ -1,14 +1,27 @@
 /* Reads only the samples of a series that are at the edges of windows (struct tide_window_edges).
- * Which these are depends on timestamps, so it is found once for all series that share them. Where
- * the values of a counter fall or are NaN, all samples of the chunk are kept. */
-#include "read_private.h"
+ * Which these are depends on timestamps, so it is found once for all series that share them. Each
+ * stands for the samples that were omitted before it, and has their minimum, maximum or sum if the
+ * reader needs that. Where values are NaN, or those of a counter fall, all samples of the chunk are
+ * kept. */
+#include "summary_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/search.h"
 
+#include <math.h>
+
 #define WORDS ((TIDE_VALUES_MAX + 63) / 64)
+/* Reducing a run takes about as long as passing on this many samples as they are. */
+#define REDUCED_RUN_SAMPLES_MIN 8u
+
+/* Returns whether the reader needs the first sample of each window, and not only its last one. */
+static bool needs_firsts(const struct tide_window_edges *edges)
+{
+    return edges->start_ms != NULL && !tide_window_edges_reduce(edges);
+}
 
 /* Returns an upper bound for the number of needed samples: for each time within the chunk ranges
- * the one before it, and for counters the one after it, and one or both ends of each range. */
+ * the one before it, and maybe the one after it, and one or both ends of each range. */
 static size_t samples_max(const struct tide_window_edges *edges,
                           const struct tide__chunk_ranges *ranges)
 {
@@ -21,13 +34,14 @@ static size_t samples_max(const struct tide_window_edges *edges,
         return count;
     count += tide_search_steps(edges->start_ms, edges->count, max_ms) -
              tide_search_steps(edges->start_ms, edges->count, min_ms);
-    return 2 * count;
+    return needs_firsts(edges) ? 2 * count : count;
 }
 
 bool tide__edges_are_cheaper(const struct tide_window_edges *edges,
                              const struct tide__chunk_ranges *ranges, size_t samples)
 {
-    return samples_max(edges, ranges) < samples / 2;
+    return samples_max(edges, ranges) <
+           samples / (tide_window_edges_reduce(edges) ? REDUCED_RUN_SAMPLES_MIN : 2);
 }
 
 /* ---- Timestamps ---- */
@@ -111,11 +125,13 @@ static enum tide_err times_choose(const struct tide_window_edges *edges,
     const size_t most = samples_max(edges, ranges);
     int64_t *times_ms = tide_arena_alloc(arena, most * sizeof(*times_ms));
     uint32_t *places = tide_arena_alloc(arena, most * sizeof(*places));
+    uint32_t *weights = tide_arena_alloc(arena, most * sizeof(*weights));
+    const bool firsts = needs_firsts(edges);
     int64_t column_ms[TIDE_VALUES_MAX];
     size_t next_start = 0, next_end = 0;
     uint32_t place = 0;
 
-    if (times_ms == NULL || places == NULL)
+    if (times_ms == NULL || places == NULL || weights == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->count = 0;
     for (size_t i = 0; i < ranges->count; i++) {
@@ -128,17 +144,19 @@ static enum tide_err times_choose(const struct tide_window_edges *edges,
         }
         /* Nothing is known about the samples around the range. */
         choose(&c, range->high - 1u);
-        if (edges->start_ms != NULL) {
+        if (firsts)
             choose(&c, range->low);
-            /* Windows often begin where the one before ends. */
-            choose_near(&c, edges->start_ms, edges->count, true, edges->end_ms, &next_start);
-        }
-        choose_near(&c, edges->end_ms, edges->count, edges->start_ms != NULL, NULL, &next_end);
+        if (edges->start_ms != NULL) /* Windows often begin where the one before ends. */
+            choose_near(&c, edges->start_ms, edges->count, firsts, edges->end_ms, &next_start);
+        choose_near(&c, edges->end_ms, edges->count, firsts, NULL, &next_end);
         add_chosen(&c, place, times_ms, places, &out->count);
         place += tide__chunk_range_samples(range);
     }
+    for (size_t i = 0; i < out->count; i++)
+        weights[i] = i == 0 ? places[0] + 1 : places[i] - places[i - 1];
     out->times_ms = times_ms;
     out->places = places;
+    out->weights = weights;
     return TIDE_OK;
 }
 
@@ -152,36 +170,123 @@ static size_t chosen_until(const struct tide__shared_times *times, size_t from, 
     return from;
 }
 
-/* Decodes the chosen values. Sets falls[i] if range i needs all its samples, and *more to the
- * number of samples that are then added. */
-static enum tide_err values_choose(const struct tide__shared_times *times, bool is_counter,
-                                   const struct tide__chunk_ranges *ranges, double *values,
-                                   bool *falls, size_t *more)
+/* The values of the chosen samples of a series, while they are decoded. */
+struct chosen_values {
+    const struct tide_window_edges *edges;
+    double *values;
+    bool *keeps_all; /* For each range, whether all its samples are needed. */
+    size_t more;     /* The samples that these ranges add. */
+    double sum;      /* Of all values so far, for TIDE_WINDOW_SUM. */
+    bool is_rounded; /* That sum is not exact, so it cannot be added up from runs. */
+};
+
+static bool have_nan(const double *values, size_t count)
 {
+    bool found = false;
+
+    for (size_t i = 0; i < count; i++)
+        found |= isnan(values[i]) != 0;
+    return found;
+}
+
+/* Returns the value of the point for a run of values, none of which is NaN. */
+static double run_value(enum tide_window_summary summary, const double *values, size_t count)
+{
+    const enum tide__summary_column column = tide__summary_column_for(summary);
+    double result;
+
+    if (column == TIDE__SUMMARY_COLUMNS)
+        return values[count - 1];
+    result = tide__summary_reduce(column, values, count);
+    /* 0 and -0 are equal. As in PromQL, the first of them is the extreme. */
+    for (size_t i = 0; result == 0 && column != TIDE__SUMMARY_SUM && i < count; i++)
+        if (values[i] == 0)
+            return values[i];
+    return result;
+}
+
+/* Decodes all values of range i, and reduces the runs that end with the chosen samples from `at` to
+ * end - 1. */
+static enum tide_err range_reduce(const struct tide__shared_times *times,
+                                  const struct tide__chunk_ranges *ranges, size_t i, size_t at,
+                                  size_t end, struct chosen_values *out)
+{
+    const struct tide__chunk *chunk = ranges->taken[i].chunk;
+    const uint32_t samples = tide__chunk_range_samples(&ranges->of[i]);
+    double decoded[TIDE_VALUES_MAX];
+    const double *run = decoded + ranges->of[i].low;
+    size_t used;
+    const enum tide_err err = tide__floats_decode(chunk, (uint64_t *)(void *)decoded, &used);
+
+    if (err != TIDE_OK || used != chunk->bytes.len)
+        return TIDE_ERR_CORRUPT;
+    if (out->edges->summary == TIDE_WINDOW_SUM)
+        out->is_rounded = !tide_values_add_exactly(run, samples, &out->sum);
+    out->keeps_all[i] = !chunk->is_random_access && !tide_values_have_no_nan(chunk->bytes) &&
+                        have_nan(run, samples);
+    if (out->is_rounded)
+        return TIDE_OK;
+    if (out->keeps_all[i]) { /* These values are used if all samples are chosen anyway. */
+        memcpy(out->values + at, run, (end - at) * sizeof(*run));
+        return TIDE_OK;
+    }
+    for (; at < end; at++) {
+        out->values[at] = run_value(out->edges->summary, run, times->weights[at]);
+        run += times->weights[at];
+    }
+    TIDE_ASSERT(run == decoded + ranges->of[i].high); /* The last sample is always chosen. */
+    return TIDE_OK;
+}
+
+/* Decodes only the chosen values of a chunk. Sets *keeps_all if that is not enough. */
+static enum tide_err chunk_pick(const struct tide_window_edges *edges,
+                                const struct tide__chunk *chunk,
+                                const struct tide_value_picks *picks, double *values,
+                                bool *keeps_all)
+{
+    const bool is_counter = tide_window_edges_find_resets(edges);
+    bool rises = true;
+    enum tide_err err = TIDE_OK;
+
+    if (chunk->is_random_access) {
+        tide__random_access_pick(chunk, picks, values);
+        rises = chunk->rises;
+    } else {
+        err = tide_values_pick(chunk->bytes, chunk->count, picks, (uint64_t *)(void *)values,
+                               is_counter ? &rises : NULL);
+    }
+    *keeps_all = is_counter && !rises;
+    return err;
+}
+
+/* Fills *out, unless a sum turns out to be rounded. */
+static enum tide_err values_choose(const struct tide__shared_times *times,
+                                   const struct tide__chunk_ranges *ranges,
+                                   struct chosen_values *out)
+{
+    const struct tide_window_edges *edges = out->edges;
     uint32_t place = 0;
     size_t at = 0;
     enum tide_err err = TIDE_OK;
 
-    *more = 0;
-    for (size_t i = 0; err == TIDE_OK && i < ranges->count; i++) {
+    for (size_t i = 0; err == TIDE_OK && !out->is_rounded && i < ranges->count; i++) {
         const struct tide__chunk *chunk = ranges->taken[i].chunk;
         const uint32_t samples = tide__chunk_range_samples(&ranges->of[i]);
         const size_t end = chosen_until(times, at, place + samples);
         const struct tide_value_picks picks = {times->places + at, end - at,
                                                place - ranges->of[i].low};
-        bool rises = true;
+        bool needs_values = tide_window_edges_reduce(edges);
 
         tide__chunk_range_fetch(ranges, i + 1);
-        if (chunk->is_random_access) {
-            tide__random_access_pick(chunk, &picks, values + at);
-            rises = chunk->rises;
-        } else {
-            err = tide_values_pick(chunk->bytes, chunk->count, &picks,
-                                   (uint64_t *)(void *)(values + at), is_counter ? &rises : NULL);
-        }
-        falls[i] = is_counter && !rises;
-        if (falls[i])
-            *more += samples - (end - at);
+        if (!needs_values)
+            err = chunk_pick(edges, chunk, &picks, out->values + at, &out->keeps_all[i]);
+        /* Stale markers do not count as samples, so none may be omitted. */
+        if (err == TIDE_OK && edges->summary == TIDE_WINDOW_COUNT)
+            needs_values = !chunk->is_random_access && !tide_values_have_no_nan(chunk->bytes);
+        if (err == TIDE_OK && needs_values)
+            err = range_reduce(times, ranges, i, at, end, out);
+        if (err == TIDE_OK && out->keeps_all[i])
+            out->more += samples - (end - at);
         place += samples;
         at = end;
     }
@@ -191,16 +296,17 @@ static enum tide_err values_choose(const struct tide__shared_times *times, bool 
 /* Makes the columns of a series in which some ranges need all their samples. */
 static enum tide_err samples_add(const struct tide__shared_times *times,
                                  const struct tide__chunk_ranges *ranges, const double *values,
-                                 const bool *falls, size_t count, struct tide_arena *times_arena,
-                                 struct tide_arena *arena, struct tide_series_samples *out)
+                                 const bool *keeps_all, size_t count,
+                                 struct tide_arena *times_arena, struct tide_arena *arena,
+                                 struct tide_series_samples *out)
 {
     int64_t *times_ms = tide_arena_alloc(times_arena, count * sizeof(*times_ms));
-    uint32_t *places = tide_arena_alloc(times_arena, count * sizeof(*places));
+    uint32_t *weights = tide_arena_alloc(times_arena, count * sizeof(*weights));
     double *all = tide_arena_alloc(arena, count * sizeof(*all));
     uint32_t place = 0;
     size_t at = 0, to = 0;
 
-    if (times_ms == NULL || places == NULL || all == NULL)
+    if (times_ms == NULL || weights == NULL || all == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < ranges->count; i++) {
         const struct tide__chunk_range *range = &ranges->of[i];
@@ -208,7 +314,7 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
         const uint32_t samples = tide__chunk_range_samples(range);
         const size_t end = chosen_until(times, at, place + samples);
 
-        if (falls[i]) {
+        if (keeps_all[i]) {
             uint64_t bits[TIDE_VALUES_MAX];
             size_t used;
             enum tide_err err = tide__floats_decode(chunk, bits, &used);
@@ -218,25 +324,27 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
             memcpy(all + to, bits + range->low, samples * sizeof(*all));
             tide__chunk_range_times(ranges, i, times_ms + to);
             for (uint32_t k = 0; k < samples; k++)
-                places[to + k] = place + k;
+                weights[to + k] = 1;
             to += samples;
         } else {
             memcpy(all + to, values + at, (end - at) * sizeof(*all));
             memcpy(times_ms + to, times->times_ms + at, (end - at) * sizeof(*times_ms));
-            memcpy(places + to, times->places + at, (end - at) * sizeof(*places));
+            memcpy(weights + to, times->weights + at, (end - at) * sizeof(*weights));
             to += end - at;
         }
         place += samples;
         at = end;
     }
     out->times_ms = times_ms;
-    out->places = places;
+    out->weights = weights;
     out->values = all;
     out->count = count;
+    out->omitted = place - (uint32_t)count;
     return TIDE_OK;
 }
 
-enum tide_err tide__edges_times(const struct tide_window_edges *edges,
+/* Finds the samples that are needed. */
+static enum tide_err times_find(const struct tide_window_edges *edges,
                                 const struct tide__chunk_ranges *ranges,
                                 struct tide__times_memo *memo, struct tide__shared_times **out)
 {
@@ -253,35 +361,32 @@ enum tide_err tide__edges_read(const struct tide_window_edges *edges,
                                struct tide__times_memo *memo, struct tide_arena *arena,
                                struct tide_series_samples *out)
 {
-    const bool is_counter = edges->start_ms != NULL;
+    struct chosen_values chosen = {.edges = edges};
     struct tide__shared_times *times;
-    size_t more = 0;
-    double *values;
-    bool *falls, rises = is_counter;
-    enum tide_err err = tide__edges_times(edges, ranges, memo, &times);
+    bool no_nan = edges->start_ms != NULL;
+    enum tide_err err = times_find(edges, ranges, memo, &times);
 
+    *out = (struct tide_series_samples){.count = 0};
     if (err != TIDE_OK)
         return err;
-    values = tide_arena_alloc(arena, times->count * sizeof(*values));
-    falls = tide_arena_alloc(arena, ranges->count * sizeof(*falls));
-    if (values == NULL || falls == NULL)
+    chosen.values = tide_arena_alloc(arena, times->count * sizeof(*chosen.values));
+    chosen.keeps_all = tide_arena_alloc(arena, ranges->count * sizeof(*chosen.keeps_all));
+    if (chosen.values == NULL || chosen.keeps_all == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = values_choose(times, is_counter, ranges, values, falls, &more);
-    if (err != TIDE_OK)
+    err = values_choose(times, ranges, &chosen);
+    /* If most samples are needed, sharing timestamps with other series saves more. */
+    if (err != TIDE_OK || chosen.is_rounded || times->count + chosen.more > samples / 2)
         return err;
-    for (size_t i = 0; i < ranges->count; i++) /* Also if nothing has to be added for it. */
-        rises = rises && !falls[i];
+    if (chosen.more > 0)
+        return samples_add(times, ranges, chosen.values, chosen.keeps_all,
+                           times->count + chosen.more, memo->arena, arena, out);
+    for (size_t i = 0; i < ranges->count; i++)
+        no_nan = no_nan && !chosen.keeps_all[i];
     *out = (struct tide_series_samples){.times_ms = times->times_ms,
-                                        .values = values,
+                                        .values = chosen.values,
                                         .count = times->count,
-                                        .no_nan = rises,
-                                        .places = times->places,
-                                        .all_count = samples};
-    if (more == 0)
-        return TIDE_OK;
-    if (times->count + more > samples / 2) { /* Sharing timestamps with other series saves more. */
-        *out = (struct tide_series_samples){.count = 0};
-        return TIDE_OK;
-    }
-    return samples_add(times, ranges, values, falls, times->count + more, memo->arena, arena, out);
+                                        .weights = times->weights,
+                                        .omitted = (uint32_t)(samples - times->count),
+                                        .no_nan = no_nan};
+    return TIDE_OK;
 }

@@ -61,6 +61,21 @@ enum tide__summary_column {
  * start timestamps. */
 #define TIDE__SUMMARY_HAS_STARTS (1u << TIDE__SUMMARY_COLUMNS)
 
+/* Returns the column that a reader needs, or TIDE__SUMMARY_COLUMNS if it needs none. */
+static inline enum tide__summary_column tide__summary_column_for(enum tide_window_summary summary)
+{
+    switch (summary) {
+    case TIDE_WINDOW_MIN:
+        return TIDE__SUMMARY_MIN;
+    case TIDE_WINDOW_MAX:
+        return TIDE__SUMMARY_MAX;
+    case TIDE_WINDOW_SUM:
+        return TIDE__SUMMARY_SUM;
+    default:
+        return TIDE__SUMMARY_COLUMNS;
+    }
+}
+
 /* Returns the minimum, maximum or sum of at least one value. NaN makes the result meaningless. */
 double tide__summary_reduce(enum tide__summary_column column, const double *values, size_t count);
 
@@ -159,9 +174,8 @@ TIDE_CHECK_RESULT enum tide_err tide__summary_reader_new(const struct tide__bloc
 void tide__summary_reader_free(struct tide__summary_reader *r); /* NULL is allowed. */
 /* Returns the memory of a reader and of the pages that it holds. NULL is allowed. */
 uint64_t tide__summary_reader_bytes(const struct tide__summary_reader *r);
-/* Reads the series at a position of the set into the arena, as tide_series_samples.summarized
- * describes. Leaves *out as it is if the caller has to read the samples instead. Errors: those of
- * tide_page_load(). */
+/* Reads the series at a position of the set into the arena, as reduced samples. Leaves *out as it
+ * is if the caller has to read the samples instead. Errors: those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position,
                                                    uint32_t series, struct tide_arena *arena,
                                                    struct tide_series_samples *out,

@@ -53,12 +53,11 @@ void tide__call_info(const struct tide__call *call, size_t arg, const char *form
 /* The windows over one array of timestamps, for the steps from its first sample to its last one.
  * Series with the same array share this, including what the function's `prepare` returned. */
 struct tide__windows {
-    /* Strictly increasing. Staleness markers are removed. May be NULL for functions that
-     * read no timestamps (enum tide_fn_reads). */
-    const int64_t *times_ms;
-    /* NULL, or samples within the windows are omitted, and these are their indexes among all. Only
-     * `delta` and the functions that allow summaries (tide__edges_set()) get this. */
-    const uint32_t *places;
+    const int64_t *times_ms; /* Strictly increasing. Staleness markers are removed. */
+    /* NULL, unless the samples are reduced (tide_series_samples.weights), as far as the column
+     * `reads` of the function allows. Then it has count + 1 entries: the number of raw samples that
+     * the points before each one stand for. */
+    const int64_t *raw_before;
     size_t count;
     size_t first_step; /* The step of the grid that is step 0 here. */
     size_t step_count;

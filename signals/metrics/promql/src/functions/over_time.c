@@ -1,7 +1,5 @@
 #include "over_time_private.h"
 
-#include "tide/model/downsample.h"
-
 /* From this average window length on, a sliding window is faster than a new scan of each window. */
 #define EXTREME_SLIDE_MIN 64
 #define EXTREME_LANES 8u
@@ -131,45 +129,14 @@ void tide__fn_sum_over_time(const struct tide__range_args *args)
     reduce(args, TIDE__REDUCE_SUM);
 }
 
-/* ---- Samples from downsampled blocks, which are sums of several samples ---- */
-
-bool tide__has_sums(const struct tide__range_args *args)
-{
-    for (size_t i = 0; args->starts_ms != NULL && i < args->windows->count; i++)
-        if (tide_downsample_is_count(args->starts_ms[i]))
-            return true;
-    return false;
-}
-
-double tide__summed_count(const struct tide__range_args *args, size_t s)
-{
-    double count = 0;
-
-    for (uint32_t i = args->windows->lo[s]; i < args->windows->hi[s]; i++)
-        count += tide_downsample_count(args->starts_ms[i]);
-    return count;
-}
-
-/* Returns the raw samples of a window, with those that sums and summaries stand for. */
-static double raw_count(const struct tide__range_args *args, size_t s, bool sums)
-{
-    const struct tide__windows *w = args->windows;
-    const uint32_t lo = w->lo[s], hi = w->hi[s];
-    const double count = sums ? tide__summed_count(args, s) : hi - lo;
-
-    if (w->places == NULL || hi == lo)
-        return count;
-    return count + (w->places[hi - 1] - w->places[lo] - (hi - 1 - lo));
-}
-
 void tide__fn_avg_over_time(const struct tide__range_args *args)
 {
-    const bool sums = tide__has_sums(args), divides = sums || args->windows->places != NULL;
+    const bool divides = args->windows->raw_before != NULL; /* The values are sums already. */
 
     reduce(args, divides ? TIDE__REDUCE_SUM : TIDE__REDUCE_AVG);
     for (size_t s = 0; divides && s < args->windows->step_count; s++)
         if (args->windows->hi[s] > args->windows->lo[s])
-            args->out[s] /= raw_count(args, s, sums);
+            args->out[s] /= tide__raw_count(args->windows, s);
 }
 
 /* Computes the extremes with a queue of candidate indices. Their values strictly decrease (for the
@@ -229,10 +196,9 @@ void tide__fn_max_over_time(const struct tide__range_args *args)
 void tide__fn_count_over_time(const struct tide__range_args *args)
 {
     const struct tide__windows *w = args->windows;
-    const bool sums = tide__has_sums(args);
 
     for (size_t s = 0; s < w->step_count; s++)
-        args->out[s] = raw_count(args, s, sums);
+        args->out[s] = tide__raw_count(w, s);
     set_present1(args);
 }
 

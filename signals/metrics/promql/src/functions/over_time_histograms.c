@@ -59,7 +59,7 @@ static bool float_windows(const struct tide__function *function,
     uint64_t *present = tide_arena_new_array(args->arena, 2 * w->word_count, sizeof(*present));
     int64_t *times = tide_arena_alloc(args->arena, (w->count + 1) * sizeof(*times));
     double *values = tide_arena_alloc(args->arena, (w->count + 1) * sizeof(*values));
-    int64_t *starts = NULL;
+    int64_t *starts = NULL, *raw_before = NULL;
     uint32_t *hi;
     uint32_t count = 0;
 
@@ -71,6 +71,11 @@ static bool float_windows(const struct tide__function *function,
         if (starts == NULL)
             return false;
     }
+    if (w->raw_before != NULL) {
+        raw_before = tide_arena_new_array(args->arena, w->count + 1, sizeof(*raw_before));
+        if (raw_before == NULL)
+            return false;
+    }
     for (size_t i = 0; i < w->count; i++) {
         floats_before[i] = count;
         if (args->histograms[i] != NULL)
@@ -78,6 +83,8 @@ static bool float_windows(const struct tide__function *function,
         times[count] = w->times_ms[i];
         if (starts != NULL)
             starts[count] = args->starts_ms[i];
+        if (raw_before != NULL)
+            raw_before[count + 1] = raw_before[count] + w->raw_before[i + 1] - w->raw_before[i];
         values[count++] = args->values[i];
     }
     floats_before[w->count] = count;
@@ -91,6 +98,7 @@ static bool float_windows(const struct tide__function *function,
     }
     *out = *w;
     out->times_ms = times;
+    out->raw_before = raw_before;
     out->count = count;
     out->lo = lo;
     out->hi = hi;
@@ -345,7 +353,7 @@ static bool reduce_window(const struct tide__range_args *args, size_t s, bool is
     }
     annotate(args, &met);
     if (divide_by_all)
-        tide__hist_sum_divide(&average.sum, tide__summed_count(args, s));
+        tide__hist_sum_divide(&average.sum, tide__raw_count(w, s));
     else if (is_avg && !average.is_mean)
         tide__hist_sum_divide(&average.sum, (double)(w->hi[s] - w->lo[s]));
     *out = tide__hist_sum_finish(&average.sum, args->arena);
@@ -355,7 +363,7 @@ static bool reduce_window(const struct tide__range_args *args, size_t s, bool is
 static bool reduce_windows(const struct tide__range_args *args, bool is_avg,
                            struct tide_arena *scratch)
 {
-    const bool sums = is_avg && tide__has_sums(args);
+    const bool sums = is_avg && args->windows->raw_before != NULL;
 
     for (size_t s = 0; s < args->windows->step_count; s++) {
         struct tide__kinds kinds = tide__window_kinds(args, s);

@@ -4,10 +4,11 @@
 
 #include "numeric_private.h"
 
-/* tide__has_sums() returns true if some samples come from downsampled blocks and are sums of
- * several samples. tide__summed_count() then returns how many samples the window of step s had
- * originally. */
-bool tide__has_sums(const struct tide__range_args *args);
-double tide__summed_count(const struct tide__range_args *args, size_t s);
+/* Returns the number of raw samples in the window of step s. */
+static inline double tide__raw_count(const struct tide__windows *w, size_t s)
+{
+    return w->raw_before == NULL ? w->hi[s] - w->lo[s]
+                                 : (double)(w->raw_before[w->hi[s]] - w->raw_before[w->lo[s]]);
+}
 
 #endif

@@ -27,7 +27,8 @@ struct tide__rate_plan {
 /* Returns the number of scrape intervals between two samples, with those of omitted samples. */
 static inline double tide__intervals(const struct tide__windows *w, uint32_t first, uint32_t last)
 {
-    return w->places == NULL ? last - first : w->places[last] - w->places[first];
+    return w->raw_before == NULL ? last - first
+                                 : (double)(w->raw_before[last + 1] - w->raw_before[first + 1]);
 }
 
 void *tide__rate_prepare(const struct tide__windows *w, struct tide_arena *arena);

@@ -28,6 +28,7 @@
 
 struct window_slot {
     const int64_t *times_ms;
+    const uint32_t *weights;
     size_t count;
     const struct tide__windows *windows;
     uint64_t epoch; /* The worker's epoch when the entry was made. */
@@ -167,53 +168,19 @@ static enum tide_err row_samples(const struct tide__stream *stream,
     return TIDE_OK;
 }
 
-/* Does the same as without_stale() for samples of which only timestamps are omitted. The timestamps
- * of markers stay, with the place of the next value. */
-static enum tide_err values_without_stale(struct tide__stream_worker *worker,
-                                          struct stream_samples *out)
-{
-    struct tide_series_samples *s = &out->samples;
-    double *values = tide_arena_alloc(worker->private.arena, s->all_count * sizeof(*values));
-    uint32_t *places = tide_arena_alloc(worker->private.arena, s->count * sizeof(*places));
-    int64_t *omitted = NULL;
-    size_t kept = 0, next = 0;
-
-    if (s->omitted != NULL)
-        omitted = tide_arena_alloc(worker->private.arena, s->all_count * sizeof(*omitted));
-    if (values == NULL || places == NULL || (s->omitted != NULL && omitted == NULL))
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < s->all_count; i++) {
-        if (next < s->count && s->places[next] == i)
-            places[next++] = (uint32_t)kept;
-        if (omitted != NULL)
-            omitted[kept] = s->omitted[i];
-        if (!tide_value_is_stale(s->values[i]))
-            values[kept++] = s->values[i];
-    }
-    s->values = values;
-    s->places = places;
-    s->omitted = omitted;
-    s->all_count = kept;
-    out->shared_times = false;
-    return TIDE_OK;
-}
-
 static enum tide_err without_stale(struct tide__stream_worker *worker, struct stream_samples *out)
 {
     size_t count = out->samples.count;
     int64_t *times;
-    int64_t *starts = NULL, *omitted = NULL;
-    uint32_t *places = NULL;
+    int64_t *starts = NULL;
+    uint32_t *weights = NULL;
     double *values;
     size_t kept = 0;
 
-    if (out->samples.no_nan ||
-        !tide__have_stale(out->samples.values, tide_samples_values(&out->samples)))
+    if (out->samples.no_nan || !tide__have_stale(out->samples.values, count))
         return TIDE_OK;
-    if (out->samples.all_values)
-        return values_without_stale(worker, out);
     /* A series that has ended has one marker, at its end. It continues sharing its timestamps. */
-    if (out->samples.places == NULL && !tide__have_stale(out->samples.values, count - 1)) {
+    if (!tide__have_stale(out->samples.values, count - 1)) {
         out->samples.count--;
         return TIDE_OK;
     }
@@ -221,23 +188,18 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
     values = tide_arena_alloc(worker->private.arena, count * sizeof(*values));
     if (out->samples.starts_ms != NULL)
         starts = tide_arena_alloc(worker->private.arena, count * sizeof(*starts));
-    if (out->samples.places != NULL)
-        places = tide_arena_alloc(worker->private.arena, count * sizeof(*places));
-    if (out->samples.omitted != NULL)
-        omitted = tide_arena_alloc(worker->private.arena, count * sizeof(*omitted));
+    if (out->samples.weights != NULL)
+        weights = tide_arena_alloc(worker->private.arena, count * sizeof(*weights));
     if (times == NULL || values == NULL || (out->samples.starts_ms != NULL && starts == NULL) ||
-        (out->samples.omitted != NULL && omitted == NULL) ||
-        (out->samples.places != NULL && places == NULL))
+        (out->samples.weights != NULL && weights == NULL))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
         if (tide_value_is_stale(out->samples.values[i]))
-            continue;
+            continue; /* A marker stands for no other sample. */
         if (starts != NULL)
             starts[kept] = out->samples.starts_ms[i];
-        if (omitted != NULL)
-            omitted[kept] = out->samples.omitted[i];
-        if (places != NULL) /* No markers are omitted, so i - kept of them came before. */
-            places[kept] = out->samples.places[i] - (uint32_t)(i - kept);
+        if (weights != NULL)
+            weights[kept] = out->samples.weights[i];
         times[kept] = out->samples.times_ms[i];
         values[kept++] = out->samples.values[i];
     }
@@ -245,9 +207,7 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
                                     .values = values,
                                     .count = kept,
                                     .starts_ms = starts,
-                                    .omitted = omitted,
-                                    .places = places,
-                                    .all_count = tide_samples_all(&out->samples) - (count - kept)},
+                                    .weights = weights},
                                    false};
     return TIDE_OK;
 }
@@ -257,7 +217,7 @@ static bool is_of(const struct window_slot *slot, const struct tide__stream_work
                   const struct tide_series_samples *samples)
 {
     return slot->times_ms == samples->times_ms && slot->count == samples->count &&
-           slot->epoch == worker->epoch;
+           slot->weights == samples->weights && slot->epoch == worker->epoch;
 }
 
 static enum tide_err windows_of(const struct tide__stream *stream,
@@ -289,7 +249,8 @@ static enum tide_err windows_of(const struct tide__stream *stream,
     if (windows == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (s->shared_times) {
-        *slot = (struct window_slot){samples->times_ms, samples->count, windows, worker->epoch};
+        *slot = (struct window_slot){samples->times_ms, samples->weights, samples->count, windows,
+                                     worker->epoch};
         worker->recent = slot;
         worker->cached++;
     }
@@ -348,8 +309,7 @@ static bool any_float(const uint64_t *present, const struct tide_histogram *cons
     return false;
 }
 
-/* Returns whether the function of a stream gets the start timestamps of its samples. Only those of
- * counters depend on the setting: in downsampled data, others find counts of samples there. */
+/* Returns whether the function of a stream gets the start timestamps of its samples. */
 static bool sees_starts(const struct tide__stream *stream)
 {
     if (stream->kind != TIDE__STREAM_RANGE)
@@ -359,7 +319,7 @@ static bool sees_starts(const struct tide__stream *stream)
     case TIDE_READS_RESETS:
         return stream->eval->use_start_timestamps;
     default:
-        return true;
+        return false;
     }
 }
 
@@ -577,7 +537,7 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, struct ti
         return err;
     if (stream->set != NULL) {
         s.samples = worker->batch.series[k - worker->read_from];
-        s.shared_times = s.samples.omitted == NULL; /* Windows depend on these numbers, too. */
+        s.shared_times = true;
     } else {
         err = row_samples(stream, worker, run->first + k, &s);
     }
@@ -585,7 +545,7 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, struct ti
         return mixed_row(run, k, &s, row);
     if (err == TIDE_OK && (stream->kind == TIDE__STREAM_RANGE || stream->smoothed))
         err = without_stale(worker, &s);
-    if (err == TIDE_OK && tide_samples_values(&s.samples) > 0)
+    if (err == TIDE_OK && s.samples.count > 0)
         err = row_begin(run, &s, &windows, row);
     if (err != TIDE_OK || row->count == 0)
         return err;

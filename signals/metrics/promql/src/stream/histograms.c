@@ -21,7 +21,8 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
     int64_t *times;
     double *values;
     const struct tide_histogram **histograms;
-    int64_t *starts = NULL, *omitted = NULL;
+    int64_t *starts = NULL;
+    uint32_t *weights = NULL;
 
     while (kept < samples->count && !is_stale(samples, kept))
         kept++;
@@ -33,11 +34,11 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
     histograms = tide_arena_alloc(arena, samples->count * sizeof(struct tide_histogram *));
     if (samples->starts_ms != NULL)
         starts = tide_arena_alloc(arena, samples->count * sizeof(*starts));
-    if (samples->omitted != NULL)
-        omitted = tide_arena_alloc(arena, samples->count * sizeof(*omitted));
+    if (samples->weights != NULL)
+        weights = tide_arena_alloc(arena, samples->count * sizeof(*weights));
     if (times == NULL || values == NULL || histograms == NULL ||
         (samples->starts_ms != NULL && starts == NULL) ||
-        (samples->omitted != NULL && omitted == NULL))
+        (samples->weights != NULL && weights == NULL))
         return false;
     kept = 0;
     for (size_t i = 0; i < samples->count; i++) {
@@ -47,8 +48,8 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
         values[kept] = samples->values[i];
         if (starts != NULL)
             starts[kept] = samples->starts_ms[i];
-        if (omitted != NULL)
-            omitted[kept] = samples->omitted[i];
+        if (weights != NULL)
+            weights[kept] = samples->weights[i];
         histograms[kept++] = samples->histograms[i];
     }
     *samples = (struct tide_series_samples){.times_ms = times,
@@ -56,7 +57,7 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
                                             .histograms = histograms,
                                             .count = kept,
                                             .starts_ms = starts,
-                                            .omitted = omitted};
+                                            .weights = weights};
     return true;
 }
 

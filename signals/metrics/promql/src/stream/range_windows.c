@@ -69,6 +69,8 @@ static enum tide_window_summary summary_for(enum tide_fn_reads reads, bool uses_
         return TIDE_WINDOW_SUM;
     case TIDE_READS_COUNT:
     case TIDE_READS_ENDS:
+    case TIDE_READS_END_TIMES:
+    case TIDE_READS_DIFFERENCE:
         return TIDE_WINDOW_COUNT;
     default:
         return TIDE_WINDOW_SAMPLES;
@@ -78,50 +80,35 @@ static enum tide_window_summary summary_for(enum tide_fn_reads reads, bool uses_
 void tide__edges_set(struct tide__stream *stream)
 {
     const bool is_range = stream->kind == TIDE__STREAM_RANGE;
-    const enum tide_fn_reads reads =
-        is_range ? tide_call_properties(stream->call.expr)->reads : TIDE_READS_NO_WINDOW;
-    const bool values = reads == TIDE_READS_VALUES || reads == TIDE_READS_ENDS ||
-                        reads == TIDE_READS_COUNT || reads == TIDE_READS_SUM ||
-                        reads == TIDE_READS_MIN || reads == TIDE_READS_MAX;
+    const enum tide_window_summary summary =
+        is_range ? summary_for(tide_call_properties(stream->call.expr)->reads,
+                               stream->eval->use_start_timestamps)
+                 : TIDE_WINDOW_SAMPLES;
 
     stream->edges = (struct tide_window_edges){.count = 0};
     /* Statistics count the samples of each window, and these modifiers look beyond it. */
     if (stream->eval->wants_sample_stats || stream->extended ||
-        stream->kind == TIDE__STREAM_START || (is_range && !values && reads != TIDE_READS_COUNTER))
+        stream->kind == TIDE__STREAM_START || (is_range && summary == TIDE_WINDOW_SAMPLES))
         return;
     stream->edges = (struct tide_window_edges){.end_ms = stream->end_ms,
                                                .start_ms = is_range ? stream->start_ms : NULL,
                                                .count = stream->grid->step_count,
-                                               .all_values = values,
+                                               .summary = summary,
                                                .omits_buckets = stream->finds_resets};
-    if (is_range)
-        stream->edges.summary = summary_for(reads, stream->eval->use_start_timestamps);
 }
 
-/* Replaces indexes of timestamps with those of the values. The timestamps next to all ends of
- * windows are there, so the first one after an end is that of the first value after it. */
-static void places_of(const struct tide_series_samples *samples, uint32_t *indexes, size_t count)
+/* Returns tide__windows.raw_before for reduced samples, or NULL if there is no memory. */
+static const int64_t *count_raw_samples(const struct tide_series_samples *samples,
+                                        struct tide_arena *arena)
 {
-    for (size_t i = 0; i < count; i++)
-        indexes[i] = indexes[i] < samples->count ? samples->places[indexes[i]]
-                                                 : (uint32_t)samples->all_count;
-}
+    int64_t *before = tide_arena_alloc(arena, (samples->count + 1) * sizeof(*before));
 
-/* Returns the index of each value among the raw samples of a downsampled or summarized series, or
- * NULL if there is no memory. */
-static const uint32_t *raw_places(const struct tide_series_samples *samples,
-                                  struct tide_arena *arena)
-{
-    const size_t count = tide_samples_values(samples);
-    const uint32_t *own = samples->all_values ? NULL : samples->places;
-    uint32_t *places = tide_arena_alloc(arena, count * sizeof(*places));
-    uint32_t omitted = 0;
-
-    for (size_t i = 0; places != NULL && i < count; i++) {
-        omitted += (uint32_t)samples->omitted[i];
-        places[i] = (own == NULL ? (uint32_t)i : own[i]) + omitted;
-    }
-    return places;
+    if (before == NULL)
+        return NULL;
+    before[0] = 0;
+    for (size_t i = 0; i < samples->count; i++)
+        before[i + 1] = before[i] + samples->weights[i];
+    return before;
 }
 
 /* Returns the steps whose windows may have samples. Of a series that lived for a short time, most
@@ -161,8 +148,6 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
     hi = lo + steps;
     all_after(times_ms, samples->count, stream->start_ms + own.first, steps, lo);
     all_after(times_ms, samples->count, stream->end_ms + own.first, steps, hi);
-    if (samples->all_values)
-        places_of(samples, lo, 2 * steps);
     for (size_t s = 0; s < steps;) {
         const size_t word = s / TIDE__WORD_STEPS, next = (word + 1) * TIDE__WORD_STEPS;
         uint64_t one = 0, two = 0; /* Windows with at least one and at least two samples. */
@@ -175,9 +160,8 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
         present[words + word] = two;
     }
     *w = (struct tide__windows){
-        .times_ms = samples->all_values ? NULL : times_ms,
-        .places = samples->all_values ? NULL : samples->places,
-        .count = tide_samples_values(samples),
+        .times_ms = times_ms,
+        .count = samples->count,
         .first_step = own.first,
         .step_count = steps,
         .word_count = words,
@@ -191,8 +175,11 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
         .present1 = present,
         .present2 = present + words,
     };
-    if (samples->omitted != NULL && (w->places = raw_places(samples, arena)) == NULL)
-        return NULL;
+    if (samples->weights != NULL && stream->kind == TIDE__STREAM_RANGE) {
+        w->raw_before = count_raw_samples(samples, arena);
+        if (w->raw_before == NULL)
+            return NULL;
+    }
     if (steps > 0 && stream->function != NULL && stream->function->prepare != NULL) {
         w->prepared = stream->function->prepare(w, arena);
         if (w->prepared == NULL)

@@ -41,7 +41,8 @@ struct interpolator {
     size_t next_start, next_end; /* The first edges of windows that have not been passed. */
     struct point previous;       /* The last point that was put. */
     /* The result. */
-    int64_t *times_ms, *starts_ms, *omitted;
+    int64_t *times_ms, *starts_ms;
+    uint32_t *weights;
     double *values;
     const struct tide_histogram **histograms;
     size_t count, capacity;
@@ -112,8 +113,8 @@ static void put(struct interpolator *p, const struct point *point)
             p->histograms[p->count] = point->histogram;
         if (p->starts_ms != NULL)
             p->starts_ms[p->count] = point->start_ms;
-        if (p->omitted != NULL)
-            p->omitted[p->count] = point->index - p->previous.index - 1;
+        if (p->weights != NULL)
+            p->weights[p->count] = (uint32_t)tide_max_i64(point->index - p->previous.index, 0);
         p->count++;
     }
     p->previous = *point;
@@ -322,7 +323,7 @@ static bool take_aggregate(struct interpolator *p, struct point *first, struct p
         return false;
     aggregate = point_at(&p->aggregate, p->aggregate.end - 1);
     if (p->options->values_from == TIDE_DOWNSAMPLE_SUM) {
-        const double count = fmax(tide_downsample_count(aggregate.start_ms), 1);
+        const double count = fmax(tide_samples_raw(p->aggregate.samples, p->aggregate.end - 1), 1);
 
         aggregate.value /= count;
         if (aggregate.histogram != NULL)
@@ -353,7 +354,7 @@ static void put_interval(struct interpolator *p)
     if (first.ts_ms == last.ts_ms)
         return;
     for (size_t i = p->sums.at; i < p->sums.end; i++)
-        count += tide_downsample_count(point_at(&p->sums, i).start_ms);
+        count += tide_samples_raw(p->sums.samples, i);
     last.index = (int64_t)fmin(fmax(count - 1, 1), (double)(last.ts_ms - first.ts_ms));
     put_resets(p, &first, &last);
     put_line_to(p, &last);
@@ -391,7 +392,7 @@ static void result_begin(struct interpolator *p)
     p->times_ms = column_new(p, NULL, sizeof(*p->times_ms));
     p->values = column_new(p, NULL, sizeof(*p->values));
     if (p->options->need == TIDE_DOWNSAMPLE_NEEDS_GROWTH)
-        p->omitted = column_new(p, NULL, sizeof(*p->omitted));
+        p->weights = column_new(p, NULL, sizeof(*p->weights));
     if (p->options->values_from != TIDE_DOWNSAMPLE_LAST) {
         if (p->aggregate.samples->histograms != NULL)
             p->histograms = column_new(p, NULL, sizeof(struct tide_histogram *));
@@ -435,7 +436,7 @@ enum tide_err tide__downsample_interpolate(
                                         .values = p.values,
                                         .histograms = p.histograms,
                                         .starts_ms = p.starts_ms,
-                                        .omitted = p.omitted,
+                                        .weights = p.weights,
                                         .count = p.count};
     return p.err;
 }

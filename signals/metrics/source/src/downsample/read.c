@@ -142,6 +142,34 @@ static enum tide_err times_shift(struct tide_batch *batch, int64_t by_ms)
     return TIDE_OK;
 }
 
+/* Turns the start timestamps of sums, in which a block stores their numbers of samples, into
+ * weights. Neighbours with the same weights share them, so that they also share their windows. */
+static enum tide_err weights_decode(struct tide_batch *batch)
+{
+    for (size_t i = 0; i < batch->count; i++) {
+        struct tide_series_samples *s = &batch->series[i];
+        const struct tide_series_samples *before = i == 0 ? NULL : s - 1;
+        uint32_t *weights;
+
+        if (s->starts_ms == NULL)
+            continue;
+        weights = tide_arena_alloc(batch->arena, s->count * sizeof(*weights));
+        if (weights == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        for (size_t k = 0; k < s->count; k++) {
+            const double count = tide_downsample_count(s->starts_ms[k]);
+
+            weights[k] = count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
+        }
+        s->starts_ms = NULL;
+        s->weights = weights;
+        if (before != NULL && before->weights != NULL && before->count == s->count &&
+            memcmp(before->weights, weights, s->count * sizeof(*weights)) == 0)
+            s->weights = before->weights;
+    }
+    return TIDE_OK;
+}
+
 static enum tide_err aggregate_read(const struct view *view,
                                     enum tide_downsample_aggregate aggregate, size_t first,
                                     size_t count, int64_t mint_ms, int64_t maxt_ms,
@@ -153,6 +181,8 @@ static enum tide_err aggregate_read(const struct view *view,
     err =
         view->inner->ops->read(view->inner, first, count, tide_downsampled_time(mint_ms, aggregate),
                                tide_downsampled_time(maxt_ms, aggregate), batch);
+    if (err == TIDE_OK && aggregate == TIDE_DOWNSAMPLE_SUM)
+        err = weights_decode(batch);
     if (err != TIDE_OK || aggregate == 0)
         return err;
     batch->times_kept = false;

@@ -69,7 +69,7 @@ struct reader {
     int64_t *times_room;
     size_t room_count, room_used;
     bool has_histograms;   /* The last series had some. They are too large to be read ahead. */
-    bool was_summarized;   /* The last series was, so the next one will hardly need the room. */
+    bool was_reduced;      /* The last series was, so the next one will hardly need the room. */
     uint64_t inputs_bytes; /* Memory of the inputs' batches. */
     struct tide__merge_memo *memo;
     struct tide__fragments fragments;      /* The samples of one series, by input. */
@@ -112,7 +112,7 @@ static enum tide_err match_find(struct reader *rd, size_t series, size_t tombsto
 static bool may_be_partial(const struct reader *rd, const struct tide_series_samples *fragment)
 {
     return rd->edges != NULL && rd->full == FULL_NONE &&
-           (fragment->places != NULL || fragment->summarized > 0 || fragment->histograms != NULL);
+           (fragment->omitted > 0 || fragment->histograms != NULL);
 }
 
 /* Removes the samples that tombstones delete from the fragments from first on, which are of one
@@ -306,7 +306,7 @@ static bool is_room_in_order(const struct reader *rd, const struct tide__merge_t
 
         if (values >= low && values < high && rd->fragments.of[i].values != rd->room + at)
             return false;
-        at += tide_samples_values(&rd->fragments.of[i]);
+        at += rd->fragments.of[i].count;
     }
     return true;
 }
@@ -320,7 +320,7 @@ static bool are_times_in_room(const struct reader *rd, size_t *count)
     for (size_t i = 0; rd->room != NULL && i < rd->fragments.count; i++) {
         const struct tide_series_samples *fragment = &rd->fragments.of[i];
 
-        if (fragment->places != NULL ||
+        if (fragment->weights != NULL ||
             (i + 1 < rd->fragments.count && fragment->times_ms != rd->times_room + at))
             return false;
         at += fragment->count;
@@ -359,31 +359,27 @@ static enum tide_err fragments_join(struct reader *rd, const struct tide__summar
                                 out);
 }
 
-/* Returns whether the summaries in some fragments give the result of their samples in the whole
- * series, too. */
-static bool summaries_hold(const struct reader *rd, const struct tide__summary *sum)
+/* Returns whether the points of fragments with omitted samples give the result of these in the
+ * whole series, too. That needs one fragment to follow the other. */
+static bool points_hold(const struct reader *rd, const struct tide__summary *sum)
 {
-    bool hold = !sum->overlap && !sum->histograms && sum->summarized <= INT32_MAX &&
+    bool hold = !sum->overlap && !sum->histograms && sum->omitted <= INT32_MAX &&
                 !(sum->starts && rd->edges->summary == TIDE_WINDOW_RESETS_AND_STARTS);
     double total = 0;
 
     for (size_t i = 0; hold && rd->edges->summary == TIDE_WINDOW_SUM && i < rd->fragments.count;
          i++)
-        hold = tide_values_add_exactly(rd->fragments.of[i].values,
-                                       tide_samples_values(&rd->fragments.of[i]), &total);
+        hold =
+            tide_values_add_exactly(rd->fragments.of[i].values, rd->fragments.of[i].count, &total);
     return hold;
 }
 
-/* Returns whether the fragments lack samples that the series needs. The needed samples of two
- * fragments are those of the series only if one follows the other, and the reader expects all
- * samples if there are histograms or start timestamps. */
+/* Returns whether the fragments lack samples that the series needs. */
 static bool lacks_samples(const struct reader *rd, const struct tide__summary *sum)
 {
     if (sum->histograms && sum->overlap && rd->edges != NULL && rd->full != FULL_ALL)
         return true; /* Some may stand in for those that were not needed. */
-    if (rd->edges != NULL && sum->summarized > 0 && !summaries_hold(rd, sum))
-        return true;
-    return sum->partly && (sum->overlap || sum->histograms || sum->starts);
+    return rd->edges != NULL && sum->omitted > 0 && !points_hold(rd, sum);
 }
 
 static enum tide_err series_read(struct reader *rd, size_t series, struct tide_arena *arena,
@@ -426,7 +422,7 @@ static void room_pass(struct reader *rd, const struct tide_series_samples *sampl
 
     if (rd->room != NULL && values >= room && values < (uintptr_t)(rd->room + rd->room_count))
         rd->room_used = (values - room) / sizeof(*rd->room);
-    rd->room_used += tide_samples_values(samples);
+    rd->room_used += samples->count;
 }
 
 /* Reads the series that the input has of the run. Clears *kept if timestamps of earlier reads are
@@ -682,7 +678,7 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
     rd->read_end = 0; /* Stays so after a failure. */
     rd->room = NULL;
     rd->room_used = 0;
-    if (run == 1 && rd->mean_samples > 0 && !rd->was_summarized)
+    if (run == 1 && rd->mean_samples > 0 && !rd->was_reduced)
         err = room_make(rd, arena);
     if (err != TIDE_OK)
         return err;
@@ -740,7 +736,7 @@ static enum tide_err run_take(struct reader *rd, size_t first, struct tide_batch
     }
     for (size_t i = 0; err == TIDE_OK && rd->full_needed == rd->full && i < batch->count; i++)
         err = series_read(rd, first + i, batch->arena, &batch->series[i]);
-    rd->was_summarized = batch->series[batch->count - 1].summarized > 0;
+    rd->was_reduced = batch->series[batch->count - 1].omitted > 0;
     return err;
 }
 

@@ -64,14 +64,12 @@ static struct tide__summary summary_of(const struct tide__fragments *fragments)
     for (size_t i = 0; i < fragments->count; i++) {
         const struct tide_series_samples *fragment = &fragments->of[i];
 
-        sum.values += tide_samples_values(fragment);
-        sum.summarized += fragment->summarized;
+        sum.values += fragment->count;
+        sum.omitted += fragment->omitted;
         sum.overlap |= i > 0 && last_ms >= fragment->times_ms[0];
-        sum.partly |= fragment->places != NULL;
         sum.histograms |= fragment->histograms != NULL;
         sum.starts |= fragment->starts_ms != NULL;
-        sum.omitted |= fragment->omitted != NULL;
-        sum.all_values |= fragment->all_values;
+        sum.weights |= fragment->weights != NULL;
         sum.no_nan &= fragment->no_nan;
         last_ms = fragment->times_ms[fragment->count - 1];
     }
@@ -102,15 +100,17 @@ struct tide__summary tide__fragments_sort(struct tide__fragments *fragments)
 struct columns {
     double *values;
     const struct tide_histogram **histograms; /* NULL: no fragment has any. */
-    int64_t *starts_ms, *omitted;             /* NULL: no fragment has any. */
+    int64_t *starts_ms;                       /* NULL: no fragment has any. */
+    uint32_t *weights;                        /* The same, or they come with the timestamps. */
 };
 
 static enum tide_err columns_make(double *values, struct tide_arena *arena,
                                   const struct tide__merge_times *times,
                                   const struct tide__summary *sum, struct columns *out)
 {
-    const size_t count = times->runs == NULL ? sum->values : times->count;
+    const size_t count = times->count;
     const bool histograms = sum->histograms, starts = sum->starts;
+    const bool weights = sum->weights && times->weights == NULL;
 
     *out = (struct columns){
         .values = values != NULL ? values : tide_arena_alloc(arena, count * sizeof(double))};
@@ -118,10 +118,10 @@ static enum tide_err columns_make(double *values, struct tide_arena *arena,
         out->histograms = tide_arena_new_array(arena, count, sizeof(struct tide_histogram *));
     if (starts)
         out->starts_ms = tide_arena_new_array(arena, count, sizeof(int64_t));
-    if (sum->omitted)
-        out->omitted = tide_arena_new_array(arena, count, sizeof(int64_t));
+    if (weights)
+        out->weights = tide_arena_alloc(arena, count * sizeof(uint32_t));
     return out->values == NULL || (histograms && out->histograms == NULL) ||
-                   (starts && out->starts_ms == NULL) || (sum->omitted && out->omitted == NULL)
+                   (starts && out->starts_ms == NULL) || (weights && out->weights == NULL)
                ? TIDE_ERR_NO_MEMORY
                : TIDE_OK;
 }
@@ -140,10 +140,8 @@ static inline void run_copy(const struct columns *out, const struct tide_series_
         TIDE_ASSERT(out->starts_ms != NULL);
         memcpy(out->starts_ms + to, fragment->starts_ms + from, count * sizeof(int64_t));
     }
-    if (fragment->omitted != NULL) {
-        TIDE_ASSERT(out->omitted != NULL);
-        memcpy(out->omitted + to, fragment->omitted + from, count * sizeof(int64_t));
-    }
+    for (size_t i = 0; out->weights != NULL && i < count; i++)
+        out->weights[to + i] = tide_samples_raw(fragment, from + i);
 }
 
 /* Adds samples at timestamps that already have one: the sample that wins stays. */
@@ -156,13 +154,18 @@ static void run_compare(const struct columns *out, const struct tide_series_samp
                                                 ? NULL
                                                 : fragment->histograms[from];
         const int64_t start_ms = fragment->starts_ms == NULL ? 0 : fragment->starts_ms[from];
+        const uint32_t weight = tide_samples_raw(fragment, from);
+        /* Equal samples keep the latest start timestamp, and equal sums the most samples. */
+        const bool is_later = (out->starts_ms != NULL && start_ms > out->starts_ms[to]) ||
+                              (out->weights != NULL && weight > out->weights[to]);
 
         if (tide_sample_wins(fragment->values[from], here, out->values[to], there))
             run_copy(out, fragment, from, to, 1);
-        else if (out->starts_ms == NULL || start_ms <= out->starts_ms[to] ||
+        else if (!is_later ||
                  tide_sample_wins(out->values[to], there, fragment->values[from], here))
             continue;
-        /* Equal samples keep the latest start timestamp. */
+        if (out->weights != NULL)
+            out->weights[to] = weight;
         if (out->starts_ms != NULL)
             out->starts_ms[to] = start_ms;
         if (out->histograms != NULL)
@@ -196,8 +199,8 @@ enum tide_err tide__fragments_join(const struct tide__fragments *fragments,
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; times->runs == NULL && i < fragments->count; i++) {
-        run_copy(&columns, &fragments->of[i], 0, at, tide_samples_values(&fragments->of[i]));
-        at += tide_samples_values(&fragments->of[i]);
+        run_copy(&columns, &fragments->of[i], 0, at, fragments->of[i].count);
+        at += fragments->of[i].count;
     }
     for (size_t i = 0; times->runs != NULL && i < times->run_count; i++) {
         const struct tide__merge_run *run = &times->runs[i];
@@ -209,12 +212,10 @@ enum tide_err tide__fragments_join(const struct tide__fragments *fragments,
                                         .values = columns.values,
                                         .histograms = columns.histograms,
                                         .starts_ms = columns.starts_ms,
-                                        .omitted = columns.omitted,
+                                        .weights = columns.weights != NULL ? columns.weights
+                                                                           : times->weights,
                                         .count = times->count,
-                                        .no_nan = sum->no_nan,
-                                        .summarized = (uint32_t)sum->summarized,
-                                        .places = times->places,
-                                        .all_count = times->all_count,
-                                        .all_values = sum->all_values};
+                                        .omitted = (uint32_t)sum->omitted,
+                                        .no_nan = sum->no_nan};
     return TIDE_OK;
 }

@@ -44,19 +44,15 @@ static inline enum tide_err tide__fragments_add(struct tide__fragments *fragment
                                              .values = samples->values + from,
                                              .count = end - from,
                                              .no_nan = samples->no_nan,
-                                             .summarized = samples->summarized};
+                                             .omitted = samples->omitted};
     if (samples->histograms != NULL)
         fragment->histograms = samples->histograms + from;
     if (samples->starts_ms != NULL)
         fragment->starts_ms = samples->starts_ms + from;
-    if (samples->omitted != NULL)
-        fragment->omitted = samples->omitted + from;
-    if (samples->places != NULL) {
-        TIDE_ASSERT(end - from == samples->count); /* No tombstone deletes a part of them. */
-        fragment->places = samples->places;
-        fragment->all_count = samples->all_count;
-        fragment->all_values = samples->all_values;
-    }
+    if (samples->weights != NULL)
+        fragment->weights = samples->weights + from;
+    /* Samples are read again before a tombstone deletes a part of them. */
+    TIDE_ASSERT(samples->omitted == 0 || end - from == samples->count);
     return TIDE_OK;
 }
 
@@ -70,10 +66,9 @@ void tide__fragments_drop_empty(struct tide__fragments *fragments, size_t first)
 /* What the fragments of a series have, taken together. */
 struct tide__summary {
     size_t values;
-    uint64_t summarized;
+    uint64_t omitted;
     bool overlap; /* Some fragment does not follow the one before it. */
-    bool partly;  /* Some fragment lacks samples. */
-    bool histograms, starts, omitted, all_values, no_nan;
+    bool histograms, starts, weights, no_nan;
 };
 
 /* Sorts the fragments by their first timestamps, and returns what they have. */
@@ -105,9 +100,8 @@ struct tide__merge_run {
 struct tide__merge_times {
     const int64_t *times_ms;
     size_t count;
-    /* See struct tide_series_samples. */
-    const uint32_t *places;
-    size_t all_count;
+    /* Those of fragments that follow one another, if any of them has some. Otherwise NULL. */
+    const uint32_t *weights;
     const struct tide__merge_run *runs; /* NULL: the fragments follow one another. */
     size_t run_count;
 };

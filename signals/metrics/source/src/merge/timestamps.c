@@ -15,6 +15,7 @@ struct slot {
     uint64_t hash;
     const struct source {
         const int64_t *times_ms;
+        const uint32_t *weights;
         size_t count;
     } * sources;
     size_t source_count;
@@ -96,6 +97,7 @@ static bool is_slot_of(const struct slot *slot, uint64_t hash,
         return false;
     for (size_t i = 0; i < count; i++)
         if (slot->sources[i].times_ms != fragments[i].times_ms ||
+            slot->sources[i].weights != fragments[i].weights ||
             slot->sources[i].count != fragments[i].count)
             return false;
     return true;
@@ -245,23 +247,23 @@ static enum tide_err times_overlapping(struct tide__merge_memo *memo,
     return TIDE_OK;
 }
 
-/* Numbers the samples of fragments that lack some of them. */
-static enum tide_err places_concatenated(struct tide__merge_memo *memo,
-                                         const struct tide_series_samples *fragments, size_t count,
-                                         struct tide__merge_times *out)
+static enum tide_err weights_concatenated(struct tide__merge_memo *memo,
+                                          const struct tide_series_samples *fragments, size_t count,
+                                          struct tide__merge_times *out)
 {
-    uint32_t *places = tide_arena_alloc(memo->arena, out->count * sizeof(*places));
+    uint32_t *weights = tide_arena_alloc(memo->arena, out->count * sizeof(*weights));
 
-    if (places == NULL)
+    if (weights == NULL)
         return TIDE_ERR_NO_MEMORY;
-    out->places = places;
+    out->weights = weights;
     for (size_t i = 0; i < count; i++) {
         const struct tide_series_samples *fragment = &fragments[i];
 
-        for (size_t k = 0; k < fragment->count; k++)
-            *places++ =
-                (uint32_t)(out->all_count + (fragment->places == NULL ? k : fragment->places[k]));
-        out->all_count += tide_samples_all(fragment) - fragment->summarized;
+        if (fragment->weights != NULL)
+            memcpy(weights, fragment->weights, fragment->count * sizeof(*weights));
+        for (size_t k = 0; fragment->weights == NULL && k < fragment->count; k++)
+            weights[k] = 1;
+        weights += fragment->count;
     }
     return TIDE_OK;
 }
@@ -271,7 +273,7 @@ static enum tide_err times_concatenated(struct tide__merge_memo *memo,
                                         size_t samples, struct tide__merge_times *out)
 {
     int64_t *times_ms = tide_arena_alloc(memo->arena, samples * sizeof(*times_ms));
-    bool partly = false;
+    bool has_weights = false;
 
     if (times_ms == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -279,9 +281,9 @@ static enum tide_err times_concatenated(struct tide__merge_memo *memo,
     for (size_t i = 0; i < count; i++) {
         tide__words_copy(times_ms, fragments[i].times_ms, fragments[i].count);
         times_ms += fragments[i].count;
-        partly = partly || fragments[i].places != NULL;
+        has_weights = has_weights || fragments[i].weights != NULL;
     }
-    return partly ? places_concatenated(memo, fragments, count, out) : TIDE_OK;
+    return has_weights ? weights_concatenated(memo, fragments, count, out) : TIDE_OK;
 }
 
 enum tide_err tide__merge_times(struct tide__merge_memo *memo,
@@ -311,7 +313,8 @@ enum tide_err tide__merge_times(struct tide__merge_memo *memo,
     if (sources == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
-        sources[i] = (struct source){fragments[i].times_ms, fragments[i].count};
+        sources[i] =
+            (struct source){fragments[i].times_ms, fragments[i].weights, fragments[i].count};
         samples += fragments[i].count;
     }
     slot->epoch = memo->epoch - 1;

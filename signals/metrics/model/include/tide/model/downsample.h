@@ -26,7 +26,8 @@ enum tide_downsample_aggregate {
     /* Computed from all samples of an interval except stale markers, with the interval's
      * timestamp: */
     TIDE_DOWNSAMPLE_MIN, /* minimum and maximum of the floats, */
-    /* and the sum, whose start timestamp holds the number of samples: see tide_downsample_count().
+    /* and the sum. A block stores the number of samples in its start timestamp (see
+     * tide_downsample_count()), and a reader gets it as tide_series_samples.weights.
      * If an interval has floats and histograms, the sum of the histograms is stored 1 ms
      * earlier. */
     TIDE_DOWNSAMPLE_MAX,

@@ -36,12 +36,12 @@ struct tide_sample {
  * below 2^52. Then no sum of some of them is rounded, whatever their order. */
 bool tide_values_add_exactly(const double *values, size_t count, double *sum);
 
-/* What a reader needs of the floats between the first and the last sample of a window. All but the
- * first allow summaries (tide_series_samples.summarized), and include the number of samples. */
+/* What a reader needs of the floats in a window, besides their number. All but the first allow the
+ * summaries of blocks. */
 enum tide_window_summary {
-    TIDE_WINDOW_SAMPLES,
-    TIDE_WINDOW_COUNT,
-    TIDE_WINDOW_RESETS,            /* The samples before and after each fall. */
+    TIDE_WINDOW_SAMPLES,           /* The last one; with start_ms the same as for RESETS. */
+    TIDE_WINDOW_COUNT,             /* The first and the last one. */
+    TIDE_WINDOW_RESETS,            /* These, and the samples before and after each fall. */
     TIDE_WINDOW_RESETS_AND_STARTS, /* The same, and all start timestamps. */
     TIDE_WINDOW_MIN,
     TIDE_WINDOW_MAX,
@@ -52,18 +52,27 @@ enum tide_window_summary {
  * of its windows. */
 struct tide_window_edges {
     const int64_t *end_ms; /* The last sample up to each of these times is needed. */
-    /* If not NULL: the window (start, end] belongs to a counter. The first sample of each window is
-     * needed as well, and all that is necessary to find resets and staleness markers. */
+    /* If not NULL, the reader has the windows (start, end]. It needs what `summary` says of each,
+     * and all NaNs and staleness markers. */
     const int64_t *start_ms;
-    size_t count; /* Length of both arrays. Neither of them decreases. */
-    /* All values are needed, but only the timestamps at both edges of each window. start_ms is set,
-     * and the series need not be a counter. */
-    bool all_values;
+    size_t count;                     /* Length of both arrays. Neither of them decreases. */
     enum tide_window_summary summary; /* Other values than the first need start_ms. */
     /* Only the counts and sums of a counter's histograms are needed. A histogram may lack its
      * buckets if both it and the next one have tide_histogram.continues set. */
     bool omits_buckets;
 };
+/* Returns whether the reader needs only the minimum, maximum or sum of each window. */
+static inline bool tide_window_edges_reduce(const struct tide_window_edges *edges)
+{
+    return edges->summary == TIDE_WINDOW_MIN || edges->summary == TIDE_WINDOW_MAX ||
+           edges->summary == TIDE_WINDOW_SUM;
+}
+/* Returns whether the reader looks for the resets of a counter. */
+static inline bool tide_window_edges_find_resets(const struct tide_window_edges *edges)
+{
+    return edges->start_ms != NULL && edges->summary != TIDE_WINDOW_COUNT &&
+           !tide_window_edges_reduce(edges);
+}
 
 /* Returns whether a counter was reset between two samples, judged only by their start timestamps (0
  * if unknown). Source: Prometheus 3.16, promql/functions.go (extrapolatedRate with start

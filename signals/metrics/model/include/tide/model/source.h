@@ -12,7 +12,12 @@
 
 /* The samples of one series in columns. Timestamps increase strictly, and stale markers are
  * included. Series that were scraped together share the same array times_ms, so that work on
- * timestamps is done once. The columns are valid until the next read with the same batch. */
+ * timestamps is done once. The columns are valid until the next read with the same batch.
+ *
+ * A reader that allows it (tide_batch.edges, tide_select.downsample) may get reduced samples. They
+ * have one form, whether they come from the edges of windows, from summaries or from downsampled
+ * data (docs/design/windows.md): each is a point that stands for a run of raw samples. It has the
+ * value of the last one, or their minimum, maximum or sum if the reader has asked for that. */
 struct tide_series_samples {
     const int64_t *times_ms;
     const double *values; /* 0 if the sample is a histogram. */
@@ -20,42 +25,32 @@ struct tide_series_samples {
      * float. */
     const struct tide_histogram *const *histograms;
     size_t count;
-    /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
-     * tide_select.downsample requests sums, some of them are numbers of samples (downsample.h). */
+    /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. */
     const int64_t *starts_ms;
-    /* NULL, unless samples are summarized, or tide_downsample_hints.windows is set and some data is
-     * downsampled. Then for each value the number of raw samples that were between it and the one
-     * before it; -1 if it only marks a counter reset. */
-    const int64_t *omitted;
-    /* NULL if these are all samples of the range. Otherwise some are omitted (tide_batch.edges),
-     * all are floats without start timestamps, and places has the index that each sample has among
-     * all. It is shared like times_ms. */
-    const uint32_t *places;
-    size_t all_count; /* Samples but the summarized ones; only set with places. */
-    /* Only timestamps are omitted: times_ms and places have `count` items, values has all_count. */
-    bool all_values;
+    /* NULL if each point is one raw sample. Otherwise for each point the number of raw samples in
+     * its run; 0 if it only marks a counter reset. It is shared and kept like times_ms. */
+    const uint32_t *weights;
+    /* How many stored samples the read has left out because of tide_batch.edges. If any, the points
+     * hold only for those windows, and they must neither be cut nor mixed with other samples. */
+    uint32_t omitted;
     /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
     bool no_nan;
-    /* How many samples of `omitted` a summary has replaced (tide_window_edges.summary). They are
-     * not NaN, and are in the same windows as the samples before and after them. One value among
-     * them may be their minimum, maximum or sum instead of a sample. */
-    uint32_t summarized;
 };
-/* Returns how many samples the series has in the range that was read. */
+/* Returns how many stored samples the series has in the range that was read. */
 static inline size_t tide_samples_all(const struct tide_series_samples *samples)
 {
-    return (samples->places == NULL ? samples->count : samples->all_count) + samples->summarized;
+    return samples->count + samples->omitted;
+}
+/* Returns how many raw samples point i stands for. */
+static inline uint32_t tide_samples_raw(const struct tide_series_samples *samples, size_t i)
+{
+    return samples->weights == NULL ? 1 : samples->weights[i];
 }
 /* Returns about how many floats take as much memory as all samples, to choose the sizes of reads. A
  * usual histogram has some dozens of buckets. */
 static inline size_t tide_samples_weight(const struct tide_series_samples *samples)
 {
     return tide_samples_all(samples) * (samples->histograms == NULL ? 1 : 64);
-}
-/* Returns the length of the array `values`. */
-static inline size_t tide_samples_values(const struct tide_series_samples *samples)
-{
-    return samples->all_values ? samples->all_count : samples->count;
 }
 /* Returns the memory that samples need: 16 bytes for each, and its histogram with the counts of its
  * buckets. */
