@@ -1,6 +1,6 @@
 """The CPU time of windows of 30 days, with a sample a minute and with four times as many.
 
-The windows begin and end within blocks. With --data, a later run uses the loaded stores again."""
+Single points, and graphs of a week. The windows begin and end within blocks. With --data, a later run uses the loaded stores again."""
 import contextlib
 import statistics
 
@@ -30,6 +30,19 @@ def queries(days):
     ]
 
 
+def graphs(days, graph_days):
+    """Returns what the dashboard of an objective shows: long windows at a step of ten minutes."""
+    window, at_s = f"[{days}d]", END_S - 40_200
+    expressions = {
+        "error ratio": f'sum(increase({REQUESTS}{{code=~"5.."}}{window})) / sum(increase({REQUESTS}{window}))',
+        "ratio of sums": f"sum(sum_over_time({GAUGE}{window}) / count_over_time({GAUGE}{window}))",
+        "average of integers": f"avg(avg_over_time({WHOLE_GAUGE}{window}))",
+        "average of fractions": f"avg(avg_over_time({GAUGE}{window}))",
+        "maximum": f"max(max_over_time({GAUGE}{window}))",
+    }
+    return [graph("graph, " + name, text, at_s - graph_days * DAY_S, at_s, 600) for name, text in expressions.items()]
+
+
 @contextlib.contextmanager
 def loaded(bench, series, days, interval_s):
     metrics, scrapes = ",".join((REQUESTS, GAUGE, WHOLE_GAUGE)), (days + 1) * DAY_S // interval_s
@@ -46,11 +59,15 @@ def loaded(bench, series, days, interval_s):
         yield stores
 
 
-def run(bench, series=Size(10_000, 30), days=Size(30, 1), repeats=Size(15, 1)):
-    with loaded(bench, series, days, 60) as sparse, loaded(bench, series, days, 15) as dense:
-        for query in queries(days):
+def run(bench, series=Size(10_000, 30), days=Size(30, 1), graph_days=Size(7, 1), repeats=Size(15, 1)):
+    stored_days = days + graph_days
+    # A peer takes minutes for a graph, so these are not repeated as often.
+    rounds = [(query, repeats, min(repeats, 3)) for query in queries(days)]
+    rounds += [(query, min(repeats, 3), min(repeats - 1, 1)) for query in graphs(days, graph_days)]
+    with loaded(bench, series, stored_days, 60) as sparse, loaded(bench, series, stored_days, 15) as dense:
+        for query, count, warmup in rounds:
             # They take turns, so that other work on the machine affects both intervals alike.
-            timings = repeat(sparse + dense, query, repeats, warmup=min(repeats, 3))
+            timings = repeat(sparse + dense, query, count, warmup=warmup)
             ms = {store: statistics.median(timing.cpu_ms) for store, timing in timings.items()}
             for interval_s, stores in (60, sparse), (15, dense):
                 bench.check(query, {store: timings[store].body for store in stores})

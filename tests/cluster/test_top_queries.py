@@ -8,7 +8,7 @@ from cluster import Cluster
 from tidemark import v1_series
 from waiting import TIMEOUT_S
 
-QUERY = "max_over_time(sum_over_time(vector(1)[1000000s:1s])[1000000s:1s])"  # Runs until it is canceled.
+QUERY = "max_over_time(stddev_over_time(vector(1)[1000000s:1s])[1000000s:1s])"  # Runs until it is canceled.
 
 
 class Lists(unittest.TestCase):

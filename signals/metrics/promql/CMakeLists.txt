@@ -5,6 +5,7 @@ set_source_files_properties(src/binary/scalar.c src/binary/vector_matching.c src
     PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 # Here it must also be allowed to compute what is selected afterwards. This changes no result, only exception flags.
 set_source_files_properties(src/aggregate/accumulator.c src/aggregate/exact_sum.c src/functions/rate.c
+    src/functions/sliding_sum.c
     PROPERTIES COMPILE_OPTIONS "$<$<CONFIG:Release>:-O3;-fno-trapping-math>")
 
 # These fuzz targets make their series and queries as the tests do.

@@ -52,6 +52,28 @@ void tide__fn_changes(const struct tide__range_args *args)
     count_events(args, NULL, is_change);
 }
 
+/* The running counts make both functions slide as they are, if they get all steps at once. */
+static enum tide_err count_all_steps(const struct tide__function *function,
+                                     const struct tide__range_args *args)
+{
+    if (args->histograms != NULL)
+        return function->mixed(function, args) ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+    function->range(args);
+    return TIDE_OK;
+}
+
+enum tide_err tide__slide_resets(const struct tide__function *function,
+                                 const struct tide__range_args *args)
+{
+    return count_all_steps(function, args);
+}
+
+enum tide_err tide__slide_changes(const struct tide__function *function,
+                                  const struct tide__range_args *args)
+{
+    return count_all_steps(function, args);
+}
+
 /* ---- Linear regression ---- */
 
 struct line {

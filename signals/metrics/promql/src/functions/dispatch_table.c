@@ -8,6 +8,7 @@
 #define CODE_CHECKED_RANGE(name) CODE_RANGE(name), .check_range = tide__fn_##name##_check
 #define CODE_MIXED(name, kernel) CODE_RANGE(name), .mixed = tide__mixed_##kernel
 #define CODE_PREPARED(name, plan) CODE_MIXED(name, name), .prepare = tide__##plan##_prepare
+#define CODE_SLIDING(name, code) CODE_##code, .slide = tide__slide_##name
 #define CODE_MAP(name) .map = tide__fn_##name
 #define CODE_OF_HISTOGRAM(name) .of_histogram = tide__fn_##name
 #define CODE_MATRIX(name) .matrix = tide__fn_##name

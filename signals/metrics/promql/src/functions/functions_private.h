@@ -121,6 +121,12 @@ struct tide__function {
      * there is no memory. Functions without it ignore histograms; the result then has an info if
      * there are floats as well (tide__range_floats() in over_time_histograms.c). */
     bool (*mixed)(const struct tide__function *function, const struct tide__range_args *args);
+    /* Optional, with `range`. Replaces `range` and `mixed` for long windows that overlap, and
+     * carries its state from step to step. It gets all steps at once, so it must check the deadline
+     * (tide__work_add()) unless it takes linear time. Errors: TIDE_ERR_UNSUPPORTED, before it has
+     * done anything, if the series must be computed window by window; as tide__range_run(). */
+    enum tide_err (*slide)(const struct tide__function *function,
+                           const struct tide__range_args *args);
 
     /* Computes each value on its own. Changes the values of one row in place, and removes an
      * element by clearing its bit in `present`. Scalar arguments are at their positions in
@@ -156,13 +162,16 @@ const struct tide__function *tide__function(enum tide_fn fn);
 /* The last column of the table names the member that computes a function, and these macros declare
  * the code as tide__fn_NAME(). With CHECKED, tide__fn_NAME_check() validates the parameters. MIXED
  * names the member `mixed`, as tide__mixed_KERNEL(). With PREPARED, that is tide__mixed_NAME(), and
- * `prepare` is tide__PLAN_prepare(). */
+ * `prepare` is tide__PLAN_prepare(). SLIDING adds tide__slide_NAME() to other code. */
 #define TIDE__DECLARE_RANGE(name) void tide__fn_##name(const struct tide__range_args *args);
 #define TIDE__DECLARE_CHECKED_RANGE(name)                                                          \
     TIDE__DECLARE_RANGE(name)                                                                      \
     enum tide_err tide__fn_##name##_check(const struct tide__range_args *args);
 #define TIDE__DECLARE_MIXED(name, kernel) TIDE__DECLARE_RANGE(name)
 #define TIDE__DECLARE_PREPARED(name, plan) TIDE__DECLARE_RANGE(name)
+#define TIDE__DECLARE_SLIDING(name, code)                                                          \
+    TIDE__DECLARE_##code enum tide_err tide__slide_##name(const struct tide__function *function,   \
+                                                          const struct tide__range_args *args);
 #define TIDE__DECLARE_MAP(name)                                                                    \
     void tide__fn_##name(const struct tide__call *call, double *values, uint64_t *present);
 #define TIDE__DECLARE_OF_HISTOGRAM(name) double tide__fn_##name(const struct tide_histogram *h);

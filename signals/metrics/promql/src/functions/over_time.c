@@ -1,7 +1,5 @@
 #include "over_time_private.h"
 
-/* From this average window length on, a sliding window is faster than a new scan of each window. */
-#define EXTREME_SLIDE_MIN 64
 #define EXTREME_LANES 8u
 
 /* ---- One window ---- */
@@ -139,58 +137,14 @@ void tide__fn_avg_over_time(const struct tide__range_args *args)
             args->out[s] /= tide__raw_count(args->windows, s);
 }
 
-/* Computes the extremes with a queue of candidate indices. Their values strictly decrease (for the
- * maximum) from the window's extreme on. Of equal values the oldest is kept, so that -0 and +0 come
- * out as in a plain loop. NaN is never a candidate. */
-static void slide_extreme(const struct tide__range_args *args, double sign)
-{
-    const struct tide__windows *w = args->windows;
-    const double *values = args->values;
-    uint32_t *queue = args->scratch;
-    size_t head = 0;
-    size_t tail = 0;
-    uint32_t next = 0;
-
-    for (size_t s = 0; s < w->step_count; s++) {
-        if (w->hi[s] <= w->lo[s])
-            continue;
-        if (next < w->lo[s])
-            next = w->lo[s];
-        for (; next < w->hi[s]; next++) {
-            if (isnan(values[next]))
-                continue;
-            while (tail > head && sign * values[queue[tail - 1]] < sign * values[next])
-                tail--;
-            queue[tail++] = next;
-        }
-        while (head < tail && queue[head] < w->lo[s])
-            head++;
-        args->out[s] = head < tail ? values[queue[head]] : values[w->hi[s] - 1];
-    }
-    set_present1(args);
-}
-
-static bool windows_are_long(const struct tide__windows *w)
-{
-    size_t middle = w->step_count / 2;
-
-    return w->step_count > 1 && w->hi[middle] - w->lo[middle] >= EXTREME_SLIDE_MIN;
-}
-
 void tide__fn_min_over_time(const struct tide__range_args *args)
 {
-    if (windows_are_long(args->windows))
-        slide_extreme(args, -1);
-    else
-        reduce(args, TIDE__REDUCE_MIN);
+    reduce(args, TIDE__REDUCE_MIN);
 }
 
 void tide__fn_max_over_time(const struct tide__range_args *args)
 {
-    if (windows_are_long(args->windows))
-        slide_extreme(args, 1);
-    else
-        reduce(args, TIDE__REDUCE_MAX);
+    reduce(args, TIDE__REDUCE_MAX);
 }
 
 void tide__fn_count_over_time(const struct tide__range_args *args)
@@ -280,21 +234,24 @@ void tide__fn_ts_of_last_over_time(const struct tide__range_args *args)
     set_present1(args);
 }
 
-/* Finds the last of equal extremes, whereas min_over_time() takes the first. */
+uint32_t tide__last_extreme(const double *values, uint32_t lo, uint32_t hi, double sign)
+{
+    uint32_t best = lo;
+
+    for (uint32_t i = lo; i < hi; i++)
+        if (sign * values[i] >= sign * values[best] || isnan(values[best]))
+            best = i;
+    return best;
+}
+
 static void ts_of_extreme(const struct tide__range_args *args, double sign)
 {
     const struct tide__windows *w = args->windows;
 
-    for (size_t s = 0; s < w->step_count; s++) {
-        uint32_t best = w->lo[s];
-
-        if (w->hi[s] <= w->lo[s])
-            continue;
-        for (uint32_t i = best; i < w->hi[s]; i++)
-            if (sign * args->values[i] >= sign * args->values[best] || isnan(args->values[best]))
-                best = i;
-        args->out[s] = seconds_at(w, best);
-    }
+    for (size_t s = 0; s < w->step_count; s++)
+        if (w->hi[s] > w->lo[s])
+            args->out[s] =
+                seconds_at(w, tide__last_extreme(args->values, w->lo[s], w->hi[s], sign));
     set_present1(args);
 }
 

@@ -1,6 +1,9 @@
 /* The functions quantile_over_time and mad_over_time. */
 #include "over_time_private.h"
 
+#include "range_eval_private.h"
+#include "rank_set_private.h"
+
 #include "tide/base/number.h"
 #include "tide/base/search.h"
 
@@ -282,6 +285,20 @@ static void slide(struct sorted_window *window, const double *values, uint32_t l
     window->hi = hi;
 }
 
+/* Sets the result of step s and returns true if its q is not in [0, 1]. *warned is the q of the
+ * last warning, or NULL. */
+static bool step_is_decided(const struct tide__range_args *args, size_t s, const double **warned)
+{
+    const double *q = &args->call->args[0].scalar[s];
+
+    if (!decided_by_q(*q, &args->out[s]))
+        return false;
+    if (*warned == NULL || tide_value_bits(**warned) != tide_value_bits(*q))
+        tide__quantile_warn(args->call, 0, *q);
+    *warned = q;
+    return true;
+}
+
 void tide__fn_quantile_over_time(const struct tide__range_args *args)
 {
     const struct tide__windows *w = args->windows;
@@ -291,14 +308,8 @@ void tide__fn_quantile_over_time(const struct tide__range_args *args)
     bool selects = jumps(w) && is_plain(args->values, w->count);
 
     for (size_t s = 0; s < w->step_count; s++) {
-        if (w->hi[s] <= w->lo[s])
+        if (w->hi[s] <= w->lo[s] || step_is_decided(args, s, &warned))
             continue;
-        if (decided_by_q(q[s], &args->out[s])) {
-            if (warned == NULL || tide_value_bits(*warned) != tide_value_bits(q[s]))
-                tide__quantile_warn(args->call, 0, q[s]);
-            warned = &q[s];
-            continue;
-        }
         if (selects) {
             size_t count = w->hi[s] - w->lo[s];
 
@@ -310,6 +321,50 @@ void tide__fn_quantile_over_time(const struct tide__range_args *args)
         args->out[s] = quantile_sorted(q[s], window.sorted, w->hi[s] - w->lo[s]);
     }
     memcpy(args->out_present, w->present1, w->word_count * sizeof(*w->present1));
+}
+
+/* From this length of windows on, sorting the series once is faster than moving the values of a
+ * sorted window. */
+#define RANK_SET_WINDOW_MIN 1024u
+
+static bool has_negative_zero(const double *values, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (values[i] == 0 && signbit(values[i]))
+            return true;
+    return false;
+}
+
+enum tide_err tide__slide_quantile_over_time(const struct tide__function *function,
+                                             const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+    struct tide__work work = {.eval = args->call->eval};
+    struct tide__rank_set set;
+    const double *warned = NULL;
+    enum tide_err err = TIDE_OK;
+
+    (void)function;
+    /* 0 and -0 are equal, so a rank does not tell which of them a sorted window has there. */
+    if (args->histograms != NULL || tide__longest_window(w) < RANK_SET_WINDOW_MIN ||
+        has_negative_zero(args->values, w->count))
+        return TIDE_ERR_UNSUPPORTED;
+    tide__rank_set_init(&set, args->values, w->count, args->scratch);
+    for (size_t s = 0; err == TIDE_OK && s < w->step_count; s++) {
+        struct tide__rank rank;
+        double pair[2];
+
+        if (w->hi[s] <= w->lo[s] || step_is_decided(args, s, &warned))
+            continue;
+        rank = tide__rank_of(args->call->args[0].scalar[s], w->hi[s] - w->lo[s]);
+        tide__rank_set_move(&set, w->lo[s], w->hi[s]);
+        pair[0] = tide__rank_set_select(&set, rank.low);
+        pair[1] = rank.weight == 0 ? pair[0] : tide__rank_set_select(&set, rank.low + 1);
+        args->out[s] = tide__rank_value(rank, pair);
+        err = tide__work_add(&work, tide__rank_set_select_work(&set));
+    }
+    memcpy(args->out_present, w->present1, w->word_count * sizeof(*w->present1));
+    return err;
 }
 
 /* ---- mad_over_time: the median of the distances from the median ---- */

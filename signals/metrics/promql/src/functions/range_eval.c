@@ -2,9 +2,12 @@
 
 #include "tide/base/assert.h"
 
-/* Maximum number of samples that a function processes between two checks of the deadline. This
- * takes a few milliseconds, or more for quantiles and histograms. */
-#define PART_SAMPLES (UINT64_C(1) << 20)
+/* Sliding is faster than computing each window if these have this many samples on average, and if a
+ * sample is in this many of them. */
+#define SLIDE_WINDOW_MIN 64u
+#define SLIDE_OVERLAP_MIN 4u
+/* Of many windows, only each of this many is looked at for that decision. */
+#define SLIDE_STRIDE 16u
 
 const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,
                                            size_t count, struct tide__call_steps *room)
@@ -31,7 +34,7 @@ const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t
  * least that much work. */
 static size_t part_end(const struct tide__windows *w, size_t from)
 {
-    const uint64_t most = w->count > PART_SAMPLES ? w->count : PART_SAMPLES;
+    const uint64_t most = w->count > TIDE__WORK_SAMPLES_MAX ? w->count : TIDE__WORK_SAMPLES_MAX;
     const size_t next_word = (from / 64 + 1) * 64;
     uint64_t samples = 0;
     size_t to = from;
@@ -85,6 +88,28 @@ static bool run_part(const struct tide__function *function, tide__range_kernel k
     return ok;
 }
 
+uint32_t tide__longest_window(const struct tide__windows *w)
+{
+    uint32_t longest = 0;
+
+    for (size_t s = 0; s < w->step_count; s++)
+        longest = w->hi[s] - w->lo[s] > longest ? w->hi[s] - w->lo[s] : longest;
+    return longest;
+}
+
+static bool sliding_pays(const struct tide__windows *w)
+{
+    const size_t stride = w->step_count < 4 * SLIDE_STRIDE ? 1 : SLIDE_STRIDE;
+    uint64_t samples = 0;
+
+    if (w->step_count < SLIDE_OVERLAP_MIN || w->count < SLIDE_WINDOW_MIN)
+        return false;
+    for (size_t s = stride / 2; s < w->step_count; s += stride)
+        samples += (uint64_t)(w->hi[s] - w->lo[s]) * stride;
+    return samples >= (uint64_t)w->step_count * SLIDE_WINDOW_MIN &&
+           samples >= (uint64_t)w->count * SLIDE_OVERLAP_MIN;
+}
+
 enum tide_err tide__range_run(const struct tide__function *function, tide__range_kernel kernel,
                               const struct tide__range_args *args)
 {
@@ -94,7 +119,14 @@ enum tide_err tide__range_run(const struct tide__function *function, tide__range
     const bool prepared = function->prepare != NULL && args->histograms == NULL;
     enum tide_err err = function->check_range == NULL ? TIDE_OK : function->check_range(args);
 
-    if (err == TIDE_OK && (prepared || (uint64_t)w->count * w->step_count <= PART_SAMPLES))
+    if (err == TIDE_OK && function->slide != NULL && !prepared && sliding_pays(w)) {
+        const enum tide_err slid = function->slide(function, args);
+
+        if (slid != TIDE_ERR_UNSUPPORTED)
+            return slid;
+    }
+    if (err == TIDE_OK &&
+        (prepared || (uint64_t)w->count * w->step_count <= TIDE__WORK_SAMPLES_MAX))
         return kernel(function, args) ? TIDE_OK : TIDE_ERR_NO_MEMORY;
     for (size_t from = 0, to; err == TIDE_OK && from < w->step_count; from = to) {
         to = part_end(w, from);

@@ -1,6 +1,7 @@
 /* rate, increase, delta, irate and idelta of native histograms. */
 #include "range_histograms_private.h"
 
+#include "range_eval_private.h"
 #include "rate_private.h"
 
 static void warn_not_counter(const struct tide__range_args *args)
@@ -38,10 +39,18 @@ static bool was_reset(const struct tide__range_args *args, uint32_t i)
 /* A difference of histograms in progress, and the reasons why it may have stopped. */
 struct difference {
     const struct tide__range_args *args;
+    /* NULL, or for each sample of a counter the next one that does not just continue it. */
+    const uint32_t *breaks;
     struct tide__hist_sum sum;
     bool no_memory;
     bool incompatible;
 };
+
+/* Returns the next sample after i that may be a reset, or have another kind, layout or start. */
+static uint32_t next_break(const struct difference *d, uint32_t i)
+{
+    return d->breaks == NULL ? i + 1 : d->breaks[i];
+}
 
 static bool difference_start(struct difference *d, const struct tide_histogram *h)
 {
@@ -71,13 +80,14 @@ static bool difference_add(struct difference *d, const struct tide_histogram *h,
 
 /* Adds annotations about the samples of a window. Returns false if their buckets are incompatible.
  * The first sample does not matter if the counter was reset after it (skip_first). */
-static bool check_window(const struct tide__range_args *args, uint32_t first, uint32_t last,
-                         bool is_counter, bool skip_first)
+static bool check_window(const struct difference *d, uint32_t first, uint32_t last, bool is_counter,
+                         bool skip_first)
 {
+    const struct tide__range_args *args = d->args;
     bool custom = tide_histogram_is_custom(args->histograms[last]);
     bool bad_kind = false;
 
-    for (uint32_t i = first; i <= last; i++) {
+    for (uint32_t i = first; i <= last; i = next_break(d, i)) {
         bool inner = i != first && i != last;
 
         if (is_counter)
@@ -98,9 +108,11 @@ static bool check_window(const struct tide__range_args *args, uint32_t first, ui
     return true;
 }
 
-static void check_overlaps(const struct tide__range_args *args, uint32_t first, uint32_t last)
+static void check_overlaps(const struct difference *d, uint32_t first, uint32_t last)
 {
-    for (uint32_t i = first + 1; args->starts_ms != NULL && i <= last; i++) {
+    const struct tide__range_args *args = d->args;
+
+    for (uint32_t i = first + 1; args->starts_ms != NULL && i <= last; i = next_break(d, i)) {
         if (tide__start_overlaps(args, i)) {
             tide__warn_start_overlap(args);
             return;
@@ -113,20 +125,20 @@ static bool window_difference(struct difference *d, uint32_t first, uint32_t las
     const struct tide__range_args *args = d->args;
     bool skip_first = is_counter && was_reset(args, first + 1);
 
-    if (!check_window(args, first, last, is_counter, skip_first)) {
+    if (!check_window(d, first, last, is_counter, skip_first)) {
         d->incompatible = true;
         return false;
     }
     if (!difference_start(d, args->histograms[last]))
         return false;
     if (is_counter) /* Use the coarsest schema of all samples in between. */
-        for (uint32_t i = first + 1; i < last; i++)
+        for (uint32_t i = first + 1; i < last; i = next_break(d, i))
             tide__hist_coarsen(&d->sum, args->histograms[i]->schema);
     if (!skip_first && !difference_add(d, args->histograms[first], -1))
         return false;
     if (is_counter)
-        check_overlaps(args, first, last);
-    for (uint32_t i = first + (skip_first ? 2 : 1); is_counter && i <= last; i++)
+        check_overlaps(d, first, last);
+    for (uint32_t i = first + (skip_first ? 2 : 1); is_counter && i <= last; i = next_break(d, i))
         if (was_reset(args, i) && !difference_add(d, args->histograms[i - 1], 1))
             return false;
     return true;
@@ -169,12 +181,13 @@ static bool finish(struct difference *d, double factor, size_t s)
     return args->out_histograms[s] != NULL;
 }
 
-static bool extrapolated(const struct tide__range_args *args, size_t s, struct tide__rate_kind kind)
+static bool extrapolated(const struct tide__range_args *args, size_t s, struct tide__rate_kind kind,
+                         const uint32_t *breaks)
 {
     const struct tide__windows *w = args->windows;
     const struct tide_histogram *first = args->histograms[w->lo[s]];
     const bool from_start = kind.is_counter && tide__starts_inside(args, s);
-    struct difference d = {.args = args};
+    struct difference d = {.args = args, .breaks = breaks};
 
     if (w->hi[s] - w->lo[s] < 2) /* One sample is enough if its start time is inside the window. */
         return !from_start || (difference_start(&d, first) &&
@@ -299,7 +312,7 @@ static bool extended_difference(struct difference *d, size_t s, struct tide__rea
             return false;
         }
     }
-    if (!check_window(args, reach.first, reach.last, is_counter, false))
+    if (!check_window(d, reach.first, reach.last, is_counter, false))
         return false;
     if ((cuts_left && !interpolate(args, reach.first, w->start_ms[s], is_counter, &left)) ||
         (cuts_right && !interpolate(args, reach.last - 1, w->end_ms[s], is_counter, &right))) {
@@ -380,7 +393,7 @@ static bool rate(const struct tide__function *function, const struct tide__range
         tide__bit_clear(args->out_present, s);
         if (kinds.floats)
             tide__warn_mixed(args);
-        else if (!(selector == NULL ? extrapolated(args, s, kind)
+        else if (!(selector == NULL ? extrapolated(args, s, kind, NULL)
                                     : extended(args, s, kind, selector->smoothed)))
             return false;
     }
@@ -401,6 +414,70 @@ bool tide__mixed_increase(const struct tide__function *function,
 bool tide__mixed_delta(const struct tide__function *function, const struct tide__range_args *args)
 {
     return rate(function, args, (struct tide__rate_kind){false, false});
+}
+
+/* ---- Long windows of counters ---- */
+
+/* Computing one histogram counts as the work for this many samples. */
+#define HISTOGRAM_WORK 1024u
+
+/* Returns struct difference.breaks, in the scratch memory. */
+static const uint32_t *breaks_find(const struct tide__range_args *args)
+{
+    const uint32_t count = (uint32_t)args->windows->count;
+    uint32_t *breaks = args->scratch;
+
+    breaks[count - 1] = count;
+    for (uint32_t i = count - 1; i > 0; i--)
+        breaks[i - 1] = continues(args, i) && !was_reset(args, i) ? breaks[i] : i;
+    return breaks;
+}
+
+/* Does what rate() does, but a step looks only at the ends and the breaks of its window. */
+static enum tide_err slide(const struct tide__range_args *args, struct tide__rate_kind kind)
+{
+    const struct tide__windows *w = args->windows;
+    struct tide__work work = {.eval = args->call->eval};
+    struct growth growth = {.end = 0};
+    const uint32_t *breaks = NULL;
+    enum tide_err err = TIDE_OK;
+
+    if (args->histograms == NULL || tide__extended_selector(args->call) != NULL)
+        return TIDE_ERR_UNSUPPORTED;
+    for (size_t i = 0; i < w->count; i++)
+        if (args->histograms[i] == NULL)
+            return TIDE_ERR_UNSUPPORTED;
+    for (size_t s = 0; err == TIDE_OK && s < w->step_count; s++) {
+        if (w->hi[s] == w->lo[s])
+            continue;
+        if (only_grows(args, s, &growth) && !extrapolated_growth(args, s, kind))
+            return TIDE_ERR_NO_MEMORY;
+        if (args->out_histograms[s] != NULL) {
+            tide__bit_set(args->out_present, s);
+            err = tide__work_add(&work, HISTOGRAM_WORK);
+            continue;
+        }
+        if (breaks == NULL)
+            breaks = breaks_find(args);
+        if (!extrapolated(args, s, kind, breaks))
+            return TIDE_ERR_NO_MEMORY;
+        err = tide__work_add(&work, HISTOGRAM_WORK + w->hi[s] - w->lo[s]);
+    }
+    return err;
+}
+
+enum tide_err tide__slide_rate(const struct tide__function *function,
+                               const struct tide__range_args *args)
+{
+    (void)function;
+    return slide(args, (struct tide__rate_kind){true, true});
+}
+
+enum tide_err tide__slide_increase(const struct tide__function *function,
+                                   const struct tide__range_args *args)
+{
+    (void)function;
+    return slide(args, (struct tide__rate_kind){true, false});
 }
 
 /* ---- irate, idelta: the last two samples ---- */

@@ -44,11 +44,13 @@
     X(ATANH, atanh, "v", 0, 'v', STABLE,                                                           \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(atanh))                  \
     X(AVG_OVER_TIME, avg_over_time, "m", 0, 'v', STABLE,                                           \
-      EACH, ARGUMENTS, SUM, PLAIN, AS_RESULT, QUIET, ANY, NONE, MIXED(avg_over_time, avg))         \
+      EACH, ARGUMENTS, SUM, PLAIN, AS_RESULT, QUIET, ANY, NONE,                                    \
+      SLIDING(avg_over_time, MIXED(avg_over_time, avg)))                                           \
     X(CEIL, ceil, "v", 0, 'v', STABLE,                                                             \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE, MAP(ceil))               \
     X(CHANGES, changes, "m", 0, 'v', STABLE,                                                       \
-      EACH, ARGUMENTS, SAMPLES, ANCHORED, BUCKETS, QUIET, COUNTS, NONE, MIXED(changes, changes))   \
+      EACH, ARGUMENTS, SAMPLES, ANCHORED, BUCKETS, QUIET, COUNTS, NONE,                            \
+      SLIDING(changes, MIXED(changes, changes)))                                                   \
     X(CLAMP, clamp, "vss", 0, 'v', STABLE,                                                         \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE, MAP(clamp))              \
     X(CLAMP_MAX, clamp_max, "vs", 0, 'v', STABLE,                                                  \
@@ -115,7 +117,7 @@
       EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE, MIXED(idelta, idelta))         \
     X(INCREASE, increase, "m", 0, 'v', STABLE,                                                     \
       EACH, ARGUMENTS, COUNTER, SMOOTHED, AS_RESULT, NAME, COUNTS, INCREASE,                       \
-      PREPARED(increase, increase))                                                                \
+      SLIDING(increase, PREPARED(increase, increase)))                                             \
     X(INFO, info, "vv", 1, 'v', EXPERIMENTAL,                                                      \
       JOINED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(info))                \
     X(INTEGRAL, integral, "ms", 1, 'v', EXPERIMENTAL,                                              \
@@ -142,11 +144,13 @@
     X(MAX_OF, max_of, "ss", 0, 's', EXPERIMENTAL,                                                  \
       NO_INPUT, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, SCALAR(max_of))          \
     X(MAX_OVER_TIME, max_over_time, "m", 0, 'v', STABLE,                                           \
-      EACH, ARGUMENTS, MAX, PLAIN, AS_RESULT, QUIET, HIGHEST, NONE, RANGE(max_over_time))          \
+      EACH, ARGUMENTS, MAX, PLAIN, AS_RESULT, QUIET, HIGHEST, NONE,                                \
+      SLIDING(max_over_time, RANGE(max_over_time)))                                                \
     X(MIN_OF, min_of, "ss", 0, 's', EXPERIMENTAL,                                                  \
       NO_INPUT, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, SCALAR(min_of))          \
     X(MIN_OVER_TIME, min_over_time, "m", 0, 'v', STABLE,                                           \
-      EACH, ARGUMENTS, MIN, PLAIN, AS_RESULT, QUIET, LOWEST, NONE, RANGE(min_over_time))           \
+      EACH, ARGUMENTS, MIN, PLAIN, AS_RESULT, QUIET, LOWEST, NONE,                                 \
+      SLIDING(min_over_time, RANGE(min_over_time)))                                                \
     X(MINUTE, minute, "v", 1, 'v', STABLE,                                                         \
       EACH, STEP, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(minute))                      \
     X(MONTH, month, "v", 1, 'v', STABLE,                                                           \
@@ -158,15 +162,18 @@
     X(PRESENT_OVER_TIME, present_over_time, "m", 0, 'v', STABLE,                                   \
       EACH, ARGUMENTS, ENDS, PLAIN, AS_RESULT, QUIET, ANY, NONE, MIXED(present_over_time, any))    \
     X(QUANTILE_OVER_TIME, quantile_over_time, "sm", 0, 'v', STABLE,                                \
-      EACH, ARGUMENTS, VALUES, PLAIN, AS_RESULT, QUANTILE, ANY, NONE, RANGE(quantile_over_time))   \
+      EACH, ARGUMENTS, VALUES, PLAIN, AS_RESULT, QUANTILE, ANY, NONE,                              \
+      SLIDING(quantile_over_time, RANGE(quantile_over_time)))                                      \
     X(RAD, rad, "v", 0, 'v', STABLE,                                                               \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(rad))                    \
     X(RANGE, range, "", 0, 's', EXPERIMENTAL,                                                      \
       NO_INPUT, QUERY, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, SCALAR(range))               \
     X(RATE, rate, "m", 0, 'v', STABLE,                                                             \
-      EACH, ARGUMENTS, COUNTER, SMOOTHED, AS_RESULT, NAME, COUNTS, RATE, PREPARED(rate, rate))     \
+      EACH, ARGUMENTS, COUNTER, SMOOTHED, AS_RESULT, NAME, COUNTS, RATE,                           \
+      SLIDING(rate, PREPARED(rate, rate)))                                                         \
     X(RESETS, resets, "m", 0, 'v', STABLE,                                                         \
-      EACH, ARGUMENTS, RESETS, ANCHORED, AS_RESULT, QUIET, COUNTS, NONE, MIXED(resets, resets))    \
+      EACH, ARGUMENTS, RESETS, ANCHORED, AS_RESULT, QUIET, COUNTS, NONE,                           \
+      SLIDING(resets, MIXED(resets, resets)))                                                      \
     X(ROUND, round, "vs", 1, 'v', STABLE,                                                          \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE, MAP(round))              \
     X(SCALAR, scalar, "v", 0, 's', STABLE,                                                         \
@@ -198,7 +205,8 @@
     X(STEP, step, "", 0, 's', EXPERIMENTAL,                                                        \
       NO_INPUT, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, SCALAR(step))            \
     X(SUM_OVER_TIME, sum_over_time, "m", 0, 'v', STABLE,                                           \
-      EACH, ARGUMENTS, SUM, PLAIN, AS_RESULT, QUIET, ADDS, TOTAL, MIXED(sum_over_time, sum))       \
+      EACH, ARGUMENTS, SUM, PLAIN, AS_RESULT, QUIET, ADDS, TOTAL,                                  \
+      SLIDING(sum_over_time, MIXED(sum_over_time, sum)))                                           \
     X(TAN, tan, "v", 0, 'v', STABLE,                                                               \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(tan))                    \
     X(TANH, tanh, "v", 0, 'v', STABLE,                                                             \
@@ -214,9 +222,11 @@
       EACH, ARGUMENTS, END_TIMES, PLAIN, AS_RESULT, QUIET, ANY, NONE,                              \
       MIXED(ts_of_last_over_time, any))                                                            \
     X(TS_OF_MAX_OVER_TIME, ts_of_max_over_time, "m", 0, 'v', EXPERIMENTAL,                         \
-      EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE, RANGE(ts_of_max_over_time))    \
+      EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE,                                \
+      SLIDING(ts_of_max_over_time, RANGE(ts_of_max_over_time)))                                    \
     X(TS_OF_MIN_OVER_TIME, ts_of_min_over_time, "m", 0, 'v', EXPERIMENTAL,                         \
-      EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE, RANGE(ts_of_min_over_time))    \
+      EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE,                                \
+      SLIDING(ts_of_min_over_time, RANGE(ts_of_min_over_time)))                                    \
     X(VECTOR, vector, "s", 0, 'v', STABLE,                                                         \
       NO_INPUT, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(vector))            \
     X(YEAR, year, "v", 1, 'v', STABLE,                                                             \
