@@ -154,6 +154,7 @@ PARAMETERS = {
     "aggregate": (enum("first", "last", "resets", "min", "max", "sum", "count"), "The aggregate of downsampled data."),
     "nocache": (STRING, "1 bypasses the results cache."),
     "optimize": (BOOLEAN, "False evaluates the query as it is written."),
+    "disable_passes": (STRING, "Names of passes that the plan must do without, separated by commas."),
     "browse": (STRING, "1: the query does not count as a use of its metrics."),
     "stats": (STRING, "Any value adds statistics, and `all` those of each step."),
     "partial_response": (BOOLEAN, "Omit unavailable shards instead of failing."),
@@ -261,7 +262,7 @@ TENANT = {
 
 READ = " timeout consistency token"
 PARTIAL = READ + " partial_response"
-PROMQL = " limit lookback_delta max_source_resolution nocache optimize browse stats" + PARTIAL
+PROMQL = " limit lookback_delta max_source_resolution nocache optimize disable_passes browse stats" + PARTIAL
 RANGE = " loki-start loki-end since" + PARTIAL
 LOG_FIELDS = "extra_label label_fields time_field"
 MONITOR = "monitor-service! spanKind groupByOperation endTs lookback jaeger-step ratePer" + PARTIAL
@@ -331,8 +332,8 @@ OPERATIONS = {
         Operation(
             "/api/v1/explain",
             "What a query would read",
-            data(record(steps=INTEGER, seriesMax=INTEGER, samplesMax=INTEGER, tree=OBJECT)),
-            "query! time start end step optimize" + READ,
+            data(record(steps=INTEGER, seriesMax=INTEGER, samplesMax=INTEGER, tree=OBJECT, operators=OBJECTS)),
+            "query! time start end step optimize disable_passes" + READ,
         ),
         Operation(
             "/api/v1/query_exemplars",

@@ -351,6 +351,8 @@ void tide__write_stats(struct response *response, const struct tide_engine_param
  * nodes, by id. NULL omits them. */
 void tide__write_tree(struct response *response, const struct tide_expr *root,
                       const struct tide_node_plan *plans, const struct tide_node_stats *stats);
+/* Writes the operators of a plan as the next value. */
+void tide__write_operators(struct response *response, const struct tide_engine_plan *plan);
 
 /* ---- histogram_json.c ---- */
 

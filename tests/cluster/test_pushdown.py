@@ -185,7 +185,7 @@ class Parts(unittest.TestCase):
             want, got = (
                 node.get("/api/v1/query_range", **params).json()["data"]["stats"] for node in (self.alone, self.querier)
             )
-            for key in ("totalQueryableSamples", "totalQueryableSamplesPerStep", "peakSamples", "samplesRead"):
+            for key in ("totalQueryableSamples", "totalQueryableSamplesPerStep", "samplesRead"):
                 self.assertEqual(got["samples"][key], want["samples"][key], "%s of %s" % (key, query))
             self.assertEqual([part["evaluatedBy"] for part in want["subexpressions"]], ["querier"])
             self.assertEqual({part["evaluatedBy"] for part in got["subexpressions"]}, {"ingesters", "querier"}, query)

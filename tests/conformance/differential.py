@@ -13,6 +13,7 @@ import contextlib
 import http.client
 import json
 import random
+import re
 import sys
 import time
 import urllib.parse
@@ -20,6 +21,7 @@ import urllib.parse
 import catalogue
 import known
 import native
+import passes
 import rewrite
 from compare import Comparison, Difference
 from dataset import END_MS, START_MS, Dataset
@@ -30,6 +32,7 @@ from tidemark import Tidemark
 SHOWN_PER_CLASS = 3
 ALONE_MAX = 40
 SUSPECTS_MAX = 1000
+ABOUT_SERIES = re.compile("histogram|might not be a counter|bucket label")
 
 
 class Api:
@@ -157,14 +160,16 @@ def joined(answers):
 
 
 def is_as_written(optimized, written):
-    """Returns whether the optimizer has left an answer as it is. It may only omit annotations about native histograms,
-    of series that it has not read."""
+    """Returns whether passes have left an answer as it is. The optimizer may only omit annotations about series that it
+    has not read."""
     for kind in ("warnings", "infos"):
         # Positions depend on which of several equal subexpressions is evaluated.
         kept, every = (
             {text.rpartition(" (")[0] or text for text in answer.get(kind, ())} for answer in (optimized, written)
         )
-        if kept - every or not all("histogram" in text for text in every - kept):
+        if any(text.endswith("annotations omitted") for text in kept | every):  # A list is cut, after other texts.
+            continue
+        if kept - every or not all(ABOUT_SERIES.search(text) for text in every - kept):
             return False
     return all(optimized.get(key) == written.get(key) for key in ("status", "data", "errorType", "error"))
 
@@ -199,9 +204,11 @@ class Run:
     def one(self, ours, theirs, params):
         self.counts["queries"] += 1
         answers = [self.answer(ours, {**params, "optimize": "false"}), self.answer(theirs, params)]
-        optimized = self.answer(ours, params)
+        # Some passes have nothing to do in one process, so in their turns the query has all the others.
+        planned = {**params, **passes.in_turn(self.counts["queries"])}
+        optimized = self.answer(ours, planned)
         if not is_as_written(optimized, answers[0]):
-            self.differs(params, [optimized, answers[1]], Difference("optimizer", "the answer differs without it"))
+            self.differs(planned, [optimized, answers[1]], Difference("optimizer", "the answer differs without it"))
             return
         comparison = Comparison(params["query"], *answers)
         try:

@@ -12,7 +12,7 @@ import oracle
 from long_mode import LONG, amount
 from seed import SEED
 
-FUNCTIONS = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/promql/include/tide/promql/functions.h"
+FUNCTIONS = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/promql/include/tide/promql/function_table.h"
 
 
 class Catalogue(unittest.TestCase):
@@ -20,6 +20,7 @@ class Catalogue(unittest.TestCase):
         text = "\n".join(catalogue.queries())
         functions = re.findall(r"^ *X\([A-Z0-9_]+, (\w+),", FUNCTIONS.read_text(), re.MULTILINE)
         self.assertGreater(len(functions), 80)
+        functions.remove("logql")  # Prometheus does not have it.
         aggregations = [*grammar.AGGREGATIONS, "topk", "bottomk", "quantile", "count_values", "limitk", "limit_ratio"]
         self.assertEqual([f for f in functions if not re.search(r"\b%s\(" % f, text)], [])
         self.assertEqual([a for a in aggregations if not re.search(r"\b%s\b" % a, text)], [])

@@ -15,7 +15,9 @@ import sys
 import tempfile
 import threading
 import unittest
+import urllib.parse
 
+import passes
 from long_mode import LONG
 from tidemark import Tidemark
 
@@ -26,10 +28,11 @@ REASONS_SHOWN_MAX = 10
 
 
 class Forwarder:
-    """A proxy that moves all samples of Tidemark to blocks after every nth write, before it returns the response."""
+    """A proxy that moves all samples of Tidemark to blocks after every nth write, before it returns the response.
+    It lets each query do without one pass. `turn` is the number of the pass for the first query."""
 
-    def __init__(self, tide, every):
-        self.writes = 0
+    def __init__(self, tide, every, turn):
+        self.writes, self.turn = 0, turn
         outer = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -40,7 +43,11 @@ class Forwarder:
             def forward(self):
                 body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
                 headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
-                status, answer, kind = self.ask(self.command, self.path, body, headers)
+                path = self.path
+                if path.startswith("/api/v1/query"):
+                    path += ("&" if "?" in path else "?") + urllib.parse.urlencode(passes.in_turn(outer.turn))
+                    outer.turn += 1
+                status, answer, kind = self.ask(self.command, path, body, headers)
                 if self.path.startswith("/api/v1/write") and status < 300:
                     outer.writes += 1
                     if outer.writes % every == 0:
@@ -88,13 +95,13 @@ def with_quoted_names(script):
     return re.sub(r"(?m)^([ \t]+)([\w.]+)\{([^{}]+)\}", quoted, script)
 
 
-def run_scripts(scripts, every=0):
+def run_scripts(scripts, every=0, turn=0):
     """Returns the report of the runner. It has rows with line, expr, status and reason for each script. All samples
     move to blocks after each `every` writes; 0 keeps them in memory."""
     with Tidemark(config="query: {use_start_timestamps: true}\n") as tide, tempfile.TemporaryDirectory(
         prefix="tidemark-promqltest-"
     ) as folder:
-        forwarder = Forwarder(tide, every) if every else None
+        forwarder = Forwarder(tide, every, turn) if every else None
         port = forwarder.port if forwarder else tide.port
         report = os.path.join(folder, "report.json")
         done = subprocess.run(
@@ -129,11 +136,12 @@ class Promqltest(unittest.TestCase):
         cls.scripts = sorted(SCRIPTS.glob("*.test"))
         cls.in_memory = run_scripts(cls.scripts)
 
-    def test_samples_in_blocks_answer_the_same(self):
+    def test_samples_in_blocks_answer_the_same_without_any_one_pass(self):
         """Moves all samples to blocks after every second write, so that results combine blocks and memory. The long
-        mode also moves them after each write."""
-        for every in (1, 2) if LONG else (2,):
-            blocks = run_scripts(self.scripts, every)
+        mode also moves them after each write, and runs until each query has done without each pass."""
+        for turn in range(len(passes.PASSES) if LONG else 1):
+            every = 2 - turn % 2
+            blocks = run_scripts(self.scripts, every, turn)
             for name, report in self.in_memory.items():
                 there = {(row["line"], row["expr"]): row for row in blocks[name]["rows"]}
                 for row in report["rows"]:

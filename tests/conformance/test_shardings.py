@@ -1,10 +1,12 @@
 """The same generated queries get the same bytes from processes with 1, 4, 16 and 64 shards, and from a cluster that
-evaluates them in parts. SHARDINGS_COUNT sets their number and TEST_SEED their seed."""
+evaluates them in parts. Every other query does without one pass. SHARDINGS_COUNT sets their number and
+TEST_SEED their seed."""
 import contextlib
 import http.client
 import unittest
 import urllib.parse
 
+import passes
 from cluster import Cluster
 from dataset import Dataset
 from differential import generated
@@ -42,7 +44,9 @@ class Shardings(unittest.TestCase):
             cluster = nodes.enter_context(Cluster(distributors=1, queriers=1, shards=7))
             askers["cluster"] = self.filled(bodies, cluster.distributors[0], cluster.queriers[0])
             with_result = 0
-            for params in generated(seed, count, data.families, ()):
+            for number, params in enumerate(generated(seed, count, data.families, ())):
+                if number % 2 == 1:
+                    params = {**params, **passes.in_turn(number // 2)}
                 answers = {name: asker.ask(params) for name, asker in askers.items()}
                 want = answers["1 shards"]
                 for name, answer in answers.items():

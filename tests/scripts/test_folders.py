@@ -31,8 +31,6 @@ from test_layout import files, read
 
 # Up to this size, a reader can survey a library without a map. Tests, fuzz targets and benchmarks do not count.
 SMALL_LIBRARY_LINES_MAX = 5000
-# PromQL gets its order together with query plans, which will replace the code that has most of its cycles.
-EXEMPT = "signals/metrics/promql"
 NO_CYCLE = "The files form no cycle"
 
 COMMENT_OR_LITERAL = re.compile(r"""(?s)/\*.*?\*/|//[^\n]*|'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\"""")
@@ -215,7 +213,7 @@ def cycle(library):
 class Folders(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.libraries = sorted(large_libraries().keys() - {EXEMPT})
+        cls.libraries = sorted(large_libraries())
 
     def assert_none(self, problems, advice):
         if problems:
@@ -246,7 +244,9 @@ class Folders(unittest.TestCase):
 
     def test_the_sources_are_understood(self):
         """If a pattern above stopped matching, the other tests would pass without having seen anything."""
-        self.assertLessEqual({"ingester", "querier", "tidemark", "web", EXEMPT}, large_libraries().keys())
+        self.assertLessEqual(
+            {"ingester", "querier", "tidemark", "web", "signals/metrics/promql"}, large_libraries().keys()
+        )
         for library in self.libraries:
             with self.subTest(library):
                 found = [how for each in uses(library).values() for how in each]

@@ -74,12 +74,21 @@ export interface Node {
   /** Only in statistics, and only if the node was evaluated. */
   stats?: { series: number; samplesRead: number; evalTime: number };
 }
+/** A node of the plan. Its inputs follow it in the list, with a depth that is greater by one. */
+interface Operator {
+  depth: number;
+  operator: string;
+  detail?: string;
+  passes?: string[];
+}
 interface Explained {
   steps: number;
   seriesMax: number;
   samplesMax: number;
   bytesMax: number;
   tree: Node;
+  /** A querier of 0.2.0 does not send it. */
+  operators?: Operator[];
 }
 interface Ran {
   stats: { tree: Node };
@@ -149,6 +158,11 @@ function Branch({ part, time, planned, ran }: { part: Part; time: number; planne
   );
 }
 
+/** Returns a line of the plan, with the passes that have made or changed the operator. */
+function lineOf({ depth, operator, detail, passes }: Operator): string {
+  return "  ".repeat(depth) + [operator, detail, passes && `[${passes.join(", ")}]`].filter(Boolean).join(" ");
+}
+
 const topOf = (node: Node): Node | undefined => (node.type === "parenExpr" ? nodesBelow(node)[0] : node);
 
 export default function Tree({ expr, moment }: { expr: string; moment: Moment }) {
@@ -183,6 +197,12 @@ export default function Tree({ expr, moment }: { expr: string; moment: Moment })
           <Branch key={n} part={part} time={end} planned={plan && topOf(plan.tree)} ran={ran && topOf(ran)} />
         ))}
       </ul>
+      {plan?.operators && (
+        <details class="operators">
+          <summary>Plan</summary>
+          <pre>{plan.operators.map(lineOf).join("\n")}</pre>
+        </details>
+      )}
     </>
   );
 }

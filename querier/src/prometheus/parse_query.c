@@ -159,6 +159,13 @@ static void write_aggregation(struct tide_json *json, const struct tide_aggregat
     tide_json_field_bool(json, "without", aggregation->without);
 }
 
+/* Returns the selector of a node. That of a plan has the matchers that the optimizer has added. */
+static const struct tide_selector *selector_of(const struct tree *tree,
+                                               const struct tide_expr *expr)
+{
+    return tree->plans == NULL ? &expr->u.selector : tree->plans[expr->id].selector;
+}
+
 static void write_fields(struct tide_json *json, const struct tide_expr *expr,
                          const struct tree *tree)
 {
@@ -174,11 +181,11 @@ static void write_fields(struct tide_json *json, const struct tide_expr *expr,
         tide_json_field_string(json, "val", expr->u.string);
         break;
     case TIDE_EXPR_SELECTOR:
-        write_selector(json, &expr->u.selector);
+        write_selector(json, selector_of(tree, expr));
         break;
     case TIDE_EXPR_MATRIX:
         tide_json_field_i64(json, "range", expr->u.matrix.range_ms);
-        write_selector(json, &expr->u.matrix.selector->u.selector);
+        write_selector(json, selector_of(tree, expr->u.matrix.selector));
         break;
     case TIDE_EXPR_SUBQUERY:
         write_child(json, "expr", expr->u.subquery.expr, tree);
@@ -205,24 +212,34 @@ static void write_fields(struct tide_json *json, const struct tide_expr *expr,
     }
 }
 
+static void write_passes(struct tide_json *json, const char *key, unsigned passes)
+{
+    if (passes == 0)
+        return;
+    tide_json_field_array(json, key);
+    for (enum tide_pass pass = 0; pass < TIDE_PASSES; pass++)
+        if ((passes & TIDE_PASS_BIT(pass)) != 0)
+            tide_json_str(json, tide_pass_name(pass));
+    tide_json_array_end(json);
+}
+
+static void write_bounds(struct tide_json *json, const struct tide_node_plan *plan)
+{
+    if (!plan->reads)
+        return;
+    tide_json_field_u64(json, "seriesMax", plan->series);
+    tide_json_field_u64(json, "samplesMax", plan->samples);
+    tide_json_field_u64(json, "bytesMax", plan->bytes);
+}
+
 static void write_plan(struct tide_json *json, const struct tide_node_plan *plan)
 {
     tide_json_field_object(json, "plan");
     tide_json_field_str(json, "evaluatedBy", plan->is_pushed_down ? "ingesters" : "querier");
     if (plan->reason != NULL)
         tide_json_field_str(json, "reason", plan->reason);
-    if (plan->rules != 0) {
-        tide_json_field_array(json, "rules");
-        for (enum tide_optimizer_rule rule = 0; rule < TIDE_OPTIMIZER_RULES; rule++)
-            if ((plan->rules >> rule & 1) != 0)
-                tide_json_string(json, tide_slice_str(tide_optimizer_rule_name(rule)));
-        tide_json_array_end(json);
-    }
-    if (plan->reads) {
-        tide_json_field_u64(json, "seriesMax", plan->series);
-        tide_json_field_u64(json, "samplesMax", plan->samples);
-        tide_json_field_u64(json, "bytesMax", plan->bytes);
-    }
+    write_passes(json, "rules", plan->rules);
+    write_bounds(json, plan);
     tide_json_object_end(json);
 }
 
@@ -263,6 +280,29 @@ void tide__write_tree(struct response *response, const struct tide_expr *root,
 {
     tide_json_raw(&response->json, (struct tide_slice){NULL, 0});
     write_node(&(struct tree){response, plans, stats}, root);
+}
+
+/* The list is flat, because a plan may be deeper than the JSON parsers of clients can nest. */
+void tide__write_operators(struct response *response, const struct tide_engine_plan *plan)
+{
+    struct tide_json *json = &response->json;
+
+    tide_json_array_begin(json);
+    for (size_t i = 0; i < plan->operator_count; i++) {
+        const struct tide_plan_operator *line = &plan->operators[i];
+
+        tide_json_object_begin(json);
+        tide_json_field_u64(json, "depth", line->depth);
+        tide_json_field_str(json, "operator", line->name);
+        if (line->detail.len > 0)
+            tide_json_field_string(json, "detail", line->detail);
+        write_passes(json, "passes", line->passes);
+        if (line->node != NULL)
+            write_bounds(json, line->node);
+        tide_json_object_end(json);
+        tide__response_flush(response);
+    }
+    tide_json_array_end(json);
 }
 
 void tide__handle_parse(void *context, struct tide_http_exchange *x)

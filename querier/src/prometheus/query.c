@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 
 TIDE_HISTOGRAM_SECONDS(instant_seconds, "tide_querier_query_duration_seconds", "kind=\"instant\"",
                        "Duration of query evaluation, excluding sending the response.");
@@ -148,6 +149,8 @@ static void write_plan(struct call *call, const struct tide_engine_plan *plan)
     tide_json_field_u64(json, "bytesMax", plan->bytes);
     tide_json_key_str(json, "tree");
     tide__write_tree(&response, plan->root, plan->nodes, NULL);
+    tide_json_key_str(json, "operators");
+    tide__write_operators(&response, plan);
     tide_json_object_end(json);
     tide__response_end(&response, NULL, 0, NULL, 0);
 }
@@ -208,10 +211,35 @@ static enum tide_err source_resolution(struct call *call, int64_t *resolution_ma
                                 resolution_max_ms);
 }
 
+/* Reads which passes the plan must do without. optimize=false is short for the optimizer's rules.
+ */
+static enum tide_err disabled_passes(struct call *call, unsigned *out)
+{
+    struct tide_slice names = {NULL, 0};
+    bool optimizes = true;
+    const enum tide_err err =
+        tide_http_api_param_bool(call->x, "optimize", &optimizes, &call->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = optimizes ? 0 : TIDE_PASSES_OPTIMIZER;
+    (void)tide_http_param(call->x, "disable_passes", &names);
+    while (names.len > 0) {
+        const struct tide_slice name = tide_slice_split(&names, ',');
+        enum tide_pass pass;
+
+        if (!tide_pass_find(name, &pass))
+            return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                                 "invalid parameter \"disable_passes\": unknown pass \"%.*s\"",
+                                 TIDE_SLICE_ARGS(name));
+        *out |= TIDE_PASS_BIT(pass);
+    }
+    return TIDE_OK;
+}
+
 static enum tide_err common_params(struct call *call, struct run *run)
 {
     struct tide_engine_params *params = &run->params;
-    bool optimizes = true;
     enum tide_err err = tide_http_api_param_limit(call->x, "limit", &run->limit, &call->diag);
 
     run->queue_ns = tide_http_waited_ms(call->x) * 1000000;
@@ -229,8 +257,7 @@ static enum tide_err common_params(struct call *call, struct run *run)
     if (err == TIDE_OK)
         err = tide_http_api_param_bool(call->x, "browse", &params->is_exploratory, &call->diag);
     if (err == TIDE_OK)
-        err = tide_http_api_param_bool(call->x, "optimize", &optimizes, &call->diag);
-    params->no_optimizer = !optimizes;
+        err = disabled_passes(call, &params->disabled_passes);
     if (params->lookback_ms <= 0)
         params->lookback_ms = call->bounds.lookback_ms;
     if (err == TIDE_OK && !tide_http_param(call->x, "query", &params->expr))

@@ -1,6 +1,9 @@
 /* The statistics of a query, with the keys of Prometheus and more. */
 #include "querier_private.h"
 
+/* The size of a float with its time. Prometheus measures the memory of a query in these. */
+#define SAMPLE_BYTES 16
+
 static void write_seconds(struct tide_json *json, const char *key, int64_t ns)
 {
     tide_json_field_number(json, key, (double)ns / 1e9);
@@ -81,7 +84,7 @@ void tide__write_stats(struct response *response, const struct tide_engine_param
     if (params->wants_node_stats)
         write_steps(json, params, stats);
     tide_json_field_u64(json, "totalQueryableSamples", stats->loaded);
-    tide_json_field_u64(json, "peakSamples", stats->loaded_peak);
+    tide_json_field_u64(json, "peakSamples", stats->memory_peak_bytes / SAMPLE_BYTES);
     tide_json_field_u64(json, "seriesRead", stats->series);
     tide_json_field_u64(json, "samplesRead", stats->samples);
     if (params->wants_node_stats)

@@ -10,7 +10,6 @@
 
 #include <cmocka.h>
 
-#include "eval_private.h"
 #include "functions/numeric_private.h"
 
 #include "tide/base/mem.h"
@@ -43,6 +42,7 @@ static inline double fn_random_unit(void)
 /* A query's state, as far as kernels need it. */
 struct fn_eval {
     struct tide__eval eval;
+    struct tide_query_limits limits;
     struct tide__grid grid;
     struct tide_expr call_expr;
     struct tide_expr *arg_exprs[4];
@@ -57,11 +57,7 @@ struct fn_eval {
 static inline void fn_eval_init(struct fn_eval *e, size_t step_count)
 {
     memset(e, 0, sizeof(*e));
-    e->eval.limits = e->eval.memory.limits = e->eval.lasting.limits = &e->eval.own_limits;
-    e->eval.memory.arena = tide_arena_new(0);
-    assert_non_null(e->eval.memory.arena);
-    tide__annotations_init(&e->eval.annotations);
-    assert_int_equal(pthread_mutex_init(&e->eval.fail_lock, NULL), 0);
+    assert_int_equal(tide__eval_init(&e->eval, &e->limits), TIDE_OK);
     e->grid.step_count = step_count;
     e->grid.word_count = tide__word_count(step_count);
     e->grid.times_ms = e->step_ms;
@@ -87,9 +83,7 @@ static inline void fn_eval_init(struct fn_eval *e, size_t step_count)
 
 static inline void fn_eval_deinit(struct fn_eval *e)
 {
-    tide__annotations_deinit(&e->eval.annotations);
-    pthread_mutex_destroy(&e->eval.fail_lock);
-    tide_arena_free(e->eval.memory.arena);
+    tide__eval_deinit(&e->eval);
 }
 
 /* Makes argument i the scalar v at all steps. */

@@ -9,7 +9,9 @@ struct support_result support_ask(struct tide_engine *engine,
                                   const struct tide_source *source,
                                   struct tide_query_limits *limits)
 {
-    struct support_result answer = {0};
+    struct support_result answer = {
+        .repeats_annotations =
+            (params->disabled_passes & TIDE_PASS_BIT(TIDE_PASS_COMMON_SUBEXPRESSION)) != 0};
 
     answer.err = tide_engine_query(engine, params, source, limits, &answer.result, &answer.diag);
     return answer;
@@ -19,6 +21,15 @@ void support_result_free(struct support_result *answer)
 {
     tide_engine_result_free(answer->result);
     answer->result = NULL;
+}
+
+unsigned support_pass_in_turn(uint64_t round)
+{
+    enum { PERIOD = 23 };
+    const unsigned turn = (unsigned)(round % PERIOD);
+
+    _Static_assert(2 * TIDE_PASSES <= PERIOD, "some pass would never be disabled");
+    return turn % 2 == 0 || turn / 2 >= TIDE_PASSES ? 0 : TIDE_PASS_BIT(turn / 2);
 }
 
 static bool same_bits(double a, double b)
@@ -126,6 +137,38 @@ static void compare_annotations(const struct tide_slice *a, size_t a_count,
     }
 }
 
+static bool is_about_series(struct tide_slice annotation)
+{
+    return tide_slice_find(annotation, TIDE_SLICE("might not be a counter")) != SIZE_MAX ||
+           tide_slice_find(annotation, TIDE_SLICE("bucket label")) != SIZE_MAX ||
+           tide_slice_find(annotation, TIDE_SLICE("for monotonicity")) != SIZE_MAX;
+}
+
+/* Checks that each annotation of `a` is in `b` at some place. */
+static void find_annotations(const struct tide_slice *a, size_t a_count, const struct tide_slice *b,
+                             size_t b_count, bool b_omits_series, struct tide_buf *difference)
+{
+    for (size_t i = 0; i < a_count && difference->len == 0; i++) {
+        size_t k = 0;
+
+        while (k < b_count && !tide_slice_eq(without_place(a[i]), without_place(b[k])))
+            k++;
+        if (k == b_count && !(b_omits_series && is_about_series(a[i])))
+            tide_buf_printf(difference, "only one has \"%.*s\"", TIDE_SLICE_ARGS(a[i]));
+    }
+}
+
+/* Compares two lists of annotations as sets. A list with more than ten has been cut. */
+static void compare_annotation_sets(const struct tide_slice *a, size_t a_count,
+                                    const struct tide_slice *b, size_t b_count, bool b_omits_series,
+                                    struct tide_buf *difference)
+{
+    if (a_count > 10 || b_count > 10)
+        return;
+    find_annotations(a, a_count, b, b_count, b_omits_series, difference);
+    find_annotations(b, b_count, a, a_count, false, difference);
+}
+
 void support_results_compare(const struct support_result *a, const struct support_result *b,
                              struct tide_buf *difference)
 {
@@ -147,6 +190,13 @@ void support_results_compare(const struct support_result *a, const struct suppor
         tide_buf_str(difference, "other scalars or strings");
     for (size_t i = 0; i < x->series_count && difference->len == 0; i++)
         compare_series(&x->series[i], &y->series[i], a->ignores_reset_hints, difference);
+    if (a->repeats_annotations != b->repeats_annotations || b->omits_series) {
+        compare_annotation_sets(x->warnings, x->warning_count, y->warnings, y->warning_count,
+                                b->omits_series, difference);
+        compare_annotation_sets(x->infos, x->info_count, y->infos, y->info_count, b->omits_series,
+                                difference);
+        return;
+    }
     if (difference->len == 0)
         compare_annotations(x->warnings, x->warning_count, y->warnings, y->warning_count,
                             difference);

@@ -188,7 +188,8 @@ static struct generator generator_of(uint64_t seed, bool (*allowed)(enum tide_fn
     };
 }
 
-/* The threads, the order of the series, and whether they share timestamp arrays, show nowhere. */
+/* The threads, the order of the series, whether they share timestamp arrays, and the passes over
+ * the plan show nowhere. */
 static void test_query__answers_the_same_with_any_threads_order_and_sharing(void **state)
 {
     struct tide_engine *one = engine_new(1);
@@ -202,15 +203,18 @@ static void test_query__answers_the_same_with_any_threads_order_and_sharing(void
         struct tide_buf expr = {0};
         struct support_result a;
         struct support_result b;
-        const int64_t step =
-            i % 3 == 0 ? 0 : 16100; /* The order of an instant query's result shows. */
+        /* The order of an instant query's result shows. */
+        struct tide_engine_params params = {
+            .instant = i % 3 == 0, .start_ms = 100000, .end_ms = 1700000, .step_ms = 16100};
 
         generator_query(&g, TIDE_PROMQL_VECTOR, 1 + i % 4, &expr);
         src->share_times = true;
-        a = ask(one, src, tide_buf_view(&expr), 100000, 1700000, step);
+        params.expr = tide_buf_view(&expr);
+        a = support_ask(one, &params, &src->source, NULL);
         src->share_times = false;
         shuffle_series(&g, src);
-        b = ask(three, src, tide_buf_view(&expr), 100000, 1700000, step);
+        params.disabled_passes = support_pass_in_turn((uint64_t)i);
+        b = support_ask(three, &params, &src->source, NULL);
         answered += a.err == TIDE_OK && a.result->series_count > 0;
         expect_same(tide_buf_view(&expr), a, b);
         tide_buf_deinit(&expr);

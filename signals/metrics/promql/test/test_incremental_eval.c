@@ -6,6 +6,8 @@
 #include "support_sharded.h"
 #include "support_source.h"
 
+#include "tide/base/format.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -274,6 +276,8 @@ static void test_incremental_eval__gives_the_same_answers_whatever_changes(void 
         params.instant = generator_below(&g, 4) == 0;
         if (params.instant)
             params.start_ms = params.end_ms;
+        /* A query keeps its passes, because they are a part of its key in the cache. */
+        params.disabled_passes = support_pass_in_turn(query);
         expect_same(&w, &params);
     }
     for (int i = 0; i < QUERIES; i++)
@@ -476,5 +480,6 @@ int main(void)
         cmocka_unit_test(test_incremental_eval__of_nested_subqueries_costs_little),
     };
 
+    tide_format_set(TIDE_FORMAT_LAST); /* Requests then name the disabled passes. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* Sorting many rows by four bytes at a time gives the order of comparing their labels. */
-#include "eval_private.h"
+#include "matrix/matrix_private.h"
 #include "support_rng.h"
 
 #include "tide/base/mem.h"

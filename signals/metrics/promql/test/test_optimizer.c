@@ -4,6 +4,7 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -15,11 +16,11 @@
 #include <stdio.h>
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
-#define PROPAGATION (1u << TIDE_OPTIMIZER_MATCHER_PROPAGATION)
-#define FILTER (1u << TIDE_OPTIMIZER_DYNAMIC_FILTER)
-#define BROADCAST (1u << TIDE_OPTIMIZER_BROADCAST_JOIN)
-#define LABELS (1u << TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN)
-#define COMMON (1u << TIDE_OPTIMIZER_COMMON_SUBEXPRESSION)
+#define PROPAGATION TIDE_PASS_BIT(TIDE_PASS_MATCHER_PROPAGATION)
+#define FILTER TIDE_PASS_BIT(TIDE_PASS_DYNAMIC_FILTER)
+#define BROADCAST TIDE_PASS_BIT(TIDE_PASS_BROADCAST_JOIN)
+#define LABELS TIDE_PASS_BIT(TIDE_PASS_LABEL_FUNCTION_PUSHDOWN)
+#define COMMON TIDE_PASS_BIT(TIDE_PASS_COMMON_SUBEXPRESSION)
 #define PODS 6
 #define MINUTES 30
 
@@ -59,6 +60,7 @@ static int world_begin(void **state)
 {
     static struct world w;
 
+    tide_format_set(TIDE_FORMAT_LAST);
     w = (struct world){.single = engine_new(false, 0),
                        .querier = engine_new(true, 0),
                        .splitting_querier = engine_new(true, 512),
@@ -70,6 +72,8 @@ static int world_begin(void **state)
         add(w.samples, "info", pod, pod == 0 ? "node=\"0\"" : "node=\"1\"", 0, MINUTES);
         add(w.samples, "moved", pod, "node=\"0\"", 0, 15);
         add(w.samples, "typed", pod, "", 0, MINUTES);
+        add(w.samples, "h_bucket", pod, "le=\"1\"", 0, MINUTES);
+        add(w.samples, "h_bucket", pod, "le=\"+Inf\"", 0, MINUTES);
     }
     /* These make duplicates, each for only one pod. */
     add(w.samples, "moved", 4, "node=\"1\"", 15, MINUTES);
@@ -115,8 +119,9 @@ static int64_t compare(struct world *w, struct tide_engine *engine,
     struct tide_buf difference = {0};
     int64_t saved = -1;
 
-    params.no_optimizer = true;
+    params.disabled_passes = TIDE_PASSES_OPTIMIZER;
     written = ask(w, engine, params);
+    optimized.omits_series = true;
     support_results_compare(&written, &optimized, &difference);
     if (difference.len > 0)
         fail_msg("%.*s: %.*s", TIDE_SLICE_ARGS(params.expr),
@@ -168,6 +173,13 @@ static void test_optimizer__applies_and_explains_its_rules(void **state)
         {"rate(a_total[5m]) and on (ns) b{ns='0'}", PROPAGATION, 8},
         {"b{ns='0'} unless on (ns) info", PROPAGATION, 4},
         {"b unless on (ns) info{ns='0'}", 0, 0},
+        {"rate(b[5m]) and on (ns) info{ns='0'}", PROPAGATION, 4},
+        {"histogram_quantile(0.5, sum by (le, ns) (rate(h_bucket[5m]))) and on (ns) b{ns='0'}",
+         PROPAGATION, 8},
+        {"histogram_fraction(0, 1, h_bucket) * on (pod) group_left info{node='0'}", FILTER, 10},
+        {"histogram_quantile(0.5, h_bucket) and on (le) b{le='1'}", 0, 0},
+        /* The guard for `node` fails, which is no reason to read all of a_total. */
+        {"b{ns='0'} / ignoring (node) info or a_total and on (ns) info{ns='0'}", PROPAGATION, 8},
         {"b{ns=~'[0]'} / ignoring (code) a_total{code='1'}", PROPAGATION, 4},
         {"sum by (ns) (b) / sum by (ns) (info) * sum by (ns) (a_total{ns='0'})", PROPAGATION, 8},
         {"a_total{pod='0'} * on (pod) group_left topk by (pod) (1, moved)", PROPAGATION, 6},
@@ -282,6 +294,34 @@ static void test_optimizer__broadcasts_only_small_sides(void **state)
     assert_false(pushes_root_down(*state, params));
 }
 
+/* Returns how many requests the querier sends for a query. */
+static size_t requests_of(struct world *w, struct tide_engine_params params, enum tide_err expected)
+{
+    const size_t before = w->sharded.requests;
+    struct support_result answer = ask(w, w->querier, params);
+
+    assert_int_equal(answer.err, expected);
+    support_result_free(&answer);
+    return w->sharded.requests - before;
+}
+
+static void test_optimizer__remembers_a_failed_guard_but_no_error(void **state)
+{
+    const struct tide_engine_params guarded = graph(TIDE_SLICE("b{ns='0'} / ignoring (node) info"));
+    struct tide_engine_params failing =
+        graph(TIDE_SLICE("a_total * on (pod) group_left moved{pod='4'}"));
+    struct world *w = *state;
+
+    /* The memory lasts until the clock reaches a multiple of ten minutes, which it may do once. */
+    assert_int_equal(requests_of(w, guarded, TIDE_OK), 2);
+    assert_true(requests_of(w, guarded, TIDE_OK) == 1 || requests_of(w, guarded, TIDE_OK) == 1);
+
+    /* The pod has two series for some minutes. Later ones need not read all of a_total. */
+    (void)requests_of(w, failing, TIDE_ERR_EXECUTION);
+    failing.start_ms = 1500000;
+    assert_int_equal(compare(w, w->querier, failing), 10);
+}
+
 static enum tide_err respond_with_delays(void *context, const struct tide_source_request *request,
                                          struct tide_query_limits *limits,
                                          struct tide_response_sink sink, struct tide_diag *diag)
@@ -347,6 +387,7 @@ static const char *const *const grammar['Z' + 1] = {
                                   "A G (label_join(E, 'L', '', 'L'))",
                                   "last_over_time(E[6m:2m])",
                                   "timestamp(E)",
+                                  "histogram_quantile(0.5, E)",
                                   "absent(E)",
                                   "sort(E)",
                                   "(E + scalar(sum(T)))",
@@ -358,7 +399,8 @@ static const char *const *const grammar['Z' + 1] = {
                               "E O on (pod) group_right () E",
                               "E O on (ns) group_left () A by (ns) (E)", "E O M fill (1) E", NULL},
     ['T'] = (const char *const[]){"S", "S", "S", "S", "S", "rate(S[3m])", "max_over_time(S[3m])",
-                                  "(S offset 4m)", "(S @ 1000)", NULL},
+                                  "(S offset 4m)", "histogram_quantile(0.5, h_bucket{F})",
+                                  "(S @ 1000)", NULL},
     ['S'] = (const char *const[]){"a_total{F}", "a_total{F}", "b{F}", "b{F}", "info{F}", "info{F}",
                                   "moved{F}", "typed{F}", "orphan{F}",
                                   "{__name__=~'info|moved', F}", NULL},
@@ -367,7 +409,7 @@ static const char *const *const grammar['Z' + 1] = {
     ['M'] = (const char *const[]){"on (pod)", "on (ns, pod)", "on (L)", "on ()", "ignoring (L)",
                                   "ignoring (code, node)", NULL},
     ['G'] = (const char *const[]){"by (ns, pod)", "by (L)", "by (pod, L)", "without (L)", "", NULL},
-    ['L'] = (const char *const[]){"ns", "pod", "node", "code", "x", "__name__", NULL},
+    ['L'] = (const char *const[]){"ns", "pod", "node", "code", "x", "__name__", "le", NULL},
     ['A'] = (const char *const[]){"sum", "max", "count", NULL},
     ['O'] = (const char *const[]){"*", "-", ">=", "< bool", NULL},
     ['N'] = (const char *const[]){"0", "1", "2", "4", NULL},
@@ -407,6 +449,8 @@ static void test_optimizer__does_not_change_random_joins(void **state)
         params.instant = i % 5 == 0;
         params.start_ms = params.instant ? 1000000 : params.start_ms;
         params.wants_sample_stats = params.wants_node_stats = i % 7 == 0;
+        params.disabled_passes = support_pass_in_turn((uint64_t)i);
+        tide_format_set(i % 13 == 0 ? TIDE_FORMAT_WRITABLE_MIN : TIDE_FORMAT_LAST);
         saved = compare(w, w->single, params);
         (void)compare(w, i % 11 == 0 ? w->splitting_querier : w->querier, params);
         failed += saved < 0;
@@ -448,7 +492,8 @@ int main(void)
         TEST(applies_and_explains_its_rules),        TEST(hides_no_error),
         TEST(broadcasts_only_small_sides),           TEST(reports_omitted_metrics_as_used),
         TEST(does_not_change_random_joins),          TEST(shares_no_partial_value),
-        TEST(keeps_a_query_within_its_series_limit), TEST(survives_each_failed_allocation),
+        TEST(remembers_a_failed_guard_but_no_error), TEST(keeps_a_query_within_its_series_limit),
+        TEST(survives_each_failed_allocation),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

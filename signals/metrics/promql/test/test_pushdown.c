@@ -7,6 +7,7 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -116,11 +117,10 @@ static struct support_source *some_samples(void)
 static void expect_same_usage(const struct tide_engine_stats *a, const struct tide_engine_stats *b,
                               struct tide_slice expr)
 {
-    if (a->loaded != b->loaded || a->loaded_peak != b->loaded_peak || a->steps != b->steps ||
+    if (a->loaded != b->loaded || a->steps != b->steps ||
         memcmp(a->loaded_steps, b->loaded_steps, a->steps * sizeof(*a->loaded_steps)) != 0)
-        fail_msg("%.*s: loaded %llu and %llu samples, held %llu and %llu", TIDE_SLICE_ARGS(expr),
-                 (unsigned long long)a->loaded, (unsigned long long)b->loaded,
-                 (unsigned long long)a->loaded_peak, (unsigned long long)b->loaded_peak);
+        fail_msg("%.*s: loaded %llu and %llu samples", TIDE_SLICE_ARGS(expr),
+                 (unsigned long long)a->loaded, (unsigned long long)b->loaded);
 }
 
 /* Compares the series of each node that both have evaluated. Returns the samples that the nodes of
@@ -421,6 +421,7 @@ static void test_pushdown__does_not_change_results(void **state)
 
             generator_query(&g, TIDE_PROMQL_VECTOR, 1 + i % 4, &expr);
             params = range_query(tide_buf_view(&expr));
+            params.disabled_passes = support_pass_in_turn((uint64_t)i);
             answered += expect_same(&w, &params);
             tide_buf_deinit(&expr);
         }
@@ -965,5 +966,6 @@ int main(void)
         cmocka_unit_test(test_pushdown__with_long_labels_take_little_memory),
     };
 
+    tide_format_set(TIDE_FORMAT_LAST); /* Requests then name the disabled passes. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -198,6 +199,7 @@ static void test_split__changes_no_bit_annotation_or_count(void **state)
             params.start_ms = i % 5 == 0 ? 900000 : 100000;
             params.instant = i % 5 == 0; /* Only subqueries are split. */
             params.wants_sample_stats = params.wants_node_stats = i % 3 == 0;
+            params.disabled_passes = support_pass_in_turn((uint64_t)i);
             compare(&w, &params);
             tide_buf_deinit(&expr);
         }
@@ -437,5 +439,6 @@ int main(void)
         cmocka_unit_test(test_split__survives_the_failure_of_each_allocation),
     };
 
+    tide_format_set(TIDE_FORMAT_LAST); /* Requests then name the disabled passes. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,7 +53,7 @@ static void test_windows__hold_what_is_after_start_and_not_after_end(void **stat
         int64_t times[TIMES_MAX];
         int64_t start[STEPS_MAX];
         int64_t end[STEPS_MAX];
-        struct tide__eval eval = {.lookback_ms = 5};
+        struct tide__eval eval = {.settings.lookback_ms = 5};
         size_t steps = 1 + below(&seed, STEPS_MAX);
         size_t count = below(&seed, below(&seed, 2) == 0 ? 40 : TIMES_MAX);
         struct tide__grid grid = {
@@ -86,7 +86,7 @@ static void test_pick__ends_a_series_at_a_staleness_marker(void **state)
     double values[] = {1, tide_value(TIDE_STALE_BITS), 3};
     int64_t start[] = {4, 14, 24, 29};
     int64_t end[] = {10, 20, 30, 35};
-    struct tide__eval eval = {.lookback_ms = 6};
+    struct tide__eval eval = {.settings.lookback_ms = 6};
     struct tide__grid grid = {.step_count = 4, .word_count = 1, .times_ms = end};
     struct tide__stream stream = {.eval = &eval, .grid = &grid, .start_ms = start, .end_ms = end};
     struct tide_arena *arena = tide_arena_new(0);

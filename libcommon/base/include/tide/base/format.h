@@ -21,6 +21,7 @@
 #define TIDE_FORMAT_MANIFESTS 8u
 #define TIDE_FORMAT_VACUUMS 8u
 #define TIDE_FORMAT_COMPRESSED_PUSHES 8u
+#define TIDE_FORMAT_PLAN_OPTIONS 8u /* Pushdown requests say how to plan the query. */
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */
 #define TIDE_FORMAT_WRITABLE_MIN 7u

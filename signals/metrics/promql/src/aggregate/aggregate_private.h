@@ -3,10 +3,10 @@
 #ifndef TIDE_PROMQL_AGGREGATE_AGGREGATE_PRIVATE_H
 #define TIDE_PROMQL_AGGREGATE_AGGREGATE_PRIVATE_H
 
-#include "eval_private.h"
 #include "exact_sum_histogram_private.h"
 #include "exact_sum_private.h"
 #include "partial_quantile_private.h"
+#include "stream/stream_private.h"
 
 /* The native histograms of a group at one step, for sum and avg. */
 struct tide__native {
@@ -60,27 +60,41 @@ struct tide__group {
     bool has_accumulator;
 };
 
-/* Evaluates the operand of an aggregation and calls take() with all groups, whose accumulators are
- * not finished. take() may sort them. */
-TIDE_CHECK_RESULT enum tide_err tide__aggregate_groups(
-    struct tide__eval *eval, const struct tide_expr *expr,
-    enum tide_err (*take)(void *context, struct tide__group **groups, size_t count), void *context);
+/* Receives all groups of an aggregation, whose accumulators are not finished. It may sort them. */
+struct tide__groups_sink {
+    void *context;
+    enum tide_err (*take)(void *context, struct tide__group **groups, size_t count);
+};
+
+/* In the functions below, `param` has the number that the aggregation takes, for each step. It is
+ * NULL if there is none. */
+
+/* Adds up the rows of a stream, and passes the groups to a sink. Closes the stream. */
+TIDE_CHECK_RESULT enum tide_err tide__aggregate_stream(struct tide__eval *eval,
+                                                       const struct tide_expr *expr,
+                                                       struct tide__stream *stream,
+                                                       struct tide__groups_sink sink);
 /* Makes a matrix with one row for each group, sorted by labels. Sorts `groups`, too. */
-TIDE_CHECK_RESULT enum tide_err tide__groups_finish(struct tide__eval *eval,
-                                                    const struct tide_expr *expr,
-                                                    struct tide__group **groups, size_t count,
-                                                    struct tide__matrix **out);
+TIDE_CHECK_RESULT enum tide_err
+tide__groups_finish(struct tide__eval *eval, const struct tide_expr *expr, const double *param,
+                    struct tide__group **groups, size_t count, struct tide__matrix **out);
+/* Computes topk, bottomk, limitk, limit_ratio, quantile and count_values, which need the whole
+ * matrix. Takes ownership of m. */
+TIDE_CHECK_RESULT enum tide_err tide__aggregate_grouped(struct tide__eval *eval,
+                                                        const struct tide_expr *expr,
+                                                        const double *param, struct tide__matrix *m,
+                                                        struct tide__matrix **out);
 
 /* ---- Quantiles (quantile.c) ---- */
 
-/* Does the same as tide__aggregate_groups() for the aggregation quantile. */
-TIDE_CHECK_RESULT enum tide_err tide__quantile_groups(
-    struct tide__eval *eval, const struct tide_expr *expr,
-    enum tide_err (*take)(void *context, struct tide__group **groups, size_t count), void *context);
+/* Passes the groups of the aggregation quantile to a sink. Takes ownership of m. */
+TIDE_CHECK_RESULT enum tide_err tide__quantile_groups(struct tide__eval *eval,
+                                                      const struct tide_expr *expr,
+                                                      const double *param, struct tide__matrix *m,
+                                                      struct tide__groups_sink sink);
 /* Sets the values of all rows of m, which has a row with the present steps of each group. Errors:
  * TIDE_ERR_TOO_LARGE if the values that the groups have kept do not suffice. */
-TIDE_CHECK_RESULT enum tide_err tide__quantile_finish(struct tide__eval *eval,
-                                                      const struct tide_expr *expr,
+TIDE_CHECK_RESULT enum tide_err tide__quantile_finish(struct tide__eval *eval, const double *param,
                                                       struct tide__group *const *groups,
                                                       struct tide__matrix *m);
 

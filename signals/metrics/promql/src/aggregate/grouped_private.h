@@ -2,7 +2,7 @@
 #ifndef TIDE_PROMQL_AGGREGATE_GROUPED_PRIVATE_H
 #define TIDE_PROMQL_AGGREGATE_GROUPED_PRIVATE_H
 
-#include "eval_private.h"
+#include "aggregate_private.h"
 
 /* The rows of an aggregation, and their groups. */
 struct tide__grouped {
@@ -24,7 +24,8 @@ struct tide__grouped {
 /* Finds the groups of m, and takes ownership of it. Call tide__grouped_close() in any case. */
 TIDE_CHECK_RESULT enum tide_err tide__grouped_open(struct tide__eval *eval,
                                                    const struct tide_expr *expr,
-                                                   struct tide__matrix *m, struct tide__grouped *w);
+                                                   const double *param, struct tide__matrix *m,
+                                                   struct tide__grouped *w);
 void tide__grouped_close(struct tide__grouped *w);
 /* Removes all histograms, because topk, bottomk and quantile use only floats. */
 void tide__grouped_ignore_histograms(struct tide__grouped *w);

@@ -139,11 +139,9 @@ static bool take_state(void *context, size_t group, size_t step, double *values,
     return accumulator->ranked[step] != NULL;
 }
 
-/* Makes the states of all groups and calls take() with them. */
+/* Makes the states of all groups and passes them to a sink. */
 static enum tide_err take_groups(struct tide__grouped *w, struct states *states,
-                                 enum tide_err (*take)(void *context, struct tide__group **groups,
-                                                       size_t count),
-                                 void *context)
+                                 struct tide__groups_sink sink)
 {
     const size_t count = w->map.count;
     struct tide__group **groups =
@@ -166,40 +164,34 @@ static enum tide_err take_groups(struct tide__grouped *w, struct states *states,
         err = tide__arena_no_memory(w->eval, states->memory.arena);
     if (err == TIDE_OK)
         err = tide_query_memory_charge(&states->memory, 0);
-    return err == TIDE_OK ? take(context, groups, count) : err;
+    return err == TIDE_OK ? sink.take(sink.context, groups, count) : err;
 }
 
-enum tide_err tide__quantile_groups(
-    struct tide__eval *eval, const struct tide_expr *expr,
-    enum tide_err (*take)(void *context, struct tide__group **groups, size_t count), void *context)
+enum tide_err tide__quantile_groups(struct tide__eval *eval, const struct tide_expr *expr,
+                                    const double *param, struct tide__matrix *m,
+                                    struct tide__groups_sink sink)
 {
-    struct tide__matrix *m;
     struct tide__grouped w;
     struct states states = {.w = &w};
-    enum tide_err err = tide__eval_vector(eval, expr->u.aggregation.expr, &m);
+    enum tide_err err = tide__grouped_open(eval, expr, param, m, &w);
 
-    if (err != TIDE_OK)
-        return err;
-    err = tide__grouped_open(eval, expr, m, &w);
     if (err == TIDE_OK) {
         states.memory = tide__memory_new(eval);
-        err = states.memory.arena == NULL ? TIDE_ERR_NO_MEMORY
-                                          : take_groups(&w, &states, take, context);
+        err = states.memory.arena == NULL ? TIDE_ERR_NO_MEMORY : take_groups(&w, &states, sink);
     }
     tide_query_memory_deinit(&states.memory);
     tide__grouped_close(&w);
     return err;
 }
 
-enum tide_err tide__quantile_finish(struct tide__eval *eval, const struct tide_expr *expr,
+enum tide_err tide__quantile_finish(struct tide__eval *eval, const double *param,
                                     struct tide__group *const *groups, struct tide__matrix *m)
 {
-    const double *param;
     struct tide_query_memory memory = {.limits = eval->limits};
     size_t most = 0;
     double *room;
     bool ok = true;
-    enum tide_err err = tide__eval_scalar(eval, expr->u.aggregation.param, &param);
+    enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < m->row_count; i++)
         for (size_t s = 0; s < m->step_count; s++) {

@@ -3,8 +3,7 @@
  * when they have become large, and at the end. The result depends neither on the order of the
  * series nor on the number of threads. */
 #include "aggregate_private.h"
-#include "split_by_interval_private.h"
-#include "stats/sample_stats_private.h"
+#include "context/interval_private.h"
 
 #include "tide/base/mem.h"
 
@@ -686,7 +685,7 @@ static int compare_groups(const void *a, const void *b)
 }
 
 enum tide_err tide__groups_finish(struct tide__eval *eval, const struct tide_expr *expr,
-                                  struct tide__group **groups, size_t count,
+                                  const double *param, struct tide__group **groups, size_t count,
                                   struct tide__matrix **out)
 {
     const struct tide_aggregation *agg = &expr->u.aggregation;
@@ -708,7 +707,7 @@ enum tide_err tide__groups_finish(struct tide__eval *eval, const struct tide_exp
         err = tide__native_finish(eval, agg->expr->pos, agg->op, accumulator, row);
     }
     if (err == TIDE_OK && agg->op == TIDE_AGG_QUANTILE)
-        err = tide__quantile_finish(eval, expr, groups, *out);
+        err = tide__quantile_finish(eval, param, groups, *out);
     if (err != TIDE_OK)
         tide__matrix_free(*out);
     return err;
@@ -736,11 +735,8 @@ static void aggregation_deinit(struct aggregation *agg)
     (void)pthread_mutex_destroy(&agg->merging);
 }
 
-/* Takes ownership of the stream. */
-static enum tide_err
-aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct tide__stream *stream,
-                 enum tide_err (*take)(void *context, struct tide__group **groups, size_t count),
-                 void *context)
+enum tide_err tide__aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr,
+                                     struct tide__stream *stream, struct tide__groups_sink sink)
 {
     struct aggregation agg = {
         .eval = eval,
@@ -751,6 +747,7 @@ aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct t
     };
     enum tide_err err;
 
+    stream->is_summed = true;
     (void)pthread_mutex_init(&agg.lock, NULL);
     (void)pthread_mutex_init(&agg.merging, NULL);
     agg.memory = tide__memory_new(eval);
@@ -764,56 +761,7 @@ aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct t
         if (agg.partials[slot] != NULL)
             err = partial_merge(&agg, agg.partials[slot], stream->series_count);
     if (err == TIDE_OK)
-        err = take(context, agg.groups, agg.group_count);
+        err = sink.take(sink.context, agg.groups, agg.group_count);
     aggregation_deinit(&agg);
     return err;
-}
-
-enum tide_err tide__aggregate_groups(
-    struct tide__eval *eval, const struct tide_expr *expr,
-    enum tide_err (*take)(void *context, struct tide__group **groups, size_t count), void *context)
-{
-    const struct tide_expr *operand = expr->u.aggregation.expr;
-    struct tide__stream *stream = NULL;
-    struct tide__matrix *m;
-    enum tide_err err;
-
-    if (expr->u.aggregation.op == TIDE_AGG_QUANTILE)
-        return tide__quantile_groups(eval, expr, take, context);
-    err = tide__stream_open(eval, operand, &stream);
-    if (err == TIDE_OK && stream == NULL) {
-        err = tide__eval_vector(eval, operand, &m);
-        if (err == TIDE_OK)
-            err = tide__stream_of(eval, m, &stream);
-    }
-    if (err != TIDE_OK)
-        return err;
-    stream->is_summed = true;
-    return aggregate_stream(eval, expr, stream, take, context);
-}
-
-struct finishing {
-    struct tide__eval *eval;
-    const struct tide_expr *expr;
-    struct tide__matrix **out;
-};
-
-static enum tide_err finish(void *context, struct tide__group **groups, size_t count)
-{
-    const struct finishing *f = context;
-
-    return tide__groups_finish(f->eval, f->expr, groups, count, f->out);
-}
-
-enum tide_err tide__aggregate(struct tide__eval *eval, const struct tide_expr *expr,
-                              struct tide__matrix **out)
-{
-    struct finishing finishing = {eval, expr, out};
-    struct tide__matrix *m;
-    enum tide_err err;
-
-    if (expr->u.aggregation.op < TIDE_AGG_TOPK)
-        return tide__aggregate_groups(eval, expr, finish, &finishing);
-    err = tide__eval_vector(eval, expr->u.aggregation.expr, &m);
-    return err != TIDE_OK ? err : tide__aggregate_grouped(eval, expr, m, out);
 }

@@ -552,11 +552,13 @@ static enum tide_err grouped_run(struct tide__grouped *w, struct tide__matrix **
 }
 
 enum tide_err tide__grouped_open(struct tide__eval *eval, const struct tide_expr *expr,
-                                 struct tide__matrix *m, struct tide__grouped *w)
+                                 const double *param, struct tide__matrix *m,
+                                 struct tide__grouped *w)
 {
     enum tide_err err = TIDE_OK;
 
-    *w = (struct tide__grouped){.eval = eval, .expr = expr, .agg = &expr->u.aggregation, .in = m};
+    *w = (struct tide__grouped){
+        .eval = eval, .expr = expr, .agg = &expr->u.aggregation, .in = m, .param = param};
     if (w->agg->op != TIDE_AGG_COUNT_VALUES) /* The others change it. */
         err = tide__matrix_own(m, &w->in);
     /* At many steps, or for limitk, sorting once takes less time than comparing equal values. */
@@ -574,8 +576,6 @@ enum tide_err tide__grouped_open(struct tide__eval *eval, const struct tide_expr
     else
         err = tide__names_sorted(eval, w->agg->labels, w->agg->label_count, &w->names,
                                  &w->name_count);
-    if (err == TIDE_OK && w->agg->op != TIDE_AGG_COUNT_VALUES)
-        err = tide__eval_scalar(eval, w->agg->param, &w->param);
     return err == TIDE_OK ? find_groups(w) : err;
 }
 
@@ -589,10 +589,11 @@ void tide__grouped_close(struct tide__grouped *w)
 }
 
 enum tide_err tide__aggregate_grouped(struct tide__eval *eval, const struct tide_expr *expr,
-                                      struct tide__matrix *m, struct tide__matrix **out)
+                                      const double *param, struct tide__matrix *m,
+                                      struct tide__matrix **out)
 {
     struct tide__grouped w;
-    enum tide_err err = tide__grouped_open(eval, expr, m, &w);
+    enum tide_err err = tide__grouped_open(eval, expr, param, m, &w);
 
     if (err == TIDE_OK)
         err = grouped_run(&w, out);

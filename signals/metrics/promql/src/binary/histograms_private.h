@@ -2,7 +2,7 @@
 #ifndef TIDE_PROMQL_BINARY_HISTOGRAMS_PRIVATE_H
 #define TIDE_PROMQL_BINARY_HISTOGRAMS_PRIVATE_H
 
-#include "eval_private.h"
+#include "binary_private.h"
 
 /* A histogram if `h` is set, otherwise a float. */
 struct tide__operand {

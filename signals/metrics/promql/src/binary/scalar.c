@@ -1,5 +1,5 @@
 /* Binary operators on numbers, and between a vector and a scalar. */
-#include "eval_private.h"
+#include "binary_private.h"
 
 #include "tide/base/assert.h"
 

@@ -1,6 +1,6 @@
 /* The operators and, or and unless, and the match groups that all operators between vectors use.
  * Groups are computed once for each series; the presence bits decide at each step. */
-#include "eval_private.h"
+#include "binary_private.h"
 
 #include "tide/base/mem.h"
 

@@ -2,7 +2,6 @@
  * "one" side has at most one series in a match group; the "many" side may have several. The groups
  * are computed once for each series. The steps are then processed as words of 64 presence bits. */
 #include "histograms_private.h"
-#include "stream/stream_histograms_private.h"
 
 #include "tide/base/mem.h"
 

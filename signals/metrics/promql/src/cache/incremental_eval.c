@@ -12,12 +12,13 @@
  * annotations. If it is not, or if other annotations arise, all steps are evaluated. */
 #include "incremental_eval_private.h"
 
-#include "matrix_sparse_private.h"
+#include "context/interval_private.h"
+#include "matrix/matrix_sparse_private.h"
 #include "results_cache_private.h"
-#include "split_by_interval_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/metrics.h"
+#include "tide/promql/sample_range.h"
 
 TIDE_COUNTER(steps_computed, "tide_promql_cache_miss_steps_total", "",
              "Steps of cacheable queries and subqueries not found in the results cache.");
@@ -34,8 +35,10 @@ TIDE_COUNTER(steps_reused, "tide_promql_cache_hit_steps_total", "",
 #define TIME_MS_MAX ((int64_t)1 << 60)
 
 struct incremental {
+    struct tide__execution *x;
     struct tide__eval *eval;
-    const struct tide_expr *expr;
+    struct tide__node *node;
+    const struct tide_expr *aggregation; /* See partial_private.h. */
     const struct tide__grid *grid;
     struct tide_promql_sample_range needs;
     /* Annotations of other nodes. eval->annotations has those of this one. */
@@ -60,21 +63,23 @@ static enum tide_err key_of(const struct incremental *r, struct tide_hash128 *ou
     struct tide_buf buf = {0};
     enum tide_err err;
 
-    tide_buf_bytes(&buf, eval->tenant);
-    tide_buf_u64(&buf, eval->scope);
-    tide_buf_bytes(&buf, eval->query.text);
-    tide_buf_u64(&buf, eval->hashes[r->expr->id].hi);
-    tide_buf_u64(&buf, eval->hashes[r->expr->id].lo);
-    tide_buf_byte(&buf, r->expr->kind == TIDE_EXPR_PAREN); /* Rows instead of groups. */
+    tide_buf_bytes(&buf, eval->settings.tenant);
+    tide_buf_u64(&buf, r->x->cache->scope);
+    tide_buf_bytes(&buf, eval->settings.text);
+    tide_buf_u64(&buf, r->node->hash.hi);
+    tide_buf_u64(&buf, r->node->hash.lo);
+    tide_buf_u64(&buf, tide__matcher_list_hash(tide__lineage_filters(r->node), 0));
+    tide_buf_byte(&buf, r->aggregation != NULL);
     tide_buf_u64(&buf, (uint64_t)grid->step_ms);
-    tide_buf_u64(&buf, (uint64_t)eval->times.step_ms); /* In a subquery, step() is not its own. */
+    tide_buf_u64(
+        &buf, (uint64_t)eval->settings.times.step_ms); /* In a subquery, step() is not its own. */
     tide_buf_u64(&buf, (uint64_t)(grid->start_ms % grid->step_ms));
     tide_buf_byte(&buf, (uint8_t)__builtin_clzll(grid->step_count));
-    tide_buf_byte(&buf, eval->use_start_timestamps);
-    tide_buf_byte(&buf, eval->optimized != NULL);
-    tide_buf_u64(&buf, (uint64_t)eval->lookback_ms);
-    tide_buf_u64(&buf, (uint64_t)eval->subquery_step_ms);
-    tide_buf_u64(&buf, (uint64_t)eval->resolution_max_ms);
+    tide_buf_byte(&buf, eval->settings.use_start_timestamps);
+    tide_buf_u32(&buf, r->x->cache->disabled_passes);
+    tide_buf_u64(&buf, (uint64_t)eval->settings.lookback_ms);
+    tide_buf_u64(&buf, (uint64_t)eval->settings.subquery_step_ms);
+    tide_buf_u64(&buf, (uint64_t)eval->settings.resolution_max_ms);
     err = tide_buf_ok(&buf);
     if (err == TIDE_OK)
         *out = tide_hash128(tide_buf_view(&buf), 0);
@@ -115,18 +120,19 @@ static enum tide_err find_valid(struct incremental *r)
 {
     struct tide__eval *eval = r->eval;
     const struct tide__grid *grid = r->grid;
-    const struct tide_select select = {.tenant = eval->tenant,
+    const struct tide_select select = {.tenant = eval->settings.tenant,
                                        .mint_ms = grid->start_ms - r->needs.before_ms,
                                        .maxt_ms = grid->times_ms[grid->step_count - 1] +
                                                   r->needs.after_ms};
     const struct tide_changes_sink sink = {r, take_change};
+    const struct tide_source *source = r->x->storage->source;
 
     r->old_at = (r->old->start_ms - grid->start_ms) / grid->step_ms;
     for (size_t s = 0; s < grid->step_count; s++)
         if ((int64_t)s >= r->old_at && (int64_t)s < r->old_at + (int64_t)r->old->step_count)
             tide__bit_set(r->valid, s);
-    return eval->source->changes(eval->source->context, &select, r->old->epoch, eval->limits, &sink,
-                                 &eval->diag);
+    return source->changes(source->context, &select, r->old->epoch, eval->limits, &sink,
+                           &eval->diag);
 }
 
 /* ---- Evaluation ---- */
@@ -182,7 +188,7 @@ static enum tide_err eval_steps(struct incremental *r, size_t first, size_t end,
                                        end - first, &r->eval->grid);
 
     if (err == TIDE_OK)
-        err = tide__partial_eval(r->eval, r->expr, sink);
+        err = tide__evaluate_partial(r->x, r->node, r->aggregation, sink);
     r->eval->grid = r->grid;
     return err;
 }
@@ -267,7 +273,7 @@ static enum tide_err use_cached(struct incremental *r, struct tide__partial **ou
     }
     tide__annotations_join(&eval->annotations, &r->old->annotations);
     annotation_count = eval->annotations.count;
-    err = tide__partial_new(eval, r->expr, &partial);
+    err = tide__partial_new(eval, r->aggregation, &partial);
     if (err == TIDE_OK)
         err = join(r, partial);
     /* If the query fails, the message must be that of a whole evaluation, which may need less
@@ -292,7 +298,7 @@ static bool is_worth_it(const struct incremental *r, uint64_t bytes)
 {
     const uint64_t samples = atomic_load(&r->eval->limits->samples) - r->samples_read;
 
-    return bytes <= tide__results_cache_item_bytes_max(r->eval->results) &&
+    return bytes <= tide__results_cache_item_bytes_max(r->x->cache->results) &&
            (r->grid->step_count > 1 || bytes <= samples * sizeof(double));
 }
 
@@ -347,9 +353,9 @@ static bool find_annotations_step(struct incremental *r)
 static void keep(struct incremental *r)
 {
     struct tide__annotations *annotations = &r->eval->annotations;
-    bool may_keep = !r->is_too_large && !r->eval->reads_downsampled &&
+    bool may_keep = !r->is_too_large && !r->x->storage->reads_downsampled &&
                     annotations->count < TIDE__ANNOTATIONS_MAX &&
-                    !atomic_load_explicit(&r->eval->is_incomplete, memory_order_relaxed) &&
+                    !atomic_load_explicit(&r->x->storage->is_incomplete, memory_order_relaxed) &&
                     tide_buf_ok(&r->made->pieces) == TIDE_OK;
 
     if (may_keep && annotations->count > 0) {
@@ -358,7 +364,7 @@ static void keep(struct incremental *r)
     }
     if (!may_keep)
         return;
-    tide__results_cache_put(r->eval->results, r->made);
+    tide__results_cache_put(r->x->cache->results, r->made);
     r->made = NULL;
 }
 
@@ -368,7 +374,7 @@ static void incremental_end(struct incremental *r)
 {
     struct tide__annotations *annotations = &r->eval->annotations;
 
-    r->eval->incremental_depth--;
+    r->x->cache->depth--;
     tide__annotations_swap(annotations, &r->annotations);
     tide__annotations_join(annotations, &r->annotations);
     tide__annotations_deinit(&r->annotations);
@@ -381,7 +387,7 @@ static enum tide_err incremental_begin(struct incremental *r)
     struct tide__eval *eval = r->eval;
     enum tide_err err = TIDE_OK;
 
-    eval->incremental_depth++;
+    r->x->cache->depth++;
     tide__annotations_init(&r->annotations);
     tide__annotations_swap(&eval->annotations, &r->annotations);
     r->series_read = atomic_load(&eval->limits->series);
@@ -400,27 +406,26 @@ static enum tide_err incremental_begin(struct incremental *r)
     }
     TIDE_ASSERT(r->valid != NULL);
     memset(r->valid, 0, r->grid->word_count * sizeof(*r->valid));
-    r->made->tenant = tide_hash64(eval->tenant, 0);
+    r->made->tenant = tide_hash64(eval->settings.tenant, 0);
     r->made->start_ms = r->grid->start_ms;
     r->made->step_count = r->grid->step_count;
-    r->made->epoch = eval->epoch; /* Not a later one: the query may have kept values since. */
-    r->old = tide__results_cache_get(eval->results, r->made->key);
+    r->made->epoch =
+        r->x->cache->epoch; /* Not a later one: the query may have kept values since. */
+    r->old = tide__results_cache_get(r->x->cache->results, r->made->key);
     return TIDE_OK;
 }
 
-static bool has_results(const struct tide__eval *eval)
+/* Prepares the evaluation of a node. Returns false if it cannot use the cache now. */
+static bool may_use_cache(struct incremental *r, struct tide__execution *x, struct tide__node *node)
 {
-    const struct tide__grid *grid = eval->grid;
+    const struct tide__grid *grid = x->eval->grid;
 
-    return eval->results != NULL && eval->incremental_depth < DEPTH_MAX &&
-           eval->source->changes != NULL && grid->start_ms > -TIME_MS_MAX &&
-           grid->times_ms[grid->step_count - 1] < TIME_MS_MAX;
-}
-
-static bool may_use_cache(const struct tide__eval *eval, const struct tide_expr *expr,
-                          struct tide_promql_sample_range *needs)
-{
-    return has_results(eval) && tide_promql_sample_range(expr, eval->lookback_ms, needs);
+    *r = (struct incremental){.x = x, .eval = x->eval, .node = node, .grid = grid};
+    /* Intervals would replace each other in the cache. */
+    return x->cache->results != NULL && x->cache->depth < DEPTH_MAX &&
+           x->eval->splitting.depth == 0 && grid->start_ms > -TIME_MS_MAX &&
+           grid->times_ms[grid->step_count - 1] < TIME_MS_MAX &&
+           tide_promql_sample_range(node->expr, x->eval->settings.lookback_ms, &r->needs);
 }
 
 static uint64_t bytes_of(const struct tide__matrix *m)
@@ -431,35 +436,34 @@ static uint64_t bytes_of(const struct tide__matrix *m)
 /* Puts the value of a node into the cache. */
 static enum tide_err keep_rows(struct incremental *r, const struct tide__matrix *m)
 {
-    const enum tide_err err =
-        tide__partial_of_rows(r->expr, m, (struct tide__partial_sink){r, keep_states});
+    const enum tide_err err = tide__partial_of_rows(m, (struct tide__partial_sink){r, keep_states});
 
     if (err == TIDE_OK)
         keep(r);
     return err;
 }
 
-static enum tide_err eval_node_cached(struct tide__eval *eval, const struct tide_expr *expr,
-                                      struct tide__matrix **out)
+enum tide_err tide__cache_evaluate(struct tide__execution *x, struct tide__node *node,
+                                   struct tide__matrix **out)
 {
-    const struct tide_expr rows = tide__rows_of(expr);
-    struct incremental r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct tide__node *input = node->inputs[0];
+    struct incremental r;
     struct tide__partial *partial;
     enum tide_err err;
 
     /* States have no order, but the result of an instant query may have one. */
-    if ((eval->grid->step_count == 1 && tide__is_ordered(expr)) ||
-        !may_use_cache(eval, expr, &r.needs))
-        return tide__eval_vector(eval, expr, out);
+    if ((x->eval->grid->step_count == 1 && tide__is_ordered(node->expr)) ||
+        !may_use_cache(&r, x, input))
+        return tide__evaluate(x, input, out);
     err = incremental_begin(&r);
     if (err != TIDE_OK)
         return err;
     err = use_cached(&r, &partial);
     if (err == TIDE_OK && partial != NULL) {
-        err = tide__partial_finish(partial, out);
+        err = tide__partial_finish(partial, NULL, out);
     } else if (err == TIDE_OK) {
         tide_metric_add(&steps_computed, (int64_t)r.grid->step_count);
-        err = tide__eval_vector(eval, expr, out);
+        err = tide__evaluate(x, input, out);
     }
     tide__partial_free(partial);
     if (err == TIDE_OK && is_worth_it(&r, bytes_of(*out))) {
@@ -471,77 +475,22 @@ static enum tide_err eval_node_cached(struct tide__eval *eval, const struct tide
     return err;
 }
 
-/* Returns whether an expression may have annotations that summarize several steps, with their
- * times. Then none of its steps can be taken from the cache. */
-static bool joins_annotations(const struct tide_expr *expr)
+static bool has_cache(const struct tide__node *node)
 {
-    const struct tide_expr *child;
-
-    if (expr->kind == TIDE_EXPR_CALL && tide_call_properties(expr)->notes == TIDE_NOTES_ALL_STEPS)
-        return true;
-    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        if (joins_annotations(child))
-            return true;
-    return false;
+    while (tide__is_wrapper(node) && node->op != TIDE__PLAN_CACHE)
+        node = node->inputs[0];
+    return node->op == TIDE__PLAN_CACHE;
 }
 
-/* Evaluates the largest cacheable subexpressions, and keeps their values until the query ends. */
-static enum tide_err eval_children_cached(struct tide__eval *eval, const struct tide_expr *expr)
+enum tide_err tide__cache_keep(struct tide__execution *x, struct tide__node *node,
+                               enum tide_err (*make)(void *context, struct tide__matrix **out),
+                               void *context, struct tide__matrix **out)
 {
-    const struct tide_expr *child;
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++) {
-        struct tide__matrix *m;
-
-        child = tide_expr_unparen(child);
-        if (child->type != TIDE_PROMQL_VECTOR)
-            continue;
-        if (joins_annotations(child)) {
-            err = eval_children_cached(eval, child);
-            continue;
-        }
-        err = eval_node_cached(eval, child, &m);
-        if (err == TIDE_OK && !m->cached)
-            err = tide__eval_keep(eval, child, m);
-    }
-    return err;
-}
-
-enum tide_err tide__incremental_vector(struct tide__eval *eval, const struct tide_expr *expr,
-                                       struct tide__matrix **out)
-{
-    enum tide_err err = TIDE_OK;
-
-    expr = tide_expr_unparen(expr);
-    if (!has_results(eval))
-        return tide__eval_vector(eval, expr, out);
-    /* Equal subqueries share one value. */
-    *out = tide__eval_kept(eval, expr);
-    if (*out != NULL)
-        return TIDE_OK;
-    if (joins_annotations(expr)) {
-        err = eval_children_cached(eval, expr);
-        return err == TIDE_OK ? tide__eval_vector(eval, expr, out) : err;
-    }
-    err = eval_node_cached(eval, expr, out);
-    return err == TIDE_OK && eval->is_shared[expr->id] && !(*out)->cached
-               ? tide__eval_keep(eval, expr, *out)
-               : err;
-}
-
-enum tide_err tide__incremental_keep(struct tide__eval *eval, const struct tide_expr *expr,
-                                     enum tide_err (*make)(void *context,
-                                                           struct tide__matrix **out),
-                                     void *context, struct tide__matrix **out)
-{
-    const struct tide_expr rows = tide__rows_of(expr);
-    struct incremental r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct incremental r;
     struct tide__matrix *dense = NULL;
     enum tide_err err;
 
-    if (expr->type != TIDE_PROMQL_VECTOR || joins_annotations(expr) ||
-        !may_use_cache(eval, expr, &r.needs))
+    if (!has_cache(node) || !may_use_cache(&r, x, node))
         return make(context, out);
     err = incremental_begin(&r);
     if (err != TIDE_OK)
@@ -550,7 +499,7 @@ enum tide_err tide__incremental_keep(struct tide__eval *eval, const struct tide_
     r.old = NULL;
     err = make(context, out);
     /* A larger result would be split again as it is read from the cache. */
-    if (err == TIDE_OK && bytes_of(*out) <= tide__interval_small_bytes(eval) &&
+    if (err == TIDE_OK && bytes_of(*out) <= tide__interval_small_bytes(x->eval) &&
         is_worth_it(&r, bytes_of(*out))) {
         err = tide__sparse_to_dense(*out, &dense);
         if (err == TIDE_OK)
@@ -577,16 +526,18 @@ static enum tide_err pass_states(void *context, struct tide_slice piece)
     return err == TIDE_OK ? passing->sink.take(passing->sink.context, piece) : err;
 }
 
-enum tide_err tide__incremental_partial(struct tide__eval *eval, const struct tide_expr *expr,
-                                        struct tide__partial_sink sink)
+enum tide_err tide__cache_partial(struct tide__execution *x, struct tide__node *node,
+                                  struct tide__partial_sink sink)
 {
-    struct incremental r = {.eval = eval, .expr = expr, .grid = eval->grid};
+    const struct tide_expr *aggregation = tide__aggregation_of(node);
+    struct incremental r;
     struct passing passing = {&r, sink};
     struct tide__partial *partial;
     enum tide_err err;
 
-    if (!may_use_cache(eval, expr, &r.needs))
-        return tide__partial_eval(eval, expr, sink);
+    if (!may_use_cache(&r, x, node))
+        return tide__evaluate_partial(x, node, aggregation, sink);
+    r.aggregation = aggregation;
     err = incremental_begin(&r);
     if (err != TIDE_OK)
         return err;
@@ -596,7 +547,7 @@ enum tide_err tide__incremental_partial(struct tide__eval *eval, const struct ti
         err = tide__partial_write(partial, sink);
     } else if (err == TIDE_OK) {
         tide_metric_add(&steps_computed, (int64_t)r.grid->step_count);
-        err = tide__partial_eval(eval, expr, sink);
+        err = tide__evaluate_partial(x, node, aggregation, sink);
     }
     tide__partial_free(partial);
     if (err == TIDE_OK)

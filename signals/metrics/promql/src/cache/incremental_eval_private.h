@@ -2,24 +2,30 @@
 #ifndef TIDE_PROMQL_CACHE_INCREMENTAL_EVAL_PRIVATE_H
 #define TIDE_PROMQL_CACHE_INCREMENTAL_EVAL_PRIVATE_H
 
-#include "pushdown/partial_private.h"
+#include "operators/operators_private.h"
 
-#include "tide/promql/sample_range.h"
+/* How one query uses the cache. */
+struct tide__cache_use {
+    struct tide__results_cache *results; /* NULL: it must not. */
+    uint64_t epoch; /* It ended before the query read anything (tide/signal/changes.h). */
+    uint64_t scope; /* A hash of the shards that the source reads, if those are not all. */
+    unsigned disabled_passes; /* A query that disables a pass gets no result that it has made. */
+    unsigned depth;           /* Nodes that use the cache and are being evaluated. */
+};
 
-/* Does the same as tide__eval_vector(), and as tide__partial_eval(). If the query may use the
- * cache, only those steps are evaluated whose samples have changed since an earlier query. */
-TIDE_CHECK_RESULT enum tide_err tide__incremental_vector(struct tide__eval *eval,
-                                                         const struct tide_expr *expr,
-                                                         struct tide__matrix **out);
-TIDE_CHECK_RESULT enum tide_err tide__incremental_partial(struct tide__eval *eval,
-                                                          const struct tide_expr *expr,
-                                                          struct tide__partial_sink sink);
+/* The operator `cache`. It evaluates only those steps of its input whose samples have changed since
+ * an earlier query. */
+tide__evaluate_fn tide__cache_evaluate;
+/* Does the same for tide__evaluate_partial() of a node that need not have this operator. */
+TIDE_CHECK_RESULT enum tide_err tide__cache_partial(struct tide__execution *x,
+                                                    struct tide__node *node,
+                                                    struct tide__partial_sink sink);
 
-/* Calls make() for the sparse value of an expression at the steps of eval->grid, and puts that into
- * the cache if it is small. */
-TIDE_CHECK_RESULT enum tide_err
-tide__incremental_keep(struct tide__eval *eval, const struct tide_expr *expr,
-                       enum tide_err (*make)(void *context, struct tide__matrix **out),
-                       void *context, struct tide__matrix **out);
+/* Calls make() for the sparse value of a node at the steps of the grid. If the operator `cache` is
+ * among its wrappers and the value is small, puts it where that operator will find it. */
+TIDE_CHECK_RESULT enum tide_err tide__cache_keep(struct tide__execution *x, struct tide__node *node,
+                                                 enum tide_err (*make)(void *context,
+                                                                       struct tide__matrix **out),
+                                                 void *context, struct tide__matrix **out);
 
 #endif

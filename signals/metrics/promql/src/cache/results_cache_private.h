@@ -2,7 +2,7 @@
 #ifndef TIDE_PROMQL_CACHE_RESULTS_CACHE_PRIVATE_H
 #define TIDE_PROMQL_CACHE_RESULTS_CACHE_PRIVATE_H
 
-#include "eval_private.h"
+#include "context/eval_private.h"
 
 #include "tide/base/hash.h"
 #include "tide/base/map.h"

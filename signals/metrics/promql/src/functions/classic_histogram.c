@@ -2,8 +2,6 @@
  * upper bound; the counts are cumulative. Native histograms are only grouped here. */
 #include "histogram_private.h"
 
-#include "eval_private.h"
-
 #include <float.h>
 
 #include "tide/base/search.h"

@@ -14,7 +14,8 @@
 #define CODE_MATRIX(name) .matrix = tide__fn_##name
 #define CODE_CHECKED_MATRIX(name) CODE_MATRIX(name), .check = tide__fn_##name##_check
 #define CODE_SCALAR(name) .scalar = tide__fn_##name
-#define CODE_NODE(name) .node = tide__fn_##name
+#define CODE_DISTINCT_MATRIX(name) CODE_MATRIX(name), .keeps_rows_distinct = true
+#define CODE_OPERATOR .range = NULL
 #define ROW(id, name, args, variadic, result, status, series, depends, reads, modifiers,           \
             histograms, notes, trend, events, code)                                                \
     {CODE_##code},

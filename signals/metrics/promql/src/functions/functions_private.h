@@ -1,11 +1,10 @@
-/* The interface between functions and the evaluator. The evaluator walks the syntax tree, reads the
- * series, computes the windows and arguments, and handles metric names. A function computes plain
- * arrays. A new function needs its implementation, its row in tide/promql/function_table.h, and its
- * test. */
+/* The interface between functions and operators. The operators read the series, compute the windows
+ * and arguments, and handle metric names. A function computes plain arrays. A new function needs
+ * its implementation, its row in tide/promql/function_table.h, and its test. */
 #ifndef TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H
 #define TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H
 
-#include "matrix_private.h"
+#include "matrix/matrix_private.h"
 
 #include "tide/promql/ast.h"
 
@@ -29,7 +28,12 @@ struct tide__call {
     const int64_t *step_ms; /* The evaluation time of each step, without offset and @. */
     const struct tide__arg *args;
     size_t arg_count;
+    bool is_step_invariant; /* It is evaluated at one step, whose value stands for all. */
 };
+/* Frees the matrices among the arguments. */
+void tide__call_deinit(struct tide__call *call);
+/* Returns whether rate() accepts a metric name without an annotation. */
+bool tide__is_counter_name(struct tide_slice name);
 
 /* A call for some of its steps. */
 struct tide__call_steps {
@@ -107,8 +111,8 @@ struct tide__range_args {
 
 /* ---- The table ---- */
 
-/* The code of a function. Exactly one of range, map, of_histogram, matrix, scalar and node is set.
- */
+/* The code of a function. One of range, map, of_histogram, matrix and scalar is set, unless
+ * the function has an operator of its own in the plan. */
 struct tide__function {
     /* Computes one value for each step from a range vector. Called once for each series, from
      * several threads at once. */
@@ -139,15 +143,13 @@ struct tide__function {
 
     /* Computes a whole matrix, for example for label_replace and histogram_quantile. *out is a new
      * matrix, or an argument that was changed in place, which is allowed if its `cached` is false.
-     * The evaluator then checks for rows with equal labels. Called from one thread. */
+     * The caller frees it, also after a failure. Called from one thread. */
     enum tide_err (*matrix)(const struct tide__call *call, struct tide__matrix **out);
+    /* With `matrix`: its result needs no check for rows with equal labels. */
+    bool keeps_rows_distinct;
 
     /* Computes a scalar for each step. */
     void (*scalar)(const struct tide__call *call, double *out);
-    /* Evaluates the arguments of the call itself, for example because it does not need all their
-     * values. Otherwise as tide__eval_vector(). */
-    enum tide_err (*node)(struct tide__eval *eval, const struct tide_expr *expr,
-                          struct tide__matrix **out);
 
     /* Optional, not with `range`. Validates the parameters before the computation. Reports errors
      * with tide__eval_fail() and TIDE_ERR_EXECUTION. */
@@ -162,7 +164,9 @@ const struct tide__function *tide__function(enum tide_fn fn);
 /* The last column of the table names the member that computes a function, and these macros declare
  * the code as tide__fn_NAME(). With CHECKED, tide__fn_NAME_check() validates the parameters. MIXED
  * names the member `mixed`, as tide__mixed_KERNEL(). With PREPARED, that is tide__mixed_NAME(), and
- * `prepare` is tide__PLAN_prepare(). SLIDING adds tide__slide_NAME() to other code. */
+ * `prepare` is tide__PLAN_prepare(). SLIDING adds tide__slide_NAME() to other code. DISTINCT sets
+ * keeps_rows_distinct. OPERATOR names no code: plan/build.c chooses the operator by the properties
+ * of the function. */
 #define TIDE__DECLARE_RANGE(name) void tide__fn_##name(const struct tide__range_args *args);
 #define TIDE__DECLARE_CHECKED_RANGE(name)                                                          \
     TIDE__DECLARE_RANGE(name)                                                                      \
@@ -180,9 +184,8 @@ const struct tide__function *tide__function(enum tide_fn fn);
 #define TIDE__DECLARE_CHECKED_MATRIX(name)                                                         \
     TIDE__DECLARE_MATRIX(name) enum tide_err tide__fn_##name##_check(const struct tide__call *call);
 #define TIDE__DECLARE_SCALAR(name) void tide__fn_##name(const struct tide__call *call, double *out);
-#define TIDE__DECLARE_NODE(name)                                                                   \
-    enum tide_err tide__fn_##name(struct tide__eval *eval, const struct tide_expr *expr,           \
-                                  struct tide__matrix **out);
+#define TIDE__DECLARE_DISTINCT_MATRIX(name) TIDE__DECLARE_MATRIX(name)
+#define TIDE__DECLARE_OPERATOR
 #define TIDE__DECLARE(id, name, args, variadic, result, status, series, depends, reads, modifiers, \
                       histograms, notes, trend, events, code)                                      \
     TIDE__DECLARE_##code

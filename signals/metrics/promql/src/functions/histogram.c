@@ -1,6 +1,5 @@
 /* The functions histogram_quantile, histogram_quantiles and histogram_fraction, and histogram_count
  * and similar functions. */
-#include "eval_private.h"
 #include "histogram_private.h"
 
 #include "tide/base/hash.h"
@@ -103,13 +102,14 @@ static enum tide_err pending_info(const struct tide__call *call, size_t arg, siz
     tide_buf_deinit(&bytes);
     if (err != TIDE_OK)
         return err;
-    if (eval->forced_infos == NULL) {
-        eval->forced_infos = tide__eval_alloc_lasting(eval, sizeof(*eval->forced_infos));
-        if (eval->forced_infos == NULL)
+    if (eval->splitting.forced_infos == NULL) {
+        eval->splitting.forced_infos =
+            tide__eval_alloc_lasting(eval, sizeof(*eval->splitting.forced_infos));
+        if (eval->splitting.forced_infos == NULL)
             return tide__eval_no_memory(eval);
-        memset(eval->forced_infos, 0, sizeof(*eval->forced_infos));
+        memset(eval->splitting.forced_infos, 0, sizeof(*eval->splitting.forced_infos));
     }
-    bucket = &eval->forced_infos->buckets[key.lo % PENDING_BUCKETS];
+    bucket = &eval->splitting.forced_infos->buckets[key.lo % PENDING_BUCKETS];
     for (pending = *bucket; pending != NULL && !tide_hash128_eq(pending->key, key);)
         pending = pending->next;
     if (pending == NULL) {
@@ -127,8 +127,8 @@ static enum tide_err pending_info(const struct tide__call *call, size_t arg, siz
 
 void tide__forced_infos_report(struct tide__eval *eval)
 {
-    for (size_t i = 0; eval->forced_infos != NULL && i < PENDING_BUCKETS; i++) {
-        struct pending_info **bucket = &eval->forced_infos->buckets[i];
+    for (size_t i = 0; eval->splitting.forced_infos != NULL && i < PENDING_BUCKETS; i++) {
+        struct pending_info **bucket = &eval->splitting.forced_infos->buckets[i];
 
         for (; *bucket != NULL; *bucket = (*bucket)->next)
             report(&(struct tide__call){.eval = eval, .expr = (*bucket)->call}, (*bucket)->arg,
@@ -294,7 +294,7 @@ static enum tide_err fill_quantiles(const struct tide__call *call, size_t matrix
         row->values[s] = tide__bucket_quantile(q[s], scratch, count, &forced);
         if (!forced.is_forced)
             continue;
-        if (info == &own && call->eval->split_depth > 0) {
+        if (info == &own && call->eval->splitting.depth > 0) {
             const enum tide_err err =
                 pending_info(call, matrix_arg, q_arg, row->labels, name, &info);
 
@@ -302,7 +302,7 @@ static enum tide_err fill_quantiles(const struct tide__call *call, size_t matrix
                 return err;
         }
         /* A call with one value for all steps is evaluated once for each interval. */
-        if (info == &own || info->sample_count == 0 || !call->eval->is_fixed[call->expr->id])
+        if (info == &own || info->sample_count == 0 || !call->is_step_invariant)
             gather(info, &forced, call->step_ms[s]);
     }
     report(call, matrix_arg, name, &own);

@@ -1,7 +1,5 @@
 #include "labels_private.h"
 
-#include "eval_private.h"
-
 #include "tide/base/regex.h"
 
 /* Maximum bytes of a label's name that a message quotes. */

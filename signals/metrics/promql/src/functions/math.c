@@ -54,7 +54,7 @@ static double go_acosh(double v)
 
 /* Each function has its own loop, so that the compiler can vectorize it. The loop also computes
  * absent values: their memory is initialised, and skipping them would cost more. */
-#define MAP(name, expression)                                                                      \
+#define DEFINE_MAP(name, expression)                                                               \
     void tide__fn_##name(const struct tide__call *call, double *values, uint64_t *present)         \
     {                                                                                              \
         (void)present;                                                                             \
@@ -65,29 +65,29 @@ static double go_acosh(double v)
         }                                                                                          \
     }
 
-MAP(abs, fabs(v))
-MAP(ceil, ceil(v))
-MAP(floor, floor(v))
-MAP(exp, exp(v))
-MAP(ln, log(v))
-MAP(log2, log2(v))
-MAP(log10, log10(v))
-MAP(sqrt, sqrt(v))
-MAP(sin, sin(v))
-MAP(cos, cos(v))
-MAP(tan, tan(v))
-MAP(asin, asin(v))
-MAP(acos, acos(v))
-MAP(atan, atan(v))
-MAP(sinh, go_sinh(v))
-MAP(cosh, go_cosh(v))
-MAP(tanh, tanh(v))
-MAP(asinh, asinh(v))
-MAP(acosh, go_acosh(v))
-MAP(atanh, atanh(v))
-MAP(rad, v *(PI / 180))
-MAP(deg, v *(180 / PI))
-MAP(sgn, v<0 ? -1 : v> 0 ? 1 : v) /* Zero keeps its sign, and NaN stays NaN. */
+DEFINE_MAP(abs, fabs(v))
+DEFINE_MAP(ceil, ceil(v))
+DEFINE_MAP(floor, floor(v))
+DEFINE_MAP(exp, exp(v))
+DEFINE_MAP(ln, log(v))
+DEFINE_MAP(log2, log2(v))
+DEFINE_MAP(log10, log10(v))
+DEFINE_MAP(sqrt, sqrt(v))
+DEFINE_MAP(sin, sin(v))
+DEFINE_MAP(cos, cos(v))
+DEFINE_MAP(tan, tan(v))
+DEFINE_MAP(asin, asin(v))
+DEFINE_MAP(acos, acos(v))
+DEFINE_MAP(atan, atan(v))
+DEFINE_MAP(sinh, go_sinh(v))
+DEFINE_MAP(cosh, go_cosh(v))
+DEFINE_MAP(tanh, tanh(v))
+DEFINE_MAP(asinh, asinh(v))
+DEFINE_MAP(acosh, go_acosh(v))
+DEFINE_MAP(atanh, atanh(v))
+DEFINE_MAP(rad, v *(PI / 180))
+DEFINE_MAP(deg, v *(180 / PI))
+DEFINE_MAP(sgn, v<0 ? -1 : v> 0 ? 1 : v) /* Zero keeps its sign, and NaN stays NaN. */
 
 /* Rounds to the nearest multiple, ties upwards. C's round() rounds ties away from zero. */
 void tide__fn_round(const struct tide__call *call, double *values, uint64_t *present)

@@ -1,33 +1,13 @@
-/* Helpers that the functions share, such as Prometheus' compensated sum. Each function does the
+/* Helpers that the functions share. Each function does the
  * same operations in the same order as Prometheus 3.16 (promql/functions.go), so that results are
  * equal to the last bit. */
 #ifndef TIDE_PROMQL_FUNCTIONS_NUMERIC_PRIVATE_H
 #define TIDE_PROMQL_FUNCTIONS_NUMERIC_PRIVATE_H
 
 #include "functions_private.h"
+#include "kahan_private.h"
 
 #include <math.h>
-
-/* A compensated sum (Kahan summation with Neumaier's improvement): the sum and its rounding error.
- * The error of an infinite sum is 0, because inf - inf would make it NaN. Source: A. Neumaier,
- * "Rundungsfehleranalyse einiger Verfahren zur Summation endlicher Summen", ZAMM 54 (1974). */
-struct tide__kahan {
-    double sum;
-    double lost;
-};
-
-static inline void tide__kahan_add(struct tide__kahan *k, double v)
-{
-    double sum = k->sum + v;
-
-    if (isinf(sum))
-        k->lost = 0;
-    else if (fabs(k->sum) >= fabs(v))
-        k->lost += (k->sum - sum) + v;
-    else
-        k->lost += (v - sum) + k->sum;
-    k->sum = sum;
-}
 
 /* Converts milliseconds to seconds with the rounding of Go's Duration.Seconds(). */
 static inline double tide__seconds(int64_t ms)

@@ -3,7 +3,6 @@
 
 #include "over_time_private.h"
 #include "rate_private.h"
-#include "stream/stream_histograms_private.h"
 
 /* ---- Windows ---- */
 

@@ -47,4 +47,8 @@ bool tide__mixed_delta(const struct tide__function *function, const struct tide_
 bool tide__mixed_irate(const struct tide__function *function, const struct tide__range_args *args);
 bool tide__mixed_idelta(const struct tide__function *function, const struct tide__range_args *args);
 
+/* Runs the range function on the float samples only. Adds an info if a window also has histograms.
+ * Returns false if there is no memory. */
+bool tide__range_floats(const struct tide__function *function, const struct tide__range_args *args);
+
 #endif

@@ -1,5 +1,4 @@
 /* Functions whose value is a scalar, and vector(), which converts one. */
-#include "eval_private.h"
 #include "numeric_private.h"
 
 static void fill(const struct tide__call *call, double value, double *out)
@@ -21,22 +20,24 @@ void tide__fn_pi(const struct tide__call *call, double *out)
 
 void tide__fn_start(const struct tide__call *call, double *out)
 {
-    fill(call, (double)call->eval->times.start_ms / 1000, out);
+    fill(call, (double)call->eval->settings.times.start_ms / 1000, out);
 }
 
 void tide__fn_end(const struct tide__call *call, double *out)
 {
-    fill(call, (double)call->eval->times.end_ms / 1000, out);
+    fill(call, (double)call->eval->settings.times.end_ms / 1000, out);
 }
 
 void tide__fn_step(const struct tide__call *call, double *out)
 {
-    fill(call, (double)call->eval->times.step_ms / 1000, out);
+    fill(call, (double)call->eval->settings.times.step_ms / 1000, out);
 }
 
 void tide__fn_range(const struct tide__call *call, double *out)
 {
-    fill(call, (double)(call->eval->times.end_ms - call->eval->times.start_ms) / 1000, out);
+    fill(call,
+         (double)(call->eval->settings.times.end_ms - call->eval->settings.times.start_ms) / 1000,
+         out);
 }
 
 void tide__fn_min_of(const struct tide__call *call, double *out)
@@ -61,7 +62,7 @@ void tide__fn_scalar(const struct tide__call *call, double *out)
 
         /* If the query is only explained, there are no values. As a parameter, NaN is often an
          * error, but hardly any function rejects one half. */
-        out[s] = call->eval->explains ? 0.5 : NAN;
+        out[s] = call->eval->settings.explains ? 0.5 : NAN;
         for (size_t i = 0; i < m->row_count && count < 2; i++) {
             if (!tide__bit(m->rows[i].present, s) || tide__row_histogram(&m->rows[i], s) != NULL)
                 continue; /* Histograms are ignored. */
@@ -71,8 +72,7 @@ void tide__fn_scalar(const struct tide__call *call, double *out)
     }
 }
 
-enum tide_err tide__fn_vector(struct tide__eval *eval, const struct tide_expr *expr,
-                              struct tide__matrix **out)
+enum tide_err tide__fn_vector(const struct tide__call *call, struct tide__matrix **out)
 {
-    return tide__eval_scalar_row(eval, expr->u.call.args[0], out);
+    return tide__matrix_of_scalar(call->eval, call->args[0].scalar, out);
 }

@@ -1,5 +1,5 @@
 /* sort(), sort_desc(), sort_by_label(), sort_by_label_desc(). */
-#include "eval_private.h"
+#include "functions_private.h"
 
 #include "tide/base/number.h"
 
@@ -155,99 +155,44 @@ static enum tide_err sort_rows(struct tide__eval *eval, const struct tide__call 
     return TIDE_OK;
 }
 
-static enum tide_err sort(struct tide__eval *eval, const struct tide_expr *expr, struct order order,
+static enum tide_err sort(const struct tide__call *call, struct order order,
                           struct tide__matrix **out)
 {
-    struct tide__call call;
     struct tide__matrix *m;
-    enum tide_err err = tide__call_init(eval, expr, true, &call);
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err;
-    if (eval->grid->step_count > 1 || (!eval->instant && !eval->is_fixed[expr->id]))
-        tide__call_warn(&call, SIZE_MAX,
+    if (call->step_count > 1 || (!call->eval->settings.instant && !call->is_step_invariant))
+        tide__call_warn(call, SIZE_MAX,
                         "sort is ineffective for range queries since results are always ordered by "
                         "labels");
-    err = tide__eval_vector(eval, expr->u.call.args[0], &m);
-    if (err == TIDE_OK)
-        err = tide__matrix_own(m, &m);
+    err = tide__matrix_own(call->args[0].matrix, out);
     if (err != TIDE_OK)
         return err;
+    m = *out;
     /* Histograms cannot be sorted by value. They are removed even if the order is not visible. */
     for (size_t i = 0; !order.by_label && i < m->row_count; i++)
         (void)tide__row_drop_histograms(&m->rows[i], m->step_count);
     tide__matrix_compact(m);
     /* With more than one step, in a range query or a subquery, the order is not visible. */
-    if (m->step_count == 1)
-        err = sort_rows(eval, &call, order, m);
-    if (err != TIDE_OK) {
-        tide__matrix_free(m);
-        return err;
-    }
-    *out = m;
-    return TIDE_OK;
+    return m->step_count == 1 ? sort_rows(call->eval, call, order, m) : TIDE_OK;
 }
 
-enum tide_err tide__fn_sort(struct tide__eval *eval, const struct tide_expr *expr,
-                            struct tide__matrix **out)
+enum tide_err tide__fn_sort(const struct tide__call *call, struct tide__matrix **out)
 {
-    return sort(eval, expr, (struct order){.by_label = false, .descending = false}, out);
+    return sort(call, (struct order){.by_label = false, .descending = false}, out);
 }
 
-enum tide_err tide__fn_sort_desc(struct tide__eval *eval, const struct tide_expr *expr,
-                                 struct tide__matrix **out)
+enum tide_err tide__fn_sort_desc(const struct tide__call *call, struct tide__matrix **out)
 {
-    return sort(eval, expr, (struct order){.by_label = false, .descending = true}, out);
+    return sort(call, (struct order){.by_label = false, .descending = true}, out);
 }
 
-enum tide_err tide__fn_sort_by_label(struct tide__eval *eval, const struct tide_expr *expr,
-                                     struct tide__matrix **out)
+enum tide_err tide__fn_sort_by_label(const struct tide__call *call, struct tide__matrix **out)
 {
-    return sort(eval, expr, (struct order){.by_label = true, .descending = false}, out);
+    return sort(call, (struct order){.by_label = true, .descending = false}, out);
 }
 
-enum tide_err tide__fn_sort_by_label_desc(struct tide__eval *eval, const struct tide_expr *expr,
-                                          struct tide__matrix **out)
+enum tide_err tide__fn_sort_by_label_desc(const struct tide__call *call, struct tide__matrix **out)
 {
-    return sort(eval, expr, (struct order){.by_label = true, .descending = true}, out);
-}
-
-/* Returns the operand whose rows a binary operator goes through, or NULL if there is none. */
-static const struct tide_expr *leading_operand(const struct tide_binary *binary)
-{
-    if (binary->lhs->type == TIDE_PROMQL_SCALAR)
-        return binary->rhs;
-    if (binary->rhs->type == TIDE_PROMQL_SCALAR || tide_binary_op_is_set(binary->op))
-        return binary->lhs;
-    if (binary->matching.has_fill_left) /* Adds rows of the other side. */
-        return NULL;
-    return binary->matching.card == TIDE_CARD_ONE_TO_MANY ? binary->rhs : binary->lhs;
-}
-
-bool tide__is_ordered(const struct tide_expr *expr)
-{
-    const struct tide_expr *operand = NULL;
-
-    expr = tide_expr_unparen(expr);
-    switch (expr->kind) {
-    case TIDE_EXPR_AGGREGATE:
-        return expr->u.aggregation.op == TIDE_AGG_TOPK ||
-               expr->u.aggregation.op == TIDE_AGG_BOTTOMK;
-    case TIDE_EXPR_CALL:
-        if (tide_call_properties(expr)->series == TIDE_SERIES_SORTED)
-            return true;
-        for (size_t i = 0; i < expr->u.call.arg_count && operand == NULL; i++)
-            if (expr->u.call.args[i]->type == TIDE_PROMQL_VECTOR)
-                operand = expr->u.call.args[i];
-        break;
-    case TIDE_EXPR_UNARY:
-        operand = expr->u.unary.expr;
-        break;
-    case TIDE_EXPR_BINARY:
-        operand = leading_operand(&expr->u.binary);
-        break;
-    default:
-        break;
-    }
-    return operand != NULL && tide__is_ordered(operand);
+    return sort(call, (struct order){.by_label = true, .descending = true}, out);
 }

@@ -1,7 +1,7 @@
 /* Quantiles, fractions, variance and trimming of one histogram. */
 #include "hist_private.h"
 
-#include "functions/numeric_private.h"
+#include "kahan_private.h"
 
 #include <math.h>
 

@@ -2,7 +2,7 @@
  * floats. */
 #include "hist_private.h"
 
-#include "functions/numeric_private.h"
+#include "kahan_private.h"
 
 #include "tide/base/assert.h"
 

@@ -1,14 +1,13 @@
-/* The querier's side of pushdown. Sends all pushed-down subexpressions ("targets") to the ingesters
- * in one request, before the rest of the tree is evaluated with their values. If the steps are
- * split, each interval has its own request. So have targets that need the value of
- * another side of a join, for a dynamic filter or a broadcast. */
+/* The querier's side of pushdown. An exchange sends all remote nodes below it ("targets") to the
+ * ingesters in one request, and keeps their values for them. If the steps are split, each interval
+ * has its own request. So have targets that need the value of another side of a join, for a dynamic
+ * filter or a broadcast. */
+#include "client_private.h"
+
 #include "broadcast_private.h"
-#include "optimizer/lineage_private.h"
-#include "partial_private.h"
-#include "planner_private.h"
-#include "split_by_interval_private.h"
-#include "stats/node_stats_private.h"
-#include "stats/sample_stats_private.h"
+#include "context/interval_private.h"
+#include "operators/savepoint_private.h"
+#include "stats/stats_private.h"
 #include "wire_private.h"
 
 #include "tide/base/mem.h"
@@ -22,6 +21,10 @@
 /* Ingesters cannot cache the result of a broadcast join. With more samples for each step, reading
  * them at each refresh of a graph would cost more than sending cached rows. */
 #define BROADCAST_SAMPLES_PER_STEP 8
+/* Besides the optimizer, these passes matter to an ingester, and a request has no flag for them. */
+#define PASSES_OF_INGESTERS                                                                        \
+    (TIDE_PASS_BIT(TIDE_PASS_COMMON_SUBEXPRESSION) | TIDE_PASS_BIT(TIDE_PASS_SUMMARIES) |          \
+     TIDE_PASS_BIT(TIDE_PASS_DOWNSAMPLING) | TIDE_PASS_BIT(TIDE_PASS_SPLIT_BY_INTERVAL))
 
 TIDE_COUNTER(pushdowns_total, "tide_promql_pushdowns_total", "",
              "Subexpressions pushed down to the ingesters.");
@@ -29,7 +32,7 @@ TIDE_COUNTER(bytes_total, "tide_promql_pushdown_received_bytes_total", "",
              "Bytes of partial results received for pushed-down subexpressions.");
 
 struct wanted {
-    const struct tide_expr *expr;
+    struct tide__node *node;
     const struct tide__grid *grid;
     struct tide__partial *partial;
     struct tide__matrix *value;
@@ -37,8 +40,8 @@ struct wanted {
 };
 
 struct exchange {
+    struct tide__execution *x;
     struct tide__eval *eval;
-    struct tide__plan_node *plan;
     struct wanted *wanted;
     struct tide__pushdown_target *targets; /* One for each of `wanted`. */
     size_t count;
@@ -59,7 +62,7 @@ static uint64_t count_samples(const struct tide__eval *eval, const struct tide_e
     uint64_t samples = 0;
 
     if (expr->kind == TIDE_EXPR_SELECTOR)
-        return (span_ms + (uint64_t)eval->lookback_ms) / SCRAPE_MS + 1;
+        return (span_ms + (uint64_t)eval->settings.lookback_ms) / SCRAPE_MS + 1;
     if (expr->kind == TIDE_EXPR_MATRIX)
         return (span_ms + (uint64_t)expr->u.matrix.range_ms) / SCRAPE_MS + 1;
     if (expr->kind == TIDE_EXPR_SUBQUERY)
@@ -70,126 +73,150 @@ static uint64_t count_samples(const struct tide__eval *eval, const struct tide_e
 }
 
 /* Returns whether the partial result of a node is smaller than the samples that it replaces. */
-static bool is_worth_it(const struct exchange *a, const struct tide_expr *expr)
+static bool is_worth_it(const struct tide__eval *eval, const struct tide__node *node)
 {
-    const struct tide__grid *grid = a->eval->grid;
+    const struct tide__grid *grid = eval->grid;
     const uint64_t span_ms = (uint64_t)(grid->step_count - 1) * (uint64_t)grid->step_ms;
 
-    return a->plan[expr->id].reach == TIDE__REACH_STATES ||
-           grid->step_count <= STEPS_PER_SAMPLE * count_samples(a->eval, expr, span_ms);
+    return node->combines_series ||
+           grid->step_count <= STEPS_PER_SAMPLE * count_samples(eval, node->expr, span_ms);
 }
 
-/* Returns whether a node is pushed down with a broadcast at the current steps. */
-static bool broadcasts(const struct tide__eval *eval, const struct tide_expr *expr)
+/* Returns whether a broadcast is worth it at the current steps. */
+static bool broadcasts(const struct tide__eval *eval)
 {
     const struct tide__grid *grid = eval->grid;
 
-    return tide__plan_broadcasts(&eval->plan[expr->id]) &&
-           (eval->no_cache || grid->step_count == 1 ||
-            grid->step_ms / SCRAPE_MS <= BROADCAST_SAMPLES_PER_STEP);
+    return eval->settings.no_cache || grid->step_count == 1 ||
+           grid->step_ms / SCRAPE_MS <= BROADCAST_SAMPLES_PER_STEP;
 }
 
-/* Adds a target at the current steps. Equal nodes share it. */
-static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr,
+/* Adds a remote node or a broadcast as a target at the current steps. Equal nodes share it. */
+static enum tide_err add_target(struct exchange *a, struct tide__node *node,
                                 struct tide_slice broadcast)
 {
-    const struct tide_expr *selector = tide__lineage_selector(expr);
     const struct tide__grid *grid = a->eval->grid;
     const struct tide__pushdown_target target = {
-        .node = a->eval->hashes[expr->id],
+        .node = node->hash,
         .start_ms = grid->start_ms,
         .step_ms = grid->step_ms,
         .step_count = grid->step_count,
-        .filters = selector == NULL ? NULL : tide__optimized_of(a->eval, selector)->filters,
+        .filters = tide__lineage_filters(node),
         .broadcast = broadcast,
     };
     struct tide__partial *partial;
     enum tide_err err;
 
-    if (tide__eval_kept(a->eval, expr) != NULL)
+    if (node->is_declined || tide__kept_matrix(a->x, node) != NULL)
         return TIDE_OK;
-    if (a->count == TIDE__PUSHDOWN_MAX || !is_worth_it(a, expr)) {
-        a->plan[expr->id].is_pushed_down = false;
-        a->plan[expr->id].reason = a->count == TIDE__PUSHDOWN_MAX
-                                       ? "the query has too many subexpressions to push down"
-                                       : "its result would be larger than its samples";
+    if (a->count == TIDE__PUSHDOWN_MAX || !is_worth_it(a->eval, node)) {
+        node->is_declined = true;
+        tide__unwrap(node)->reason = a->count == TIDE__PUSHDOWN_MAX
+                                         ? "the query has too many subexpressions to push down"
+                                         : "its result would be larger than its samples";
         return TIDE_OK;
     }
     for (size_t i = 0; i < a->count; i++) {
         const struct tide__pushdown_target *other = &a->targets[i];
 
         if (tide_hash128_eq(other->node, target.node) && other->start_ms == target.start_ms &&
-            other->step_ms == target.step_ms && other->step_count == target.step_count) {
-            a->eval->is_shared[expr->id] = true;
+            other->step_ms == target.step_ms && other->step_count == target.step_count)
             return TIDE_OK;
-        }
     }
     err = tide_mem_grow((void **)&a->wanted, &a->wanted_capacity, a->count + 1, sizeof(*a->wanted));
     if (err == TIDE_OK)
         err = tide_mem_grow((void **)&a->targets, &a->place_capacity, a->count + 1,
                             sizeof(*a->targets));
     if (err == TIDE_OK)
-        err = tide__partial_new(a->eval, expr, &partial);
+        err = tide__partial_new(a->eval, tide__aggregation_of(node), &partial);
     if (err != TIDE_OK)
         return err;
     a->has_subqueries = a->has_subqueries || (a->depth > 0 && grid->step_count > 1);
     a->targets[a->count] = target;
-    a->wanted[a->count++] = (struct wanted){.expr = expr, .grid = grid, .partial = partial};
+    a->wanted[a->count++] = (struct wanted){.node = node, .grid = grid, .partial = partial};
     return TIDE_OK;
 }
 
-static enum tide_err find_targets(struct exchange *a, const struct tide_expr *expr);
+static enum tide_err find_targets(struct exchange *a, struct tide__node *node);
 
-/* Finds the targets in those operands of a node that need no value of another operand. */
-static enum tide_err find_targets_below(struct exchange *a, const struct tide_expr *expr)
+/* Finds the targets in those inputs of a node that need no value of another input. */
+static enum tide_err find_targets_below(struct exchange *a, struct tide__node *node)
 {
-    const struct tide_expr *build = tide__optimized_of(a->eval, expr)->build, *child;
     enum tide_err err = TIDE_OK;
 
-    if (broadcasts(a->eval, expr)) {
-        for (; err == TIDE_OK && expr != NULL; expr = tide__input_of(expr))
-            if (tide__is_join(expr))
-                err = find_targets(a, tide__lookup_of(expr));
-        return err;
-    }
-    if (build != NULL && !a->eval->explains)
-        return find_targets(a, build);
-    for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
-        err = find_targets(a, child);
+    /* To explain a query, all remote nodes must be visited. */
+    for (uint32_t i = 0; err == TIDE_OK && i < node->input_count; i++)
+        if (i != node->probe || a->eval->settings.explains)
+            err = find_targets(a, node->inputs[i]);
     return err;
 }
 
-/* Finds the targets in an expression that is evaluated on the current grid, and the steps at which
- * each is needed, as the evaluator will need them. */
-static enum tide_err find_targets(struct exchange *a, const struct tide_expr *expr)
+static enum tide_err find_targets_of_broadcast(struct exchange *a, struct tide__node *node)
 {
-    struct tide__eval *eval = a->eval;
-    const struct tide__grid *outer = eval->grid;
-    const struct tide__grid *inner = outer;
-    const bool is_subquery = expr->kind == TIDE_EXPR_SUBQUERY;
     enum tide_err err = TIDE_OK;
 
-    if (is_subquery && eval->pushdown_state.defers_subqueries)
+    node->is_declined = !broadcasts(a->eval);
+    if (node->is_declined)
+        return find_targets_below(a, node);
+    for (node = tide__unwrap(node); err == TIDE_OK && node != NULL; node = tide__input_of(node))
+        if (node->op == TIDE__PLAN_JOIN)
+            err = find_targets(a, *tide__lookup_of(node));
+    return err;
+}
+
+/* Finds the targets below a node that evaluates its input at other steps. */
+static enum tide_err find_targets_at(struct exchange *a, struct tide__node *node,
+                                     const struct tide__grid *inner)
+{
+    const struct tide__grid *outer = a->eval->grid;
+    enum tide_err err;
+
+    a->eval->grid = inner;
+    err = find_targets_below(a, node);
+    a->eval->grid = outer;
+    return err;
+}
+
+static enum tide_err find_targets_of_subquery(struct exchange *a, struct tide__node *node)
+{
+    const struct tide__grid *inner = NULL;
+    enum tide_err err;
+
+    if (a->x->pushdown->defers_subqueries)
         return TIDE_OK;
-    if (is_subquery)
-        err = tide__subquery_grid(eval, expr, &inner);
-    else if (expr->type == TIDE_PROMQL_VECTOR && eval->is_fixed[expr->id] && outer->step_count > 1)
-        err = tide__grid_new(eval, outer->start_ms, outer->step_ms, 1, &inner);
+    err = tide__subquery_grid(a->eval, &node->expr->u.subquery, &inner);
     if (err != TIDE_OK || inner == NULL)
         return err;
-    if (is_subquery && inner->step_count > TIDE__INTERVAL_STEPS_MAX && !eval->explains) {
-        eval->pushdown_state.must_defer_subqueries = true;
+    if (inner->step_count > TIDE__INTERVAL_STEPS_MAX && !a->eval->settings.explains) {
+        a->x->pushdown->must_defer_subqueries = true;
         return TIDE_OK;
     }
-    eval->grid = inner;
-    a->depth += is_subquery;
-    if (a->plan[expr->id].is_pushed_down)
-        err = add_target(a, expr, (struct tide_slice){0});
-    else
-        err = find_targets_below(a, expr);
-    a->depth -= is_subquery;
-    eval->grid = outer;
+    a->depth++;
+    err = find_targets_at(a, node, inner);
+    a->depth--;
     return err;
+}
+
+/* Finds the targets in a node that is evaluated on the current grid, and the steps at which the
+ * operators in between will need each. */
+static enum tide_err find_targets(struct exchange *a, struct tide__node *node)
+{
+    const struct tide__grid *grid = a->eval->grid, *first = NULL;
+    enum tide_err err;
+
+    switch (node->op) {
+    case TIDE__PLAN_REMOTE:
+        return add_target(a, node, (struct tide_slice){0});
+    case TIDE__PLAN_BROADCAST:
+        return find_targets_of_broadcast(a, node);
+    case TIDE__PLAN_SUBQUERY:
+        return find_targets_of_subquery(a, node);
+    case TIDE__PLAN_STEP_INVARIANT:
+        err = tide__grid_new(a->eval, grid->start_ms, grid->step_ms, 1, &first);
+        return err == TIDE_OK ? find_targets_at(a, node, first) : err;
+    default:
+        return find_targets_below(a, node);
+    }
 }
 
 /* ---- Responses ---- */
@@ -197,7 +224,8 @@ static enum tide_err find_targets(struct exchange *a, const struct tide_expr *ex
 /* Returns whether fewer steps will be tried if the targets need too much memory. */
 static bool may_split(const struct exchange *a)
 {
-    return a->eval->interval != NULL && (a->eval->interval->may_retry || a->has_subqueries);
+    return a->eval->splitting.interval != NULL &&
+           (a->eval->splitting.interval->may_retry || a->has_subqueries);
 }
 
 static enum tide_err take_piece(struct exchange *a, struct tide_reader *r)
@@ -209,7 +237,7 @@ static enum tide_err take_piece(struct exchange *a, struct tide_reader *r)
     if (r->failed || target >= a->count)
         return TIDE_ERR_CORRUPT;
     a->wanted[target].stats.bytes += r->rest.len;
-    before = tide__node_enter(a->eval, a->wanted[target].expr);
+    before = tide__node_enter(a->eval, a->wanted[target].node->expr);
     err = tide__partial_add(a->wanted[target].partial, 0, r->rest);
     tide__node_leave(a->eval, before);
     return err;
@@ -237,7 +265,19 @@ static enum tide_err take_too_long(struct exchange *a, struct tide_reader *r)
 
     if (tide_get_end(r) != TIDE_OK || !may_split(a))
         return TIDE_ERR_CORRUPT;
-    return tide__interval_too_long(a->eval, load);
+    if (load == 0) /* The ingester has run out of memory. */
+        return TIDE_ERR_LIMIT;
+    return tide__interval_too_long(a->eval->splitting.interval, load);
+}
+
+static enum tide_err take_refuted(struct exchange *a, struct tide_reader *r)
+{
+    const uint32_t guard = tide_get_u32(r);
+
+    if (tide_get_end(r) != TIDE_OK || guard == 0 || !a->x->pushdown->plan->is_optimized)
+        return TIDE_ERR_CORRUPT;
+    a->x->storage->refuted_guard = guard;
+    return tide__eval_fail(a->eval, TIDE_ERR_EXECUTION, "a guard of the optimizer has failed");
 }
 
 static bool take_response(void *context, const union tide_source_response *response)
@@ -258,9 +298,11 @@ static bool take_response(void *context, const union tide_source_response *respo
     else if (kind == TIDE__PUSHDOWN_COST)
         a->err = take_cost(a, &r);
     else if (kind == TIDE__PUSHDOWN_NODES)
-        a->err = tide__node_stats_take(a->eval, &r);
+        a->err = tide__node_stats_take(a->eval, a->x->pushdown->plan, &r);
     else if (kind == TIDE__PUSHDOWN_TOO_LONG)
         a->err = take_too_long(a, &r);
+    else if (kind == TIDE__PUSHDOWN_REFUTED)
+        a->err = take_refuted(a, &r);
     else
         a->err = take_piece(a, &r);
     return a->err == TIDE_OK;
@@ -271,48 +313,63 @@ static bool take_response(void *context, const union tide_source_response *respo
  */
 static uint64_t affinity_of(const struct tide__eval *eval)
 {
-    return tide_hash64(eval->query.text, tide_hash64(eval->tenant, 0));
+    return tide_hash64(eval->settings.text, tide_hash64(eval->settings.tenant, 0));
+}
+
+/* Returns the oldest version of a request with which an ingester makes the same plan. */
+static enum tide__pushdown_version version_of(const struct tide__pushdown_use *use)
+{
+    if (use->plan->options.has_old_rules)
+        return use->plan->is_optimized ? TIDE__PUSHDOWN_OLD_RULES : TIDE__PUSHDOWN_AS_WRITTEN;
+    if (use->plan->is_optimized || (use->disabled_passes & PASSES_OF_INGESTERS) != 0)
+        return TIDE__PUSHDOWN_OPTIONS;
+    return TIDE__PUSHDOWN_AS_WRITTEN;
 }
 
 static enum tide_err send_request(struct exchange *a)
 {
     struct tide__eval *eval = a->eval;
-    const struct tide__pushdown_request request = {
-        .params = {.expr = eval->query.text,
-                   .tenant = eval->tenant,
-                   .instant = eval->instant,
-                   .start_ms = eval->times.start_ms,
-                   .end_ms = eval->times.end_ms,
-                   .step_ms = eval->times.step_ms,
-                   .lookback_ms = eval->lookback_ms,
-                   .resolution_max_ms = eval->resolution_max_ms,
-                   .no_cache = eval->no_cache || eval->split_depth > 0,
-                   .wants_sample_stats = eval->wants_sample_stats,
-                   .wants_node_stats = eval->nodes != NULL || eval->explains,
-                   .explains = eval->explains},
-        .subquery_step_ms = eval->subquery_step_ms,
-        .use_start_timestamps = eval->use_start_timestamps,
-        .is_optimized = eval->optimized != NULL,
-        .matrix_bytes_max = may_split(a) ? eval->matrix_bytes_max : 0,
+    struct tide__pushdown_use *use = a->x->pushdown;
+    const struct tide_source *source = a->x->storage->source;
+    const bool no_cache = eval->settings.no_cache || eval->settings.explains;
+    struct tide__pushdown_request request = {
+        .version = version_of(use),
+        .options = use->plan->options,
+        .params = {.expr = eval->settings.text,
+                   .tenant = eval->settings.tenant,
+                   .instant = eval->settings.instant,
+                   .start_ms = eval->settings.times.start_ms,
+                   .end_ms = eval->settings.times.end_ms,
+                   .step_ms = eval->settings.times.step_ms,
+                   .lookback_ms = eval->settings.lookback_ms,
+                   .resolution_max_ms = eval->settings.resolution_max_ms,
+                   .no_cache = no_cache || eval->splitting.depth > 0,
+                   .wants_sample_stats = eval->settings.wants_sample_stats,
+                   .wants_node_stats = eval->stats->nodes != NULL || eval->settings.explains,
+                   .explains = eval->settings.explains},
+        .subquery_step_ms = eval->settings.subquery_step_ms,
+        .use_start_timestamps = eval->settings.use_start_timestamps,
+        .matrix_bytes_max = may_split(a) ? eval->splitting.matrix_bytes_max : 0,
         .targets = a->targets,
-        .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
+        .count = eval->settings.explains ? 0 : a->count, /* The whole query is explained. */
     };
     /* The intervals of a split query stay with its replicas, too. Otherwise a query that is too
      * large would fill the memory of one replica after the other. */
-    const uint64_t affinity = eval->no_cache && eval->split_depth == 0 ? 0 : affinity_of(eval);
+    const uint64_t affinity = no_cache && eval->splitting.depth == 0 ? 0 : affinity_of(eval);
     struct tide_node_stats *before = tide__node_enter(eval, NULL); /* This process only waits. */
     struct tide_buf text = {0};
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    eval->pushdown_state.requests++;
+    request.options.disabled_passes = use->disabled_passes;
+    eval->stats->request++;
     tide__pushdown_request_write(&request, &text);
     err = tide_buf_ok(&text);
     if (err == TIDE_OK)
-        err = eval->source->request(
-            eval->source->context,
+        err = source->request(
+            source->context,
             &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
-                                          .select = {.tenant = eval->tenant},
+                                          .select = {.tenant = eval->settings.tenant},
                                           .pushdown.encoded = tide_buf_view(&text),
                                           .affinity = affinity},
             eval->limits, (struct tide_response_sink){a, take_response}, &diag);
@@ -335,40 +392,47 @@ static enum tide_err finish_values(struct exchange *a)
 
     for (size_t i = 0; err == TIDE_OK && i < a->count; i++) {
         struct wanted *wanted = &a->wanted[i];
-        struct tide_node_stats *before = tide__node_enter(a->eval, wanted->expr);
+        struct tide_node_stats *before = tide__node_enter(a->eval, wanted->node->expr);
         struct tide__matrix *m;
 
         a->eval->grid = wanted->grid;
-        err = tide__partial_finish(wanted->partial, &m);
+        err = tide__finish_partial(a->x, wanted->node, wanted->partial, &m);
         tide__node_leave(a->eval, before);
         if (err != TIDE_OK)
             continue;
-        tide__node_series(a->eval, wanted->expr, m);
+        tide__node_series(a->eval, wanted->node->expr, m);
         wanted->value = m;
     }
     a->eval->grid = outer;
     return err;
 }
 
-/* Keeps the value of a target for the evaluation of the tree. */
-static enum tide_err keep_value(struct tide__eval *eval, struct wanted *wanted)
+/* Keeps the value of a target for its node. */
+static enum tide_err keep_value(struct tide__execution *x, struct wanted *wanted)
 {
-    const struct tide__grid *outer = eval->grid;
     struct tide__matrix *m = wanted->value;
-    enum tide_err err;
 
-    eval->grid = wanted->grid;
-    err = tide__sample_stats_of_partial(eval, wanted->expr, m);
-    if (err == TIDE_OK) {
-        wanted->value = NULL;
-        err = tide__eval_keep(eval, wanted->expr, m);
-    }
-    eval->grid = outer;
-    return err;
+    wanted->value = NULL;
+    return tide__kept_add(x, tide__node_key(wanted->node, wanted->grid), m);
+}
+
+/* ---- Statistics ---- */
+
+static enum tide_err stats_begin(struct tide__eval *eval, struct tide__pushdown_use *use)
+{
+    const size_t count = use->plan->node_count;
+
+    use->stats_numbers = tide__eval_alloc_lasting(eval, count * sizeof(*use->stats_numbers));
+    if (use->stats_numbers == NULL)
+        return tide__eval_no_memory(eval);
+    memset(use->stats_numbers, 0, count * sizeof(*use->stats_numbers));
+    use->stats = tide__eval_alloc_lasting(eval, count * sizeof(*use->stats));
+    return use->stats == NULL ? tide__eval_no_memory(eval) : TIDE_OK;
 }
 
 /* Adds a target to the statistics of the query. */
-static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *expr)
+static enum tide_err stats_add(struct tide__eval *eval, struct tide__pushdown_use *use,
+                               const struct tide_expr *expr)
 {
     struct tide_buf text = {0};
     uint8_t *copy = NULL;
@@ -378,9 +442,8 @@ static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *
         copy = tide__eval_alloc_lasting(eval, text.len);
     if (copy != NULL) {
         memcpy(copy, text.ptr, text.len);
-        eval->pushdowns[eval->pushdown_count++] =
-            (struct tide_pushdown_stats){.expr = {copy, text.len}};
-        eval->pushdown_numbers[expr->id] = (uint32_t)eval->pushdown_count;
+        use->stats[use->stats_count++] = (struct tide_pushdown_stats){.expr = {copy, text.len}};
+        use->stats_numbers[expr->id] = (uint32_t)use->stats_count;
     }
     tide_buf_deinit(&text);
     return copy == NULL ? tide__eval_no_memory(eval) : TIDE_OK;
@@ -389,104 +452,164 @@ static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *
 /* Adds the cost of each target to the statistics of the query. */
 static enum tide_err keep_stats(const struct exchange *a)
 {
-    struct tide__eval *eval = a->eval;
+    struct tide__pushdown_use *use = a->x->pushdown;
+    enum tide_err err = use->stats == NULL ? stats_begin(a->eval, use) : TIDE_OK;
 
-    for (size_t i = 0; i < a->count; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < a->count; i++) {
         const struct wanted *wanted = &a->wanted[i];
-        const enum tide_err err =
-            eval->pushdown_numbers[wanted->expr->id] == 0 ? stats_new(eval, wanted->expr) : TIDE_OK;
+        const struct tide_expr *expr = wanted->node->expr;
         struct tide_pushdown_stats *stats;
 
+        if (use->stats_numbers[expr->id] == 0)
+            err = stats_add(a->eval, use, expr);
         if (err != TIDE_OK)
             return err;
-        stats = &eval->pushdowns[eval->pushdown_numbers[wanted->expr->id] - 1];
+        stats = &use->stats[use->stats_numbers[expr->id] - 1];
         stats->samples += wanted->stats.samples;
         stats->bytes += wanted->stats.bytes;
         /* Unsigned, because another process may send anything. */
         stats->eval_ns = (int64_t)((uint64_t)stats->eval_ns + (uint64_t)wanted->stats.eval_ns);
     }
-    return TIDE_OK;
+    return err;
 }
 
-enum tide_err tide__pushdown_plan(struct tide__eval *eval)
+/* ---- Exchanges ---- */
+
+static void exchange_deinit(struct exchange *a)
 {
-    const size_t count = eval->query.node_count;
-
-    eval->plan = tide__eval_alloc(eval, count * sizeof(*eval->plan));
-    if (eval->plan == NULL)
-        return tide__eval_no_memory(eval);
-    tide__plan_query(eval, eval->plan);
-    if (!eval->wants_sample_stats)
-        return TIDE_OK;
-    eval->pushdowns = tide__eval_alloc(eval, count * sizeof(*eval->pushdowns));
-    eval->pushdown_numbers = tide__eval_alloc(eval, count * sizeof(*eval->pushdown_numbers));
-    if (eval->pushdowns == NULL || eval->pushdown_numbers == NULL)
-        return tide__eval_no_memory(eval);
-    memset(eval->pushdown_numbers, 0, count * sizeof(*eval->pushdown_numbers));
-    return TIDE_OK;
-}
-
-/* Chooses another way to evaluate the targets after a failure, if there is one. */
-static void change_state(const struct exchange *a, enum tide_err err)
-{
-    struct tide__eval *eval = a->eval;
-    struct tide__pushdown_state *use = &eval->pushdown_state;
-
-    if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE) {
-        eval->plan = NULL; /* This process reads the series itself. */
-        use->is_unsupported = err == TIDE_ERR_UNSUPPORTED;
-        use->has_changed = true;
-    } else if (a->has_subqueries && tide__is_memory_limit(eval, err)) {
-        use->defers_subqueries = use->must_defer_subqueries = use->has_changed = true;
+    for (size_t i = 0; i < a->count; i++) {
+        tide__partial_free(a->wanted[i].partial);
+        tide__matrix_free(a->wanted[i].value);
     }
+    tide_mem_free(a->wanted);
+    tide_mem_free(a->targets);
 }
 
-/* Evaluates the targets in an expression. With a broadcast, the expression is the only target. */
-static enum tide_err push_down(struct tide__eval *eval, const struct tide_expr *expr,
-                               struct tide_slice broadcast)
+/* Requests the targets in a node, and keeps their values. With a broadcast, the node is the only
+ * target. */
+static enum tide_err exchange_run(struct exchange *a, struct tide__node *node,
+                                  struct tide_slice broadcast)
 {
-    struct exchange a = {.eval = eval, .plan = eval->plan};
-    enum tide_err err = tide__interval_check_steps(eval);
+    enum tide_err err = tide__interval_check_steps(a->eval);
 
     if (err == TIDE_OK)
-        err = broadcast.len > 0 ? add_target(&a, expr, broadcast) : find_targets(&a, expr);
-    if (err == TIDE_OK && (a.count > 0 || eval->explains))
-        err = send_request(&a);
-    if (err == TIDE_OK && !eval->explains)
-        err = finish_values(&a);
-    for (size_t i = 0; err == TIDE_OK && !eval->explains && i < a.count; i++)
-        err = keep_value(eval, &a.wanted[i]);
-    if (err == TIDE_OK && eval->wants_sample_stats && a.count > 0)
-        err = keep_stats(&a);
-    if (err == TIDE_OK && !eval->explains)
-        tide_metric_add(&pushdowns_total, (int64_t)a.count);
-    for (size_t i = 0; i < a.count; i++) {
-        tide__partial_free(a.wanted[i].partial);
-        tide__matrix_free(a.wanted[i].value);
-    }
-    tide_mem_free(a.wanted);
-    tide_mem_free(a.targets);
-    if (err != TIDE_OK && !eval->explains)
-        change_state(&a, err);
+        err = broadcast.len > 0 ? add_target(a, node, broadcast) : find_targets(a, node);
+    if (err != TIDE_OK || a->count == 0)
+        return err;
+    err = send_request(a);
+    if (err == TIDE_OK)
+        err = finish_values(a);
+    for (size_t i = 0; err == TIDE_OK && i < a->count; i++)
+        err = keep_value(a->x, &a->wanted[i]);
+    if (err == TIDE_OK && a->eval->settings.wants_sample_stats)
+        err = keep_stats(a);
+    if (err == TIDE_OK)
+        tide_metric_add(&pushdowns_total, (int64_t)a->count);
     return err;
 }
 
-enum tide_err tide__pushdown_eval(struct tide__eval *eval, const struct tide_expr *expr)
+/* Chooses another way to get the values after a failure. Returns false if there is none. Each way
+ * is chosen at most once in a query. */
+static bool choose_other_way(const struct exchange *a, enum tide_err err)
 {
-    return push_down(eval, expr, (struct tide_slice){0});
+    struct tide__pushdown_use *use = a->x->pushdown;
+
+    if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE) {
+        use->is_given_up = true;
+        use->is_unsupported = err == TIDE_ERR_UNSUPPORTED;
+        return true;
+    }
+    if (!a->has_subqueries || !tide__is_memory_limit(a->eval, err))
+        return false;
+    use->defers_subqueries = use->must_defer_subqueries = true;
+    return true;
 }
 
-enum tide_err tide__pushdown_broadcast(struct tide__eval *eval, const struct tide_expr *expr)
+/* Does the same as exchange_run(), until it succeeds or pushdown is given up. */
+static enum tide_err push_down(struct tide__execution *x, struct tide__node *node,
+                               struct tide_slice broadcast)
+{
+    struct tide__interval *interval = x->eval->splitting.interval;
+    const uint32_t load = interval == NULL ? 0 : atomic_load(&interval->load);
+    struct tide__savepoint *savepoint = tide__savepoint_new(x);
+    enum tide_err err = savepoint == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    while (err == TIDE_OK && !x->pushdown->is_given_up) {
+        struct exchange a = {.x = x, .eval = x->eval};
+
+        tide__savepoint_take(savepoint, x);
+        err = exchange_run(&a, node, broadcast);
+        exchange_deinit(&a);
+        if (err == TIDE_OK || !choose_other_way(&a, err))
+            break;
+        tide__savepoint_roll_back(savepoint, x);
+        if (interval != NULL) { /* Its length was not the problem. */
+            atomic_store(&interval->load, load);
+            atomic_store(&interval->is_too_long, false);
+        }
+        err = TIDE_OK;
+    }
+    tide_mem_free(savepoint);
+    return err;
+}
+
+enum tide_err tide__pushdown_explain(struct tide__execution *x, struct tide__node *root)
+{
+    struct exchange a = {.x = x, .eval = x->eval};
+    enum tide_err err = find_targets(&a, root);
+
+    if (err == TIDE_OK)
+        err = send_request(&a);
+    exchange_deinit(&a);
+    return err;
+}
+
+/* ---- The operators ---- */
+
+enum tide_err tide__exchange_evaluate(struct tide__execution *x, struct tide__node *node,
+                                      struct tide__matrix **out)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (!node->is_nested || x->pushdown->must_defer_subqueries || x->eval->splitting.depth > 0)
+        err = push_down(x, node->inputs[0], (struct tide_slice){0});
+    return err == TIDE_OK ? tide__evaluate(x, node->inputs[0], out) : err;
+}
+
+enum tide_err tide__remote_evaluate(struct tide__execution *x, struct tide__node *node,
+                                    struct tide__matrix **out)
+{
+    *out = tide__kept_matrix(x, node);
+    return *out != NULL ? TIDE_OK : tide__evaluate(x, node->inputs[0], out);
+}
+
+enum tide_err tide__remote_open(struct tide__execution *x, struct tide__node *node,
+                                struct tide__stream **out)
+{
+    *out = NULL;
+    return tide__kept_matrix(x, node) != NULL ? TIDE_OK : tide__open(x, node->inputs[0], out);
+}
+
+/* Requests the aggregation with the values of its lookup sides. If these are too large, it requests
+ * the remote nodes below instead. */
+static enum tide_err broadcast(struct tide__execution *x, struct tide__node *node)
 {
     struct tide_buf values = {0};
-    enum tide_err err;
+    enum tide_err err = tide__broadcast_write(x, node, &values);
 
-    if (eval->plan == NULL || !broadcasts(eval, expr) || tide__eval_kept(eval, expr) != NULL)
-        return TIDE_OK;
-    err = tide__broadcast_write(eval, expr, &values);
-    if (err == TIDE_OK && eval->plan != NULL) /* A subquery may have given up pushdown. */
-        err = push_down(eval, values.len > 0 ? expr : expr->u.aggregation.expr,
-                        tide_buf_view(&values));
+    if (err == TIDE_OK)
+        err = push_down(x, values.len > 0 ? node : node->inputs[0], tide_buf_view(&values));
     tide_buf_deinit(&values);
     return err;
+}
+
+enum tide_err tide__broadcast_evaluate(struct tide__execution *x, struct tide__node *node,
+                                       struct tide__matrix **out)
+{
+    enum tide_err err = TIDE_OK;
+
+    node->is_declined = !broadcasts(x->eval);
+    if (!node->is_declined && !x->pushdown->is_given_up && tide__kept_matrix(x, node) == NULL)
+        err = broadcast(x, node);
+    return err == TIDE_OK ? tide__remote_evaluate(x, node, out) : err;
 }

@@ -2,12 +2,6 @@
 
 #include "tide/base/number.h"
 
-/* A new layout or a changed meaning of states gets a new version. */
-#define VERSION 3u
-/* The request of an optimized query, whose targets have more fields. */
-#define VERSION_OPTIMIZED 4u
-/* Several requests of the other versions. */
-#define VERSION_BATCH 5u
 /* Flags of a request. */
 #define INSTANT 1u
 #define NO_CACHE 2u
@@ -31,12 +25,22 @@ static void write_join_inputs(const struct tide__pushdown_target *target, struct
     tide_buf_bytes(out, target->broadcast);
 }
 
+static void write_options(const struct tide__plan_options *options, struct tide_buf *out)
+{
+    tide_buf_uvarint(out, options->disabled_passes);
+    tide_buf_uvarint(out, options->refuted_count);
+    for (size_t i = 0; i < options->refuted_count; i++)
+        tide_buf_u32(out, options->refuted[i]);
+}
+
 void tide__pushdown_request_write(const struct tide__pushdown_request *request,
                                   struct tide_buf *out)
 {
     const struct tide_engine_params *params = &request->params;
 
-    tide_buf_byte(out, request->is_optimized ? VERSION_OPTIMIZED : VERSION);
+    tide_buf_byte(out, (uint8_t)request->version);
+    if (request->version == TIDE__PUSHDOWN_OPTIONS)
+        write_options(&request->options, out);
     tide_buf_bytes(out, params->expr);
     tide_buf_byte(out,
                   (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
@@ -60,7 +64,7 @@ void tide__pushdown_request_write(const struct tide__pushdown_request *request,
         tide_buf_varint(out, request->targets[i].start_ms);
         tide_buf_varint(out, request->targets[i].step_ms);
         tide_buf_uvarint(out, request->targets[i].step_count);
-        if (request->is_optimized)
+        if (request->version != TIDE__PUSHDOWN_AS_WRITTEN)
             write_join_inputs(&request->targets[i], out);
     }
 }
@@ -74,6 +78,22 @@ static int64_t get_ms(struct tide_reader *r, int64_t min_ms)
         return ms;
     tide_get_fail(r);
     return min_ms;
+}
+
+static void get_options(struct tide_reader *r, enum tide__pushdown_version version,
+                        struct tide__plan_options *out)
+{
+    if (version == TIDE__PUSHDOWN_AS_WRITTEN) {
+        out->disabled_passes = TIDE_PASSES_OPTIMIZER;
+    } else if (version == TIDE__PUSHDOWN_OLD_RULES) {
+        out->has_old_rules = true;
+    } else {
+        /* A pass that only a later version knows is not run here anyway. */
+        out->disabled_passes = (unsigned)tide_get_uvarint_max(r, UINT32_MAX);
+        out->refuted_count = (size_t)tide_get_uvarint_max(r, TIDE__REFUTED_MAX);
+        for (size_t i = 0; i < out->refuted_count && !r->failed; i++)
+            out->refuted[i] = tide_get_u32(r);
+    }
 }
 
 static void get_target(struct tide_reader *r, struct tide__pushdown_target *out)
@@ -120,9 +140,11 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
     enum tide_err err = TIDE_OK;
 
     *out = (struct tide__pushdown_request){0};
-    if (version < VERSION || version > VERSION_OPTIMIZED)
+    if (version != TIDE__PUSHDOWN_AS_WRITTEN && version != TIDE__PUSHDOWN_OLD_RULES &&
+        version != TIDE__PUSHDOWN_OPTIONS)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
-    out->is_optimized = version == VERSION_OPTIMIZED;
+    out->version = (enum tide__pushdown_version)version;
+    get_options(&r, out->version, &out->options);
     params->expr = tide_get_bytes(&r);
     flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES |
                                   USE_START_TIMESTAMPS | MAY_SPLIT);
@@ -148,7 +170,7 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < out->count; i++) {
         get_target(&r, &out->targets[i]);
-        if (out->is_optimized)
+        if (version != TIDE__PUSHDOWN_AS_WRITTEN)
             err = get_join_inputs(&r, arena, &filters_left, &out->targets[i]);
     }
     return err == TIDE_OK ? tide_get_end(&r) : err;
@@ -159,7 +181,7 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
 void tide__pushdown_batch_write(const struct tide_slice *requests, size_t count,
                                 struct tide_buf *out)
 {
-    tide_buf_byte(out, VERSION_BATCH);
+    tide_buf_byte(out, TIDE__PUSHDOWN_BATCH);
     tide_buf_uvarint(out, count);
     for (size_t i = 0; i < count; i++)
         tide_buf_bytes(out, requests[i]);
@@ -172,7 +194,7 @@ enum tide_err tide__pushdown_batch_read(struct tide_slice bytes,
     struct tide_reader r = tide_reader(bytes);
 
     *count = 0;
-    if (tide_get_byte(&r) != VERSION_BATCH)
+    if (tide_get_byte(&r) != TIDE__PUSHDOWN_BATCH)
         return TIDE_OK;
     *count = (size_t)tide_get_uvarint_max(&r, TIDE_PUSHDOWN_BATCH_MAX);
     for (size_t i = 0; i < *count && !r.failed; i++)

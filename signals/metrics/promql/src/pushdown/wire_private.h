@@ -2,7 +2,7 @@
 #ifndef TIDE_PROMQL_PUSHDOWN_WIRE_PRIVATE_H
 #define TIDE_PROMQL_PUSHDOWN_WIRE_PRIVATE_H
 
-#include "optimizer/optimizer_private.h"
+#include "plan/plan_private.h"
 
 #include "tide/promql/pushdown.h"
 
@@ -11,20 +11,30 @@
 
 /* A node of the query and the steps at which it is needed. */
 struct tide__pushdown_target {
-    struct tide_hash128 node; /* The hash of the subtree (struct tide__eval). */
+    struct tide_hash128 node; /* tide__node.hash. */
     int64_t start_ms;
     int64_t step_ms;
     uint64_t step_count;
-    /* The following need tide__pushdown_request.is_optimized. */
+    /* The following are not in requests of TIDE__PUSHDOWN_AS_WRITTEN. */
     const struct tide__matcher_list *filters; /* For the selector at the end of its lineage. */
     struct tide_slice broadcast;              /* See broadcast_private.h. Empty if there is none. */
 };
 
+/* The first byte of a request. A new layout or a changed meaning of states gets a new version. */
+enum tide__pushdown_version {
+    TIDE__PUSHDOWN_AS_WRITTEN = 3, /* The optimizer has not changed the plan. */
+    TIDE__PUSHDOWN_OLD_RULES = 4,  /* It has, with all rules of release 0.2.0. */
+    TIDE__PUSHDOWN_BATCH = 5,      /* Several requests of the other versions. */
+    TIDE__PUSHDOWN_OPTIONS = 6     /* It has the options of the planner. */
+};
+
 struct tide__pushdown_request {
+    enum tide__pushdown_version version;
+    /* Only TIDE__PUSHDOWN_OPTIONS sends these. For the others, reading sets what they stand for. */
+    struct tide__plan_options options;
     struct tide_engine_params params; /* The tenant is not sent. */
     int64_t subquery_step_ms;
     bool use_start_timestamps;
-    bool is_optimized; /* The targets are nodes of the optimized query. */
     /* tide_engine_options explains it. 0: the querier cannot split the steps into intervals. */
     uint64_t matrix_bytes_max;
     struct tide__pushdown_target *targets;
@@ -55,10 +65,11 @@ tide__pushdown_batch_read(struct tide_slice bytes,
 enum tide__pushdown_response {
     TIDE__PUSHDOWN_SUMMARY,  /* Counts of series and samples, and the annotations. */
     TIDE__PUSHDOWN_PIECE,    /* The number of a target, then a piece of its states. */
-    TIDE__PUSHDOWN_USAGE,    /* The counts of a node (sample_stats_private.h). */
+    TIDE__PUSHDOWN_USAGE,    /* The counts of a node (stats_private.h). */
     TIDE__PUSHDOWN_COST,     /* The number of a target, samples read, and nanoseconds. */
-    TIDE__PUSHDOWN_NODES,    /* The costs of all nodes (node_stats_private.h). */
-    TIDE__PUSHDOWN_TOO_LONG, /* The steps must be split: the load of tide__interval_too_long(). */
+    TIDE__PUSHDOWN_NODES,    /* The costs of all nodes (stats_private.h). */
+    TIDE__PUSHDOWN_TOO_LONG, /* The steps must be split: the load of the interval, or 0. */
+    TIDE__PUSHDOWN_REFUTED,  /* A guard has failed: tide__guard_id(). */
     TIDE__PUSHDOWN_RESPONSES
 };
 

@@ -1,8 +1,8 @@
 /* Computes the rows of a stream in batches of series, on several threads. */
 #include "functions/range_eval_private.h"
+#include "functions/range_histograms_private.h"
 #include "range_windows_private.h"
-#include "stats/node_stats_private.h"
-#include "stats/sample_stats_private.h"
+#include "row_stats_private.h"
 #include "stream_histograms_private.h"
 
 #include "tide/base/assert.h"
@@ -36,7 +36,7 @@ struct window_slot {
 
 struct tide__stream_worker {
     struct tide_batch batch;
-    struct tide_query_memory memory; /* Owns the arena of the batch, and the tally. */
+    struct tide_query_memory memory; /* Owns the arena of the batch, and `stats`. */
     size_t read_end;                 /* Number of series in the batch that were read. */
     size_t read_from;                /* The first series of the last read. */
     size_t row_samples; /* Samples of each series in the last read. 0 before the first read. */
@@ -52,7 +52,6 @@ struct tide__stream_worker {
     const struct window_slot *recent; /* The entry that was used last, or NULL. */
     double *values;                   /* The values of one row. */
     uint64_t *present;
-    struct tide__sample_stats *tally; /* NULL: the query does not count. */
     struct tide__row_stats stats;
     /* Scratch memory for functions. */
     void *scratch;
@@ -86,7 +85,6 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
 
     if (worker == NULL)
         return NULL;
-    tide__row_stats_begin(&worker->stats, stream->eval);
     worker->memory.limits = worker->shared.limits = stream->eval->limits;
     worker->batch.arena = worker->memory.arena = tide_arena_new(0);
     worker->batch.keeps = true;
@@ -104,8 +102,7 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
     if (worker->batch.arena == NULL || worker->shared.arena == NULL ||
         worker->private.arena == NULL || worker->cache == NULL || worker->values == NULL ||
         worker->present == NULL ||
-        (stream->eval->wants_sample_stats &&
-         tide__tally_new(stream, &worker->memory, &worker->tally) != TIDE_OK)) {
+        tide__row_stats_begin(&worker->stats, stream, &worker->memory) != TIDE_OK) {
         worker_free(worker);
         return NULL;
     }
@@ -277,14 +274,6 @@ static enum tide_err scratch_for(struct tide__stream_worker *worker, size_t coun
 
 /* ---- Rows ---- */
 
-bool tide__is_counter_name(struct tide_slice name)
-{
-    return name.len == 0 || tide_slice_ends(name, TIDE_SLICE("_total")) ||
-           tide_slice_ends(name, TIDE_SLICE("_sum")) ||
-           tide_slice_ends(name, TIDE_SLICE("_count")) ||
-           tide_slice_ends(name, TIDE_SLICE("_bucket"));
-}
-
 static enum tide_err check_counter(struct tide__stream *stream, size_t i)
 {
     struct tide_slice name;
@@ -317,7 +306,7 @@ static bool sees_starts(const struct tide__stream *stream)
     switch (tide_call_properties(stream->call.expr)->reads) {
     case TIDE_READS_COUNTER:
     case TIDE_READS_RESETS:
-        return stream->eval->use_start_timestamps;
+        return stream->eval->settings.use_start_timestamps;
     default:
         return false;
     }
@@ -335,8 +324,8 @@ static enum tide_err row_begin(const struct tide__batch_run *run, const struct s
     row->first = (*windows)->first_step;
     row->count = (*windows)->step_count;
     memset(worker->present, 0, (*windows)->word_count * sizeof(*worker->present));
-    if (worker->tally != NULL)
-        tide__tally_windows(worker->tally, *windows, s->samples.histograms);
+    if (worker->stats.loaded != NULL && run->stream->kind == TIDE__STREAM_RANGE)
+        tide__row_stats_windows(&worker->stats, *windows, s->samples.histograms);
     return TIDE_OK;
 }
 
@@ -603,10 +592,12 @@ static void map_floats(const struct tide__row_op *op, size_t word_count, double 
 /* Counts the points of a row after its samples were used (i = 0), or after operation i - 1. */
 static void tally(const struct tide__batch_run *run, size_t i, const struct tide__segment *row)
 {
-    if (run->worker->tally == NULL)
-        return;
-    tide__row_stats_row(&run->worker->stats, i, row->present, tide__word_count(row->count));
-    tide__tally_points(&run->worker->tally[i], row);
+    struct tide__row_stats *stats = &run->worker->stats;
+
+    if (stats->counts_nodes)
+        tide__row_stats_row(stats, i, row);
+    if (stats->loaded != NULL && i == 0 && run->stream->kind != TIDE__STREAM_RANGE)
+        tide__row_stats_points(stats, row);
 }
 
 static void apply_to_floats(struct tide__eval *eval, const struct tide__row_op *op, size_t count,
@@ -675,7 +666,7 @@ enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, struct tid
     struct tide__stream_worker *worker = run->worker;
     enum tide_err err = TIDE_OK;
 
-    if (worker->tally != NULL)
+    if (worker->stats.counts_nodes)
         tide__row_stats_time(&worker->stats, stream->op_count + 1);
     tide_arena_reset(worker->private.arena);
     if (stream->kind == TIDE__STREAM_ROWS) {
@@ -824,8 +815,6 @@ static bool job_run(void *context, size_t slot)
         if (err != TIDE_OK && job->err == TIDE_OK)
             job->err = err;
     }
-    if (worker != NULL && worker->tally != NULL)
-        tide__tally_merge(job->stream, worker->tally);
     if (worker != NULL)
         tide__row_stats_end(&worker->stats, job->stream, job->consumer);
     (void)pthread_mutex_unlock(&job->lock);
@@ -845,9 +834,8 @@ enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
         .threads =
             batches < stream->eval->slot_count ? (unsigned)batches : stream->eval->slot_count,
     };
-    enum tide_err err = tide__sample_stats_begin(stream);
+    enum tide_err err = tide__stream_stats_begin(stream);
 
-    tide__row_stats_mark(stream);
     if (err != TIDE_OK || batches == 0)
         return err;
     (void)pthread_mutex_init(&job.lock, NULL);

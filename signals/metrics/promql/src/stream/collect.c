@@ -1,6 +1,7 @@
 /* Collects the rows of a stream in a matrix. */
-#include "split_by_interval_private.h"
 #include "stream_private.h"
+
+#include "context/interval_private.h"
 
 /* Rows get their memory in blocks of at most this size, unless one row needs more. */
 #define BLOCK_BYTES ((size_t)1 << 20)

@@ -1,10 +1,9 @@
-/* Decides whether a selector can use downsampled data instead of raw samples, and which aggregates
- * the enclosing function needs.
- * If the windows are aligned to the downsampling intervals, the result is the same as with raw
- * samples. Otherwise a window is off by less than one interval at each end. That is accepted only
- * if the window is much longer than the resolution.
- * Where no raw samples are left, the source estimates those that the windows need, so nothing else
- * in the engine knows the resolution: docs/design/downsampling.md. */
+/* Decides which downsampled data suits the steps of a scan, up to the resolution that its plan
+ * allows (passes/reads.c), and which aggregates the enclosing function needs. If the windows are
+ * aligned to the downsampling intervals, the result is the same as with raw samples. Otherwise a
+ * window is off by less than one interval at each end. That is accepted only if the window is much
+ * longer than the resolution. Where no raw samples are left, the source estimates those that the
+ * windows need, so nothing else in the engine knows the resolution: docs/design/downsampling.md. */
 #include "stream_private.h"
 
 /* Minimum number of downsampling intervals in a window that is not aligned with them. */
@@ -16,9 +15,6 @@
 struct need {
     unsigned aggregates;
     enum tide_downsample_need samples;
-    /* Downsampled data gives the same result as raw samples. If false, it is used only where no raw
-     * samples are left. */
-    bool answered;
 };
 
 static struct need need_of(const struct tide__stream *stream)
@@ -29,37 +25,37 @@ static struct need need_of(const struct tide__stream *stream)
     const struct tide_fn_properties *function;
 
     if (stream->kind != TIDE__STREAM_RANGE && stream->smoothed)
-        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_SLOPES, false};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_SLOPES};
     if (stream->kind != TIDE__STREAM_RANGE)
-        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_ENDS, true};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_ENDS};
     function = tide_call_properties(stream->call.expr);
     switch (function->reads) {
     case TIDE_READS_COUNTER:
-        return (struct need){counter, TIDE_DOWNSAMPLE_NEEDS_GROWTH, !stream->extended};
+        return (struct need){counter, TIDE_DOWNSAMPLE_NEEDS_GROWTH};
     case TIDE_READS_DIFFERENCE:
-        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_GROWTH, !stream->extended};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_GROWTH};
     case TIDE_READS_ENDS:
     case TIDE_READS_END_TIMES:
-        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_ENDS, true};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_ENDS};
     case TIDE_READS_MIN:
-        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN), TIDE_DOWNSAMPLE_NEEDS_VALUES,
-                             true};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN),
+                             TIDE_DOWNSAMPLE_NEEDS_VALUES};
     case TIDE_READS_MAX:
-        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX), TIDE_DOWNSAMPLE_NEEDS_VALUES,
-                             true};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX),
+                             TIDE_DOWNSAMPLE_NEEDS_VALUES};
     case TIDE_READS_SUM:
     case TIDE_READS_COUNT:
-        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM), TIDE_DOWNSAMPLE_NEEDS_VALUES,
-                             true};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM),
+                             TIDE_DOWNSAMPLE_NEEDS_VALUES};
     case TIDE_READS_RESETS:
-        return (struct need){counter, TIDE_DOWNSAMPLE_NEEDS_SLOPES, false};
+        return (struct need){counter, TIDE_DOWNSAMPLE_NEEDS_SLOPES};
     case TIDE_READS_SAMPLES:
         /* A function that counts changes would count each interpolated sample. */
         if (function->trend != TIDE_TREND_COUNTS)
-            return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_SLOPES, false};
-        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_VALUES, false};
+            return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_SLOPES};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_VALUES};
     default:
-        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_VALUES, false};
+        return (struct need){edges, TIDE_DOWNSAMPLE_NEEDS_VALUES};
     }
 }
 
@@ -97,7 +93,7 @@ struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *s
             may = stream->range_ms / resolution_ms >= ROWS_MIN_INTERPOLATED;
         else
             may = aligned || stream->range_ms / resolution_ms >= ROWS_MIN;
-        if (may && need.answered && resolution_ms <= stream->eval->resolution_max_ms)
+        if (may && resolution_ms <= stream->scan->resolution_max_ms)
             use.resolution_max_ms = resolution_ms;
     }
     return use;

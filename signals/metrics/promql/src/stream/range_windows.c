@@ -56,44 +56,17 @@ static void all_after(const int64_t *times_ms, size_t count, const int64_t *boun
     }
 }
 
-static enum tide_window_summary summary_for(enum tide_fn_reads reads, bool uses_starts)
-{
-    switch (reads) {
-    case TIDE_READS_COUNTER:
-        return uses_starts ? TIDE_WINDOW_RESETS_AND_STARTS : TIDE_WINDOW_RESETS;
-    case TIDE_READS_MIN:
-        return TIDE_WINDOW_MIN;
-    case TIDE_READS_MAX:
-        return TIDE_WINDOW_MAX;
-    case TIDE_READS_SUM:
-        return TIDE_WINDOW_SUM;
-    case TIDE_READS_COUNT:
-    case TIDE_READS_ENDS:
-    case TIDE_READS_END_TIMES:
-    case TIDE_READS_DIFFERENCE:
-        return TIDE_WINDOW_COUNT;
-    default:
-        return TIDE_WINDOW_SAMPLES;
-    }
-}
-
 void tide__edges_set(struct tide__stream *stream)
 {
     const bool is_range = stream->kind == TIDE__STREAM_RANGE;
-    const enum tide_window_summary summary =
-        is_range ? summary_for(tide_call_properties(stream->call.expr)->reads,
-                               stream->eval->use_start_timestamps)
-                 : TIDE_WINDOW_SAMPLES;
 
     stream->edges = (struct tide_window_edges){.count = 0};
-    /* Statistics count the samples of each window, and these modifiers look beyond it. */
-    if (stream->eval->wants_sample_stats || stream->extended ||
-        stream->kind == TIDE__STREAM_START || (is_range && summary == TIDE_WINDOW_SAMPLES))
+    if (!stream->scan->uses_summaries)
         return;
     stream->edges = (struct tide_window_edges){.end_ms = stream->end_ms,
                                                .start_ms = is_range ? stream->start_ms : NULL,
                                                .count = stream->grid->step_count,
-                                               .summary = summary,
+                                               .summary = stream->scan->summary,
                                                .omits_buckets = stream->finds_resets};
 }
 
@@ -171,7 +144,7 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
         .end_ms = stream->end_ms + own.first,
         .step_ms = stream->grid->times_ms + own.first,
         .range_ms = stream->range_ms,
-        .lookback_ms = stream->eval->lookback_ms,
+        .lookback_ms = stream->eval->settings.lookback_ms,
         .present1 = present,
         .present2 = present + words,
     };

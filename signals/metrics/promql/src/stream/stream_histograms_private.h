@@ -8,7 +8,7 @@
 /* How tide__mixed_samples() prepares samples. */
 struct tide__mixed_options {
     bool drop_stale;
-    bool finds_resets; /* See struct tide__eval. */
+    bool finds_resets; /* See struct tide__scan. */
 };
 
 /* Prepares the samples of a series. *dropped is set if staleness markers were removed. The reset
@@ -30,16 +30,8 @@ bool tide__pick_smoothed_mixed(struct tide__eval *eval, struct tide_promql_range
 bool tide__row_op_mixed(struct tide__eval *eval, const struct tide__row_op *op,
                         struct tide_arena *arena, size_t step_count, double *values,
                         uint64_t *present, const struct tide_histogram *const **histograms);
-static inline bool tide__is_trim(enum tide_binary_op op)
-{
-    return op == TIDE_OP_TRIM_UPPER || op == TIDE_OP_TRIM_LOWER;
-}
 /* Removes all floats, which cannot be trimmed, and adds an info. */
 void tide__trim_floats(struct tide__eval *eval, const struct tide__row_op *op, size_t word_count,
                        uint64_t *present);
-
-/* Runs the range function on the float samples only. Adds an info if a window also has histograms.
- * Returns false if there is no memory. */
-bool tide__range_floats(const struct tide__function *function, const struct tide__range_args *args);
 
 #endif

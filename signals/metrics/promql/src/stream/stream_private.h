@@ -5,12 +5,38 @@
 #ifndef TIDE_PROMQL_STREAM_STREAM_PRIVATE_H
 #define TIDE_PROMQL_STREAM_STREAM_PRIVATE_H
 
-#include "eval_private.h"
+#include "binary/binary_private.h"
+#include "functions/functions_private.h"
+#include "plan/plan_private.h"
 
 /* Maximum number of series in a batch. */
 #define TIDE__BATCH_SERIES_MAX 256
 /* Maximum number of operations that a stream can apply to its rows. */
 #define TIDE__STREAM_OPS_MAX 8
+
+/* Series that were selected from the source. They are kept until the query ends, because label sets
+ * borrow from them. */
+struct tide__set_entry {
+    struct tide_hash128 key; /* Hash of the selector. */
+    int64_t mint_ms;
+    int64_t maxt_ms;
+    struct tide_downsample_hints downsample;
+    unsigned too_coarse; /* See struct tide_downsample_hints. */
+    struct tide_series_set *set;
+    struct tide__set_entry *next;
+};
+
+/* The source of a query, and what the query has selected from it. */
+struct tide__storage {
+    struct tide__eval *eval;
+    const struct tide_source *source;
+    struct tide__set_entry *sets; /* The newest first. */
+    uint32_t refuted_guard;       /* tide__guard_id() of a guard that has failed, or 0. */
+    /* Downsampled data may have been read in place of raw samples. Where it is used depends on the
+     * steps that are evaluated together, so the result must not be cached. */
+    bool reads_downsampled;
+    atomic_bool is_incomplete; /* Some series could not be read, so no result is kept. Relaxed. */
+};
 
 /* An operation on single elements: a function's `map`, a binary operator with a scalar, or the
  * unary minus. */
@@ -45,6 +71,7 @@ struct tide__stream {
 
     /* The source of the samples: selected series, or the rows of a subquery. For TIDE__STREAM_ROWS
      * any matrix. */
+    const struct tide__scan *scan;
     struct tide_series_set *set;
     struct tide__matrix *rows;
     bool owns_rows;
@@ -59,7 +86,7 @@ struct tide__stream {
     struct tide_window_edges edges; /* The samples that are needed. If count is 0, all are. */
     bool smoothed;                  /* INSTANT: interpolate between samples. */
     bool extended;                  /* The selector is `anchored` or `smoothed`. */
-    bool finds_resets;              /* See finds_resets in struct tide__eval. */
+    bool finds_resets;              /* See struct tide__scan. */
     bool is_summed;   /* The rows go only into an aggregation, which drops empty buckets. */
     bool floats_only; /* Used for info series: a histogram is an error. */
     const struct tide__function *function;
@@ -75,65 +102,64 @@ struct tide__stream {
     struct tide__row_op ops[TIDE__STREAM_OPS_MAX];
     size_t op_count;
 
-    /* The node that reads the samples: a selector, or the call of a range function. NULL for
+    /* The node that reads the samples: a scan, or a function over windows. NULL for
      * TIDE__STREAM_ROWS. */
-    const struct tide_expr *expr;
-    /* The counts of this node and of the operations; NULL for those that are not counted. */
-    struct tide__sample_stats *sample_stats[TIDE__STREAM_OPS_MAX + 1];
+    const struct tide__node *node;
+    struct tide__sample_stats *sample_stats; /* Its counts. NULL: it is not counted. */
 };
 
 /* The memory that one thread needs to compute rows. */
 struct tide__stream_worker;
 
-/* Opens a stream for an expression. *out is NULL if the expression cannot be a stream. */
-TIDE_CHECK_RESULT enum tide_err
-tide__stream_open(struct tide__eval *eval, const struct tide_expr *expr, struct tide__stream **out);
-/* Opens a stream for the operand of an operation on single elements: of its samples, or of its
- * value if that is kept or cannot be a stream. The stream has room for one more operation. */
-TIDE_CHECK_RESULT enum tide_err tide__stream_operand(struct tide__eval *eval,
-                                                     const struct tide_expr *expr,
-                                                     struct tide__stream **out);
+/* ---- open.c. The errors are those of tide__select(). ---- */
+
+/* Opens a stream of the last samples of a scan, or of their times. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_scan(struct tide__storage *storage,
+                                                  const struct tide__node *scan,
+                                                  enum tide__stream_kind kind,
+                                                  struct tide__stream **out);
 /* Makes a stream of a matrix. Takes ownership of m, even on an error. */
 TIDE_CHECK_RESULT enum tide_err tide__stream_of(struct tide__eval *eval, struct tide__matrix *m,
                                                 struct tide__stream **out);
-/* Returns for each step the time of the current sample of info series. The selector need not be
- * part of the query. Errors: TIDE_ERR_EXECUTION if the sample is a histogram; as tide__select() and
- * tide__read(). */
-TIDE_CHECK_RESULT enum tide_err tide__stream_times(struct tide__eval *eval,
-                                                   const struct tide_expr *selector,
-                                                   struct tide__matrix **out);
-/* Opens a stream that applies `function` to the range vector argument of a call. */
-TIDE_CHECK_RESULT enum tide_err tide__stream_range(struct tide__eval *eval,
-                                                   const struct tide_expr *call,
-                                                   const struct tide__function *function,
-                                                   struct tide__stream **out);
-/* Selects the series that match a selector and have samples in [mint_ms, maxt_ms]. The query owns
- * them. */
-TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr,
-                                             int64_t mint_ms, int64_t maxt_ms,
+/* Begins a stream that applies `function` to windows. Set its `call`, and then give it its samples
+ * with one of the next two functions. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_of_function(struct tide__eval *eval,
+                                                         const struct tide__node *node,
+                                                         const struct tide__function *function,
+                                                         struct tide__stream **out);
+TIDE_CHECK_RESULT enum tide_err tide__stream_read_range(struct tide__stream *stream,
+                                                        struct tide__storage *storage,
+                                                        const struct tide__node *range);
+/* Takes ownership of `rows`, even on an error. They have the steps of `grid`. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_read_subquery(struct tide__stream *stream,
+                                                           const struct tide_subquery *subquery,
+                                                           const struct tide__grid *grid,
+                                                           struct tide__matrix *rows);
+/* Merges those rows of a matrix that become one if the stream removes their names. Closes the
+ * stream on an error. Errors: as tide__matrix_merge_named(). */
+TIDE_CHECK_RESULT enum tide_err tide__stream_merge_named(struct tide__stream **stream);
+/* Selects the series of a scan that have samples in [mint_ms, maxt_ms]. The storage owns them.
+ * Errors: those of tide_source.select; TIDE_ERR_EXECUTION if a guard fails. */
+TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__storage *storage,
+                                             const struct tide__node *scan, int64_t mint_ms,
+                                             int64_t maxt_ms,
                                              struct tide_downsample_hints downsample,
                                              struct tide_series_set **out);
+/* Frees the selections that are newer than `last`, which may be NULL. */
+void tide__storage_drop(struct tide__storage *storage, const struct tide__set_entry *last);
+/* guards.c. Checks the guards of a scan, and then selects its series with its dynamic filters.
+ * `select` has the matchers of the scan. Errors: as tide__select(), in `diag`. */
+TIDE_CHECK_RESULT enum tide_err tide__guarded_select(struct tide__storage *storage,
+                                                     const struct tide__node *scan,
+                                                     const struct tide_select *select,
+                                                     struct tide_series_set **out,
+                                                     struct tide_diag *diag);
 /* downsample_hints.c. Returns how a stream can use downsampled data. Its windows must be set. */
 struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *stream);
 /* Reads consecutive series. Adds a message if a limit is exceeded. */
 TIDE_CHECK_RESULT enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set,
                                            size_t first, size_t count, int64_t mint_ms,
                                            int64_t maxt_ms, struct tide_batch *batch);
-/* Applies `@` and offset to a time. The result is limited to ±TIDE_TIME_MS_MAX, so that a range and
- * the lookback can be added without overflow. */
-int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms);
-/* Evaluates the inner expression of a subquery at all its steps in (start_ms, end_ms]. *grid
- * receives the steps. If there are none, *grid is NULL and the matrix is empty. The matrix may be
- * sparse. */
-TIDE_CHECK_RESULT enum tide_err tide__subquery(struct tide__eval *eval,
-                                               const struct tide_expr *expr, int64_t start_ms,
-                                               int64_t end_ms, const struct tide__grid **grid,
-                                               struct tide__matrix **out);
-/* Makes the grid that tide__subquery() uses if the subquery is the argument of a function that is
- * evaluated on the current grid. *out is NULL if it has no steps. */
-TIDE_CHECK_RESULT enum tide_err tide__subquery_grid(struct tide__eval *eval,
-                                                    const struct tide_expr *expr,
-                                                    const struct tide__grid **out);
 void tide__stream_close(struct tide__stream *stream);
 /* Estimates how many samples each series has in the time range that is read. */
 size_t tide__stream_samples(const struct tide__stream *stream);
@@ -152,8 +178,6 @@ TIDE_CHECK_RESULT enum tide_err tide__stream_row(struct tide__batch_run *run, si
 /* Gets the metric name of series i. Errors: those of the set. */
 TIDE_CHECK_RESULT enum tide_err tide__stream_metric(const struct tide__stream *stream, size_t i,
                                                     struct tide_slice *out);
-/* Returns whether rate() accepts a metric name without an annotation. */
-bool tide__is_counter_name(struct tide_slice name);
 bool tide__stream_drops_name(const struct tide__stream *stream, size_t i);
 /* Get the labels of series i. They are in `arena`, in the slot's arena, or in the stream's
  * source. */

@@ -52,6 +52,34 @@ int64_t tide_engine_lookback_ms(const struct tide_engine *engine);
  * them. */
 struct tide_thread_pool *tide_engine_pool(const struct tide_engine *engine);
 
+/* The passes over the plan of a query. docs/promql.md describes them. Pushdown requests have their
+ * numbers, so a new one goes to the end. */
+enum tide_pass {
+    TIDE_PASS_MATCHER_PROPAGATION,
+    TIDE_PASS_DYNAMIC_FILTER,
+    TIDE_PASS_BROADCAST_JOIN,
+    TIDE_PASS_LABEL_FUNCTION_PUSHDOWN,
+    TIDE_PASS_COMMON_SUBEXPRESSION,
+    TIDE_PASS_SUMMARIES,
+    TIDE_PASS_DOWNSAMPLING,
+    TIDE_PASS_PUSHDOWN,
+    TIDE_PASS_RESULTS_CACHE,
+    TIDE_PASS_SPLIT_BY_INTERVAL,
+    TIDE_PASSES /* Their number. */
+};
+#define TIDE_PASS_BIT(pass) (1u << (pass))
+/* The passes that let ingesters evaluate more than they could as the query is written. */
+#define TIDE_PASSES_WIDER_PUSHDOWN                                                                 \
+    (TIDE_PASS_BIT(TIDE_PASS_BROADCAST_JOIN) | TIDE_PASS_BIT(TIDE_PASS_LABEL_FUNCTION_PUSHDOWN))
+/* The rules of the optimizer. */
+#define TIDE_PASSES_OPTIMIZER                                                                      \
+    (TIDE_PASS_BIT(TIDE_PASS_MATCHER_PROPAGATION) | TIDE_PASS_BIT(TIDE_PASS_DYNAMIC_FILTER) |      \
+     TIDE_PASSES_WIDER_PUSHDOWN)
+/* Returns a static text, such as "dynamic_filter". */
+const char *tide_pass_name(enum tide_pass pass);
+/* Finds a pass by that name. Returns false if there is none. */
+bool tide_pass_find(struct tide_slice name, enum tide_pass *out);
+
 struct tide_engine_params {
     struct tide_slice expr;
     struct tide_slice tenant;
@@ -68,8 +96,8 @@ struct tide_engine_params {
     unsigned threads_max;
     /* The query only explores the data: tide_engine_options.selects is not called. */
     bool is_exploratory;
-    bool no_cache;     /* Neither reads from nor writes to the results cache. */
-    bool no_optimizer; /* Evaluates the query as it is written. */
+    bool no_cache;            /* Neither reads from nor writes to the results cache. */
+    unsigned disabled_passes; /* TIDE_PASS_BIT() of each pass that is left out. */
     /* Computes the statistics that are marked below. The results cache is not used. */
     bool wants_sample_stats;
     /* Computes tide_engine_stats.nodes. Needs wants_sample_stats. */
@@ -104,21 +132,12 @@ static inline bool tide_result_has(const struct tide_result_series *series, size
     return series->present == NULL || ((series->present[i / 64] >> (i % 64)) & 1) != 0;
 }
 
-/* docs/promql.md describes the rules. */
-enum tide_optimizer_rule {
-    TIDE_OPTIMIZER_MATCHER_PROPAGATION,
-    TIDE_OPTIMIZER_DYNAMIC_FILTER,
-    TIDE_OPTIMIZER_BROADCAST_JOIN,
-    TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN,
-    TIDE_OPTIMIZER_COMMON_SUBEXPRESSION,
-    TIDE_OPTIMIZER_RULES /* Their number. */
-};
-/* Returns a static text, such as "dynamic_filter". */
-const char *tide_optimizer_rule_name(enum tide_optimizer_rule rule);
-
-/* The plan of a node of a query. */
+/* What the plan does with a node of the syntax tree. */
 struct tide_node_plan {
-    unsigned rules; /* Bit i is set if rule i of enum tide_optimizer_rule applies to the node. */
+    /* TIDE_PASS_BIT() of the rules of the optimizer that apply, and of common subexpressions. */
+    unsigned rules;
+    /* For a selector: the same with the matchers that the optimizer has added. */
+    const struct tide_selector *selector;
     /* Ingesters evaluate it, each for its own series. */
     bool is_pushed_down;
     /* Why it is not pushed down; NULL if it is, or if only a child node is the reason. */
@@ -130,8 +149,19 @@ struct tide_node_plan {
     uint64_t bytes; /* Memory of the samples (tide_samples_bytes()). */
 };
 
+/* A node of the plan. */
+struct tide_plan_operator {
+    const char *name;                  /* A static text, such as "scan". */
+    struct tide_slice detail;          /* Its parameters, for people. May be empty. */
+    const struct tide_node_plan *node; /* NULL if it is not in the syntax tree. */
+    uint32_t depth;  /* Its inputs follow it, and have a depth that is greater by one. */
+    unsigned passes; /* TIDE_PASS_BIT() of the passes that have made or changed it. */
+};
+
 struct tide_engine_plan {
-    const struct tide_expr *root;       /* With the matchers that the optimizer has added. */
+    const struct tide_plan_operator *operators; /* The root is the first. */
+    size_t operator_count;
+    const struct tide_expr *root;
     const struct tide_node_plan *nodes; /* By tide_expr.id. */
     uint64_t steps;
     uint64_t series, samples, bytes; /* Upper bounds for the members of tide_engine_stats. */
@@ -165,11 +195,10 @@ struct tide_engine_stats {
     uint64_t steps;
     int64_t prepare_ns; /* For parsing and checking the query. */
     int64_t eval_ns;
-    /* The following need tide_engine_params.wants_sample_stats. They are what Prometheus 3.5 shows
-     * as totalQueryableSamples, also by step, and as peakSamples. */
+    /* The following need tide_engine_params.wants_sample_stats. The first two are what
+     * Prometheus 3.5 shows as totalQueryableSamples, also by step. */
     uint64_t loaded;
-    const uint64_t *loaded_steps; /* `steps` entries. */
-    uint64_t loaded_peak;
+    const uint64_t *loaded_steps;                /* `steps` entries. */
     const struct tide_pushdown_stats *pushdowns; /* In the order of the query. */
     size_t pushdown_count;
     /* The following need tide_engine_params.wants_node_stats. */

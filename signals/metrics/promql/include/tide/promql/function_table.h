@@ -28,9 +28,9 @@
     X(ABS, abs, "v", 0, 'v', STABLE,                                                               \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, POINTWISE, NONE, MAP(abs))              \
     X(ABSENT, absent, "v", 0, 'v', STABLE,                                                         \
-      ABSENT, ARGUMENTS, NO_WINDOW, PLAIN, TOTALS, QUIET, ANY, NONE, NODE(absent))                 \
+      ABSENT, ARGUMENTS, NO_WINDOW, PLAIN, TOTALS, QUIET, ANY, NONE, OPERATOR)                     \
     X(ABSENT_OVER_TIME, absent_over_time, "m", 0, 'v', STABLE,                                     \
-      ABSENT, ARGUMENTS, ENDS, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(absent_over_time))         \
+      ABSENT, ARGUMENTS, ENDS, PLAIN, AS_RESULT, QUIET, ANY, NONE, OPERATOR)                       \
     X(ACOS, acos, "v", 0, 'v', STABLE,                                                             \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(acos))                   \
     X(ACOSH, acosh, "v", 0, 'v', STABLE,                                                           \
@@ -119,7 +119,7 @@
       EACH, ARGUMENTS, COUNTER, SMOOTHED, AS_RESULT, NAME, COUNTS, INCREASE,                       \
       SLIDING(increase, PREPARED(increase, increase)))                                             \
     X(INFO, info, "vv", 1, 'v', EXPERIMENTAL,                                                      \
-      JOINED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(info))                \
+      JOINED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, OPERATOR)                  \
     X(INTEGRAL, integral, "ms", 1, 'v', EXPERIMENTAL,                                              \
       EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, PARAMETER, ANY, NONE, RANGE(integral))           \
     X(IRATE, irate, "m", 0, 'v', STABLE,                                                           \
@@ -185,19 +185,23 @@
     X(SINH, sinh, "v", 0, 'v', STABLE,                                                             \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(sinh))                   \
     X(SORT, sort, "v", 0, 'v', STABLE,                                                             \
-      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE, NODE(sort))            \
+      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE, DISTINCT_MATRIX(sort)) \
     X(SORT_BY_LABEL, sort_by_label, "vt", -1, 'v', EXPERIMENTAL,                                   \
-      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(sort_by_label))       \
+      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE,                            \
+      DISTINCT_MATRIX(sort_by_label))                                                              \
     X(SORT_BY_LABEL_DESC, sort_by_label_desc, "vt", -1, 'v', EXPERIMENTAL,                         \
-      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(sort_by_label_desc))  \
+      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE,                            \
+      DISTINCT_MATRIX(sort_by_label_desc))                                                         \
     X(SORT_DESC, sort_desc, "v", 0, 'v', STABLE,                                                   \
-      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE, NODE(sort_desc))       \
+      SORTED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, NONE,                        \
+      DISTINCT_MATRIX(sort_desc))                                                                  \
     X(SQRT, sqrt, "v", 0, 'v', STABLE,                                                             \
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(sqrt))                   \
     X(START, start, "", 0, 's', EXPERIMENTAL,                                                      \
       NO_INPUT, QUERY, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, SCALAR(start))               \
     X(START_TIMESTAMP, start_timestamp, "v", 0, 'v', EXPERIMENTAL,                                 \
-      EACH, ARGUMENTS, SAMPLE_START, PLAIN, TOTALS, QUIET, ANY, NONE, NODE(start_timestamp))       \
+      EACH, ARGUMENTS, SAMPLE_START, PLAIN, TOTALS, QUIET, ANY, NONE,                              \
+      DISTINCT_MATRIX(start_timestamp))                                                            \
     X(STDDEV_OVER_TIME, stddev_over_time, "m", 0, 'v', STABLE,                                     \
       EACH, ARGUMENTS, VALUES, PLAIN, AS_RESULT, QUIET, ANY, NONE, RANGE(stddev_over_time))        \
     X(STDVAR_OVER_TIME, stdvar_over_time, "m", 0, 'v', STABLE,                                     \
@@ -214,7 +218,7 @@
     X(TIME, time, "", 0, 's', STABLE,                                                              \
       NO_INPUT, STEP, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, SCALAR(time))                 \
     X(TIMESTAMP, timestamp, "v", 0, 'v', STABLE,                                                   \
-      EACH, STEP, SAMPLE_TIME, PLAIN, TOTALS, QUIET, ANY, NONE, NODE(timestamp))                   \
+      EACH, STEP, SAMPLE_TIME, PLAIN, TOTALS, QUIET, ANY, NONE, DISTINCT_MATRIX(timestamp))        \
     X(TS_OF_FIRST_OVER_TIME, ts_of_first_over_time, "m", 0, 'v', EXPERIMENTAL,                     \
       EACH, ARGUMENTS, END_TIMES, PLAIN, AS_RESULT, QUIET, ANY, NONE,                              \
       MIXED(ts_of_first_over_time, any))                                                           \
@@ -228,11 +232,11 @@
       EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE,                                \
       SLIDING(ts_of_min_over_time, RANGE(ts_of_min_over_time)))                                    \
     X(VECTOR, vector, "s", 0, 'v', STABLE,                                                         \
-      NO_INPUT, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(vector))            \
+      NO_INPUT, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, DISTINCT_MATRIX(vector)) \
     X(YEAR, year, "v", 1, 'v', STABLE,                                                             \
       EACH, STEP, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, MAP(year))                        \
     X(LOGQL, logql, "t", 0, 'v', STABLE,                                                           \
-      NO_INPUT, LOGS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, NODE(logql))
+      NO_INPUT, LOGS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, OPERATOR)
 /* clang-format on */
 
 #endif
