@@ -1,0 +1,1 @@
+tide_library(predicate DEPS base)
