@@ -1,1 +1,1 @@
-tide_library(tracemodel DEPS base codec labels signal tenant)
+tide_library(tracemodel DEPS base codec labels predicate signal tenant)

@@ -20,17 +20,16 @@ static enum tide_err batch_read(struct tide_traces_decoder *decoder)
 }
 
 /* Queries read chunks that were not checked, and other parts of them than the check does. */
-static void chunk_read(struct tide_traces_chunk chunk, const struct tide_attribute_test *test)
+static void chunk_read(struct tide_traces_chunk chunk, const struct tide_predicate *leaf)
 {
-    const struct tide_span_condition condition = {.attributes = test, .attribute_count = 1};
     struct tide_traces_decoder *decoder = tide_traces_decoder_new();
     struct tide_trace trace;
     bool any;
     enum tide_err err = tide_traces_decoder_open(decoder, chunk, NULL);
 
-    tide_traces_decoder_set_keys(decoder, &test->key, 1);
+    tide_traces_decoder_set_keys(decoder, &leaf->name, 1);
     if (err == TIDE_OK)
-        err = tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL);
+        err = tide_traces_decoder_match(decoder, leaf, true, NULL, &any, NULL);
     if (err == TIDE_OK)
         err = batch_read(decoder);
     if (err == TIDE_OK)
@@ -44,16 +43,14 @@ static void chunk_read(struct tide_traces_chunk chunk, const struct tide_attribu
 
 static enum tide_err chunk_search(void *context, const struct tide_traces_chunk_info *chunk)
 {
-    const struct tide_attribute_test attribute = {
-        .key = TIDE_SLICE("db"), .has_range = true, .max = 1};
-    const struct tide_span_condition condition = {
-        .service = TIDE_SLICE("api"), .attributes = &attribute, .attribute_count = 1};
+    const struct tide_predicate condition = {TIDE_PREDICATE_RANGE, TIDE_SPAN_FIELD_ATTRIBUTE,
+                                             TIDE_SLICE("db"), .max = 1};
     struct tide_traces_chunk_pages pages = {.table = NULL};
     bool may_match;
     const enum tide_err err = tide_traces_chunk_load(context, chunk, true, &pages);
 
     if (err == TIDE_OK)
-        chunk_read(pages.chunk, &attribute);
+        chunk_read(pages.chunk, &condition);
     tide_traces_chunk_release(&pages);
     /* The check reads only those pages of a filter that have items of the chunk. */
     if (tide_traces_chunk_may_match(context, chunk, &condition, &may_match) != TIDE_OK)

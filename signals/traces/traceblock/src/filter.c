@@ -10,6 +10,8 @@
 enum { HASH_SERVICE = 1, HASH_NAME, HASH_KEY, HASH_KEY_OF_OTHER_TYPE };
 
 #define BITS_PER_VALUE 4u
+/* Looking up a larger set costs as much as searching the chunk. */
+#define LOOKED_UP_TEXTS_MAX 64u
 /* A chunk has ranges for so many keys, which bounds their share of its size. */
 #define RANGES_MAX 64u
 /* Longer arrays, such as embeddings, would fill the filter with elements that nobody searches. */
@@ -219,7 +221,7 @@ static bool may_have(struct test *t, uint64_t hash)
     return found;
 }
 
-static bool may_be_in_range(struct test *t, struct range wanted)
+static bool may_be_in_range(struct test *t, uint64_t key, const struct tide_predicate *leaf)
 {
     struct tide_cached_page *page = NULL;
     struct tide_reader ranges = {.failed = false};
@@ -232,54 +234,87 @@ static bool may_be_in_range(struct test *t, struct range wanted)
 
         tide_get_copy(&ranges, &range.min, sizeof(double));
         tide_get_copy(&ranges, &range.max, sizeof(double));
-        if (range.key == wanted.key)
-            overlaps = range.min <= wanted.max && range.max >= wanted.min;
+        if (range.key == key)
+            overlaps = tide_predicate_allows_range(leaf, range.min, range.max);
     }
     tide_page_unref(page);
     return overlaps && t->err == TIDE_OK;
 }
 
-static bool may_have_attribute(struct test *t, const struct tide_attribute_test *a)
+static bool can_look_up(const struct tide_predicate *leaf)
 {
-    const uint64_t key = tide_hash64(a->key, HASH_KEY);
-
-    if (!a->has_text && !a->has_range)
-        return may_have(t, key);
-    return (a->has_text && may_have(t, tide_hash64(a->text, key))) ||
-           (a->has_range && may_have(t, a->min == a->max ? number_hash(a->min, key) : key) &&
-            may_be_in_range(t, (struct range){key, a->min, a->max})) ||
-           may_have(t, tide_hash64(a->key, HASH_KEY_OF_OTHER_TYPE));
+    return leaf->op == TIDE_PREDICATE_IN && leaf->text_count <= LOOKED_UP_TEXTS_MAX;
 }
 
-/* Attributes come first, because they exclude the most chunks. */
-static bool may_have_values(struct test *t, const struct tide_span_condition *condition)
+static bool may_have_text(struct test *t, const struct tide_predicate *leaf, uint64_t seed)
 {
-    bool found = false;
+    for (size_t i = 0; i < leaf->text_count; i++)
+        if (may_have(t, tide_hash64(leaf->texts[i], seed)))
+            return true;
+    return false;
+}
 
-    for (size_t i = 0; i < condition->attribute_count; i++) {
-        found = found || may_have_attribute(t, &condition->attributes[i]);
-        if (!found && !condition->attributes[i].or_next)
-            return false;
-        found = found && condition->attributes[i].or_next;
+static bool may_have_attribute(struct test *t, const struct tide_predicate *leaf)
+{
+    const uint64_t key = tide_hash64(leaf->name, HASH_KEY);
+    bool found;
+
+    if (can_look_up(leaf))
+        found = may_have_text(t, leaf, key);
+    else if (leaf->op == TIDE_PREDICATE_RANGE)
+        found = may_have(t, leaf->min == leaf->max ? number_hash(leaf->min, key) : key) &&
+                may_be_in_range(t, key, leaf);
+    else
+        return may_have(t, key);
+    return found || may_have(t, tide_hash64(leaf->name, HASH_KEY_OF_OTHER_TYPE));
+}
+
+static bool allows_status(const struct tide_predicate *leaf, enum tide_span_status status)
+{
+    return tide_span_leaf_test(leaf, &(struct tide_span){.status = (uint8_t)status}) !=
+           TIDE_TRUTH_NO;
+}
+
+/* Returns false if no span of the chunk satisfies a leaf. */
+static bool may_hold(struct test *t, const struct tide_predicate *leaf)
+{
+    const struct tide_traces_chunk_info *chunk = t->chunk;
+
+    switch (leaf->source) {
+    case TIDE_SPAN_FIELD_SERVICE:
+        return !can_look_up(leaf) || may_have_text(t, leaf, HASH_SERVICE);
+    case TIDE_SPAN_FIELD_NAME:
+        return !can_look_up(leaf) || may_have_text(t, leaf, HASH_NAME);
+    case TIDE_SPAN_FIELD_DURATION:
+        return chunk == NULL ||
+               tide_predicate_allows_range(leaf, 0, (double)chunk->duration_max_ns);
+    case TIDE_SPAN_FIELD_STATUS:
+        return chunk == NULL || chunk->has_error || allows_status(leaf, TIDE_SPAN_STATUS_UNSET) ||
+               allows_status(leaf, TIDE_SPAN_STATUS_OK);
+    default:
+        return !tide_span_leaf_is_attribute(leaf) || may_have_attribute(t, leaf);
     }
-    return (condition->name.len == 0 || may_have(t, tide_hash64(condition->name, HASH_NAME))) &&
-           (condition->service.len == 0 ||
-            may_have(t, tide_hash64(condition->service, HASH_SERVICE)));
+}
+
+static enum tide_truth leaf_test(void *test, const struct tide_predicate *leaf)
+{
+    return may_hold(test, leaf) ? TIDE_TRUTH_MAYBE : TIDE_TRUTH_NO;
 }
 
 bool tide_traces_filter_may_match(const struct tide_traces_filter *filter,
-                                  const struct tide_span_condition *condition)
+                                  const struct tide_predicate *condition)
 {
-    return may_have_values(&(struct test){NULL, NULL, filter, TIDE_OK}, condition);
+    struct test t = {NULL, NULL, filter, TIDE_OK};
+
+    return tide_predicate_test(condition, leaf_test, &t) != TIDE_TRUTH_NO;
 }
 
 enum tide_err tide_traces_chunk_may_match(const struct tide_block_index_reader *reader,
                                           const struct tide_traces_chunk_info *chunk,
-                                          const struct tide_span_condition *condition, bool *out)
+                                          const struct tide_predicate *condition, bool *out)
 {
     struct test t = {reader, chunk, NULL, TIDE_OK};
 
-    *out = condition->duration_min_ns <= chunk->duration_max_ns &&
-           (!condition->is_error || chunk->has_error) && may_have_values(&t, condition);
+    *out = tide_predicate_test(condition, leaf_test, &t) != TIDE_TRUTH_NO && t.err == TIDE_OK;
     return t.err;
 }

@@ -353,7 +353,7 @@ static void test_merge__stores_a_resource_once(void **state)
 struct search {
     struct tide_block_index_reader reader;
     struct tide_traces_decoder *decoder;
-    struct tide_span_condition condition;
+    const struct tide_predicate *condition;
     size_t skipped, read;
 };
 
@@ -363,14 +363,14 @@ static enum tide_err chunk_search(void *context, const struct tide_traces_chunk_
     struct tide_traces_chunk_pages pages = {.table = NULL};
     bool may_match, any;
 
-    assert_int_equal(tide_traces_chunk_may_match(&s->reader, chunk, &s->condition, &may_match),
+    assert_int_equal(tide_traces_chunk_may_match(&s->reader, chunk, s->condition, &may_match),
                      TIDE_OK);
     ++*(may_match ? &s->read : &s->skipped);
     if (may_match)
         return TIDE_OK;
     assert_int_equal(tide_traces_chunk_load(&s->reader, chunk, true, &pages), TIDE_OK);
     assert_int_equal(tide_traces_decoder_open(s->decoder, pages.chunk, NULL), TIDE_OK);
-    assert_int_equal(tide_traces_decoder_match(s->decoder, &s->condition, NULL, &any, NULL),
+    assert_int_equal(tide_traces_decoder_match(s->decoder, s->condition, false, NULL, &any, NULL),
                      TIDE_OK);
     assert_false(any);
     tide_traces_chunk_release(&pages);
@@ -381,7 +381,6 @@ static void test_may_match__skips_only_chunks_without_a_match(void **state)
 {
     struct search s = {.decoder = tide_traces_decoder_new()};
     struct tide_compaction compaction;
-    struct tide_attribute_test room[2];
     uint64_t seed = 5;
 
     (void)state;
@@ -395,7 +394,7 @@ static void test_may_match__skips_only_chunks_without_a_match(void **state)
     s.reader.block = test_block_open(&out.entries[0]);
     assert_true(tide_traces_block_chunk_count(s.reader.block) > 256);
     for (unsigned round = 0; round < 40; round++) {
-        s.condition = random_condition(&seed, room);
+        s.condition = random_condition(&model, &seed);
         assert_int_equal(tide_traces_block_chunks(&s.reader, chunk_search, &s), TIDE_OK);
     }
     assert_true(s.skipped > s.read && s.read > 100);
@@ -405,10 +404,9 @@ static void test_may_match__skips_only_chunks_without_a_match(void **state)
 
 static void test_chunk_load__reads_only_the_pages_that_are_decoded(void **state)
 {
-    const struct tide_attribute_test test = {.key = TIDE_SLICE("db"),
-                                             .substring = TIDE_SLICE("none"),
-                                             .ignored_places = ~(1u << TIDE_PLACE_SPAN)};
-    const struct tide_span_condition condition = {.attributes = &test, .attribute_count = 1};
+    const struct tide_slice text = TIDE_SLICE("none");
+    const struct tide_predicate condition = {TIDE_PREDICATE_CONTAINS, 1u << TIDE_PLACE_SPAN,
+                                             TIDE_SLICE("db"), .texts = &text, .text_count = 1};
     struct tide_traces_decoder *decoder = tide_traces_decoder_new();
     struct tide_block_index_reader reader = {NULL, NULL, NULL};
     struct tide_traces_chunk_pages pages = {.table = NULL};
@@ -423,7 +421,8 @@ static void test_chunk_load__reads_only_the_pages_that_are_decoded(void **state)
     assert_int_equal(tide_traces_block_chunk(&reader, 0, &chunk), TIDE_OK);
     assert_int_equal(tide_traces_chunk_load(&reader, &chunk, true, &pages), TIDE_OK);
     assert_int_equal(tide_traces_decoder_open(decoder, pages.chunk, NULL), TIDE_OK);
-    assert_int_equal(tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL), TIDE_OK);
+    assert_int_equal(tide_traces_decoder_match(decoder, &condition, false, NULL, &any, NULL),
+                     TIDE_OK);
     for (size_t i = 0; i < TIDE_CHUNK_PAGES_MAX; i++) {
         stored += chunk.frame_bytes[i];
         loaded += pages.columns.loaded[i] != NULL ? chunk.frame_bytes[i] : 0;

@@ -10,15 +10,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static bool spans_copy(struct tide_traces_decoder *decoder, const struct tide_traces_push *push,
                        struct tide_traces_builder *builder)
 {
-    const struct tide_attribute_test attribute = {.key = TIDE_SLICE("db")};
-    const struct tide_span_condition condition = {
-        .duration_min_ns = 1, .attributes = &attribute, .attribute_count = 1};
     struct tide_trace trace;
     bool any;
 
-    if (tide_traces_decoder_open(decoder, push->chunk, NULL) != TIDE_OK ||
-        tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL) != TIDE_OK)
+    if (tide_traces_decoder_open(decoder, push->chunk, NULL) != TIDE_OK)
         return false;
+    for (unsigned source = TIDE_SPAN_FIELD_ATTRIBUTE; source <= TIDE_SPAN_FIELD_LINK_SPAN_ID;
+         source++) {
+        const struct tide_predicate leaf = {TIDE_PREDICATE_RANGE, source, TIDE_SLICE("db"),
+                                            .max = 1};
+
+        if (tide_traces_decoder_match(decoder, &leaf, true, NULL, &any, NULL) != TIDE_OK)
+            return false;
+    }
     for (size_t i = 0; i < push->table.fragment_count; i++) {
         if (tide_traces_decoder_trace(decoder, i, TIDE_SPAN_COLUMNS_ALL, &trace, NULL) != TIDE_OK)
             return false;

@@ -73,7 +73,7 @@ struct tide_traces_decoder {
     const int64_t *starts_ns, *durations_ns;
     const uint8_t *ids; /* Eight bytes for each span. */
     uint64_t *parents;
-    bool *marks;    /* Room for a match, three for each row; NULL before the first. */
+    bool *marks;    /* Room for the arrays of a match; NULL before the first. */
     uint32_t epoch; /* Counts the chunks. */
 
     struct tide_span *spans; /* Of the last trace. On the heap. */

@@ -278,27 +278,53 @@ void span_model_push(const struct span_model *model, size_t first, size_t count,
 
 /* ---- Conditions ---- */
 
-struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribute_test room[2])
+static const struct tide_predicate *random_leaf(struct tide_predicate_builder *builder,
+                                                uint64_t *seed)
 {
-    struct tide_span_condition condition = {.attributes = room};
+    static const unsigned strings[] = {TIDE_SPAN_FIELD_SERVICE, TIDE_SPAN_FIELD_NAME,
+                                       TIDE_SPAN_FIELD_SCOPE_NAME, TIDE_SPAN_FIELD_STATUS_MESSAGE,
+                                       TIDE_SPAN_FIELD_EVENT_NAME};
+    struct tide_slice *text = tide_predicate_array(builder, 1, sizeof(*text));
+    struct tide_predicate leaf = {.op = TIDE_PREDICATE_RANGE, .name = random_word(seed)};
+    const size_t choice = random_below(seed, 12);
 
-    condition.attribute_count = random_below(seed, 3);
-    for (size_t i = 0; i < condition.attribute_count; i++) {
-        room[i] = (struct tide_attribute_test){.key = random_word(seed)};
-        room[i].text = random_word(seed);
-        room[i].has_text = random_below(seed, 2) == 0;
-        room[i].has_range = random_below(seed, 3) != 0;
-        room[i].min = (double)random_below(seed, 3);
-        room[i].max = room[i].min + (double)random_below(seed, 2);
-        room[i].ignored_places = 1u << random_below(seed, TIDE_PLACES + 1);
-        room[i].or_next = i + 1 < condition.attribute_count && random_below(seed, 2) == 0;
+    *text = random_word(seed);
+    leaf.source = 1 + (unsigned)random_below(seed, TIDE_SPAN_FIELD_ATTRIBUTE);
+    leaf.min = (double)random_below(seed, 3);
+    leaf.max = leaf.min + (double)random_below(seed, 2);
+    if (choice == 0) {
+        leaf.source = random_below(seed, 3) == 0 ? TIDE_SPAN_FIELD_PARENT_ID : leaf.source;
+        return tide_predicate_absent(builder, leaf);
     }
-    condition.is_error = random_below(seed, 4) == 0;
-    if (random_below(seed, 3) == 0)
-        condition.service = random_word(seed);
-    if (random_below(seed, 3) == 0)
-        condition.name = random_word(seed);
-    if (random_below(seed, 3) == 0)
-        condition.duration_min_ns = (int64_t)random_below(seed, 1100) * 1000000;
-    return condition;
+    if (choice == 1) {
+        leaf.source = random_below(seed, 3) == 0 ? TIDE_SPAN_FIELD_KIND : TIDE_SPAN_FIELD_STATUS;
+    } else if (choice == 2) {
+        leaf.source = TIDE_SPAN_FIELD_DURATION;
+        leaf.min = (double)random_below(seed, 1100) * 1e6;
+        leaf.max = random_below(seed, 2) == 0 ? leaf.min + 1e7 : (double)INFINITY;
+    } else if (choice > 4) {
+        leaf.op = choice % 3 != 0 ? TIDE_PREDICATE_IN : random_below(seed, TIDE_PREDICATE_RANGE);
+        leaf.source = choice > 8 ? strings[random_below(seed, 5)] : leaf.source;
+        leaf.texts = text;
+        leaf.text_count = leaf.op != TIDE_PREDICATE_EXISTS;
+    }
+    return tide_predicate_leaf(builder, leaf);
+}
+
+const struct tide_predicate *random_condition(struct span_model *model, uint64_t *seed)
+{
+    struct tide_predicate_builder builder = {.arena = model->arena};
+    const struct tide_predicate *tree;
+
+    if (builder.arena == NULL)
+        builder.arena = model->arena = tide_arena_new(0);
+    tree = random_leaf(&builder, seed);
+    for (size_t left = random_below(seed, 4); left > 0; left--) {
+        const struct tide_predicate *leaf = random_leaf(&builder, seed);
+
+        tree = random_below(seed, 4) == 0 ? tide_predicate_or(&builder, tree, leaf)
+                                          : tide_predicate_and(&builder, tree, leaf);
+    }
+    assert_false(builder.failed);
+    return tree;
 }

@@ -37,7 +37,7 @@ void span_model_push(const struct span_model *model, size_t first, size_t count,
 
 /* Returns a span of the service "api" with nothing but these fields. */
 struct tide_span plain_span(uint64_t id, int64_t start_ns, int64_t duration_ns);
-/* Returns a condition that some random spans satisfy. It borrows `room`. */
-struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribute_test room[2]);
+/* Returns a condition that some random spans satisfy, in the arena of a model. */
+const struct tide_predicate *random_condition(struct span_model *model, uint64_t *seed);
 
 #endif

@@ -132,14 +132,20 @@ static enum tide_err read_coded(struct tide_traces_decoder *decoder, uint64_t *d
 
 static enum tide_err read_matches(struct tide_traces_decoder *decoder, uint64_t *digest)
 {
-    const struct tide_attribute_test tests[] = {{.key = TIDE_SLICE("api"), .or_next = true},
-                                                {.key = TIDE_SLICE("db")}};
-    const struct tide_span_condition condition = {.service = TIDE_SLICE("db"),
-                                                  .duration_min_ns = 1,
-                                                  .attributes = tests,
-                                                  .attribute_count = 2};
+    const struct tide_slice db = TIDE_SLICE("db");
+    const struct tide_predicate leaves[] = {
+        {TIDE_PREDICATE_IN, TIDE_SPAN_FIELD_SERVICE, .texts = &db, .text_count = 1},
+        {TIDE_PREDICATE_RANGE, TIDE_SPAN_FIELD_DURATION, .min = 1, .max = 1e18},
+        {TIDE_PREDICATE_EXISTS, TIDE_SPAN_FIELD_ATTRIBUTE, .name = TIDE_SLICE("api")},
+        {TIDE_PREDICATE_EXISTS, TIDE_SPAN_FIELD_ATTRIBUTE, .name = db}};
+    const struct tide_predicate *const keys[] = {&leaves[2], &leaves[3]};
+    const struct tide_predicate either = {TIDE_PREDICATE_OR, .children = keys, .child_count = 2};
+    const struct tide_predicate *const children[] = {&leaves[0], &leaves[1], &either};
+    const struct tide_predicate condition = {TIDE_PREDICATE_AND, .children = children,
+                                             .child_count = 3};
     bool matches[TRACES_MAX] = {false}, any;
-    const enum tide_err err = tide_traces_decoder_match(decoder, &condition, matches, &any, NULL);
+    const enum tide_err err =
+        tide_traces_decoder_match(decoder, &condition, false, matches, &any, NULL);
 
     assert_true(err != TIDE_OK || any);
     digest_add(digest, matches, sizeof(matches));

@@ -158,19 +158,18 @@ static void test_match__agrees_with_the_spans(void **state)
     span_model_fill(&model, &seed, 150, 40, START_NS, 10000000000);
     assert_int_equal(model_encode(), TIDE_OK);
     for (unsigned round = 0; round < 500; round++) {
-        struct tide_attribute_test room[2];
-        const struct tide_span_condition condition = random_condition(&seed, room);
+        const struct tide_predicate *condition = random_condition(&model, &seed);
         bool matches[40], any, expects_any = false;
 
         count = push_open();
-        assert_int_equal(tide_traces_decoder_match(decoder, &condition, matches, &any, NULL),
+        assert_int_equal(tide_traces_decoder_match(decoder, condition, false, matches, &any, NULL),
                          TIDE_OK);
         for (size_t i = 0; i < count; i++) {
             const struct tide_trace trace = trace_get(i, TIDE_SPAN_COLUMNS_ALL);
             bool expected = false;
 
             for (size_t j = 0; j < trace.span_count; j++)
-                expected |= tide_span_condition_holds(&condition, &trace.spans[j]);
+                expected |= tide_span_condition_holds(condition, &trace.spans[j]);
             assert_int_equal(matches[i], expected);
             expects_any |= expected;
         }
@@ -182,8 +181,8 @@ static void test_match__agrees_with_the_spans(void **state)
 
 static void test_match__ends_at_the_deadline(void **state)
 {
-    const struct tide_attribute_test test = {.key = TIDE_SLICE("key")};
-    const struct tide_span_condition condition = {.attributes = &test, .attribute_count = 1};
+    const struct tide_predicate condition = {.source = TIDE_SPAN_FIELD_ATTRIBUTE,
+                                             .name = TIDE_SLICE("key")};
     const struct tide_span span = plain_span(1, START_NS, 9);
     struct tide_waiter outer;
     enum tide_err err;
@@ -194,7 +193,7 @@ static void test_match__ends_at_the_deadline(void **state)
     assert_int_equal(model_encode(), TIDE_OK);
     (void)push_open();
     outer = tide_waiter_set((struct tide_waiter){.deadline_mono_ms = 1});
-    err = tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL);
+    err = tide_traces_decoder_match(decoder, &condition, false, NULL, &any, NULL);
     (void)tide_waiter_set(outer);
     assert_int_equal(err, TIDE_ERR_TIMEOUT);
 }

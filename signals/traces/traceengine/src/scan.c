@@ -123,15 +123,17 @@ static enum tide_err take_if_selected(void *context, const struct tide_trace *tr
     return TIDE_OK;
 }
 
-/* Reads the only trace that can match. */
-static enum tide_err look_up(struct scan *scan, struct tide_trace_id id)
+/* Reads the only traces that can match. */
+static enum tide_err look_up(struct scan *scan, const struct tide_traceql_ids *ids)
 {
     struct tide__traces_job *job = scan->job;
     const struct tide_traces_source *source = job->local->source;
     struct reader reader = {.scan = scan, .worker = &job->workers[0]};
-    const enum tide_err err = source->lookup(source->context, &job->select, id, take_if_selected,
-                                             &reader, job->shared->diag);
+    enum tide_err err = TIDE_OK;
 
+    for (size_t i = 0; err == TIDE_OK && i < ids->count; i++)
+        err = source->lookup(source->context, &job->select, ids->items[i], take_if_selected,
+                             &reader, job->shared->diag);
     job->stats = reader.stats;
     return err == TIDE_OK ? TIDE_OK
                           : tide_diag_err(job->shared->diag, err, "%s", reader.worker->diag.text);
@@ -142,19 +144,19 @@ enum tide_err tide__traces_scan(struct tide__traces_job *job, struct tide__trace
     static const struct tide_scan_ops ops = {next_part, read_part, add_stats};
     const struct tide_traces_source *source = job->local->source;
     struct scan scan = {.job = job, .consumer = consumer};
-    struct tide_trace_id id = {0, 0};
+    struct tide_traceql_ids ids = {.are_known = false};
     enum tide_err err = TIDE_OK;
 
     if (consumer.query != NULL)
         err = tide_traceql_hints(consumer.query, job->shared->limits, job->memory.arena,
-                                 &job->select.hints, &id);
+                                 &job->select.hints, &ids);
     job->select.hints.columns |= consumer.columns;
     job->select.hints.batch_parts = consumer.batch_parts;
     job->select.hints.batch_sink = consumer.take_batch != NULL ? take_batch : NULL;
     if (err != TIDE_OK || job->select.start_ns >= job->select.end_ns)
         return err;
-    if (id.hi != 0 || id.lo != 0)
-        return look_up(&scan, id);
+    if (ids.are_known)
+        return look_up(&scan, &ids);
     err = source->scan(source->context, &job->select, &scan.source, job->shared->diag);
     if (err != TIDE_OK)
         return err;

@@ -45,10 +45,49 @@ static void condition_print(uint64_t *seed, unsigned depth, struct tide_buf *out
                                         " !~ \".*zz\"",
                                         " =~ \"GET.[/]\"",
                                         " =~ \"api|db\""};
-    static const char *const intrinsics[] = {"status = error",      "name = \"db\"",
-                                             "duration > 500ms",    "statusMessage = \"db\"",
-                                             "nestedSetParent < 0", "event:name = \"api\""};
-    const size_t choice = random_below(seed, depth == 0 ? 5 : 10);
+    static const char *const intrinsics[] = {
+        "status = error",
+        "status != unset",
+        "kind = server",
+        "kind != client",
+        "name = \"db\"",
+        "name != \"db\"",
+        "name =~ \"api|db\"",
+        "name !~ \"a.*\"",
+        "name > \"b\"",
+        "duration > 500ms",
+        "duration <= 50ms",
+        "200ms > duration",
+        "duration != 0",
+        "duration * 2 > 1s",
+        "traceDuration > 6s",
+        "traceDuration < 3s",
+        "statusMessage = \"db\"",
+        "statusMessage = \"\"",
+        "statusMessage !~ \".+\"",
+        "nestedSetParent < 0",
+        "nestedSetParent <= 0",
+        "nestedSetParent = -1",
+        "nestedSetParent > 0",
+        "rootName = \"db\"",
+        "rootName = \"\"",
+        "rootServiceName =~ \"api|db\"",
+        "event:name = \"api\"",
+        "event:name != \"api\"",
+        "event:timeSinceStart > 1ns",
+        "link:spanID != \"1\"",
+        "link:traceID = \"0\"",
+        "instrumentation:name = \"db\"",
+        "instrumentation:version != \"\"",
+        "span:id = \"2\"",
+        "span:id =~ \"0{15}1|0000000000000002\"",
+        "span:parentID = \"0\"",
+        "span:parentID = \"3\"",
+        "trace:id = \"10000000000000002\"",
+        "trace:id =~ \"00000000000000010000000000000003|00000000000000010000000000000002|x\"",
+        "true",
+        "false"};
+    const size_t choice = random_below(seed, depth == 0 ? 7 : 14);
     const char *field = PICK(seed, fields), *literal = PICK(seed, literals);
 
     if (choice < 2) {
@@ -56,12 +95,12 @@ static void condition_print(uint64_t *seed, unsigned depth, struct tide_buf *out
                         choice == 0 ? literal : field);
     } else if (choice < 4) {
         tide_buf_printf(out, "%s%s", field, PICK(seed, tests));
-    } else if (choice == 4) {
-        tide_buf_str(out, PICK(seed, intrinsics));
+    } else if (choice < 7) {
+        tide_buf_printf(out, random_below(seed, 4) == 0 ? "!(%s)" : "%s", PICK(seed, intrinsics));
     } else {
-        tide_buf_str(out, choice == 5 ? "!(" : "(");
+        tide_buf_str(out, random_below(seed, 4) == 0 ? "!(" : "(");
         condition_print(seed, depth - 1, out);
-        tide_buf_str(out, choice < 9 ? " || " : " && ");
+        tide_buf_str(out, choice < 11 ? " || " : " && ");
         condition_print(seed, depth - 1, out);
         tide_buf_str(out, ")");
     }
@@ -107,6 +146,23 @@ static void query_print(uint64_t *seed, struct tide_buf *out)
     tide_buf_printf(out, "%s)", PICK(seed, groups));
 }
 
+/* Appends the traces that a search finds. `criteria` may be NULL. */
+static void traces_print(struct tide_traces_engine *engine, const struct tide_traces_params *params,
+                         const struct tide_traces_criteria *criteria, struct tide_buf *out)
+{
+    struct tide_query_limits limits = {0};
+    struct tide_traces_result *result = NULL;
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = tide_traces_search(
+        engine, params, &(struct tide_traces_search){.filter = criteria, .limit = TRACES}, &limits,
+        &result, &diag);
+
+    TIDE_ASSERT(err == TIDE_OK || (err == TIDE_ERR_INVALID && criteria == NULL));
+    for (size_t i = 0; err == TIDE_OK && i < result->summary_count; i++)
+        tide_buf_u64(out, result->summaries[i].id.lo);
+    tide_traces_result_free(result);
+}
+
 /* Appends the series of a query, and the traces that have a tag of Jaeger. Returns the number of
  * series. */
 static size_t results_print(struct tide_traces_engine *engine, struct tide_slice query,
@@ -118,7 +174,7 @@ static size_t results_print(struct tide_traces_engine *engine, struct tide_slice
     struct tide_query_limits limits = {0};
     struct tide_traces_result *result = NULL;
     struct tide_diag diag = {{0}};
-    enum tide_err err = tide_traces_metrics(
+    const enum tide_err err = tide_traces_metrics(
         engine, &params,
         &(struct tide_traces_metrics){.step_ns = 4 * SECOND_NS,
                                       .exemplars_max = query.len % 2 == 0 ? 0 : 5},
@@ -134,14 +190,25 @@ static size_t results_print(struct tide_traces_engine *engine, struct tide_slice
                      result->series[i].exemplar_count * sizeof(struct tide_traces_exemplar));
     }
     tide_traces_result_free(result);
-    err = tide_traces_search(engine, &params,
-                             &(struct tide_traces_search){.filter = &criteria, .limit = TRACES},
-                             &limits, &result, &diag);
-    TIDE_ASSERT(err == TIDE_OK);
-    for (size_t i = 0; i < result->summary_count; i++)
-        tide_buf_u64(out, result->summaries[i].id.lo);
-    tide_traces_result_free(result);
+    traces_print(engine, &params, &criteria, out);
     return count;
+}
+
+/* Appends the traces that a query over several span sets finds. */
+static void search_print(struct tide_traces_engine *engine, uint64_t seed, struct tide_buf *out)
+{
+    static const char *const joins[] = {"||", "||", "||", "&&", "&>>", "!>", "|"};
+    struct tide_traces_params params = {.tenant = TIDE_SLICE("t"), .end_ns = 8 * SECOND_NS};
+    struct tide_buf query = {0};
+
+    for (size_t i = 0; i < 3; i++) {
+        tide_buf_printf(&query, "%s{", i == 0 ? "(" : PICK(&seed, joins));
+        condition_print(&seed, 1, &query);
+        tide_buf_str(&query, i == 1 ? "})" : "}");
+    }
+    params.expr = tide_buf_view(&query);
+    traces_print(engine, &params, NULL, out);
+    tide_buf_deinit(&query);
 }
 
 static bool query_check(struct tide_traces_engine *engine, struct fake_traces *fake, uint64_t *seed)
@@ -150,17 +217,21 @@ static bool query_check(struct tide_traces_engine *engine, struct fake_traces *f
                                         "true", "false", "NaN", "+Inf", "[]", "9007199254740993"};
     const struct tide_attribute tag = {
         TIDE_SLICE("db"), {TIDE_ATTRIBUTE_STRING, .bytes = tide_slice_str(PICK(seed, texts))}};
+    const uint64_t search_seed = random_next(seed);
     struct tide_buf query = {0}, plain = {0}, fast = {0};
     size_t count;
 
     query_print(seed, &query);
     fake->storage = FAKE_UNHINTED;
     count = results_print(engine, tide_buf_view(&query), &tag, &plain);
+    search_print(engine, search_seed, &plain);
     fake->storage = random_below(seed, 4) == 0 ? FAKE_PLAIN_CHUNKS : FAKE_TYPED_CHUNKS;
     (void)results_print(engine, tide_buf_view(&query), &tag, &fast);
+    search_print(engine, search_seed, &fast);
     if (!tide_slice_eq(tide_buf_view(&plain), tide_buf_view(&fast))) {
-        fprintf(stderr, "results differ for %.*s or db=%.*s\n", TIDE_SLICE_ARGS(query),
-                TIDE_SLICE_ARGS(tag.value.bytes));
+        fprintf(stderr, "results differ for %.*s or db=%.*s or the search of seed %llu\n",
+                TIDE_SLICE_ARGS(query), TIDE_SLICE_ARGS(tag.value.bytes),
+                (unsigned long long)search_seed);
         abort();
     }
     tide_buf_deinit(&query);

@@ -51,7 +51,7 @@ static bool is_selected(const struct tide_traces_select *select, const struct ti
     for (size_t k = 0; is_found && k < select->hints.condition_count; k++) {
         is_found = false;
         for (size_t i = 0; i < trace->span_count && !is_found; i++)
-            is_found = tide_span_condition_holds(&select->hints.conditions[k], &trace->spans[i]);
+            is_found = tide_span_condition_holds(select->hints.conditions[k], &trace->spans[i]);
     }
     return is_found;
 }
@@ -99,7 +99,7 @@ static enum tide_err read_chunk(const struct scan *scan, size_t first, void **de
     err = tide_traces_decoder_open(*decoder, chunk, NULL);
     tide_traces_decoder_set_keys(*decoder, hints->keys, hints->key_count);
     for (size_t k = 0; err == TIDE_OK && k < hints->condition_count; k++) {
-        err = tide_traces_decoder_match(*decoder, &hints->conditions[k], matches, &any, NULL);
+        err = tide_traces_decoder_match(*decoder, hints->conditions[k], true, matches, &any, NULL);
         for (size_t i = 0; err == TIDE_OK && i < count; i++)
             is_skipped[i] |= !matches[i];
     }

@@ -403,6 +403,15 @@ static void test_search__reads_only_what_it_needs(void **state)
     assert_string_equal(search("{ trace:id = `1` && kind = server }", 5),
                         "#1 [1 (1 kind=server)];");
     assert_true(result->stats.parts == 0 && result->stats.traces == 1);
+    assert_string_equal(
+        search("{ trace:id =~ `0{15}1|01` && kind = server } || { trace:id = `9` }", 5),
+        "#1 [1 (1 kind=server)];");
+    (void)search("{ trace:id = `1` || trace:id = `01` } || { trace:id =~ `0000000000000002|9` }",
+                 5);
+    assert_true(result->stats.parts == 0 && result->stats.traces == 2 &&
+                result->summary_count == 2);
+    (void)search("{ trace:id = `1` || name = `GET` }", 5);
+    assert_true(result->stats.parts > 0 && result->summary_count == 2);
     assert_string_equal(search("{ .table = `orders` } > {}", 5), "");
     assert_int_equal(result->stats.traces, 0);
     params.start_ns = 11 * S;

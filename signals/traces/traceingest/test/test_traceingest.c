@@ -310,7 +310,7 @@ static void expect_scan(const struct tide_traces_select *select)
 
             is_selected |= span->start_ns >= select->start_ns && span->start_ns < select->end_ns;
             for (size_t k = 0; k < select->hints.condition_count; k++)
-                met |= (unsigned)tide_span_condition_holds(&select->hints.conditions[k], span) << k;
+                met |= (unsigned)tide_span_condition_holds(select->hints.conditions[k], span) << k;
         }
         if (!is_selected || met + 1 == 1u << select->hints.condition_count)
             assert_int_equal(result.seen[n], is_selected);
@@ -371,11 +371,10 @@ static void expect_random_queries(void)
 {
     for (unsigned round = 0; round < 4; round++) {
         struct tide_traces_select select = select_all();
-        struct tide_span_condition conditions[2];
-        struct tide_attribute_test room[2][2];
+        const struct tide_predicate *conditions[2];
 
-        conditions[0] = random_condition(&store.seed, room[0]);
-        conditions[1] = random_condition(&store.seed, room[1]);
+        conditions[0] = random_condition(&store.stored, &store.seed);
+        conditions[1] = random_condition(&store.stored, &store.seed);
         select.hints.conditions = conditions;
         select.hints.condition_count = random_below(&store.seed, 3);
         if (round % 2 == 1) {
@@ -464,7 +463,14 @@ static void test_traceingest__batches_only_whole_traces_within_the_limits(void *
 static void expect_joined_fragments(unsigned flushed, unsigned indexed)
 {
     static const char *const names[] = {"a", "b", "c", "d"};
-    struct tide_span_condition conditions[2] = {{.is_error = false}, {.is_error = false}};
+    struct tide_slice wanted[2];
+    const struct tide_predicate leaves[] = {
+        {TIDE_PREDICATE_IN, TIDE_SPAN_FIELD_NAME, .texts = &wanted[0], .text_count = 1},
+        {TIDE_PREDICATE_IN, TIDE_SPAN_FIELD_NAME, .texts = &wanted[1], .text_count = 1},
+        /* No fragment lasts so long, but the trace does. */
+        {TIDE_PREDICATE_RANGE, TIDE_SPAN_FIELD_TRACE_DURATION, .min = (double)HOUR_NS,
+         .max = 1e18}};
+    const struct tide_predicate *const conditions[] = {&leaves[0], &leaves[1], &leaves[2]};
 
     for (unsigned i = 0; i < 4; i++) {
         struct tide_span span = plain_span(1 + i, START_NS + (i * 3 % 4) * HOUR_NS, 1);
@@ -480,9 +486,9 @@ static void expect_joined_fragments(unsigned flushed, unsigned indexed)
     for (unsigned i = 0; i < 4 * 4 * 4; i++) {
         struct tide_traces_select select = select_all();
 
-        conditions[0].name = tide_slice_str(names[i % 4]);
-        conditions[1].name = tide_slice_str(names[i / 4 % 4]);
-        select.hints = (struct tide_traces_hints){.conditions = conditions, .condition_count = 2};
+        wanted[0] = tide_slice_str(names[i % 4]);
+        wanted[1] = tide_slice_str(names[i / 4 % 4]);
+        select.hints = (struct tide_traces_hints){.conditions = conditions, .condition_count = 3};
         select.start_ns = START_NS + i / 16 * HOUR_NS;
         select.end_ns = select.start_ns + 1;
         assert_int_equal(scan(&select, SIZE_MAX).count, 1);

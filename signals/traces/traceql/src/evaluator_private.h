@@ -62,10 +62,29 @@ struct tide_traceql_value tide__traceql_span_value(struct tide_traceql_evaluator
                                                    const struct tide_traceql_node *node,
                                                    uint32_t span);
 
-/* Returns whether a tag, or a comparison of a field with a literal, is true for a value of its
- * attribute. Also returns true if it could not finish. Threads: any. */
-bool tide__traceql_accepts(const struct tide_traceql_node *node, struct tide_query_limits *limits,
-                           struct tide_traceql_value value);
+/* The result of an expression, as bits. */
+enum tide__outcome { TIDE__OUTCOME_TRUE = 1, TIDE__OUTCOME_FALSE = 2, TIDE__OUTCOME_OTHER = 4 };
+
+/* Returns the outcome of a tag, or of an expression on one field, for a value of that field.
+ * Returns all outcomes if it could not finish. Threads: any. */
+unsigned tide__traceql_outcome(const struct tide_traceql_node *node,
+                               struct tide_query_limits *limits, struct tide_traceql_value value);
+
+/* ---- predicate.c ---- */
+
+/* A source checks each of them for each part that it may skip. */
+#define TIDE__CONDITIONS_MAX 8u
+
+struct tide__conditions {
+    const struct tide_predicate *items[TIDE__CONDITIONS_MAX]; /* None is NULL. */
+    size_t count;
+};
+
+/* Gets the conditions of a query, as tide_traces_hints has them. They are in the arena, and borrow
+ * the query and the limits. Returns false if there is no memory. */
+bool tide__traceql_conditions(const struct tide_traceql_node *query,
+                              struct tide_query_limits *limits, struct tide_arena *arena,
+                              struct tide__conditions *out);
 
 /* ---- tree.c ---- */
 

@@ -16,6 +16,8 @@ struct cursor {
     uint32_t index;
     const struct tide_span_event *event;
     const struct tide_span_link *link;
+    const struct tide_traceql_value
+        *given; /* If this is set, there is no span, and fields have it. */
 };
 
 static struct tide_traceql_value boolean(bool value)
@@ -230,7 +232,7 @@ void tide_traceql_field_values(struct tide_traceql_evaluator *evaluator,
         tide_reader(column == TIDE_SPAN_COLUMN_EVENTS ? stored->events : stored->links);
     struct tide_span_event event;
     struct tide_span_link link;
-    const struct cursor at = {evaluator, span, &event, &link};
+    const struct cursor at = {evaluator, span, &event, &link, NULL};
 
     for (bool more = true; more && tide__traceql_work(evaluator, 1);) {
         struct tide_traceql_value value;
@@ -403,22 +405,6 @@ static bool compare(const struct cursor *at, const struct tide_traceql_node *nod
     return needs_all;
 }
 
-bool tide__traceql_accepts(const struct tide_traceql_node *node, struct tide_query_limits *limits,
-                           struct tide_traceql_value value)
-{
-    /* Work does not add up between calls, so the deadline is checked after less of it. */
-    struct tide_traceql_evaluator evaluator = {
-        .memory.limits = limits, .work = TIDE__WORK_PER_CHECK - TIDE__WORK_PER_CHECK / 50};
-    const struct cursor at = {.evaluator = &evaluator};
-    struct tag_search search = {.tag = node};
-
-    if (node->op == TIDE_TRACEQL_TAG)
-        return !find_tag(&search, &node->field, value) || search.has_failed;
-    return (node->left->op == TIDE_TRACEQL_FIELD ? compare(&at, node, value, node->right->value)
-                                                 : compare(&at, node, node->left->value, value)) ||
-           evaluator.err != TIDE_OK;
-}
-
 static struct tide_traceql_value value_of(const struct cursor *at,
                                           const struct tide_traceql_node *node)
 {
@@ -429,7 +415,7 @@ static struct tide_traceql_value value_of(const struct cursor *at,
     if (!tide__traceql_work(at->evaluator, 1))
         return NIL;
     if (node->op == TIDE_TRACEQL_FIELD)
-        return field_value(at, &node->field);
+        return at->given != NULL ? *at->given : field_value(at, &node->field);
     if (node->op == TIDE_TRACEQL_TAG)
         return boolean(has_tag(at, node));
     left = value_of(at, node->left);
@@ -456,6 +442,25 @@ struct tide_traceql_value tide__traceql_span_value(struct tide_traceql_evaluator
                                                    uint32_t span)
 {
     return value_of(&(struct cursor){.evaluator = evaluator, .index = span}, node);
+}
+
+unsigned tide__traceql_outcome(const struct tide_traceql_node *node,
+                               struct tide_query_limits *limits, struct tide_traceql_value value)
+{
+    /* Work does not add up between calls, so the deadline is checked after less of it. */
+    struct tide_traceql_evaluator evaluator = {
+        .memory.limits = limits, .work = TIDE__WORK_PER_CHECK - TIDE__WORK_PER_CHECK / 50};
+    struct tag_search search = {.tag = node};
+    const struct tide_traceql_value result =
+        node->op == TIDE_TRACEQL_TAG
+            ? boolean(!find_tag(&search, &node->field, value))
+            : value_of(&(struct cursor){.evaluator = &evaluator, .given = &value}, node);
+
+    if (search.has_failed || evaluator.err != TIDE_OK)
+        return TIDE__OUTCOME_TRUE | TIDE__OUTCOME_FALSE | TIDE__OUTCOME_OTHER;
+    if (result.type != TIDE_TRACEQL_BOOL)
+        return TIDE__OUTCOME_OTHER;
+    return is_true(result) ? TIDE__OUTCOME_TRUE : TIDE__OUTCOME_FALSE;
 }
 
 /* ---- Filters. All fields of events are those of one event, and likewise for links. ---- */

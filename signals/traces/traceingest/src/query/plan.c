@@ -278,7 +278,7 @@ enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
         err = tide__cursor_may_match(reader, i, &may_match);
     may_match = may_match && !reader->cursor.info.is_piece; /* A piece is never whole. */
     if (err == TIDE_OK && may_match)
-        err = tide__cursor_match(reader, 0, reader->condition_count, &may_match);
+        err = tide__cursor_match(reader, 0, reader->condition_count, true, &may_match);
     if (err != TIDE_OK)
         return tide__cursor_failure(reader, err);
     return may_match || !is_indexed(reader, place) || reader->split_traces.len > 0 ||

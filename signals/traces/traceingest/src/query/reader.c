@@ -157,8 +157,8 @@ enum tide_err tide__cursor_decode(struct reader *reader)
 }
 
 /* The first search for attributes builds the filter of a push, since it decodes them anyway. */
-static enum tide_err push_may_match(struct reader *reader,
-                                    const struct tide_span_condition *condition, bool *out)
+static enum tide_err push_may_match(struct reader *reader, const struct tide_predicate *condition,
+                                    bool *out)
 {
     struct head_index *index = reader->shard->head_index;
     const uint32_t record = reader->cursor.place.number;
@@ -169,7 +169,7 @@ static enum tide_err push_may_match(struct reader *reader,
     enum tide_err err;
 
     *out = filter == NULL || tide_traces_filter_may_match(filter, condition);
-    if (filter != NULL || condition->attribute_count == 0)
+    if (filter != NULL || !tide_predicate_has_leaf(condition, tide_span_leaf_is_attribute))
         return TIDE_OK;
     err = tide__cursor_decode(reader);
     if (err == TIDE_OK)
@@ -185,14 +185,15 @@ static enum tide_err push_may_match(struct reader *reader,
 enum tide_err tide__cursor_may_match(struct reader *reader, size_t condition, bool *out)
 {
     const struct cursor *cursor = &reader->cursor;
-    const struct tide_span_condition *wanted = &reader->select->hints.conditions[condition];
+    const struct tide_predicate *wanted = reader->select->hints.conditions[condition];
 
     return cursor->place.block == IN_HEAD
                ? push_may_match(reader, wanted, out)
                : tide_traces_chunk_may_match(&cursor->block, &cursor->info, wanted, out);
 }
 
-enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end, bool *any)
+enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end,
+                                 bool has_whole_traces, bool *any)
 {
     size_t count = 0;
     enum tide_err err = tide__cursor_decode(reader);
@@ -206,8 +207,9 @@ enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end
     if (*any)
         memset(reader->matches, true, count);
     for (; *any && err == TIDE_OK && first < end; first++) {
-        err = tide_traces_decoder_match(reader->decoder, &reader->select->hints.conditions[first],
-                                        reader->matches + count, any, &reader->cursor.cause);
+        err = tide_traces_decoder_match(reader->decoder, reader->select->hints.conditions[first],
+                                        has_whole_traces, reader->matches + count, any,
+                                        &reader->cursor.cause);
         for (size_t i = 0; err == TIDE_OK && i < count; i++)
             reader->matches[i] &= reader->matches[count + i];
     }
@@ -309,7 +311,7 @@ enum tide_err tide__reader_skip_early(struct reader *reader, struct tide_trace *
             return err;
         /* The root names the trace in results. With skewed clocks, it is not the first span. */
         if (!hints->ignores_other_spans || (span.parent_id == 0 && !has_root) ||
-            tide_span_condition_holds(hints->conditions, &span))
+            tide_span_condition_holds(hints->conditions[0], &span))
             reader->visible[count++] = span;
         has_root |= span.parent_id == 0;
     }

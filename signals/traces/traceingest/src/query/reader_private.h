@@ -105,9 +105,10 @@ TIDE_CHECK_RESULT enum tide_err tide__cursor_decode(struct reader *reader);
 TIDE_CHECK_RESULT enum tide_err tide__cursor_may_match(struct reader *reader, size_t condition,
                                                        bool *out);
 /* Tests the conditions from `first` to before `end`. Unless *any is false, reader->matches then
- * says which fragments meet all of them. */
+ * says which fragments meet all of them. With has_whole_traces, that holds only for fragments that
+ * are whole traces. */
 TIDE_CHECK_RESULT enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end,
-                                                   bool *any);
+                                                   bool has_whole_traces, bool *any);
 /* Gets the visible spans of a fragment, which may be none. They are valid until the next call. */
 TIDE_CHECK_RESULT enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment,
                                                    unsigned columns, struct tide_trace *out);

@@ -66,7 +66,7 @@ static enum tide_err test_condition(struct reader *reader, size_t condition, siz
     if (any)
         err = tide__cursor_may_match(reader, condition, &any);
     if (any && err == TIDE_OK)
-        err = tide__cursor_match(reader, condition, condition + 1, &any);
+        err = tide__cursor_match(reader, condition, condition + 1, false, &any);
     for (size_t i = 0; err == TIDE_OK && i < found_count; i++) {
         struct planned_trace *trace = &reader->traces[reader->found[i]->trace];
 

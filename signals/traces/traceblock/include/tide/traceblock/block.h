@@ -60,12 +60,12 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_block_chunks(
     enum tide_err (*visit)(void *context, const struct tide_traces_chunk_info *), void *context);
 
 /* Gets whether a chunk may have a span that satisfies a condition. It does not read the chunk, but
- * a page of the Bloom filter for the service, the name and each attribute, and a page with ranges
+ * a page of the Bloom filter for each service, name and attribute, and a page with ranges
  * of numbers. Many chunks share these pages. */
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_chunk_may_match(const struct tide_block_index_reader *reader,
                             const struct tide_traces_chunk_info *chunk,
-                            const struct tide_span_condition *condition, bool *out);
+                            const struct tide_predicate *condition, bool *out);
 
 /* A Bloom filter with the same values, in memory, for a chunk that is in no block. Immutable. */
 struct tide_traces_filter;
@@ -76,7 +76,7 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_filter_new(struct tide_traces_decode
                                                        struct tide_traces_filter **out,
                                                        struct tide_diag *diag);
 bool tide_traces_filter_may_match(const struct tide_traces_filter *filter,
-                                  const struct tide_span_condition *condition);
+                                  const struct tide_predicate *condition);
 
 /* ---- Chunks ---- */
 

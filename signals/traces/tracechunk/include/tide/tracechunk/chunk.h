@@ -178,11 +178,12 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_decoder_pages(struct tide_traces_dec
 
 /* Sets matches[i] to whether fragment i has a span that satisfies a condition, for all fragments.
  * It tests each distinct value once, builds no spans, and decodes no further column once no span is
- * left. `matches` may be NULL. *any is whether some fragment has such a span. */
-TIDE_CHECK_RESULT enum tide_err
-tide_traces_decoder_match(struct tide_traces_decoder *decoder,
-                          const struct tide_span_condition *condition, bool *matches, bool *any,
-                          struct tide_diag *diag);
+ * left. `matches` may be NULL. *any is whether some fragment has such a span. With has_whole_traces
+ * it takes each fragment for a whole trace; otherwise any duration of a trace is possible. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_decoder_match(struct tide_traces_decoder *decoder,
+                                                          const struct tide_predicate *condition,
+                                                          bool has_whole_traces, bool *matches,
+                                                          bool *any, struct tide_diag *diag);
 
 /* Passes the operations of the open chunk to sink, some of them several times. It decodes only
  * their column. Errors: also those of sink. */

@@ -1,8 +1,10 @@
-/* Conditions on spans, with which a source skips what a query cannot match. Everything is borrowed.
- * Threads: any. */
+/* A condition is a predicate (tide/predicate/predicate.h) on one span, with which a source skips
+ * what a query cannot match. This header has the fields of its leaves. Their `accepts` gets a
+ * struct tide_attribute_value. Threads: any. */
 #ifndef TIDE_TRACEMODEL_CONDITION_H
 #define TIDE_TRACEMODEL_CONDITION_H
 
+#include "tide/predicate/predicate.h"
 #include "tide/tracemodel/span.h"
 
 enum tide_attribute_place {
@@ -14,30 +16,41 @@ enum tide_attribute_place {
     TIDE_PLACES
 };
 
-/* Holds for a span that has an attribute with the key and with an accepted value. */
-struct tide_attribute_test {
-    struct tide_slice key;
-    /* With has_text or has_range, the value or an element of its array must be this string, or a
-     * number in this inclusive range. Indexes can answer that. */
-    struct tide_slice text;
-    double min, max;
-    /* A further test of the value, which any thread may call. May be NULL. */
-    bool (*accepts)(const void *context, const struct tide_attribute_value *value);
-    const void *context;
-    struct tide_slice substring; /* Each value that it accepts contains this. May be empty. */
-    unsigned ignored_places;     /* A set of 1 << tide_attribute_place. */
-    bool has_text, has_range;
-    bool or_next; /* It is enough if the next test holds instead. False in the last one. */
+/* The source of a leaf. A leaf holds if it does for one of the values that a span has there. */
+enum tide_span_field {
+    /* Up to this one, it is a set of 1 << tide_attribute_place, and the name is a key. The operator
+     * must allow the value, or an element of its array. */
+    TIDE_SPAN_FIELD_ATTRIBUTE = (1 << TIDE_PLACES) - 1,
+    /* Strings. */
+    TIDE_SPAN_FIELD_SERVICE,
+    TIDE_SPAN_FIELD_NAME,
+    TIDE_SPAN_FIELD_SCOPE_NAME,
+    TIDE_SPAN_FIELD_SCOPE_VERSION,
+    TIDE_SPAN_FIELD_STATUS_MESSAGE,
+    TIDE_SPAN_FIELD_EVENT_NAME,
+    /* Integers. Durations are in nanoseconds, and their leaves have no `accepts`. */
+    TIDE_SPAN_FIELD_KIND,
+    TIDE_SPAN_FIELD_STATUS,
+    TIDE_SPAN_FIELD_DURATION,
+    TIDE_SPAN_FIELD_TRACE_DURATION, /* From the first start to the last end of all stored spans. */
+    /* Ids, as the texts of tide_span_id_text(). Their leaves have no `accepts`. */
+    TIDE_SPAN_FIELD_ID,
+    TIDE_SPAN_FIELD_PARENT_ID, /* A root does not have it. */
+    TIDE_SPAN_FIELD_TRACE_ID,
+    TIDE_SPAN_FIELD_LINK_TRACE_ID,
+    TIDE_SPAN_FIELD_LINK_SPAN_ID
 };
 
-/* Conditions that all hold for one span. A zeroed one holds for every span. */
-struct tide_span_condition {
-    struct tide_slice service, name; /* Empty: any. */
-    int64_t duration_min_ns;         /* Inclusive. */
-    bool is_error;
-    const struct tide_attribute_test *attributes;
-    size_t attribute_count;
-};
+static inline bool tide_span_leaf_is_attribute(const struct tide_predicate *leaf)
+{
+    return leaf->source <= TIDE_SPAN_FIELD_ATTRIBUTE;
+}
+
+/* Returns the bytes of an id, which it borrows. The id of a span has a `hi` of 0. */
+static inline struct tide_slice tide_span_id_text(const struct tide_trace_id *id)
+{
+    return (struct tide_slice){(const uint8_t *)id, sizeof(*id)};
+}
 
 /* Returns a value as ranges see it: integers are rounded, booleans are 0 or 1, and what is no
  * number is NaN. */
@@ -46,10 +59,15 @@ double tide_attribute_number(const struct tide_attribute_value *value);
  * one. Returns false at the end, or if the bytes are invalid; the reader has then failed. */
 bool tide_attribute_list_next(enum tide_attribute_place place, struct tide_reader *field,
                               struct tide_slice *out);
-/* Returns whether the packed field of a place has an attribute that passes a test. */
-bool tide_attribute_test_holds(const struct tide_attribute_test *test,
-                               enum tide_attribute_place place, struct tide_slice field);
-bool tide_span_condition_holds(const struct tide_span_condition *condition,
+/* Returns whether a leaf holds for an attribute in the packed field of a place. */
+bool tide_attribute_leaf_holds(const struct tide_predicate *leaf, enum tide_attribute_place place,
+                               struct tide_slice field);
+/* Tests a leaf for a span, of which it reads only that field. It says maybe only for the fields of
+ * the trace. */
+enum tide_truth tide_span_leaf_test(const struct tide_predicate *leaf,
+                                    const struct tide_span *span);
+/* Returns false if a span does not satisfy a condition, whatever its trace is. */
+bool tide_span_condition_holds(const struct tide_predicate *condition,
                                const struct tide_span *span);
 
 #endif

@@ -53,8 +53,8 @@ enum tide_batch_part {
  * its filters to all traces that it gets. */
 struct tide_traces_hints {
     unsigned columns; /* A set of tide_span_column. Those that were not read are empty. */
-    /* Each trace of the result has a span for each of these conditions. */
-    const struct tide_span_condition *conditions;
+    /* Each trace of the result has a span for each of these conditions (condition.h). */
+    const struct tide_predicate *const *conditions;
     size_t condition_count;
     const struct tide_slice *keys; /* For TIDE_SPAN_COLUMN_NAMED. */
     size_t key_count;

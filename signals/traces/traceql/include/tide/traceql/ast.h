@@ -197,13 +197,22 @@ static inline bool tide_traceql_is_comparison(enum tide_traceql_op op)
 struct tide_traceql_value tide_traceql_apply(enum tide_traceql_op op, struct tide_traceql_value a,
                                              struct tide_traceql_value b);
 
+/* Looking up more traces one by one is hardly faster than a scan. */
+#define TIDE_TRACEQL_IDS_MAX 64u
+
+/* The only traces that can match a query, if they are known. */
+struct tide_traceql_ids {
+    struct tide_trace_id items[TIDE_TRACEQL_IDS_MAX]; /* Distinct. */
+    size_t count;
+    bool are_known;
+};
+
 /* Finds what a source may skip for span sets or a TIDE_TRACEQL_METRIC. The hints are in arena, and
- * borrow the tree and the limits. *id is the only trace that can match, or 0. Errors:
- * TIDE_ERR_NO_MEMORY. */
+ * borrow the tree and the limits. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_traceql_hints(const struct tide_traceql_node *node,
                                                    struct tide_query_limits *limits,
                                                    struct tide_arena *arena,
                                                    struct tide_traces_hints *out,
-                                                   struct tide_trace_id *id);
+                                                   struct tide_traceql_ids *ids);
 
 #endif
