@@ -1,4 +1,4 @@
-"""Blocks skip chunks by their text, and aggregate fields from columns. Heads do neither, and give the same results."""
+"""Blocks skip chunks and lines by predicates, and aggregate fields from columns. Heads give the same results."""
 import json
 import random
 import time
@@ -13,7 +13,18 @@ T0 = (int(time.time()) // 86400 - 1) * 86400 * S
 RANGE = {"start": T0, "end": T0 + 700 * S}
 ALL, PARSED = '{app!=""}', '{app!=""} | json | logfmt | drop __error__, __error_details__'
 VOLUME = "sum by (app, detected_level) (count_over_time(%s[1h]))" % ALL
+# What Grafana sends for the logs of a span.
+SPAN = '| label_format has_id=`{{ contains "%s" __line__ }}` | has_id="true" or trace_id="%s"'
 QUERIES = (
+    ALL + SPAN % ("user-2777", "user-2777"),
+    PARSED + ' | user=~"user-55|user-2101" or item=~"45.*"',
+    PARSED + ' | label_format code=status | code!="200" | ms < 3',
+    PARSED + ' | line_format "{{.level}}: {{.user}}" |= "user-299"',
+    'sum by (status) (count_over_time({app="json"} | json status [1m]))',
+    'sum by (code) (count_over_time({app="logfmt"} | logfmt code="status" [1m]))',
+    "sum by (page) (count_over_time(%s [1m]))" % PARSED,
+    "first_over_time(%s | unwrap ms [1m]) by (page)" % PARSED,
+    'sum(bytes_over_time(%s | line_format "{{.status}}{{.level}}" [1m]))' % PARSED,
     ALL + ' |= "ser-123"',
     ALL + ' |~ "(?i)USER-77.|absent"',
     PARSED + ' | user="user-55"',
@@ -47,6 +58,8 @@ def streams():
                 "item": rng.randrange(10**6),
             }
             fields |= {"ms": rng.randrange(300), "id": "%032x" % rng.getrandbits(128), f"key{i % 300}": 1}
+            if i % 97 == 0:  # In JSON, too, this is a field for logfmt.
+                fields["note"] = "see page=%d now" % (i % 2)
             entries.append((T0 + i // 5 * S, form(fields), {"zone": "east"} if i % 7 == 0 else {}))
         yield {"app": app}, entries
 
@@ -132,9 +145,26 @@ class Search(unittest.TestCase):
         self.assertEqual(patterns(sample_mb=4)[1:], (False, 700))
 
     def test_a_search_for_what_is_absent_decodes_no_line(self):
-        for stages in ('|~ "(?i)timeout"', '| json | user="user-3000"', '|= "panic" or "fatal"'):
+        for stages in (
+            '|~ "(?i)timeout"',
+            '| json | user="user-3000"',
+            '|= "panic" or "fatal"',
+            SPAN % ("user-3000", "user-3000"),
+            '| zone=~"north|south" or zone=~"w.*"',
+            '| json | logfmt | label_format name=user | name="user-3000"',
+            '| json | line_format "{{.user}}" |= "panic"',
+            '| json | status="123"',  # The text index has this number, but the column does not.
+            "| json | status > 600",
+        ):
             self.assertEqual(self.ask("blocks", ALL + stages), [])
             self.assertEqual(self.tide.metrics()["tide_logs_query_lines_total"], 0, stages)
+
+    def test_aggregations_over_single_keys_and_renamed_labels_read_no_line(self):
+        for stages in ("| json status", '| json code="status" | label_format status=code'):
+            self.assertEqual(
+                len(self.whole_range("blocks", 'sum by (status) (rate({app="json"} %s [1h]))' % stages)), 3
+            )
+            self.assertEqual(self.tide.metrics()["tide_logs_query_bytes_total"], 0, stages)
 
     def test_a_query_reads_only_the_pages_that_it_needs(self):
         self.ask("blocks", '{app="none"}')  # Opens the blocks.

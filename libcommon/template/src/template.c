@@ -50,6 +50,53 @@ const struct tide_template_inputs *tide_template_inputs(const struct tide_templa
     return &t->inputs;
 }
 
+static bool is_function(const struct tide__operand *operand, const char *name)
+{
+    return operand->kind == TIDE__OPERAND_FUNCTION && operand->field_count == 0 &&
+           strcmp(operand->function->name, name) == 0;
+}
+
+/* Gets the part that an action prints. Returns false if it is none of those that have a kind. */
+static bool part_of_action(const struct tide__pipe *pipe, struct tide_template_part *out)
+{
+    const struct tide__operand *operands;
+    size_t count;
+
+    if (pipe->variable_count > 0 || pipe->command_count != 1)
+        return false;
+    operands = pipe->commands[0].operands;
+    count = pipe->commands[0].operand_count;
+    if (count == 1 && operands[0].kind == TIDE__OPERAND_DOT && operands[0].field_count == 1)
+        *out = (struct tide_template_part){TIDE_TEMPLATE_LABEL, operands[0].fields[0]};
+    else if (count == 1 && is_function(&operands[0], "__line__"))
+        *out = (struct tide_template_part){.kind = TIDE_TEMPLATE_LINE};
+    else if (count == 3 && is_function(&operands[0], "contains") &&
+             operands[1].kind == TIDE__OPERAND_STRING && operands[1].field_count == 0 &&
+             is_function(&operands[2], "__line__"))
+        *out = (struct tide_template_part){TIDE_TEMPLATE_LINE_CONTAINS, operands[1].text};
+    else
+        return false;
+    return true;
+}
+
+bool tide_template_parts(const struct tide_template *t, struct tide_template_part *parts,
+                         size_t count_max, size_t *count)
+{
+    *count = 0;
+    for (const struct tide__node *node = t->root; node != NULL; node = node->next) {
+        struct tide_template_part part = {TIDE_TEMPLATE_TEXT, node->text};
+
+        if (node->kind == TIDE__NODE_TEXT && node->text.len == 0)
+            continue;
+        if (*count == count_max ||
+            (node->kind != TIDE__NODE_TEXT &&
+             (node->kind != TIDE__NODE_ACTION || !part_of_action(node->pipe, &part))))
+            return false;
+        parts[(*count)++] = part;
+    }
+    return t->named == NULL;
+}
+
 struct tide_template_runner *tide_template_runner_new(void)
 {
     struct tide_template_runner *runner = tide_mem_new(sizeof(*runner));

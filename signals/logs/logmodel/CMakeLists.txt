@@ -1,1 +1,1 @@
-tide_library(logmodel DEPS base labels signal)
+tide_library(logmodel DEPS base labels predicate signal)

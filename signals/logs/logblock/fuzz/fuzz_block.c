@@ -62,15 +62,23 @@ static enum tide_err query_run(struct tide_blockfile *block,
 static void queries_run(struct tide_blockfile *block)
 {
     struct tide_slice pod = TIDE_SLICE("p0");
-    const struct tide_label pair = {TIDE_SLICE("k001"), TIDE_SLICE("000003")};
+    const struct tide_slice value = TIDE_SLICE("000003");
+    const struct tide_predicate pair = {TIDE_PREDICATE_IN, TIDE_LOGS_FIELD_METADATA,
+                                        TIDE_SLICE("k001"), .texts = &value, .text_count = 1};
     const struct tide_matcher matcher = {
         .name = TIDE_SLICE("pod"), .value = pod, .literals = &pod, .literal_count = 1};
     const struct tide_slice needles[] = {TIDE_SLICE("an absent text"), TIDE_SLICE("ine")};
-    const struct tide_logs_condition condition = {needles, 2, {pod, TIDE_SLICE("")}, false};
+    const struct tide_predicate label = {TIDE_PREDICATE_EXISTS, TIDE_LOGS_FIELD_STREAM,
+                                         .name = pod};
+    const struct tide_predicate text = {TIDE_PREDICATE_CONTAINS, TIDE_LOGS_FIELD_PARSED,
+                                        .texts = needles, .text_count = 2};
+    const struct tide_predicate *const children[] = {&label, &text};
+    const struct tide_predicate either = {TIDE_PREDICATE_OR, .children = children,
+                                          .child_count = 2};
     const struct tide_logs_block_query queries[] = {
         {.max_ns = INT64_MAX},
-        {&matcher, 1, 1, INT64_MAX, &pair, 1, &(struct tide_key_range){0, INT32_MAX}, NULL, 0},
-        {.max_ns = INT64_MAX, .conditions = &condition, .condition_count = 1}};
+        {&matcher, 1, 1, INT64_MAX, &(struct tide_key_range){0, INT32_MAX}, &pair},
+        {.max_ns = INT64_MAX, .predicate = &either}};
     /* The hash of the whole content is left out, because no mutation would pass it. */
     const bool is_sound = tide__logs_content_verify(block, NULL) == TIDE_OK;
 

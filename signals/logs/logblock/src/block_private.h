@@ -73,7 +73,7 @@ TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add_batch(struct tide_bloom_ite
 
 /* ---- prune.c ---- */
 
-/* Removes the chunks that cannot have the pairs of a query, or satisfy its conditions. */
+/* Removes the chunks that have no entry that satisfies the predicate of a query. */
 TIDE_CHECK_RESULT enum tide_err
 tide__logs_chunks_prune(const struct tide_block_index_reader *reader,
                         const struct tide_logs_block_query *query,

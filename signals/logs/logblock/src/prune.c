@@ -4,10 +4,11 @@
  * is removed only when a term that each match needs is missing. Whenever a limit keeps us from
  * looking a term up, it counts as present.
  *
- * A chunk must pass each pair and each condition of the query, and passes a condition if it may
- * have one of its needles. It may have a needle only if it may have all words of it. A word in the
- * middle of a needle is a whole word of the line. The first and the last may be part of a longer
- * one:
+ * The subjects of the query's predicate are the chunks. The index of labels answers a leaf on the
+ * stream, and the filter has the pairs and names of metadata. A leaf on lines or their fields may
+ * hold if the chunk may have one of its texts, the needles. It may have a needle only if it may
+ * have all words of it. A word in the middle of a needle is a whole word of the line. The first and
+ * the last may be part of a longer one:
  *
  *   needle   "rror in conn"
  *   line     "error in connection"
@@ -36,7 +37,7 @@ struct candidate {
     uint64_t terms; /* For lookup(): bit i stands for the term hash ^ i. */
     bool has_word;
     bool may_have_needle; /* All words of it so far. */
-    bool passes;          /* The current pair or condition. */
+    bool is_open;         /* Nothing so far has shown that the current leaf may hold. */
 };
 
 struct pruner {
@@ -110,60 +111,84 @@ static void lookup(struct pruner *p, uint64_t hash)
     tide_page_unref(page);
 }
 
-/* Keeps the chunks that have passed, and begins the next test. */
-static void keep_passed(struct pruner *p)
+/* Returns whether a leaf has a set of values that can be looked up. No index has the empty one,
+ * which would be the first. */
+static bool has_values(const struct tide_predicate *leaf)
 {
-    size_t kept = 0;
-
-    for (size_t i = 0; i < p->selection->chunk_count; i++) {
-        if (p->candidates[i].passes)
-            p->selection->chunks[kept++] = p->selection->chunks[i];
-        p->candidates[i].passes = false;
-    }
-    p->selection->chunk_count = kept;
+    return leaf->op == TIDE_PREDICATE_IN && leaf->text_count > 0 &&
+           leaf->text_count <= LOOKUPS_MAX && leaf->texts[0].len > 0;
 }
 
-/* ---- Labels ---- */
+/* ---- Labels. These functions, and those for text, clear is_open where a leaf may hold. ---- */
 
-/* Gets the selected streams that have a label, with any value if that is empty. */
-static enum tide_err streams_with(const struct tide_block_index_reader *reader,
-                                  const struct tide_ranges *selected, struct tide_label pair,
-                                  struct tide_ranges *out)
+static void test_streams(struct pruner *p, const struct tide_predicate *leaf)
 {
-    const struct tide_matcher matcher = {.op = pair.value.len > 0 ? TIDE_MATCH_EQ : TIDE_MATCH_NE,
-                                         .name = pair.name,
-                                         .value = pair.value,
-                                         .kind = TIDE_MATCH_LITERALS,
-                                         .literals = &pair.value,
-                                         .literal_count = 1};
-    enum tide_err err = tide_query_check(reader->limits);
-
-    for (size_t i = 0; err == TIDE_OK && i < selected->count; i++)
-        err = tide_ranges_add(out, tide_ranges_at(selected, i).first,
-                              tide_ranges_at(selected, i).end);
-    return err == TIDE_OK ? tide_block_index_match(reader, &matcher, 1, out) : err;
-}
-
-/* Passes the chunks that may have such a label, as metadata or in a selected stream. Testing its
- * name removes false positives, but only chunks with a text index have the names. */
-static void pass_by_label(struct pruner *p, struct tide_label pair, bool tests_name)
-{
+    const struct tide_ranges *selected = &p->selection->streams;
     struct tide_ranges labeled = {.memory.limits = p->reader->limits};
+    struct tide_slice literals[LOOKUPS_MAX] = {{(const uint8_t *)"", 0}};
+    /* Unless the leaf has a set of values, this finds the streams with any value. */
+    struct tide_matcher matcher = {.op = TIDE_MATCH_NE,
+                                   .name = leaf->name,
+                                   .kind = TIDE_MATCH_LITERALS,
+                                   .literals = literals,
+                                   .literal_count = 1};
 
-    TIDE_ASSERT(p->err == TIDE_OK); /* The next line would lose an error. */
-    p->err = streams_with(p->reader, &p->selection->streams, pair, &labeled);
-    for (size_t i = 0; i < p->selection->chunk_count; i++) {
-        p->candidates[i].passes |=
-            tide__logs_ranges_intersect(&labeled, p->selection->chunks[i].streams);
-        p->candidates[i].terms = !p->candidates[i].passes;
+    if (has_values(leaf)) {
+        matcher.op = leaf->text_count == 1 ? TIDE_MATCH_EQ : TIDE_MATCH_RE;
+        matcher.literal_count = leaf->text_count;
+        memcpy(literals, leaf->texts, leaf->text_count * sizeof(*literals));
     }
-    tide_ranges_deinit(&labeled);
-    if (pair.value.len > 0)
-        lookup(p, tide__logs_pair_hash(pair));
-    if (tests_name)
-        lookup(p, tide__logs_name_hash(pair.name));
+    matcher.value = literals[0];
+    for (size_t i = 0; p->err == TIDE_OK && i < selected->count; i++)
+        p->err = tide_ranges_add(&labeled, tide_ranges_at(selected, i).first,
+                                 tide_ranges_at(selected, i).end);
+    if (p->err == TIDE_OK)
+        p->err = tide_block_index_match(p->reader, &matcher, 1, &labeled);
     for (size_t i = 0; i < p->selection->chunk_count; i++)
-        p->candidates[i].passes |= p->candidates[i].terms != 0;
+        if (tide__logs_ranges_intersect(&labeled, p->selection->chunks[i].streams))
+            p->candidates[i].is_open = false;
+    tide_ranges_deinit(&labeled);
+}
+
+/* Keeps the `terms` of the chunks that may have metadata of a name. Only chunks with a text index
+ * have the names. */
+static void require_name(struct pruner *p, struct tide_slice name)
+{
+    struct candidate *c = p->candidates;
+
+    for (size_t i = 0; i < p->selection->chunk_count; i++) {
+        c[i].has_word =
+            c[i].terms != 0 && p->selection->chunks[i].text_index == TIDE_LOGS_INDEX_NONE;
+        c[i].terms = c[i].terms != 0 && !c[i].has_word;
+    }
+    lookup(p, tide__logs_name_hash(name));
+    for (size_t i = 0; i < p->selection->chunk_count; i++)
+        c[i].terms |= c[i].has_word;
+}
+
+/* Testing the name removes false positives of a value, and spares the lookups of several. */
+static void test_metadata(struct pruner *p, const struct tide_predicate *leaf)
+{
+    const size_t count = p->selection->chunk_count;
+    const size_t value_count = has_values(leaf) ? leaf->text_count : 0;
+    struct candidate *c = p->candidates;
+
+    for (size_t i = 0; i < count; i++)
+        c[i].terms = c[i].is_open;
+    if (value_count == 1)
+        lookup(p, tide__logs_pair_hash((struct tide_label){leaf->name, leaf->texts[0]}));
+    require_name(p, leaf->name);
+    for (size_t i = 0; i < count; i++) {
+        c[i].may_have_needle = c[i].terms != 0;
+        c[i].is_open &= !c[i].may_have_needle || value_count > 1;
+    }
+    for (size_t n = 0; value_count > 1 && n < value_count; n++) {
+        for (size_t i = 0; i < count; i++)
+            c[i].terms = c[i].may_have_needle && c[i].is_open;
+        lookup(p, tide__logs_pair_hash((struct tide_label){leaf->name, leaf->texts[n]}));
+        for (size_t i = 0; i < count; i++)
+            c[i].is_open &= c[i].terms == 0;
+    }
 }
 
 /* ---- Text ---- */
@@ -202,8 +227,8 @@ static void require_word(struct pruner *p, struct tide_slice word, bool is_whole
         c[i].may_have_needle = c[i].has_word || c[i].terms != 0;
 }
 
-static void pass_by_needle(struct pruner *p, const struct tide_logs_condition *condition,
-                           struct tide_slice needle)
+static void test_needle(struct pruner *p, const struct tide_predicate *leaf,
+                        struct tide_slice needle)
 {
     struct tide_slice rest, word;
 
@@ -213,44 +238,78 @@ static void pass_by_needle(struct pruner *p, const struct tide_logs_condition *c
     p->err = p->folded.failed ? TIDE_ERR_NO_MEMORY : tide_query_check(p->reader->limits);
     rest = tide_buf_view(&p->folded);
     for (size_t i = 0; i < p->selection->chunk_count; i++)
-        p->candidates[i].may_have_needle = !p->candidates[i].passes;
+        p->candidates[i].may_have_needle = p->candidates[i].is_open;
     for (size_t n = 0; n < NEEDLE_WORDS_MAX && (word = tide__logs_word_next(&rest)).len > 0; n++)
         /* Parsers replace escapes and invalid bytes, so only ASCII words are as they were stored.
          */
-        if (word.ptr[0] < 0x80 || condition->label.name.len == 0)
+        if (word.ptr[0] < 0x80 || leaf->source == TIDE_LOGS_FIELD_LINE)
             require_word(p, word,
-                         condition->is_field || (word.ptr > p->folded.ptr && rest.len > 0));
+                         leaf->op == TIDE_PREDICATE_IN ||
+                             (rest.len > 0 &&
+                              (leaf->op == TIDE_PREDICATE_PREFIX || word.ptr > p->folded.ptr)));
     for (size_t i = 0; i < p->selection->chunk_count; i++)
-        p->candidates[i].passes |= p->candidates[i].may_have_needle;
+        p->candidates[i].is_open &= !p->candidates[i].may_have_needle;
 }
 
-static void pass_by_condition(struct pruner *p, const struct tide_logs_condition *condition)
+static void test_text(struct pruner *p, const struct tide_predicate *leaf)
 {
     for (size_t i = 0; i < p->selection->chunk_count; i++)
-        p->candidates[i].passes = p->selection->chunks[i].text_index == TIDE_LOGS_INDEX_NONE;
-    if (condition->label.name.len > 0)
-        pass_by_label(p, condition->label, true);
-    for (size_t i = 0; p->err == TIDE_OK && i < condition->needle_count; i++)
-        pass_by_needle(p, condition, condition->needles[i]);
+        if (p->selection->chunks[i].text_index == TIDE_LOGS_INDEX_NONE)
+            p->candidates[i].is_open = false;
+    for (size_t i = 0; p->err == TIDE_OK && i < leaf->text_count; i++)
+        test_needle(p, leaf, leaf->texts[i]);
+}
+
+/* ---- Predicates ---- */
+
+static void narrow(void *context, const struct tide_predicate *leaf, enum tide_truth excluded,
+                   bool *chunks)
+{
+    struct pruner *p = context;
+    const bool is_label =
+        leaf->source == TIDE_LOGS_FIELD_STREAM || leaf->source == TIDE_LOGS_FIELD_METADATA;
+
+    /* A filter never knows that a leaf holds for all entries. */
+    if (excluded == TIDE_TRUTH_YES || p->err != TIDE_OK ||
+        (!is_label && (leaf->op == TIDE_PREDICATE_EXISTS || leaf->text_count > LOOKUPS_MAX)))
+        return;
+    p->err = tide_query_check(p->reader->limits);
+    for (size_t i = 0; i < p->selection->chunk_count; i++)
+        p->candidates[i].is_open = chunks[i];
+    if (leaf->source == TIDE_LOGS_FIELD_STREAM)
+        test_streams(p, leaf);
+    else if (leaf->source == TIDE_LOGS_FIELD_METADATA)
+        test_metadata(p, leaf);
+    else
+        test_text(p, leaf);
+    for (size_t i = 0; i < p->selection->chunk_count; i++)
+        chunks[i] &= !p->candidates[i].is_open;
 }
 
 enum tide_err tide__logs_chunks_prune(const struct tide_block_index_reader *reader,
                                       const struct tide_logs_block_query *query,
                                       struct tide_logs_selection *selection)
 {
-    const size_t tests = query->pair_count + query->condition_count;
+    const size_t count = selection->chunk_count;
     struct tide_query_memory memory = {.limits = reader->limits};
     struct pruner p = {.reader = reader, .selection = selection};
+    bool *chunks = NULL;
 
-    if (tests > 0)
-        p.candidates = tide_query_memory_calloc(&memory, selection->chunk_count,
-                                                sizeof(*p.candidates), &p.err);
-    for (size_t i = 0; p.err == TIDE_OK && i < tests && selection->chunk_count > 0; i++) {
-        if (i < query->pair_count)
-            pass_by_label(&p, query->pairs[i], false);
-        else
-            pass_by_condition(&p, &query->conditions[i - query->pair_count]);
-        keep_passed(&p);
+    if (query->predicate == NULL || count == 0)
+        return TIDE_OK;
+    p.candidates = tide_query_memory_calloc(&memory, count, sizeof(*p.candidates), &p.err);
+    if (p.candidates != NULL)
+        chunks =
+            tide_query_memory_calloc(&memory, count, 1 + TIDE_PREDICATE_SCRATCH_ARRAYS, &p.err);
+    if (chunks != NULL) {
+        memset(chunks, true, count);
+        (void)tide_predicate_select(
+            query->predicate, &(struct tide_predicate_selector){count, chunks + count, narrow, &p},
+            chunks);
+        selection->chunk_count = 0;
+        for (size_t i = 0; i < count; i++)
+            if (chunks[i])
+                selection->chunks[selection->chunk_count++] = selection->chunks[i];
     }
     tide_buf_deinit(&p.folded);
     tide_query_memory_deinit(&memory);

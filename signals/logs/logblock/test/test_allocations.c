@@ -102,10 +102,14 @@ static enum tide_err chunk_count(struct search *search, struct tide_logs_chunk_p
 static enum tide_err block_search(void *context, uint64_t *digest)
 {
     struct search *search = context;
-    const struct tide_logs_condition condition = {
-        .needles = &search->needle, .needle_count = 1, .label.name = TIDE_SLICE("msg")};
-    const struct tide_logs_block_query query = {
-        .max_ns = INT64_MAX, .conditions = &condition, .condition_count = 1};
+    const struct tide_predicate label = {TIDE_PREDICATE_EXISTS, TIDE_LOGS_FIELD_STREAM,
+                                         .name = TIDE_SLICE("msg")};
+    const struct tide_predicate text = {TIDE_PREDICATE_CONTAINS, TIDE_LOGS_FIELD_PARSED,
+                                        .texts = &search->needle, .text_count = 1};
+    const struct tide_predicate *const children[] = {&label, &text};
+    const struct tide_predicate either = {TIDE_PREDICATE_OR, .children = children,
+                                          .child_count = 2};
+    const struct tide_logs_block_query query = {.max_ns = INT64_MAX, .predicate = &either};
     struct tide_block_index_reader reader = {NULL, NULL, NULL};
     struct tide_logs_selection selection;
     struct tide_blob blob;

@@ -175,14 +175,15 @@ static void test_select__a_pair_costs_a_page_for_many_chunks(void **unused)
     (void)unused;
     for (uint32_t n = 0; n < 1200; n += 40) {
         char value[16];
-        struct tide_label pair;
-        const struct tide_logs_block_query query = {
-            .max_ns = INT64_MAX, .pairs = &pair, .pair_count = 1};
+        struct tide_slice wanted;
+        const struct tide_predicate pair = {TIDE_PREDICATE_IN, TIDE_LOGS_FIELD_METADATA,
+                                            TIDE_SLICE("k007"), .texts = &wanted, .text_count = 1};
+        const struct tide_logs_block_query query = {.max_ns = INT64_MAX, .predicate = &pair};
         struct tide_logs_selection selection;
         bool has_it = false;
 
         snprintf(value, sizeof(value), "%06u", n);
-        pair = label_of("k007", value);
+        wanted = tide_slice_str(value);
         assert_int_equal(block_open(&file, &entry, &reader.block, NULL), TIDE_OK);
         file.reads = 0;
         assert_int_equal(tide_logs_select_streams(&reader, &query, &selection), TIDE_OK);
@@ -252,9 +253,9 @@ static size_t chunks_with(struct tide_blockfile *block, const char *text,
 {
     const struct tide_block_index_reader reader = {block, NULL, NULL};
     const struct tide_slice needle = tide_slice_str(text);
-    const struct tide_logs_condition condition = {.needles = &needle, .needle_count = 1};
-    const struct tide_logs_block_query query = {
-        .max_ns = INT64_MAX, .conditions = &condition, .condition_count = 1};
+    const struct tide_predicate contains = {TIDE_PREDICATE_CONTAINS, TIDE_LOGS_FIELD_LINE,
+                                            .texts = &needle, .text_count = 1};
+    const struct tide_logs_block_query query = {.max_ns = INT64_MAX, .predicate = &contains};
     struct tide_logs_selection selection;
     size_t count;
 

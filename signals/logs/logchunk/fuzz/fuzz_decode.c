@@ -7,6 +7,7 @@
 #include "fields_private.h"
 #include "metadata_private.h"
 #include "prefilter_private.h"
+#include "select_private.h"
 #include "times_private.h"
 
 #include "tide/base/assert.h"
@@ -57,22 +58,43 @@ static bool read_groups(struct tide__logs_input *input, struct tide__logs_decode
 {
     const struct tide_slice names[] = {TIDE_SLICE("a_b"), TIDE_SLICE("detected_level"),
                                        TIDE_SLICE("level")};
-    const struct tide_logs_hints hints = {.metadata_names = names,
-                                          .metadata_name_count = 3,
-                                          .thresholds = (const double[]){5, 5, 5},
-                                          .parsers = TIDE_LOGS_JSON};
+    const struct tide_logs_name_use uses[] = {{.threshold = 5}, {.threshold = 5}, {.threshold = 5}};
+    const struct tide_logs_hints hints = {
+        .metadata_names = names, .metadata_name_count = 3, .uses = uses, .parsers = TIDE_LOGS_JSON};
     struct tide__logs_directory *directory = &input->directory;
     struct tide__logs_groups groups = {.is_tried = false};
 
     correct_sections(input, &directory->syntaxes, 1);
     for (size_t i = 0; i < directory->field_count; i++)
         correct_sections(input, &directory->fields[i].section, 1);
-    if (tide__logs_groups_read(input, &hints, metadata, 0, directory->lines.count, &groups))
+    if (tide__logs_groups_read(input, &hints, metadata, &groups))
         for (size_t i = 0; i < directory->lines.count; i++) {
             TIDE_ASSERT(groups.numbers[i] < groups.representatives.count);
             TIDE_ASSERT(tide__logs_metadata_is_valid(
                 tide_logs_batch_entry(&groups.representatives, groups.numbers[i]).metadata));
         }
+    return input->reader.err == TIDE_OK;
+}
+
+/* Tests a leaf on each kind of field. The checksums have been corrected. */
+static bool select_entries(struct tide__logs_input *input, struct tide__logs_decoded *metadata)
+{
+    static const unsigned sources[] = {TIDE_LOGS_JSON | TIDE_LOGS_LOGFMT,
+                                       TIDE_LOGS_JSON | TIDE_LOGS_FIELD_BY_KEY,
+                                       TIDE_LOGS_FIELD_PARSED, TIDE_LOGS_FIELD_METADATA};
+    const struct tide_slice text = TIDE_SLICE("warn");
+    const size_t count = input->directory.lines.count;
+
+    for (size_t i = 0; i < sizeof(sources) / sizeof(*sources) && count > 0; i++) {
+        const struct tide_predicate leaf = {TIDE_PREDICATE_IN, sources[i], TIDE_SLICE("level"),
+                                            .texts = &text, .text_count = 1};
+        struct tide__logs_decoded lines = {.column = &input->directory.lines};
+        struct tide__logs_selector selector = {
+            .input = input, .lines = &lines, .metadata = metadata};
+
+        if (tide__logs_select_all(&selector, 0, count) != NULL)
+            (void)tide__logs_select(&selector, &leaf, (struct tide_labels){NULL, 0}, 0, count);
+    }
     return input->reader.err == TIDE_OK;
 }
 
@@ -112,7 +134,8 @@ static void read_chunk(struct tide__logs_input *input)
         if (!read_column(input, &directory->metadata[i], columns[i]))
             return;
     }
-    if (!read_counts(input) || !read_groups(input, metadata) || directory->metadata_count == 0 ||
+    if (!read_counts(input) || !read_groups(input, metadata) || !select_entries(input, metadata) ||
+        directory->metadata_count == 0 ||
         !tide__logs_metadata_pack(input, columns, directory->metadata_count, &packed))
         return;
     for (size_t i = 0; i < directory->lines.count; i++)

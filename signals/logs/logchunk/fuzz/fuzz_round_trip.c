@@ -18,6 +18,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_logs_decoder *decoder = tide_logs_decoder_new();
     struct tide_logs_hints hints = TIDE_LOGS_HINTS_NONE;
     struct tide_slice lines[LINES], part;
+    const struct tide_predicate contains = {TIDE_PREDICATE_CONTAINS, TIDE_LOGS_FIELD_LINE,
+                                            .texts = &part, .text_count = 1};
     struct tide_logs_batch batch;
     struct tide_buf chunk = {0};
 
@@ -33,8 +35,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (start + len <= lines[0].len) {
         part = (struct tide_slice){lines[0].ptr + start, len};
-        hints.substrings = &part;
-        hints.substring_count = 1;
+        hints.predicate = &contains;
     }
     TIDE_ASSERT(tide_logs_builder_encode(builder, TIDE_FRAME_DENSE, &chunk) == TIDE_OK);
     TIDE_ASSERT(tide_logs_decoder_open(decoder, tide_buf_view(&chunk), &hints, NULL) == TIDE_OK);

@@ -5,28 +5,24 @@
 #include "counts_private.h"
 #include "fields_private.h"
 #include "metadata_private.h"
-#include "prefilter_private.h"
+#include "select_private.h"
 #include "times_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* Further hints are ignored, so that they cannot multiply the work and memory for a chunk. */
-#define PAIRS_MAX 4u
-#define SUBSTRINGS_MAX 4u
-
 struct tide_logs_decoder {
     struct tide__logs_input input;
     struct tide_logs_hints hints;
     uint32_t *run_rows; /* The first entry of each run. */
     struct tide__logs_decoded lines;
-    struct tide__logs_decoded *metadata;          /* Like the directory's. */
-    struct tide__logs_matches matches[PAIRS_MAX]; /* By pair of the hints. */
-    enum { SUBSTRINGS_UNTESTED, SUBSTRINGS_POSSIBLE, SUBSTRINGS_ABSENT } substrings;
+    struct tide__logs_decoded *metadata; /* Like the directory's. */
+    struct tide__logs_selector selector;
     bool has_packed;
     struct tide__logs_packed packed;
     struct tide__logs_groups groups;
+    struct tide_logs_batch undecided; /* Of the last batch with groups. */
     struct tide__logs_levels levels;
     struct tide__logs_counter counter;
     uint64_t opened; /* The number of chunks so far, for the sequences of representatives. */
@@ -90,6 +86,8 @@ static bool read_directory(struct tide_logs_decoder *decoder)
     decoder->lines.column = &directory->lines;
     for (size_t i = 0; i < directory->metadata_count; i++)
         decoder->metadata[i] = (struct tide__logs_decoded){.column = &directory->metadata[i]};
+    decoder->selector = (struct tide__logs_selector){
+        .input = &decoder->input, .lines = &decoder->lines, .metadata = decoder->metadata};
     return true;
 }
 
@@ -113,10 +111,6 @@ enum tide_err tide_logs_decoder_open_paged(struct tide_logs_decoder *decoder,
         .input = {.reader = reader, .chunk = first_page, .pager = pager, .diag = diag},
         .opened = decoder->opened + 1,
         .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
-    if (decoder->hints.pair_count > PAIRS_MAX)
-        decoder->hints.pair_count = PAIRS_MAX;
-    if (decoder->hints.substring_count > SUBSTRINGS_MAX)
-        decoder->hints.substring_count = SUBSTRINGS_MAX;
     if (!read_directory(decoder))
         decoder->input.directory.run_count = 0;
     return result(decoder, "directory");
@@ -145,131 +139,7 @@ void tide_logs_decoder_pages(const struct tide_logs_decoder *decoder, size_t end
     ends[TIDE_LOGS_PAGE_FIELDS] = end;
 }
 
-/* ---- Groups and counts ---- */
-
-/* Returns whether groups can stand for a range of entries; false, too, if the reader has failed. */
-static bool read_groups(struct tide_logs_decoder *decoder, size_t first, size_t end)
-{
-    const struct tide_logs_hints *hints = &decoder->hints;
-    struct tide__logs_groups *groups = &decoder->groups;
-    const bool is_grouped =
-        hints->allows_groups &&
-        tide__logs_groups_read(&decoder->input, hints, decoder->metadata, first, end, groups);
-
-    groups->representatives.sequence = 2 * decoder->opened;
-    return is_grouped;
-}
-
-static bool count_groups(struct tide_logs_decoder *decoder, int64_t time_ns, size_t first,
-                         size_t end)
-{
-    return tide__logs_counter_add_groups(&decoder->input, &decoder->counter, time_ns,
-                                         decoder->groups.numbers + first, end - first,
-                                         decoder->groups.representatives.count);
-}
-
-/* Counts a range of entries by step and group. */
-static void count_steps(struct tide_logs_decoder *decoder, size_t first, size_t end)
-{
-    const int64_t *times_ns = decoder->input.times_ns;
-
-    for (bool ok = tide__logs_counter_begin(&decoder->input, &decoder->counter);
-         ok && first < end;) {
-        const int64_t end_ns = decoder->hints.step_end_ns(decoder->hints.steps, times_ns[first]);
-        size_t next = first + 1, high = end;
-
-        TIDE_SEARCH(next, high, mid, times_ns[mid] < end_ns);
-        ok = count_groups(decoder, times_ns[first], first, next);
-        first = next;
-    }
-}
-
-static enum tide_err counted_batch(const struct tide_logs_decoder *decoder,
-                                   struct tide_labels stream,
-                                   const struct tide_logs_batch *representatives,
-                                   struct tide_logs_batch *out)
-{
-    const struct tide__logs_counter *rows = &decoder->counter;
-
-    *out = (struct tide_logs_batch){.stream = stream,
-                                    .count = rows->count,
-                                    .times_ns = rows->times_ns,
-                                    .groups = rows->groups,
-                                    .representatives = representatives,
-                                    .counts = rows->counts};
-    return result(decoder, "columns or counts");
-}
-
-enum tide_err tide_logs_decoder_whole_run(struct tide_logs_decoder *decoder, size_t run_index,
-                                          struct tide_labels stream, int64_t min_ns, int64_t max_ns,
-                                          struct tide_logs_batch *out, struct tide_diag *diag)
-{
-    struct tide__logs_input *input = &decoder->input;
-    const struct tide_logs_hints *hints = &decoder->hints;
-    size_t first, end;
-
-    TIDE_ASSERT(run_index < input->directory.run_count);
-    input->diag = diag;
-    first = decoder->run_rows[run_index];
-    end = first + input->directory.runs[run_index].count;
-    if (hints->step_end_ns != NULL && max_ns < hints->step_end_ns(hints->steps, min_ns) &&
-        tide__logs_counter_begin(input, &decoder->counter)) {
-        if (tide__logs_levels_read(input, hints, &decoder->levels)) {
-            decoder->levels.representatives.sequence = 2 * decoder->opened + 1;
-            tide__logs_counter_add_levels(&decoder->counter, min_ns, &decoder->levels, run_index);
-            return counted_batch(decoder, stream, &decoder->levels.representatives, out);
-        }
-        if (read_groups(decoder, first, end) && count_groups(decoder, min_ns, first, end))
-            return counted_batch(decoder, stream, &decoder->groups.representatives, out);
-    }
-    return input->reader.err != TIDE_OK
-               ? result(decoder, "columns or counts")
-               : tide_logs_decoder_batch(decoder, run_index, stream, min_ns, max_ns, out, diag);
-}
-
-/* ---- Batches ---- */
-
-/* Narrows a range of entries to the first and last one with the hints' pairs. */
-static void narrow_by_pairs(struct tide_logs_decoder *decoder, struct tide_labels stream,
-                            size_t *first, size_t *end)
-{
-    for (size_t i = 0; i < decoder->hints.pair_count && *first < *end; i++) {
-        const struct tide_label pair = decoder->hints.pairs[i];
-        struct tide__logs_matches *matches = &decoder->matches[i];
-        size_t low = 0, high, from;
-
-        if (tide_slice_eq(tide_labels_get(stream, pair.name), pair.value))
-            continue;
-        if (!matches->is_known)
-            *matches = tide__logs_find_pair(&decoder->input, decoder->metadata, pair);
-        high = matches->count;
-        TIDE_SEARCH(low, high, mid, matches->rows[mid] < *first);
-        from = low;
-        high = matches->count;
-        TIDE_SEARCH(low, high, mid, matches->rows[mid] < *end);
-        *first = from < low ? matches->rows[from] : *end;
-        *end = from < low ? matches->rows[low - 1] + 1 : *end;
-    }
-}
-
-/* Returns false if no line of the chunk has all substrings, or if the reader has failed. */
-static bool may_have_substrings(struct tide_logs_decoder *decoder)
-{
-    const struct tide_logs_hints *hints = &decoder->hints;
-
-    if (decoder->substrings != SUBSTRINGS_UNTESTED)
-        return decoder->substrings == SUBSTRINGS_POSSIBLE;
-    decoder->substrings = SUBSTRINGS_ABSENT;
-    for (size_t i = 0; i < hints->substring_count; i++)
-        if (!tide__logs_ids_may_contain(&decoder->input, &decoder->lines, hints->substrings[i]))
-            return false;
-    for (size_t i = 0; i < hints->substring_count; i++)
-        if (!tide__logs_templates_may_contain(&decoder->input, &decoder->lines,
-                                              hints->substrings[i]))
-            return false;
-    decoder->substrings = SUBSTRINGS_POSSIBLE;
-    return true;
-}
+/* ---- Entries with their lines ---- */
 
 static bool read_metadata(struct tide_logs_decoder *decoder)
 {
@@ -299,6 +169,179 @@ static bool read_metadata(struct tide_logs_decoder *decoder)
     return tide__logs_metadata_pack(input, columns, count, &decoder->packed);
 }
 
+/* Points a batch at the entries from `first` to before `end`, whose timestamps have been read. */
+static enum tide_err entries_get(struct tide_logs_decoder *decoder, size_t first, size_t end,
+                                 struct tide_logs_batch *out)
+{
+    struct tide__logs_input *input = &decoder->input;
+    const struct tide__logs_packed *packed = &decoder->packed;
+
+    if (decoder->hints.needs_lines ? !tide__logs_column_read(input, &decoder->lines)
+                                   : !tide__logs_column_read_lengths(input, &decoder->lines))
+        return result(decoder, "lines");
+    if (!read_metadata(decoder))
+        return result(decoder, "metadata");
+    out->count = end - first;
+    out->times_ns = input->times_ns + first;
+    out->line_offsets = decoder->lines.offsets + first;
+    out->lines = decoder->lines.text;
+    if (packed->bytes != NULL && packed->offsets[end] > packed->offsets[first]) {
+        out->metadata = packed->bytes;
+        out->metadata_offsets = packed->offsets + first;
+    }
+    return TIDE_OK;
+}
+
+/* Narrows a range of entries to the first and the last one that may satisfy the predicate. Returns
+ * false if there is none, or if the reader has failed. */
+static bool narrow_by_predicate(struct tide_logs_decoder *decoder, struct tide_labels stream,
+                                size_t *first, size_t *end)
+{
+    const bool *candidates = tide__logs_select_all(&decoder->selector, *first, *end);
+
+    if (candidates == NULL ||
+        !tide__logs_select(&decoder->selector, decoder->hints.predicate, stream, *first, *end))
+        return false;
+    while (!candidates[*first])
+        ++*first;
+    while (!candidates[*end - 1])
+        --*end;
+    return true;
+}
+
+/* ---- Groups and counts ---- */
+
+/* Returns whether the chunk has groups; false, too, if the reader has failed. */
+static bool read_groups(struct tide_logs_decoder *decoder)
+{
+    const struct tide_logs_hints *hints = &decoder->hints;
+    struct tide__logs_groups *groups = &decoder->groups;
+    const bool is_grouped =
+        hints->allows_groups &&
+        tide__logs_groups_read(&decoder->input, hints, decoder->metadata, groups);
+
+    groups->representatives.sequence = 2 * decoder->opened;
+    return is_grouped;
+}
+
+/* Completes a batch with groups by those entries of its range that need their lines. */
+static enum tide_err add_undecided(struct tide_logs_decoder *decoder, size_t first, size_t end,
+                                   struct tide_logs_batch *out)
+{
+    struct tide__logs_groups *groups = &decoder->groups;
+    bool *candidates;
+
+    if (decoder->input.reader.err != TIDE_OK ||
+        tide__logs_groups_decide(groups, &decoder->hints, out->stream))
+        return result(decoder, "columns or counts");
+    candidates = tide__logs_select_all(&decoder->selector, first, end);
+    for (size_t i = first; candidates != NULL && i < end; i++)
+        candidates[i] = !groups->decided[groups->numbers[i]];
+    if (candidates == NULL ||
+        !tide__logs_select(&decoder->selector, decoder->hints.predicate, out->stream, first, end))
+        return result(decoder, "columns");
+    if (!tide__logs_times_read(&decoder->input))
+        return result(decoder, "timestamps");
+    decoder->undecided = (struct tide_logs_batch){.selected = candidates + first};
+    out->undecided = &decoder->undecided;
+    return entries_get(decoder, first, end, &decoder->undecided);
+}
+
+static bool count_groups(struct tide_logs_decoder *decoder, int64_t time_ns, size_t first,
+                         size_t end)
+{
+    return tide__logs_counter_add_groups(&decoder->input, &decoder->counter, time_ns,
+                                         decoder->groups.numbers + first, end - first,
+                                         decoder->groups.representatives.count);
+}
+
+/* Counts a range of entries by step and group. */
+static void count_steps(struct tide_logs_decoder *decoder, size_t first, size_t end)
+{
+    const int64_t *times_ns = decoder->input.times_ns;
+
+    for (bool ok = tide__logs_counter_begin(&decoder->input, &decoder->counter);
+         ok && first < end;) {
+        const int64_t end_ns = decoder->hints.step_end_ns(decoder->hints.steps, times_ns[first]);
+        size_t next = first + 1, high = end;
+
+        TIDE_SEARCH(next, high, mid, times_ns[mid] < end_ns);
+        ok = count_groups(decoder, times_ns[first], first, next);
+        first = next;
+    }
+}
+
+static void counted_batch(const struct tide_logs_decoder *decoder, struct tide_labels stream,
+                          const struct tide_logs_batch *representatives,
+                          struct tide_logs_batch *out)
+{
+    const struct tide__logs_counter *rows = &decoder->counter;
+
+    *out = (struct tide_logs_batch){.stream = stream,
+                                    .count = rows->count,
+                                    .times_ns = rows->times_ns,
+                                    .groups = rows->groups,
+                                    .representatives = representatives,
+                                    .counts = rows->counts};
+}
+
+/* Points a batch at the groups of a range of entries, whose timestamps have been read. */
+static enum tide_err groups_get(struct tide_logs_decoder *decoder, size_t first, size_t end,
+                                struct tide_logs_batch *out)
+{
+    const struct tide__logs_groups *groups = &decoder->groups;
+
+    if (decoder->hints.step_end_ns != NULL) {
+        count_steps(decoder, first, end);
+        counted_batch(decoder, out->stream, &groups->representatives, out);
+        return add_undecided(decoder, first, end, out);
+    }
+    if (!tide__logs_column_read_lengths(&decoder->input, &decoder->lines))
+        return result(decoder, "lines");
+    out->count = end - first;
+    out->times_ns = decoder->input.times_ns + first;
+    out->line_offsets = decoder->lines.offsets + first;
+    out->groups = groups->numbers + first;
+    out->representatives = &groups->representatives;
+    /* A label of the stream takes the place of the field. */
+    if (groups->values != NULL &&
+        tide_labels_get(out->stream, decoder->hints.metadata_names[groups->value_name]).len == 0)
+        out->values = groups->values + first;
+    return add_undecided(decoder, first, end, out);
+}
+
+enum tide_err tide_logs_decoder_whole_run(struct tide_logs_decoder *decoder, size_t run_index,
+                                          struct tide_labels stream, int64_t min_ns, int64_t max_ns,
+                                          struct tide_logs_batch *out, struct tide_diag *diag)
+{
+    struct tide__logs_input *input = &decoder->input;
+    const struct tide_logs_hints *hints = &decoder->hints;
+    size_t first, end;
+
+    TIDE_ASSERT(run_index < input->directory.run_count);
+    input->diag = diag;
+    first = decoder->run_rows[run_index];
+    end = first + input->directory.runs[run_index].count;
+    if (hints->step_end_ns != NULL && max_ns < hints->step_end_ns(hints->steps, min_ns) &&
+        tide__logs_counter_begin(input, &decoder->counter)) {
+        if (tide__logs_levels_read(input, hints, &decoder->levels)) {
+            decoder->levels.representatives.sequence = 2 * decoder->opened + 1;
+            tide__logs_counter_add_levels(&decoder->counter, min_ns, &decoder->levels, run_index);
+            counted_batch(decoder, stream, &decoder->levels.representatives, out);
+            return result(decoder, "counts");
+        }
+        if (read_groups(decoder) && count_groups(decoder, min_ns, first, end)) {
+            counted_batch(decoder, stream, &decoder->groups.representatives, out);
+            return add_undecided(decoder, first, end, out);
+        }
+    }
+    return input->reader.err != TIDE_OK
+               ? result(decoder, "columns or counts")
+               : tide_logs_decoder_batch(decoder, run_index, stream, min_ns, max_ns, out, diag);
+}
+
+/* ---- Batches ---- */
+
 enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t run_index,
                                       struct tide_labels stream, int64_t min_ns, int64_t max_ns,
                                       struct tide_logs_batch *out, struct tide_diag *diag)
@@ -306,9 +349,8 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     static const int64_t no_time = 0;
     static const uint32_t no_offset = 0;
     struct tide__logs_input *input = &decoder->input;
-    const struct tide__logs_packed *packed = &decoder->packed;
     size_t first, end, low, high;
-    bool is_grouped;
+    bool is_grouped, is_narrowed;
 
     TIDE_ASSERT(run_index < input->directory.run_count);
     TIDE_ASSERT(input->reader.err == TIDE_OK);
@@ -318,11 +360,12 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     first = decoder->run_rows[run_index];
     end = first + input->directory.runs[run_index].count;
 
-    narrow_by_pairs(decoder, stream, &first, &end);
-    if (first == end)
-        return result(decoder, "metadata");
-    if (!may_have_substrings(decoder))
-        return result(decoder, "lines");
+    /* The query tests its filters once for each group, which is as fast as the predicate. */
+    is_grouped = read_groups(decoder);
+    is_narrowed = !is_grouped && decoder->hints.predicate != NULL;
+    if (input->reader.err != TIDE_OK ||
+        (is_narrowed && !narrow_by_predicate(decoder, stream, &first, &end)))
+        return result(decoder, "columns");
     if (!tide__logs_times_read(input))
         return result(decoder, "timestamps");
     high = end;
@@ -336,32 +379,8 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
             .stream = stream, .count = end - first, .times_ns = input->times_ns + first};
         return TIDE_OK;
     }
-
-    is_grouped = read_groups(decoder, first, end);
-    if (input->reader.err != TIDE_OK)
-        return result(decoder, "columns");
-    if (is_grouped && decoder->hints.step_end_ns != NULL) {
-        count_steps(decoder, first, end);
-        return counted_batch(decoder, stream, &decoder->groups.representatives, out);
-    }
-    if (decoder->hints.needs_lines && !is_grouped
-            ? !tide__logs_column_read(input, &decoder->lines)
-            : !tide__logs_column_read_lengths(input, &decoder->lines))
-        return result(decoder, "lines");
-    if (!is_grouped && !read_metadata(decoder))
-        return result(decoder, "metadata");
-    out->count = end - first;
-    out->times_ns = input->times_ns + first;
-    out->line_offsets = decoder->lines.offsets + first;
-    if (is_grouped) {
-        out->groups = decoder->groups.numbers + first;
-        out->representatives = &decoder->groups.representatives;
-        return TIDE_OK;
-    }
-    out->lines = decoder->lines.text;
-    if (packed->bytes != NULL && packed->offsets[end] > packed->offsets[first]) {
-        out->metadata = packed->bytes;
-        out->metadata_offsets = packed->offsets + first;
-    }
-    return TIDE_OK;
+    if (is_narrowed && memchr(decoder->selector.candidates + first, false, end - first) != NULL)
+        out->selected = decoder->selector.candidates + first;
+    return is_grouped ? groups_get(decoder, first, end, out)
+                      : entries_get(decoder, first, end, out);
 }

@@ -76,6 +76,7 @@ struct tide__logs_input {
     struct tide_diag *diag; /* Of the current call. */
     struct tide__logs_directory directory;
     const int64_t *times_ns; /* NULL until they are read. */
+    const uint8_t *syntaxes; /* The same. */
 };
 
 /* Reads and checks the directory. Returns false if the reader has failed. */

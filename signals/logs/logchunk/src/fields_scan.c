@@ -6,12 +6,18 @@
 #include "tide/base/assert.h"
 
 #define DEPTH_MAX 8u
+/* A line with more members that are no fields may hide a key, as far as its syntax says. */
+#define SKIPPED_KEYS_MAX 16u
 
 /* Functions that take one return false for what the rules do not cover. */
 struct scanner {
     const uint8_t *at, *end;
     tide__logs_field_sink sink;
     void *context;
+    unsigned key_bits; /* Those of the syntax that hold so far. */
+    /* The keys of the outermost object so far whose values are no fields. */
+    struct tide_slice skipped_keys[SKIPPED_KEYS_MAX];
+    size_t skipped_key_count;
     uint8_t name[TIDE__LOGS_FIELD_NAME_BYTES_MAX];
 };
 
@@ -20,15 +26,19 @@ static size_t name_append(struct scanner *s, size_t len, const uint8_t *key, con
 {
     if (key == end || len + 1 + (size_t)(end - key) > sizeof(s->name))
         return 0;
-    if (len > 0 || tide_is_digit(*key))
+    if (len > 0 || tide_is_digit(*key)) {
         s->name[len++] = '_';
+        s->key_bits &= ~TIDE__LOGS_KEYS_ARE_NAMES;
+    }
     for (; key < end; key++) {
-        if (tide_is_word_char(*key))
+        if (tide_is_word_char(*key)) {
             s->name[len++] = *key;
-        else if (tide_is_one_of(*key, ".-@$:/"))
-            s->name[len++] = '_';
-        else
+            continue;
+        }
+        if (!tide_is_one_of(*key, ".-@$:/"))
             return 0;
+        s->name[len++] = '_';
+        s->key_bits &= ~TIDE__LOGS_KEYS_ARE_NAMES;
     }
     return len;
 }
@@ -118,6 +128,24 @@ static bool scan_value(struct scanner *s, size_t name_len, size_t depth)
     return true;
 }
 
+/* Notes a member of the outermost object, whose value is next. A parser with its key as an argument
+ * takes the first member with that key, even if that is no field. */
+static void member_note(struct scanner *s, struct tide_slice key)
+{
+    while (s->at < s->end && tide_is_space(*s->at))
+        s->at++;
+    for (size_t i = 0; i < s->skipped_key_count; i++)
+        if (tide_slice_eq(s->skipped_keys[i], key))
+            s->key_bits &= ~TIDE__LOGS_HIDES_NO_KEY;
+    if (s->at == s->end || (*s->at != '{' && *s->at != '[' && *s->at != 'n'))
+        return;
+    s->key_bits &= ~TIDE__LOGS_HAS_ONLY_FIELDS;
+    if (s->skipped_key_count < SKIPPED_KEYS_MAX)
+        s->skipped_keys[s->skipped_key_count++] = key;
+    else
+        s->key_bits &= ~TIDE__LOGS_HIDES_NO_KEY;
+}
+
 static bool scan_object(struct scanner *s, size_t prefix_len, size_t depth)
 {
     if (take(s, '}'))
@@ -125,8 +153,13 @@ static bool scan_object(struct scanner *s, size_t prefix_len, size_t depth)
     while (take(s, '"')) {
         const uint8_t *key = s->at;
         const size_t name_len = skip_string(s) ? name_append(s, prefix_len, key, s->at - 1) : 0;
+        const uint8_t *key_end = s->at - 1;
 
-        if (name_len == 0 || !take(s, ':') || !scan_value(s, name_len, depth))
+        if (name_len == 0 || !take(s, ':'))
+            return false;
+        if (depth == 1)
+            member_note(s, (struct tide_slice){key, (size_t)(key_end - key)});
+        if (!scan_value(s, name_len, depth))
             return false;
         if (!take(s, ','))
             return take(s, '}');
@@ -152,6 +185,8 @@ static bool scan_logfmt(struct scanner *s)
             s->at++;
         if (s->at == s->end || s->at == key || *s->at != '=') {
             skip_word(s);
+            if (s->at != key)
+                s->key_bits &= ~TIDE__LOGS_HAS_ONLY_FIELDS;
             s->at += s->at < s->end;
             continue;
         }
@@ -173,15 +208,25 @@ static bool scan_logfmt(struct scanner *s)
 
 uint8_t tide__logs_fields_scan(struct tide_slice line, tide__logs_field_sink sink, void *context)
 {
-    struct scanner s = {.at = line.ptr, .sink = sink, .context = context};
+    struct scanner s; /* Its arrays are not zeroed, because this runs for each line. */
     bool may_have_pairs;
+    unsigned syntax;
 
     if (line.len == 0)
         return 0;
+    s.at = line.ptr;
     s.end = line.ptr + line.len;
+    s.sink = sink;
+    s.context = context;
+    s.key_bits = TIDE__LOGS_KEY_BITS;
+    s.skipped_key_count = 0;
     may_have_pairs = memchr(line.ptr, '=', line.len) != NULL;
-    if (!take(&s, '{'))
-        return may_have_pairs && !scan_logfmt(&s) ? TIDE_LOGS_LOGFMT : 0;
-    return (uint8_t)(TIDE__LOGS_IS_OBJECT | (may_have_pairs ? TIDE_LOGS_LOGFMT : 0u) |
-                     (scan_object(&s, 0, 1) ? 0u : TIDE_LOGS_JSON));
+    if (take(&s, '{'))
+        syntax = TIDE__LOGS_IS_OBJECT | (may_have_pairs ? TIDE_LOGS_LOGFMT : 0u) |
+                 (scan_object(&s, 0, 1) ? s.key_bits : TIDE_LOGS_JSON);
+    else if (may_have_pairs)
+        syntax = scan_logfmt(&s) ? s.key_bits & TIDE__LOGS_HAS_ONLY_FIELDS : TIDE_LOGS_LOGFMT;
+    else
+        syntax = 0;
+    return (uint8_t)syntax;
 }

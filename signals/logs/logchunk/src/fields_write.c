@@ -9,9 +9,12 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
 
+/* The first format level whose syntaxes have TIDE__LOGS_KEY_BITS. */
+#define KEY_BITS_FORMAT_LEVEL 8u
 /* Fewer lines are parsed about as fast as their groups. */
 #define LINES_MIN 128u
 /* A column pays only if its values repeat. */
@@ -145,6 +148,7 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     const size_t end_max =
         start + (start / STORED_PART > by_lines ? start / STORED_PART : by_lines);
     struct splitter s = {.writer = writer, .line_count = lines->count, .has_all_names = true};
+    const unsigned omitted = tide_format() >= KEY_BITS_FORMAT_LEVEL ? 0 : TIDE__LOGS_KEY_BITS;
     uint8_t *syntaxes;
 
     if (lines->count < LINES_MIN)
@@ -156,7 +160,8 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     if (syntaxes == NULL || s.fields == NULL || directory->fields == NULL)
         return;
     for (; s.line < lines->count; s.line++)
-        syntaxes[s.line] = tide__logs_fields_scan(lines->texts[s.line], add_field, &s);
+        syntaxes[s.line] =
+            (uint8_t)(tide__logs_fields_scan(lines->texts[s.line], add_field, &s) & ~omitted);
     tide_frame_put(writer, (struct tide_slice){syntaxes, lines->count});
     directory->syntaxes = tide__logs_section_end(writer, start);
     directory->has_all_fields = s.has_all_names;

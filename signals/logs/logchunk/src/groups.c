@@ -6,8 +6,8 @@
  * the representatives only, and no line is decoded.
  *
  * The values come from dictionary columns: those of fields (fields_private.h), and the templates of
- * metadata that has no variables. Such a column has a code for each entry. All entries begin in one
- * group, or in two if only some lines are JSON objects. Each column then refines the groups:
+ * metadata that has no variables. Such a column has a code for each entry. The first groups are the
+ * syntaxes of the lines, of which there is mostly one. Each column then refines the groups:
  *
  *   combination = group so far * radix + code, where radix is the number of possible codes
  *
@@ -15,9 +15,12 @@
  * a number, and a table has the combination of each. codes_of() undoes these steps from the last to
  * the first, and so finds the values with which print_group() writes a representative.
  *
- * If a column is missing, or the groups become too many, the query reads the lines instead. */
+ * A group is undecided if its lines may have more than the columns say. Only its entries are then
+ * read as lines. A number that the query only adds up makes no groups, but a value for each entry.
+ * If a column is missing, or the groups become too many, the query reads all lines instead. */
 #include "fields_private.h"
 
+#include "code_vector_private.h"
 #include "metadata_private.h"
 #include "template_private.h"
 
@@ -35,13 +38,13 @@
 #define COMBINATIONS_MAX ((size_t)1 << 18)
 /* Up to so many combinations are all groups, whether they occur or not. */
 #define FEW_COMBINATIONS 8u
-/* Loops take so many entries at once, and end within the padding of their arrays. */
-#define LANES 8u
-
-typedef uint16_t code_vector __attribute__((vector_size(LANES * sizeof(uint16_t))));
+/* The number of syntaxes with the bits that are defined. */
+#define SYNTAXES_MAX 64u
+/* In tide__logs_groups.required: no stream has enough labels. */
+#define NEVER (1u << TIDE_LOGS_GROUP_NAMES_MAX)
 
 struct dictionary {
-    struct tide_slice name;
+    size_t name; /* Its index in the hints. */
     bool is_metadata;
     struct tide_slice *values; /* The code of a value is its index + 1, and 0 stands for none. */
     size_t count;
@@ -54,33 +57,14 @@ struct dictionary {
 struct grouper {
     struct tide__logs_input *input;
     struct tide_frame_reader *reader;
+    const struct tide_logs_hints *hints;
     size_t entries;
+    uint8_t syntaxes[SYNTAXES_MAX]; /* Of the first groups, with only the bits that matter. */
     struct dictionary dictionaries[2 * TIDE_LOGS_GROUP_NAMES_MAX]; /* Sorted by name. */
     size_t dictionary_count;
     uint16_t *numbers; /* The group of each entry. A group may have no entries. */
     size_t group_count;
 };
-
-static inline code_vector codes_load(const uint16_t *from)
-{
-    code_vector codes;
-
-    memcpy(&codes, from, sizeof(codes));
-    return codes;
-}
-
-static inline code_vector bytes_load(const uint8_t *from)
-{
-    uint8_t bytes __attribute__((vector_size(LANES)));
-
-    memcpy(&bytes, from, sizeof(bytes));
-    return __builtin_convertvector(bytes, code_vector);
-}
-
-static inline void codes_store(uint16_t *to, code_vector codes)
-{
-    memcpy(to, &codes, sizeof(codes));
-}
 
 /* Adds a dictionary, and splits the groups by its code for each entry. Overwrites the codes. */
 static bool refine(struct grouper *g, struct dictionary dictionary, uint16_t *codes)
@@ -126,29 +110,6 @@ static bool refine(struct grouper *g, struct dictionary dictionary, uint16_t *co
     }
     tide_arena_rewind(g->reader->arena, mark);
     return true;
-}
-
-/* Reads the codes at the end of a section. Returns NULL if the reader has failed. */
-static uint16_t *read_codes(struct grouper *g, size_t code_max)
-{
-    const size_t entries = g->entries;
-    uint16_t *codes = tide_frame_reader_array(g->reader, entries, sizeof(*codes));
-    const struct tide_slice low = tide_frame_get(g->reader, entries);
-    const struct tide_slice high = code_max > UINT8_MAX ? tide_frame_get(g->reader, entries) : low;
-    const uint16_t factor = code_max > UINT8_MAX ? 256 : 0;
-    code_vector exceeds = {0};
-
-    if (codes == NULL || !tide_frame_expect(g->reader, low.len == entries && high.len == entries))
-        return NULL;
-    for (size_t i = 0; i < entries; i += LANES) {
-        const code_vector joined = bytes_load(low.ptr + i) + bytes_load(high.ptr + i) * factor;
-
-        exceeds |= (code_vector)(joined > (uint16_t)code_max);
-        codes_store(codes + i, joined);
-    }
-    for (size_t i = 0; i < LANES; i++)
-        tide_frame_expect(g->reader, exceeds[i] == 0);
-    return tide__logs_section_close(g->input) ? codes : NULL;
 }
 
 /* Parses a text of one to four bytes, behind which there is padding. Returns false unless all are
@@ -205,6 +166,13 @@ static double number_of(struct tide_slice text)
     return (double)digits / (double)tide__logs_powers_of_ten[fraction_digits];
 }
 
+static void codes_replace(uint16_t *codes, size_t entries, const uint16_t *replacements)
+{
+#pragma GCC unroll 4
+    for (size_t i = 0; i < entries; i++)
+        codes[i] = replacements[codes[i]];
+}
+
 /* Keeps only one of the numbers below a threshold, and one of those above it. The query only
  * compares the field with the threshold, so it cannot tell the others from these. */
 static void merge_numbers(struct dictionary *d, double threshold, uint16_t *codes, size_t entries)
@@ -223,42 +191,73 @@ static void merge_numbers(struct dictionary *d, double threshold, uint16_t *code
         merged[i + 1] = *code;
     }
     d->count = kept;
-#pragma GCC unroll 4
-    for (size_t i = 0; i < entries; i++)
-        codes[i] = merged[codes[i]];
+    codes_replace(codes, entries, merged);
 }
 
-static bool add_field(struct grouper *g, struct tide_slice name, double threshold)
+/* Keeps only one of the values that can be converted, and gives each entry its own number. */
+static bool take_values(struct grouper *g, struct dictionary *d, uint16_t *codes,
+                        struct tide__logs_groups *out)
 {
-    const struct tide__logs_directory *directory = &g->input->directory;
+    const struct tide_logs_name_use *use = &g->hints->uses[d->name];
+    double *numbers = tide_frame_reader_array(g->reader, d->count + 1, sizeof(*numbers));
+    double *values = tide_frame_reader_array(g->reader, g->entries, sizeof(*values));
+    uint16_t merged[TIDE__LOGS_FIELD_VALUES_MAX + 1] = {0}, converted = 0, kept = 0;
+
+    if (numbers == NULL || values == NULL)
+        return false;
+    numbers[0] = (double)NAN;
+    for (size_t i = 0; i < d->count; i++) {
+        struct tide_slice text;
+        uint16_t own = 0, *code;
+
+        if (!tide__logs_field_text(d->values[i], &text) ||
+            !use->convert(use->context, text, &numbers[i + 1]))
+            numbers[i + 1] = (double)NAN;
+        code = isnan(numbers[i + 1]) ? &own : &converted;
+        if (*code == 0) {
+            d->values[kept++] = d->values[i];
+            *code = kept;
+        }
+        merged[i + 1] = *code;
+    }
+    for (size_t i = 0; i < g->entries; i++)
+        values[i] = numbers[codes[i]];
+    d->count = kept;
+    codes_replace(codes, g->entries, merged);
+    out->values = values;
+    out->value_name = d->name;
+    return true;
+}
+
+static bool add_field(struct grouper *g, size_t name, struct tide__logs_groups *out)
+{
+    const struct tide_slice text = g->hints->metadata_names[name];
+    const struct tide_logs_name_use *use = g->hints->uses == NULL ? NULL : &g->hints->uses[name];
+    struct tide__logs_field_column column;
     struct dictionary d = {.name = name};
-    struct tide_slice values, *entries;
-    uint16_t *codes;
-    size_t i = 0;
 
-    while (i < directory->field_count && !tide_slice_eq(directory->fields[i].name, name))
-        i++;
-    if (i == directory->field_count)
-        return directory->has_all_fields;
-    if (directory->fields[i].section.len == 0 ||
-        !tide__logs_section_open(g->input, &directory->fields[i].section))
+    if (use != NULL && use->is_no_field)
+        return true;
+    if (!tide__logs_field_read(g->input, text, &column))
         return false;
-    d.count = (size_t)tide_get_uvarint_max(&g->reader->section, TIDE__LOGS_FIELD_VALUES_MAX);
-    values = tide_frame_get(g->reader, d.count * (TIDE__LOGS_FIELD_VALUE_BYTES_MAX + 2));
-    codes = read_codes(g, d.count);
-    entries = tide_frame_entries(g->reader, values, d.count, TIDE__LOGS_FIELD_VALUE_BYTES_MAX);
-    if (codes == NULL || entries == NULL)
+    if (column.codes == NULL)
+        return true;
+    d.values = column.values;
+    d.count = column.count;
+    if (use != NULL && !isnan(use->threshold))
+        merge_numbers(&d, use->threshold, column.codes, g->entries);
+    /* Metadata of this name would take the place of the field. */
+    if (use != NULL && use->convert != NULL &&
+        tide__logs_metadata_find(&g->input->directory, text) == SIZE_MAX &&
+        !take_values(g, &d, column.codes, out))
         return false;
-    d.values = entries + 1;
-    if (!isnan(threshold))
-        merge_numbers(&d, threshold, codes, g->entries);
-    return refine(g, d, codes);
+    return refine(g, d, column.codes);
 }
 
-static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,
-                         struct tide_slice name)
+static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata, size_t name)
 {
-    const size_t index = tide__logs_metadata_find(&g->input->directory, name);
+    const size_t index =
+        tide__logs_metadata_find(&g->input->directory, g->hints->metadata_names[name]);
     struct dictionary d = {.name = name, .is_metadata = true};
     struct tide__logs_decoded *decoded;
     uint16_t *codes;
@@ -292,28 +291,69 @@ static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,
     return refine(g, d, codes);
 }
 
-/* Makes the first groups: the objects, and the other lines. The first line is in group 0. */
-static bool add_syntaxes(struct grouper *g, struct tide__logs_groups *out)
+/* Returns the names that a stream must have for the columns to suffice for a line, or NEVER. The
+ * two sets have the names for which the line has a field, and for which its entry has metadata. */
+static unsigned required_names(const struct tide_logs_hints *hints, uint8_t syntax, unsigned fields,
+                               unsigned metadata)
 {
-    struct tide_slice syntaxes;
+    const bool is_uncovered = (syntax & hints->parsers) != 0;
+    unsigned required = 0;
 
-    if (!tide__logs_section_open(g->input, &g->input->directory.syntaxes))
+    /* Of the lines that a parser must read, only an object with a = has all its fields in columns.
+     */
+    if (is_uncovered && ((syntax & TIDE__LOGS_IS_OBJECT) == 0 || (syntax & TIDE_LOGS_JSON) != 0 ||
+                         hints->uses == NULL))
+        return NEVER;
+    for (size_t i = 0; hints->uses != NULL && i < hints->metadata_name_count; i++) {
+        const struct tide_logs_name_use *use = &hints->uses[i];
+
+        if (use->keyed_by != 0 &&
+            !tide__logs_key_is_decided(syntax, use->keyed_by, hints->metadata_names[i],
+                                       (fields >> i & 1) != 0))
+            return NEVER;
+        if (is_uncovered && !use->is_final)
+            return NEVER;
+        if (is_uncovered)
+            required |= ~(fields | metadata) & 1u << i;
+    }
+    return required;
+}
+
+/* Returns the bits of a syntax that matter to a query. */
+static uint8_t syntax_mask(const struct tide_logs_hints *hints)
+{
+    unsigned mask = TIDE__LOGS_IS_OBJECT | hints->parsers;
+
+    for (size_t i = 0; hints->uses != NULL && i < hints->metadata_name_count; i++)
+        mask |= hints->uses[i].keyed_by != 0 ? TIDE__LOGS_KEY_BITS : 0;
+    TIDE_ASSERT(mask < SYNTAXES_MAX);
+    return (uint8_t)mask;
+}
+
+/* Makes a group of each syntax, in the order of their first lines. */
+static bool add_syntaxes(struct grouper *g)
+{
+    const uint8_t *syntaxes = tide__logs_syntaxes_read(g->input), mask = syntax_mask(g->hints);
+    uint8_t numbers[SYNTAXES_MAX] = {0}; /* The group of each syntax, plus 1. */
+    bool may_decide = false;
+    size_t end;
+
+    if (syntaxes == NULL)
         return false;
-    syntaxes = tide_frame_get(g->reader, g->entries);
-    if (!tide_frame_expect(g->reader, syntaxes.len == g->entries && syntaxes.len > 0) ||
-        !tide__logs_section_close(g->input))
-        return false;
-    out->syntax = syntaxes.ptr[0];
-    if (memcmp(syntaxes.ptr, syntaxes.ptr + 1, syntaxes.len - 1) == 0)
-        return true;
-    out->syntaxes = syntaxes.ptr;
-    /* The division moves the bit for objects to bit 0. It is 1 if it differs from the first. */
-    for (size_t i = 0; i < syntaxes.len; i += LANES)
-        codes_store(g->numbers + i,
-                    (bytes_load(syntaxes.ptr + i) ^ (uint16_t)out->syntax) / TIDE__LOGS_IS_OBJECT &
-                        1);
-    g->group_count = 2;
-    return true;
+    /* The lines of a chunk mostly have one syntax, which memcmp() finds fastest. */
+    end = memcmp(syntaxes, syntaxes + 1, g->entries - 1) == 0 ? 1 : g->entries;
+    g->group_count = 0;
+    for (size_t i = 0; i < end; i++) {
+        const uint8_t syntax = syntaxes[i] & mask;
+
+        if (numbers[syntax] == 0) {
+            g->syntaxes[g->group_count++] = syntax;
+            numbers[syntax] = (uint8_t)g->group_count;
+            may_decide |= required_names(g->hints, syntax, NEVER - 1, 0) != NEVER;
+        }
+        g->numbers[i] = (uint16_t)(numbers[syntax] - 1);
+    }
+    return may_decide;
 }
 
 /* ---- Representatives ---- */
@@ -328,17 +368,19 @@ static size_t codes_of(const struct grouper *g, size_t number, size_t *codes)
         codes[i] = combination % (d->count + 1);
         number = combination / (d->count + 1);
     }
-    TIDE_ASSERT(number <= 1);
+    TIDE_ASSERT(number < SYNTAXES_MAX);
     return number;
 }
 
-/* Appends the line and the metadata of a group, with only what the dictionaries have. */
-static void print_group(const struct grouper *g, size_t number, uint8_t first_syntax,
-                        struct tide_buf *line, struct tide_buf *metadata)
+/* Appends the line and the metadata of a group, with only what the dictionaries have. Returns its
+ * required names. */
+static unsigned print_group(const struct grouper *g, size_t number, struct tide_buf *line,
+                            struct tide_buf *metadata)
 {
     size_t codes[2 * TIDE_LOGS_GROUP_NAMES_MAX] = {0};
-    const bool is_object =
-        (codes_of(g, number, codes) == 0) == ((first_syntax & TIDE__LOGS_IS_OBJECT) != 0);
+    const uint8_t syntax = g->syntaxes[codes_of(g, number, codes)];
+    const bool is_object = (syntax & TIDE__LOGS_IS_OBJECT) != 0;
+    unsigned field_names = 0, metadata_names = 0;
     const char *separator = is_object ? "\"" : "";
 
     tide_buf_str(line, is_object ? "{" : "");
@@ -348,17 +390,20 @@ static void print_group(const struct grouper *g, size_t number, uint8_t first_sy
         if (codes[i] == 0)
             continue;
         if (d->is_metadata) {
-            tide_buf_bytes(metadata, d->name);
+            metadata_names |= 1u << d->name;
+            tide_buf_bytes(metadata, g->hints->metadata_names[d->name]);
             tide_buf_bytes(metadata, d->values[codes[i] - 1]);
         } else {
+            field_names |= 1u << d->name;
             tide_buf_str(line, separator);
-            tide_buf_slice(line, d->name);
+            tide_buf_slice(line, g->hints->metadata_names[d->name]);
             tide_buf_str(line, is_object ? "\":" : "=");
             tide_buf_slice(line, d->values[codes[i] - 1]);
             separator = is_object ? ",\"" : " ";
         }
     }
     tide_buf_str(line, is_object ? "}\n" : "\n");
+    return required_names(g->hints, syntax, field_names, metadata_names);
 }
 
 /* Moves a buffer into the arena, with padding. Returns NULL if the reader has failed. */
@@ -383,15 +428,20 @@ static bool print_groups(const struct grouper *g, struct tide__logs_groups *grou
         tide_frame_reader_array(g->reader, g->group_count + 1, sizeof(uint32_t));
     uint32_t *metadata_offsets =
         tide_frame_reader_array(g->reader, g->group_count + 1, sizeof(uint32_t));
+    uint16_t *required = tide_frame_reader_array(g->reader, g->group_count, sizeof(*required));
     struct tide_buf lines = {0}, metadata = {0};
 
     TIDE_ASSERT(g->group_count > 0);
     TIDE_ASSERT(g->group_count <= GROUPS_MAX);
-    if (line_offsets == NULL || metadata_offsets == NULL)
+    groups->decided = tide_frame_reader_array(g->reader, g->group_count, sizeof(bool));
+    if (line_offsets == NULL || metadata_offsets == NULL || required == NULL ||
+        groups->decided == NULL)
         return false;
     line_offsets[0] = metadata_offsets[0] = 0;
     for (size_t i = 0; i < g->group_count; i++) {
-        print_group(g, i, groups->syntax, &lines, &metadata);
+        required[i] = (uint16_t)print_group(g, i, &lines, &metadata);
+        if (required[i] != 0)
+            groups->required = required;
         line_offsets[i + 1] = (uint32_t)lines.len;
         metadata_offsets[i + 1] = (uint32_t)metadata.len;
     }
@@ -409,6 +459,7 @@ static void group(struct tide__logs_input *input, const struct tide_logs_hints *
 {
     struct grouper g = {.input = input,
                         .reader = &input->reader,
+                        .hints = hints,
                         .entries = input->directory.lines.count,
                         .group_count = 1};
 
@@ -419,13 +470,10 @@ static void group(struct tide__logs_input *input, const struct tide_logs_hints *
     if (g.numbers == NULL)
         return;
     memset(g.numbers, 0, g.entries * sizeof(*g.numbers));
-    if (hints->parsers != 0 && !add_syntaxes(&g, out))
+    if (hints->parsers != 0 && !add_syntaxes(&g))
         return;
     for (size_t i = 0; i < hints->metadata_name_count; i++)
-        if ((hints->parsers != 0 &&
-             !add_field(&g, hints->metadata_names[i],
-                        hints->thresholds == NULL ? (double)NAN : hints->thresholds[i])) ||
-            !add_metadata(&g, metadata, hints->metadata_names[i]))
+        if ((hints->parsers != 0 && !add_field(&g, i, out)) || !add_metadata(&g, metadata, i))
             return;
     for (size_t i = 0; i < g.entries; i++)
         TIDE_ASSERT_SLOW(g.numbers[i] < g.group_count);
@@ -434,23 +482,29 @@ static void group(struct tide__logs_input *input, const struct tide_logs_hints *
 }
 
 bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_logs_hints *hints,
-                            struct tide__logs_decoded *metadata, size_t first, size_t end,
-                            struct tide__logs_groups *groups)
+                            struct tide__logs_decoded *metadata, struct tide__logs_groups *groups)
 {
-    unsigned syntaxes = 0;
-
-    TIDE_ASSERT(first <= end);
-    TIDE_ASSERT(end <= input->directory.lines.count);
     if (!groups->is_tried)
         group(input, hints, metadata, groups);
     groups->is_tried = true;
-    if (groups->numbers == NULL)
-        return false;
-    /* The lines of a stream mostly have one syntax, which memcmp() finds fastest. */
-    if (groups->syntaxes != NULL && first < end &&
-        memcmp(groups->syntaxes + first, groups->syntaxes + first + 1, end - first - 1) == 0)
-        end = first + 1;
-    for (size_t i = first; groups->syntaxes != NULL && i < end; i++)
-        syntaxes |= groups->syntaxes[i];
-    return ((groups->syntaxes == NULL ? groups->syntax : syntaxes) & hints->parsers) == 0;
+    return groups->numbers != NULL;
+}
+
+bool tide__logs_groups_decide(struct tide__logs_groups *groups, const struct tide_logs_hints *hints,
+                              struct tide_labels stream)
+{
+    unsigned labels = 0;
+    bool are_all_decided = true;
+
+    if (groups->required == NULL)
+        return true;
+    for (size_t i = 0; i < hints->metadata_name_count; i++)
+        if (tide_labels_get(stream, hints->metadata_names[i]).len > 0)
+            labels |= 1u << i;
+    for (size_t i = 0; i < groups->representatives.count; i++) {
+        groups->decided[i] = (groups->required[i] & ~labels) == 0;
+        are_all_decided &= groups->decided[i];
+    }
+    groups->representatives.selected = groups->decided;
+    return are_all_decided;
 }

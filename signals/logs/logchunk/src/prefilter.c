@@ -1,7 +1,6 @@
 /* The tests of ids and templates follow from the two rules in template_private.h. */
 #include "prefilter_private.h"
 
-#include "metadata_private.h"
 #include "template_private.h"
 #include "vector_private.h"
 
@@ -113,39 +112,3 @@ bool tide__logs_templates_may_contain(struct tide__logs_input *input,
 }
 
 _Static_assert(COMPARED_BYTES_MAX + VECTOR_BYTES <= TIDE_LOGS_PADDING, "reads end in the padding");
-
-static bool has_pair(struct tide_slice packed, struct tide_label wanted)
-{
-    struct tide_reader reader = tide_reader(packed);
-    struct tide_label pair;
-
-    while (tide_logs_metadata_next(&reader, &pair))
-        if (tide_slice_eq(pair.name, wanted.name))
-            return tide_slice_eq(pair.value, wanted.value);
-    return false;
-}
-
-struct tide__logs_matches tide__logs_find_pair(struct tide__logs_input *input,
-                                               struct tide__logs_decoded *metadata,
-                                               struct tide_label pair)
-{
-    const size_t index = tide__logs_metadata_find(&input->directory, pair.name);
-    struct tide__logs_matches matches = {.is_known = true};
-    struct tide__logs_decoded *decoded;
-
-    if (index == SIZE_MAX || !tide__logs_ids_may_contain(input, &metadata[index], pair.value))
-        return matches;
-    decoded = &metadata[index];
-    if (!tide__logs_column_read(input, decoded))
-        return matches;
-    matches.rows =
-        tide_frame_reader_array(&input->reader, decoded->column->count, sizeof(uint32_t));
-    for (size_t i = 0; i < decoded->column->count && matches.rows != NULL; i++) {
-        const struct tide_slice value = tide__logs_value(decoded, i);
-
-        if (decoded->column->name.len > 0 ? tide_slice_eq(value, pair.value)
-                                          : has_pair(value, pair))
-            matches.rows[matches.count++] = (uint32_t)tide__logs_row(decoded->rows, i);
-    }
-    return matches;
-}

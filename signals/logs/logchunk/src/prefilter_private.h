@@ -1,4 +1,4 @@
-/* Tests of the hints that rebuild no lines. They may let through what does not match. */
+/* Searches for texts that rebuild no lines. They may let through what does not match. */
 #ifndef TIDE_LOGCHUNK_PREFILTER_PRIVATE_H
 #define TIDE_LOGCHUNK_PREFILTER_PRIVATE_H
 
@@ -13,17 +13,5 @@ bool tide__logs_ids_may_contain(struct tide__logs_input *input, struct tide__log
                                 struct tide_slice text);
 bool tide__logs_templates_may_contain(struct tide__logs_input *input,
                                       struct tide__logs_decoded *decoded, struct tide_slice text);
-
-/* The entries that have a pair in their metadata. */
-struct tide__logs_matches {
-    bool is_known;
-    uint32_t *rows; /* Ascending. */
-    size_t count;
-};
-
-/* `metadata` has the directory's columns. If the reader fails, there are no matches. */
-struct tide__logs_matches tide__logs_find_pair(struct tide__logs_input *input,
-                                               struct tide__logs_decoded *metadata,
-                                               struct tide_label pair);
 
 #endif

@@ -3,12 +3,14 @@
 #include "column_private.h"
 #include "directory_private.h"
 #include "support_logchunk.h"
+#include "support_predicates.h"
 #include "support_random.h"
 #include "times_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 
+#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -294,6 +296,7 @@ struct query {
     struct tide_logs_hints hints;
     struct tide_slice substring, name;
     struct tide_label pair;
+    bool has_pair;
     int64_t min_ns, max_ns;
 };
 
@@ -304,22 +307,24 @@ static void make_query(const struct model *model, uint64_t *random, struct query
         &model->sorted[random_below(random, model->sorted_count)].entry;
     const size_t start = random_below(random, entry->line.len);
     struct tide_reader pairs = tide_reader(entry->metadata);
+    struct tide_predicate_builder tree = {.arena = model->arena};
 
-    *query = (struct query){.hints = {.needs_lines = random_below(random, 4) > 0,
-                                      .metadata_names = &query->name,
-                                      .substrings = &query->substring,
-                                      .pairs = &query->pair},
-                            .max_ns = INT64_MAX};
+    *query = (struct query){
+        .hints = {.needs_lines = random_below(random, 4) > 0, .metadata_names = &query->name},
+        .max_ns = INT64_MAX};
     if (entry->line.len > 0 && query->hints.needs_lines) {
         query->substring = (struct tide_slice){entry->line.ptr + start,
                                                1 + random_below(random, entry->line.len - start)};
-        query->hints.substring_count = 1;
+        query->hints.predicate = line_contains(&tree, &query->substring);
     }
     while (tide_logs_metadata_next(&pairs, &query->pair) && random_below(random, 3) > 0)
         continue;
     query->name = query->pair.name;
     query->hints.metadata_name_count = query->name.len > 0;
-    query->hints.pair_count = query->pair.value.len > 0 && random_below(random, 2) == 0;
+    query->has_pair = query->pair.value.len > 0 && random_below(random, 2) == 0;
+    if (query->has_pair)
+        query->hints.predicate =
+            tide_predicate_and(&tree, query->hints.predicate, has_label(&tree, &query->pair));
     if (random_below(random, 4) == 0)
         query->min_ns = entry->time_ns;
     if (random_below(random, 4) == 0)
@@ -330,7 +335,7 @@ static bool satisfies(const struct query *query, uint32_t stream,
                       const struct tide_logs_entry *entry)
 {
     return tide_slice_find(entry->line, query->substring) != SIZE_MAX &&
-           (query->hints.pair_count == 0 || stream == 1 ||
+           (!query->has_pair || stream == 1 ||
             tide_slice_eq(value_of(entry->metadata, query->pair.name), query->pair.value));
 }
 
@@ -361,6 +366,7 @@ static void check_run(const struct model *model, const struct query *query, uint
             assert_true(at < batch.count);
             got = tide_logs_batch_entry(&batch, at++);
         } while (!satisfies(query, stream, &got));
+        assert_true(batch.selected == NULL || batch.selected[at - 1]);
         assert_int_equal(got.time_ns, want->time_ns);
         assert_int_equal(tide_logs_line_bytes(&batch, at - 1), want->line.len);
         assert_true(!query->hints.needs_lines || tide_slice_eq(got.line, want->line));
@@ -466,8 +472,10 @@ static void test_hints__skip_columns_and_chunks(void **state)
 {
     struct tide_label pair = {TIDE_SLICE("trace"), TIDE_SLICE("0123456789abcdef0123456789abcdef")};
     struct tide_slice text = pair.value;
-    const struct tide_logs_hints by_text = {true, true, .substrings = &text, .substring_count = 1};
-    const struct tide_logs_hints by_pair = {true, true, .pairs = &pair, .pair_count = 1};
+    struct tide_predicate_builder tree = {.arena = tide_arena_new(0)};
+    const struct tide_logs_hints by_text = {.needs_lines = true,
+                                            .predicate = line_contains(&tree, &text)};
+    struct tide_logs_hints by_pair = {.needs_lines = true, .predicate = has_label(&tree, &pair)};
     struct tide_buf present = {0};
     struct tide_logs_batch batch;
     struct tide_slice chunk;
@@ -489,11 +497,82 @@ static void test_hints__skip_columns_and_chunks(void **state)
     text = TIDE_SLICE("msg=dead");
     assert_int_equal(count_entries(chunk, by_text), 0);
     pair.name = TIDE_SLICE("absent");
+    by_pair.predicate = has_label(&tree, &pair);
     assert_int_equal(count_entries(chunk, by_pair), 0);
     assert_int_equal(tide_logs_decoder_open(decoder, chunk, NULL, NULL), TIDE_OK);
     assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
                      TIDE_ERR_CORRUPT);
     tide_buf_deinit(&present);
+    tide_arena_free(tree.arena);
+}
+
+/* Lines 10 and 20 are odd: one has an escape, and the other ends too early. */
+static struct tide_slice encode_with_odd_lines(void)
+{
+    struct tide_buf line = {0};
+
+    for (unsigned i = 0; i < 300; i++) {
+        tide_buf_reset(&line);
+        tide_buf_printf(&line, "{\"id\":%u,\"url\":\"/cart%s\",\"state\":\"%s\"%s", i * i * 7919,
+                        i % 100 == 0 ? "?a=b" : "",
+                        i == 10   ? "\\u006fk"
+                        : i == 30 ? "late"
+                                  : "ok",
+                        i == 20 ? "" : "}");
+        assert_int_equal(
+            tide_logs_builder_add(
+                builder, 0, &(struct tide_logs_entry){.time_ns = i, .line = tide_buf_view(&line)}),
+            TIDE_OK);
+    }
+    tide_buf_deinit(&line);
+    return finish(TIDE_FRAME_DENSE);
+}
+
+/* Asserts the timestamps of the entries that a batch selects. */
+static void assert_selected(const struct tide_logs_batch *batch, const char *expected)
+{
+    struct tide_buf times = {0};
+
+    for (size_t i = 0; batch != NULL && i < batch->count; i++)
+        if (batch->selected == NULL || batch->selected[i])
+            tide_buf_printf(&times, "%d ", (int)batch->times_ns[i]);
+    tide_buf_byte(&times, 0);
+    assert_string_equal((const char *)times.ptr, expected);
+    tide_buf_deinit(&times);
+}
+
+static void test_hints__leave_only_odd_lines_to_the_query(void **state)
+{
+    const struct tide_slice chunk = encode_with_odd_lines(), name = TIDE_SLICE("state");
+    struct tide_slice text = TIDE_SLICE("late");
+    const struct tide_predicate leaf = {TIDE_PREDICATE_IN, TIDE_LOGS_JSON, name, .texts = &text,
+                                        .text_count = 1};
+    struct tide_logs_name_use use = {.threshold = (double)NAN};
+    struct tide_logs_hints hints = {.needs_lines = true, .predicate = &leaf};
+    struct tide_logs_batch batch;
+
+    (void)state;
+    assert_int_equal(tide_logs_decoder_open(decoder, chunk, &hints, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
+                     TIDE_OK);
+    assert_selected(&batch, "10 20 30 ");
+    text = TIDE_SLICE("early");
+    assert_int_equal(count_entries(chunk, hints), 0);
+
+    hints = (struct tide_logs_hints){.needs_lines = true,
+                                     .metadata_names = &name,
+                                     .metadata_name_count = 1,
+                                     .allows_groups = true,
+                                     .parsers = TIDE_LOGS_JSON | TIDE_LOGS_LOGFMT,
+                                     .uses = &use};
+    for (size_t i = 0; i < 2; i++) {
+        use.is_final = i == 1;
+        assert_int_equal(tide_logs_decoder_open(decoder, chunk, &hints, NULL), TIDE_OK);
+        assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
+                         TIDE_OK);
+        assert_non_null(batch.groups);
+        assert_selected(batch.undecided, use.is_final ? "20 " : "0 20 100 200 ");
+    }
 }
 
 /* Reads a golden file into `encoded`. If TIDE_GOLDEN_MAKE is set, it first writes `encoded` to the
@@ -654,6 +733,7 @@ int main(void)
         TEST(test_hints__never_lose_an_entry),
         TEST(test_chunk__stores_little_more_than_the_random_bits),
         TEST(test_hints__skip_columns_and_chunks),
+        TEST(test_hints__leave_only_odd_lines_to_the_query),
         TEST(test_golden__files_are_read),
         TEST(test_push__describes_its_streams),
         TEST(test_push__check_rejects_a_header_that_disagrees),

@@ -54,6 +54,8 @@ TIDE_CHECK_RESULT enum tide_err tide__job_stream(const struct tide__job *job,
 TIDE_CHECK_RESULT enum tide_err tide__scan_compile(struct tide__job *job,
                                                    const struct tide_logql_log *log,
                                                    const struct tide_logql_output *output);
+/* Then applies tide_logql_pipeline_allow_groups() to these hints. */
+void tide__scan_allow_groups(struct tide__job *job, bool needs_lengths);
 
 /* One thread of a scan. */
 struct tide__worker {

@@ -27,6 +27,11 @@ struct reader {
     struct tide_logs_stats stats;
 };
 
+static bool names_tenant(const struct tide_predicate *leaf)
+{
+    return tide_slice_ends(leaf->name, TIDE_SLICE(TIDE_LABEL_TENANT));
+}
+
 enum tide_err tide__scan_compile(struct tide__job *job, const struct tide_logql_log *log,
                                  const struct tide_logql_output *output)
 {
@@ -38,13 +43,23 @@ enum tide_err tide__scan_compile(struct tide__job *job, const struct tide_logql_
         return err;
     *hints = tide_logql_pipeline_hints(job->pipeline);
     /* The source does not know the label of the tenant. */
-    for (size_t i = 0; job->request->is_federated && i < hints->pair_count; i++)
-        if (tide_slice_ends(hints->pairs[i].name, TIDE_SLICE(TIDE_LABEL_TENANT)))
-            hints->pair_count = 0;
-    for (size_t i = 0; job->request->is_federated && i < hints->condition_count; i++)
-        if (tide_slice_ends(hints->conditions[i].label.name, TIDE_SLICE(TIDE_LABEL_TENANT)))
-            hints->condition_count = 0;
+    if (job->request->is_federated && tide_predicate_has_leaf(hints->predicate, names_tenant))
+        hints->predicate = NULL;
     return TIDE_OK;
+}
+
+void tide__scan_allow_groups(struct tide__job *job, bool needs_lengths)
+{
+    struct tide_logs_hints hints = job->select.hints;
+
+    tide_logql_pipeline_allow_groups(job->pipeline, needs_lengths, &hints);
+    /* The source would not know that the label of the tenant takes the place of a field. */
+    for (size_t i = 0;
+         job->request->is_federated && hints.uses != NULL && i < hints.metadata_name_count; i++)
+        if (hints.uses[i].convert != NULL &&
+            tide_slice_ends(hints.metadata_names[i], TIDE_SLICE(TIDE_LABEL_TENANT)))
+            return;
+    job->select.hints = hints;
 }
 
 size_t tide__batch_search(const struct tide_logs_batch *batch, int64_t time_ns)
@@ -53,6 +68,11 @@ size_t tide__batch_search(const struct tide_logs_batch *batch, int64_t time_ns)
 
     TIDE_SEARCH(low, high, middle, batch->times_ns[middle] < time_ns);
     return low;
+}
+
+static uint64_t line_bytes(const struct tide_logs_batch *batch)
+{
+    return batch->line_offsets[batch->count] - batch->line_offsets[0] - batch->count;
 }
 
 static enum tide_err take_batch(void *context, const struct tide_logs_batch *stored)
@@ -69,10 +89,10 @@ static enum tide_err take_batch(void *context, const struct tide_logs_batch *sto
     if (batch.counts != NULL) {
         for (size_t i = 0; i < batch.count; i++)
             reader->stats.lines += batch.counts[i];
+        reader->stats.bytes += batch.undecided == NULL ? 0 : line_bytes(batch.undecided);
     } else {
         reader->stats.lines += batch.count;
-        reader->stats.bytes +=
-            batch.line_offsets[batch.count] - batch.line_offsets[0] - batch.count;
+        reader->stats.bytes += line_bytes(&batch);
     }
     err = tide__job_stream(scan->job, reader->arena, &batch.stream);
     return err == TIDE_OK ? scan->consumer.take(scan->consumer.context, &reader->worker, &batch)

@@ -1,4 +1,4 @@
-/* Compares what the text index and the groups of a block give with the pipeline on whole entries.
+/* Compares what predicates and groups give for a push and a block with the pipeline on each entry.
  */
 #ifndef TIDE_LOGENGINE_SUPPORT_SHORTCUTS_H
 #define TIDE_LOGENGINE_SUPPORT_SHORTCUTS_H
@@ -7,10 +7,12 @@
 
 /* Numbers of valid queries. */
 struct shortcut_counts {
-    size_t found;   /* They have conditions for the index, and results. */
-    size_t skipped; /* The index has excluded the chunk. */
-    size_t grouped; /* They have a parser, and got groups. */
-    size_t counted; /* Batches with counts. */
+    size_t found;                /* They have a predicate, and results. */
+    size_t skipped;              /* The index has excluded the chunk. */
+    size_t grouped;              /* They have a parser, and got groups. */
+    size_t narrowed;             /* Columns have excluded entries. */
+    size_t undecided, unwrapped; /* Batches with groups that also had lines, or values. */
+    size_t counted;              /* Batches with counts. */
 };
 
 /* The input is pipelines, one in each line, and then log lines, each after a NUL byte. These are

@@ -53,8 +53,8 @@ static const char *const values[][2] = {{"foo", "foo"},
                                         {"abcdefghijklmnopqrstuvwxyz zyxwvutsrqponmlkjihgfedcba_ "
                                          "the-quick-brown-fox-jumps-over-the-lazy-dog",
                                          "quick"}};
-static const char *const keys[] = {"a",   "a", "b",   "c", "d",          "a.b",
-                                   "a_b", "m", "app", "1", "m_extracted"};
+static const char *const keys[] = {"a",   "a", "b",   "c", "d",           "a.b",
+                                   "a_b", "m", "app", "1", "m_extracted", "_entry"};
 static const char *const names[] = {"a", "a", "b", "c", "a_b", "m", "app", "_1", "m_extracted"};
 
 static void add_fields(struct tide_buf *out, bool is_json)
@@ -73,49 +73,126 @@ static void add_fields(struct tide_buf *out, bool is_json)
         } else {
             tide_buf_printf(out, "\"%s\"", PICK(values)[0]);
         }
+        tide_buf_str(out, !is_json && form == 11 ? " a" : "");
         tide_buf_str(out, left == 1 ? "" : is_json ? "," : " ");
     }
     tide_buf_str(out, is_json ? "}" : "");
 }
 
-static void add_query(struct tide_buf *out, struct tide_slice lines)
+static const char *const regexes[] = {
+    "(?i)disk", "(?i)foobar|none", "fo+",    "foo|bar", "oo", ".*ooB.*", "gr.n",    "ba[rz].*",
+    "1\\.5|",   "Foo.*",           "say .+", ".*",      ".+", ".*2",     "(?i)FOO", "\\[.*|\\{.*"};
+
+static void add_line_filter(struct tide_buf *out, struct tide_slice lines)
 {
-    static const char *const parsers[] = {"|json",
-                                          "|json",
-                                          "|logfmt",
-                                          "|logfmt",
-                                          "|json|logfmt|drop __error__",
-                                          "|json|__error__=``",
-                                          "",
-                                          "|logfmt|drop m,a|json",
-                                          "|logfmt --keep-empty",
-                                          "|logfmt --strict",
-                                          "|json a=`b`",
-                                          "|regexp `(?P<a>bar|oo)`",
-                                          "|pattern `<_>F<a>B`",
-                                          "|logfmt|label_format a=b"};
-    static const char *const ends[] = {"",     "",          "",          "",
-                                       "|b>1", "|unwrap c", "|keep a,c", " or b=`12`"};
-    static const char *const regexes[] = {"(?i)disk", "(?i)foobar|none", "fo+",  "foo|bar",
-                                          "oo",       ".*ooB.*",         "gr.n", "ba[rz].*",
-                                          "1\\.5|"};
     const size_t start = below(lines.len), len = 1 + below(below(2) == 0 ? 8 : 140),
                  form = below(8);
 
     if (form < 2) {
-        tide_buf_str(out, below(4) == 0 ? "|=`absent` or " : "|=");
-        tide_unicode_quote((struct tide_slice){lines.ptr + start,
-                                               len < lines.len - start ? len : lines.len - start},
-                           false, out);
-    } else if (form == 2) {
         tide_buf_printf(out, "|~`%s`", PICK(regexes));
-    } else {
-        tide_buf_str(out, PICK(parsers));
-        tide_buf_printf(out, "|%s", PICK(names));
-        tide_buf_str(out, form == 3 ? "=~" : form < 6 ? "!=" : "=");
-        tide_unicode_quote(tide_slice_str(form == 3 ? PICK(regexes) : PICK(values)[1]), false, out);
-        tide_buf_str(out, PICK(ends));
+        return;
     }
+    tide_buf_str(out, form == 2 ? "|=`absent` or " : "|=");
+    tide_unicode_quote(form > 5
+                           ? tide_slice_str(PICK(values)[1])
+                           : (struct tide_slice){lines.ptr + start,
+                                                 len < lines.len - start ? len : lines.len - start},
+                       false, out);
+}
+
+static void add_label_filter(struct tide_buf *out, size_t depth)
+{
+    static const char *const others[] = {">1",  "<=7",  "==12",    "!=1.5",    ">1s",
+                                         "=``", "!=``", "=`true`", "=`false`", "=`{}`"};
+    const size_t form = below(depth == 0 ? 10 : 14);
+
+    if (form >= 10) {
+        tide_buf_str(out, "(");
+        add_label_filter(out, depth - 1);
+        tide_buf_str(out, form == 10 ? " and " : " or ");
+        add_label_filter(out, depth - 1);
+        tide_buf_str(out, ")");
+        return;
+    }
+    tide_buf_str(out, PICK(names));
+    tide_buf_str(out, form < 3    ? PICK(others)
+                      : form == 3 ? "=~"
+                      : form == 4 ? "!~"
+                      : form == 5 ? "!="
+                                  : "=");
+    if (form >= 3)
+        tide_unicode_quote(tide_slice_str(form < 5 ? PICK(regexes) : PICK(values)[1]), false, out);
+}
+
+static void add_stage(struct tide_buf *out, const char *form)
+{
+    for (const char *at = form; *at != '\0'; at++) {
+        if (*at == '%')
+            tide_buf_str(out, names[below(7)]);
+        else
+            tide_buf_byte(out, (uint8_t)*at);
+    }
+}
+
+static void add_query(struct tide_buf *out, struct tide_slice lines)
+{
+    /* Each percent sign stands for the name of a label. */
+    static const char *const parsers[] = {"|json",
+                                          "|json",
+                                          "|json",
+                                          "|logfmt",
+                                          "|logfmt",
+                                          "|json|logfmt|drop __error__",
+                                          "|json|logfmt|drop __error__",
+                                          "|json|__error__=``",
+                                          "",
+                                          "|logfmt|json|drop __error__",
+                                          "|logfmt --keep-empty",
+                                          "|logfmt --strict",
+                                          "|json %",
+                                          "|json a,b,c|drop __error__",
+                                          "|json %=`%`",
+                                          "|json %=`%.%`",
+                                          "|json a|logfmt",
+                                          "|logfmt %",
+                                          "|logfmt %=`%`",
+                                          "|logfmt --strict %",
+                                          "|regexp `(?P<%>bar|oo)`",
+                                          "|pattern `<_>F<%>B`",
+                                          "|unpack"};
+    static const char *const changes[] = {"|label_format %=%",
+                                          "|label_format %=%",
+                                          "|label_format %=`{{.%}}`",
+                                          "|label_format %=`{{.%}} {{.%}}`",
+                                          "|label_format d=%,%=`{{.d}}`,e=%",
+                                          "|label_format d=`x`,e=%,%=`{{.e}}`",
+                                          "|label_format %=`foo`",
+                                          "|label_format %=`{{contains \"oo\" __line__}}`",
+                                          "|label_format %=`{{__timestamp__}}`",
+                                          "|line_format `{{.%}}`",
+                                          "|line_format `a={{.%}} {{__line__}}`",
+                                          "|line_format `{{.%}}{{.%}}`",
+                                          "|decolorize",
+                                          "|drop %",
+                                          "|drop %,%=`12`",
+                                          "|keep %,%",
+                                          "|keep a,b=`12`"};
+    static const char *const ends[] = {
+        "", "", "", "", "|unwrap %", "|unwrap b|__error__=``", "|keep a,c", "|b!=``|unwrap b"};
+
+    add_stage(out, below(8) == 0 ? PICK(changes) : "");
+    add_stage(out, PICK(parsers));
+    add_stage(out, below(3) == 0 ? PICK(changes) : "");
+    add_stage(out, below(6) == 0 ? PICK(parsers) : "");
+    for (size_t left = below(8) == 0 ? below(3) : 1; left > 0; left--) {
+        if (below(5) == 0) {
+            add_line_filter(out, lines);
+        } else {
+            tide_buf_str(out, "|");
+            add_label_filter(out, 2);
+        }
+    }
+    add_stage(out, PICK(ends));
     tide_buf_byte(out, '\n');
 }
 
@@ -133,7 +210,7 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
         struct tide_buf lines = {0}, input = {0};
 
         state = seed;
-        for (size_t left = 1 + below(5); left > 0; left--) {
+        for (size_t left = 1 + below(seed % 4 < 2 ? 5 : 8); left > 0; left--) {
             tide_buf_byte(&lines, 0);
             add_fields(&lines, below(2) == 0);
         }
@@ -150,7 +227,7 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
 
             lines.ptr[at] = (uint8_t)PICK(damage);
         }
-        for (size_t i = 0; i < 100; i++)
+        for (size_t i = 0; i < 150; i++)
             add_query(&input, tide_buf_view(&lines));
         for (size_t i = 0; i < sizeof(values) / sizeof(*values); i++) {
             tide_buf_str(&input, "|json|logfmt|a=");
@@ -162,16 +239,26 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
                     "|=`f3577b34`\n|logfmt|b>=1.5\n|json|b<12\n|logfmt|b>1|b<10\n|logfmt|a>1.0\n"
                     "|logfmt|b>1|unwrap b\n|logfmt|drop "
                     "b=`12`|b>1\n|logfmt|d>500\n|logfmt|d<=99\n|logfmt|d>1000\n");
-        tide_buf_str(&input, "|regexp `(?P<a>oo)`|a=`oo`\n|pattern `<_>F<a>r`|a=`ooBa`");
+        tide_buf_str(&input, "|logfmt|unwrap b\n|logfmt|unwrap d\n|json b|unwrap b\n|regexp "
+                             "`(?P<a>oo)`|a=`oo`\n|pattern `<_>F<a>r`|a=`ooBa`");
+        /* The length of a query decides its grouping. */
+        for (int spaces = 0; spaces < 5; spaces++)
+            tide_buf_printf(
+                &input, "\n|json|logfmt|drop __error__|unwrap %s%*s\n|json a,b|drop __error__%*s",
+                PICK(names), spaces, "", spaces, "");
         tide_buf_slice(&input, tide_buf_view(&lines));
         shortcuts_check(tide_buf_view(&input), &counts);
         tide_buf_deinit(&lines);
         tide_buf_deinit(&input);
     }
-    print_message("%zu found, %zu skipped, %zu grouped\n", counts.found, counts.skipped,
-                  counts.grouped);
+    print_message(
+        "%zu found, %zu skipped, %zu narrowed, %zu grouped, %zu undecided, %zu unwrapped\n",
+        counts.found, counts.skipped, counts.narrowed, counts.grouped, counts.undecided,
+        counts.unwrapped);
     assert_true(counts.found > 5 * seeds && counts.skipped > 5 * seeds &&
                 counts.grouped > 5 * seeds && counts.counted > 5 * seeds);
+    assert_true(counts.narrowed > 5 * seeds && counts.undecided > seeds &&
+                counts.unwrapped > seeds);
 }
 
 int main(void)

@@ -27,3 +27,16 @@ uint64_t tide_logs_entry_hash(const struct tide_logs_entry *entry, uint64_t stre
 {
     return tide_hash64(entry->metadata, tide_hash64(entry->line, stream_hash));
 }
+
+bool tide_logs_metadata_get(struct tide_slice metadata, struct tide_slice name,
+                            struct tide_slice *out)
+{
+    struct tide_reader reader = tide_reader(metadata);
+
+    for (struct tide_label pair; tide_logs_metadata_next(&reader, &pair);)
+        if (tide_slice_eq(pair.name, name)) {
+            *out = pair.value;
+            return true;
+        }
+    return false;
+}

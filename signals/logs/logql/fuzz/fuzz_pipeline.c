@@ -54,8 +54,8 @@ static void check(struct tide_slice input)
     struct tide_buf text = {0};
     struct running all, some = {0};
 
-    /* This stage does nothing, but no line filter is derived from the label filters behind it. */
-    tide_buf_str(&text, "{a=`b`} | label_format a=none |= ``");
+    /* This stage keeps the line, but the predicate knows nothing of what parsers find behind it. */
+    tide_buf_str(&text, "{a=`b`} | line_format `{{ (__line__) }}` |= ``");
     tide_buf_slice(&text, stages);
     if (running_begin(&all, tide_buf_view(&text), &limits) == TIDE_OK) {
         tide_buf_reset(&text);

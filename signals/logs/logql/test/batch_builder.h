@@ -2,6 +2,8 @@
 #ifndef TIDE_LOGQL_TEST_BATCH_BUILDER_H
 #define TIDE_LOGQL_TEST_BATCH_BUILDER_H
 
+#include "support_predicates.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/regex.h"
 #include "tide/base/unicode.h"
@@ -161,8 +163,9 @@ static inline bool agrees_with_re2(struct tide_slice pattern, const struct tide_
                        : tide_regex_found(search, line) == (i == 1))
                 continue;
             agrees = tide_logql_runner_next(r.runner, &row) == TIDE_OK && row.index == index;
-            for (size_t h = 0; h < hints.substring_count; h++)
-                agrees = agrees && tide_slice_find(line, hints.substrings[h]) != SIZE_MAX;
+            agrees = agrees && tide_predicate_test(hints.predicate, entry_leaf_test,
+                                                   &(struct tested_entry){.entry.line = line}) !=
+                                   TIDE_TRUTH_NO;
         }
         agrees = agrees && tide_logql_runner_next(r.runner, &row) == TIDE_END;
         running_end(&r);

@@ -354,17 +354,86 @@ static void test_templates__have_the_functions_of_loki(void **state)
     }
 }
 
+/* Prints a leaf as its source, its name, its operator and its texts, and a ? if it has `accepts`.
+ */
+static void predicate_print(const struct tide_predicate *tree, struct tide_buf *out)
+{
+    static const char *const sources[] = {[TIDE_LOGS_JSON] = "json.",
+                                          [TIDE_LOGS_LOGFMT] = "logfmt.",
+                                          [TIDE_LOGS_JSON | TIDE_LOGS_LOGFMT] = "both.",
+                                          [TIDE_LOGS_JSON | TIDE_LOGS_FIELD_BY_KEY] = "key.",
+                                          [TIDE_LOGS_FIELD_PARSED] = "parsed",
+                                          [TIDE_LOGS_FIELD_LINE] = "line",
+                                          [TIDE_LOGS_FIELD_STREAM] = "s.",
+                                          [TIDE_LOGS_FIELD_METADATA] = "m."};
+    static const char *const operators[] = {"", "=", "^", "~", "", "!", " & ", " | "};
+
+    if (tree->op < TIDE_PREDICATE_NOT) {
+        tide_buf_str(out, sources[tree->source]);
+        tide_buf_slice(out, tree->name);
+        tide_buf_str(out, operators[tree->op]);
+        for (size_t i = 0; i < tree->text_count; i++)
+            tide_buf_printf(out, "%s%.*s", i == 0 ? "" : ",", TIDE_SLICE_ARGS(tree->texts[i]));
+        tide_buf_printf(out, "%s%s", tree->ignores_case ? "/i" : "",
+                        tree->accepts != NULL ? "?" : "");
+        return;
+    }
+    tide_buf_str(out, tree->op == TIDE_PREDICATE_NOT ? "!" : "(");
+    for (size_t i = 0; i < tree->child_count; i++) {
+        tide_buf_str(out, i == 0 ? "" : operators[tree->op]);
+        predicate_print(tree->children[i], out);
+    }
+    tide_buf_str(out, tree->op == TIDE_PREDICATE_NOT ? "" : ")");
+}
+
+static void test_predicate__has_each_place_that_a_value_may_come_from(void **state)
+{
+    static const char *const examples[][2] = {
+        {"|= `x` or `y` != `z` |~ `(?i)Wo`", "(line~wo/i & (line~x | line~y))"},
+        {"|= `x` | json |~ `y+z{2}` |> `<_>long<_>s`", "(line~long & line~x & line~y)"},
+        {"| decolorize |= `no` | id=`1` | unpack |= `no` | id=`no`", "(s.id=1 | m.id=1)"},
+        {"| a=~`1|2` or b=~`c.*`", "(s.a=1,2 | m.a=1,2 | s.b^c? | m.b^c?)"},
+        {"| a_extracted=`no` | __error__=`no` | a=~`.*` | a=ip(`::1`) | a=`1` or __error__=``", ""},
+        {"| json | logfmt | drop __error__ | a > 5", "(both.a? | s.a? | m.a?)"},
+        {"| json | a!=`x`", "(json.a? | s.a? | m.a? | (!s.a & !m.a & !json.a))"},
+        {"| json | drop a | a!=`x`", ""},
+        {"| logfmt | label_format a=b | a=`x`",
+         "(logfmt.a=x | logfmt.b=x | s.b=x | m.b=x | s.a=x | m.a=x)"},
+        {"| json a=`b`, c=`d.e` | a=`x` | c=`y`",
+         "((key.b=x | s.a=x | m.a=x) & (parsed=y | s.c=y | m.c=y))"},
+        {"| pattern `<a> <_>` | a=`x` | b=`y`", "((s.b=y | m.b=y) & (line~x | s.a=x | m.a=x))"},
+        {"| label_format has=`{{ contains \"7f\" __line__ }}` | has=`true` or id=`7f`",
+         "(line~7f | s.has=true | m.has=true | s.id=7f | m.id=7f)"},
+        {"| label_format has=`{{ contains \"7f\" __line__ }}` | has=`false`", ""},
+        {"| json | line_format `{{.a}}: {{__line__}}` |= `x: yz`",
+         "(line~x: yz | json.a~yz | s.a~yz | m.a~yz | line~yz)"},
+        {"| json | line_format `{{.a}}{{.b}}` |= `xy`", ""},
+        {"| line_format `{{.a}}` | json | b=`x`", ""},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(examples); i++) {
+        const struct tide_predicate *tree;
+        struct tide_buf query = {0}, got = {0};
+        struct running r;
+
+        tide_buf_printf(&query, "{a=`b`} %s", examples[i][0]);
+        assert_int_equal(running_begin(&r, tide_buf_view(&query), NULL), TIDE_OK);
+        tree = tide_logql_pipeline_hints(r.pipeline).predicate;
+        if (tree != NULL)
+            predicate_print(tree, &got);
+        tide_buf_byte(&got, '\0');
+        assert_string_equal((const char *)got.ptr, examples[i][1]);
+        running_end(&r);
+        tide_buf_deinit(&query);
+        tide_buf_deinit(&got);
+    }
+}
+
 static void test_hints__promise_only_what_holds_for_stored_entries(void **state)
 {
     static const char *const examples[][2] = {
         {"{a=\"b\"} |= \"x\" or \"y\" != \"z\" |~ \"(?i)w\"", "lines, all metadata"},
-        {"{a=\"b\"} |= \"x\" | json |~ \"y+z{2}\" |> \"<_>long<_>s\" | line_format \"\" |= \"no\"",
-         "lines, all metadata, \"x\", \"y\", \"long\""},
-        {"{a=\"b\"} | decolorize |= \"no\" | id=\"1\" | unpack |= \"no\" | id=\"no\"",
-         "lines, all metadata, id=1"},
-        {"{a=\"b\"} | a=\"1\", b=~\"2\" | c=\"no\" or d=\"no\" | e=\"\" | f!=\"no\" | "
-         "g_extracted=\"no\" | __error__=\"no\"",
-         "lines, all metadata, a=1, b=2"},
         {"{a=\"b\"} | label_format a=b | a=\"no\" | keep c", "lines, a, b, c"},
         {"sum(rate({a=\"b\"} |= \"\" |~ \".*\" | json [1m]))", "no lines"},
         {"sum by (x_extracted) (rate({a=\"b\"} | label_format y=\"{{.z}}\" [1m]))",
@@ -385,11 +454,6 @@ static void test_hints__promise_only_what_holds_for_stored_entries(void **state)
                         hints.needs_all_metadata ? ", all metadata" : "");
         for (size_t k = 0; k < hints.metadata_name_count && !hints.needs_all_metadata; k++)
             tide_buf_printf(&got, ", %.*s", TIDE_SLICE_ARGS(hints.metadata_names[k]));
-        for (size_t k = 0; k < hints.substring_count; k++)
-            tide_buf_printf(&got, ", \"%.*s\"", TIDE_SLICE_ARGS(hints.substrings[k]));
-        for (size_t k = 0; k < hints.pair_count; k++)
-            tide_buf_printf(&got, ", %.*s=%.*s", TIDE_SLICE_ARGS(hints.pairs[k].name),
-                            TIDE_SLICE_ARGS(hints.pairs[k].value));
         tide_buf_byte(&got, '\0');
         assert_string_equal((const char *)got.ptr, examples[i][1]);
         tide_buf_deinit(&got);
@@ -573,6 +637,7 @@ int main(void)
         cmocka_unit_test(test_grouping__leaves_the_labels_of_the_output),
         cmocka_unit_test(test_templates__have_the_functions_of_loki),
         cmocka_unit_test(test_hints__promise_only_what_holds_for_stored_entries),
+        cmocka_unit_test(test_predicate__has_each_place_that_a_value_may_come_from),
         cmocka_unit_test(test_rows__have_categories_and_say_when_labels_repeat),
         cmocka_unit_test(test_runner__keeps_to_the_limits_of_the_query),
         cmocka_unit_test(test_runner__notices_cancellation_within_a_batch),

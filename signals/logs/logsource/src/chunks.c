@@ -157,10 +157,7 @@ static enum tide_err block_open(const struct tide__read *read, struct tide__read
                                                 .matcher_count = select->matcher_count,
                                                 .min_ns = block->span.min_ns,
                                                 .max_ns = block->span.max_ns,
-                                                .pairs = select->hints.pairs,
-                                                .pair_count = select->hints.pair_count,
-                                                .conditions = select->hints.conditions,
-                                                .condition_count = select->hints.condition_count,
+                                                .predicate = select->hints.predicate,
                                                 .keys = tide_block_select_keys(block->entry)};
     struct tide_block_index_reader reader = {.limits = select->limits, .diag = why};
     enum tide_err err = file_open(read->view, block, why);

@@ -310,7 +310,7 @@ static enum tide_err batch_filter(struct tide__part_reader *to, struct tide_logs
     for (size_t i = 0; i <= batch->count; i++) {
         struct tide_logs_entry entry;
 
-        if (i < batch->count && !kept[i])
+        if (i < batch->count && (!kept[i] || (batch->selected != NULL && !batch->selected[i])))
             continue;
         tide_buf_add(&to->line_offsets, &line_offset, sizeof(line_offset));
         tide_buf_add(&to->metadata_offsets, &metadata_offset, sizeof(metadata_offset));
@@ -329,6 +329,7 @@ static enum tide_err batch_filter(struct tide__part_reader *to, struct tide_logs
         if (columns[i]->failed)
             return TIDE_ERR_NO_MEMORY;
     batch->count = to->times.len / sizeof(int64_t);
+    batch->selected = NULL;
     batch->times_ns = (const void *)to->times.ptr;
     batch->lines = batch->lines == NULL ? NULL : to->lines.ptr;
     batch->line_offsets = (const void *)to->line_offsets.ptr;

@@ -1,5 +1,7 @@
 #include "support_world.h"
 
+#include "support_predicates.h"
+
 #include "support_labels.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
@@ -525,24 +527,10 @@ static int by_arrival(const void *a, const void *b)
 
 static bool satisfies_hints(const struct record *record, const struct tide_logs_hints *hints)
 {
-    for (size_t i = 0; i < hints->substring_count; i++)
-        if (tide_slice_find(record->entry.line, hints->substrings[i]) == SIZE_MAX)
-            return false;
-    for (size_t i = 0; i < hints->pair_count; i++) {
-        const struct tide_label wanted = hints->pairs[i];
-        struct tide_reader r = tide_reader(record->entry.metadata);
-        struct stream_labels room;
-        struct tide_label pair;
-        bool found = tide_slice_eq(tide_labels_get(labels_of(record->stream, &room), wanted.name),
-                                   wanted.value);
+    struct stream_labels room;
+    struct tested_entry tested = {labels_of(record->stream, &room), record->entry};
 
-        while (tide_logs_metadata_next(&r, &pair))
-            found |=
-                tide_slice_eq(pair.name, wanted.name) && tide_slice_eq(pair.value, wanted.value);
-        if (!found)
-            return false;
-    }
-    return true;
+    return tide_predicate_test(hints->predicate, entry_leaf_test, &tested) != TIDE_TRUTH_NO;
 }
 
 /* Returns the selected records of the model, sorted and without duplicates. They are borrowed. */

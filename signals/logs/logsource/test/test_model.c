@@ -1,5 +1,6 @@
 /* Random pushes with retries, flushes, merges, deletions and reshards, against a plain list.
  * TIDE_MODEL_SEEDS=N runs more of them. */
+#include "support_predicates.h"
 #include "support_world.h"
 
 #include "support_labels.h"
@@ -191,6 +192,7 @@ static void query(struct run *r)
 {
     const struct tide_label pair = label_of("user", below(r, 2) == 0 ? "u1" : "u2");
     const struct tide_slice substring = TIDE_SLICE("c");
+    struct tide_predicate_builder tree = {.arena = r->world->arena};
     struct tide_logs_select select = {.matchers = matcher_any(r),
                                       .matcher_count = below(r, 2),
                                       .end_ns = INT64_MAX,
@@ -204,10 +206,13 @@ static void query(struct run *r)
     if (below(r, 4) == 0) {
         select.hints.needs_lines = select.hints.needs_all_metadata = false;
     } else {
-        select.hints.pairs = &pair;
-        select.hints.pair_count = below(r, 3) == 0;
-        select.hints.substrings = &substring;
-        select.hints.substring_count = below(r, 4) == 0;
+        const struct tide_predicate *label = below(r, 3) == 0 ? has_label(&tree, &pair) : NULL;
+        const struct tide_predicate *text =
+            below(r, 4) == 0 ? line_contains(&tree, &substring) : NULL;
+
+        select.hints.predicate = select.backward && label != NULL && text != NULL
+                                     ? tide_predicate_or(&tree, label, text)
+                                     : tide_predicate_and(&tree, label, text);
     }
     (void)world_expect(r->world, select);
     if (below(r, 3) == 0)

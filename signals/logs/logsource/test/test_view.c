@@ -1,4 +1,5 @@
 /* What reads cost, and how they fail. */
+#include "support_predicates.h"
 #include "support_world.h"
 
 #include "support_labels.h"
@@ -128,6 +129,7 @@ static void test_scan__skips_chunks_by_metadata_and_streams(void **unused)
     struct world *world = days_new(true);
     struct tide_logs_select select = ALL;
     struct tide_matcher matcher = world_matcher(world, TIDE_MATCH_EQ, "pod", "p17");
+    struct tide_predicate_builder tree = {.arena = world->arena};
     struct tide_label pair;
     char id[20];
 
@@ -136,10 +138,10 @@ static void test_scan__skips_chunks_by_metadata_and_streams(void **unused)
         world->stored[i].damaged_at = i == 3 ? 0 : 40;
     snprintf(id, sizeof(id), "%016llx", (unsigned long long)(3 * DAY_NS + 7000));
     pair = label_of("id", id);
-    select.hints.pairs = &pair;
-    select.hints.pair_count = 1;
+    select.hints.predicate = has_label(&tree, &pair);
     assert_int_equal(world_expect(world, select), 1);
     pair = label_of("pod", "p16");
+    select.hints.predicate = has_label(&tree, &pair);
     assert_int_equal(world_expect(world, select), 12);
     select = ALL;
     select.matchers = &matcher;

@@ -14,7 +14,7 @@ TIDE_CHECK_RESULT enum tide_err tide_template_new_for_logs(struct tide_slice tex
 
 /* What a template may read of an entry. */
 struct tide_template_inputs {
-    bool line;
+    bool line, timestamp;
     bool clock; /* Its result may differ from one run to the next. */
     bool all_labels;
     struct tide_slice *labels; /* Their names, in any order and with duplicates. */
@@ -22,6 +22,20 @@ struct tide_template_inputs {
 };
 /* Returns the inputs, which are borrowed from the template. */
 const struct tide_template_inputs *tide_template_inputs(const struct tide_template *t);
+
+/* A part of the output of a simple template. */
+struct tide_template_part {
+    enum tide_template_part_kind {
+        TIDE_TEMPLATE_TEXT,         /* It is not empty. */
+        TIDE_TEMPLATE_LABEL,        /* {{ .text }} */
+        TIDE_TEMPLATE_LINE,         /* {{ __line__ }} */
+        TIDE_TEMPLATE_LINE_CONTAINS /* {{ contains "text" __line__ }} */
+    } kind;
+    struct tide_slice text; /* Borrowed from the template. */
+};
+/* Gets the parts of a template. Returns false if it has anything else, or more than count_max. */
+bool tide_template_parts(const struct tide_template *t, struct tide_template_part *parts,
+                         size_t count_max, size_t *count);
 
 /* Keeps memory and compiled regular expressions from one run to the next. Threads: one at a time.
  */

@@ -1,5 +1,7 @@
 #include "aggregate_private.h"
 
+#include <math.h>
+
 /* Bytes of a label set that an error shows. */
 #define SERIES_SHOWN_BYTES 200
 
@@ -130,6 +132,7 @@ static enum tide_err add_groups(struct adder *adder, struct group *groups, size_
 
     for (size_t i = from; err == TIDE_OK && i < to; i++) {
         struct group *group = &groups[batch->groups[i]];
+        const bool has_own_value = batch->values != NULL && !isnan(batch->values[i]);
 
         if (!group->is_evaluated)
             err = evaluate(adder, batch->groups[i], group);
@@ -139,7 +142,7 @@ static enum tide_err add_groups(struct adder *adder, struct group *groups, size_
             adder->cell = NULL;
         adder->series = group->series;
         err = add_sample(adder, i, batch->counts != NULL ? 0 : tide_logs_line_bytes(batch, i),
-                         group->value);
+                         has_own_value ? batch->values[i] : group->value);
         if (err == TIDE_OK && batch->counts != NULL) {
             adder->cell->count += batch->counts[i] - 1;
             adder->worker->matches += batch->counts[i] - 1;
@@ -190,10 +193,9 @@ struct tide__range_table *tide__aggregation_table(struct tide__aggregation *aggr
     return *err == TIDE_OK ? table : NULL;
 }
 
-static enum tide_err take_batch(void *context, struct tide__worker *worker,
-                                const struct tide_logs_batch *batch)
+static enum tide_err add_batch(struct tide__aggregation *aggregation, struct tide__worker *worker,
+                               const struct tide_logs_batch *batch)
 {
-    struct tide__aggregation *aggregation = context;
     const struct tide_logs_select *select = &aggregation->job->select;
     const struct tide__windows *windows = &aggregation->windows;
     const size_t end = tide__batch_search(batch, select->end_ns);
@@ -224,6 +226,20 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
                 groups != NULL ? add_groups(&adder, groups, from, to) : add_rows(&adder, from, to);
     }
     return err == TIDE_OK ? tide_query_memory_charge(&adder.table->memory, 0) : err;
+}
+
+static enum tide_err take_batch(void *aggregation, struct tide__worker *worker,
+                                const struct tide_logs_batch *batch)
+{
+    const enum tide_err err = add_batch(aggregation, worker, batch);
+    struct tide_logs_batch undecided;
+
+    if (err != TIDE_OK || batch->undecided == NULL)
+        return err;
+    undecided = *batch->undecided;
+    undecided.stream = batch->stream;
+    undecided.sequence = batch->sequence;
+    return add_batch(aggregation, worker, &undecided);
 }
 
 enum tide_err tide__aggregation_scan(struct tide__aggregation *aggregation, int64_t from_ns,
@@ -274,7 +290,7 @@ static enum tide_err run(struct tide__aggregation *aggregation)
         err = tide__scan_compile(job, &leaf->range->log, &output);
     if (err != TIDE_OK)
         return err;
-    tide_logql_pipeline_allow_groups(job->pipeline, &job->select.hints);
+    tide__scan_allow_groups(job, tide__state_of(leaf->range) == TIDE__STATE_BYTES);
     if (tide__state_of(leaf->range) == TIDE__STATE_COUNT) {
         job->select.hints.step_end_ns = pane_end_ns;
         job->select.hints.steps = windows;

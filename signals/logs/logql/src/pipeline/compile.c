@@ -4,8 +4,6 @@
 #include "tide/base/compare.h"
 #include "tide/template/log_template.h"
 
-#include <math.h>
-
 /* ---- Lists, which are collected in a buffer ---- */
 
 static void add_name(struct tide_buf *names, struct tide_slice name)
@@ -198,98 +196,7 @@ static bool order_stages(struct tide_logql_pipeline *p, const struct tide_logql_
     return true;
 }
 
-/* ---- Hints ---- */
-
-static void add_substring(struct tide_buf *substrings, const struct tide_logql_line_filter *filter)
-{
-    const struct tide_logql_prefilter *prefilter = &filter->terms[0].compiled->prefilter;
-
-    if (!filter->negated && filter->term_count == 1 && prefilter->count == 1 &&
-        prefilter->literals[0].folded == 0 && prefilter->literals[0].text.len > 0)
-        add_name(substrings, prefilter->literals[0].text);
-}
-
-static void add_pairs(struct tide_buf *pairs, const struct tide_logql_filter *filter)
-{
-    const struct tide_matcher *m = filter->matcher;
-
-    if (filter->kind == TIDE_LOGQL_FILTER_AND) {
-        add_pairs(pairs, filter->lhs);
-        add_pairs(pairs, filter->rhs);
-    } else if (tide__requires_value(filter) && m->kind == TIDE_MATCH_LITERALS &&
-               m->literal_count == 1 && m->literals[0].len > 0) {
-        tide_buf_add(pairs, &(struct tide_label){m->name, m->literals[0]},
-                     sizeof(struct tide_label));
-    }
-}
-
-/* Returns how often a filter uses a label, and gets the number with which it compares it. */
-static size_t uses_in_filter(const struct tide_logql_filter *filter, struct tide_slice name,
-                             double *number)
-{
-    if (filter->lhs != NULL)
-        return uses_in_filter(filter->lhs, name, number) +
-               uses_in_filter(filter->rhs, name, number);
-    if (!tide_slice_eq(filter->name, name))
-        return 0;
-    if (filter->kind == TIDE_LOGQL_FILTER_NUMBER)
-        *number = filter->value;
-    return 1;
-}
-
-/* Returns the threshold of a label, as tide_logs_hints has it, if the pipeline allows groups. */
-static double threshold_of(const struct tide_logql_pipeline *p, struct tide_slice name)
-{
-    size_t uses = tide__names_have(p->grouping.labels, p->grouping.label_count, name);
-    double number = NAN;
-
-    for (size_t i = 0; i < p->stage_count; i++) {
-        const struct tide_logql_stage *stage = p->stages[i];
-
-        if (stage->kind == TIDE_LOGQL_LABEL_FILTER)
-            uses += uses_in_filter(stage->label_filter, name, &number);
-        uses += stage->kind == TIDE_LOGQL_UNWRAP && tide_slice_eq(stage->text, name);
-        for (size_t k = 0; k < stage->param_count; k++)
-            uses += tide_slice_eq(stage->params[k].name, name);
-    }
-    return uses == 1 ? number : (double)NAN;
-}
-
-static bool find_thresholds(struct tide_logql_pipeline *p, struct tide_arena *arena)
-{
-    double *thresholds;
-
-    if (p->needs_all || p->needed_count > TIDE_LOGS_GROUP_NAMES_MAX)
-        return true;
-    p->hints.thresholds = thresholds =
-        tide_arena_new_array(arena, p->needed_count, sizeof(*thresholds));
-    for (size_t i = 0; thresholds != NULL && i < p->needed_count; i++)
-        thresholds[i] = threshold_of(p, p->needed[i]);
-    return thresholds != NULL;
-}
-
-static bool derive_hints(struct tide_logql_pipeline *p, struct tide_arena *arena)
-{
-    struct tide_logs_hints *hints = &p->hints;
-    struct tide_buf substrings = {0}, pairs = {0};
-
-    hints->needs_all_metadata = p->needs_all;
-    hints->metadata_names = p->needed;
-    hints->metadata_name_count = p->needed_count;
-    for (size_t i = 0; i < p->leading_count; i++)
-        add_substring(&substrings, p->leading[i]);
-    /* Behind a stage that sets labels, a filter says nothing about the stored ones. */
-    for (size_t i = 0; i < p->stage_count && !tide__is_parser(p->stages[i]) &&
-                       p->stages[i]->kind != TIDE_LOGQL_LABEL_FORMAT;
-         i++)
-        if (p->stages[i]->kind == TIDE_LOGQL_LABEL_FILTER)
-            add_pairs(&pairs, p->stages[i]->label_filter);
-    hints->substrings =
-        finish_list(&substrings, sizeof(*hints->substrings), arena, &hints->substring_count);
-    hints->pairs = finish_list(&pairs, sizeof(*hints->pairs), arena, &hints->pair_count);
-    return hints->substrings != NULL && hints->pairs != NULL && tide__find_conditions(p, arena) &&
-           find_thresholds(p, arena);
-}
+/* ---- Pipelines ---- */
 
 enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,
                                       const struct tide_logql_output *output,
@@ -302,9 +209,12 @@ enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,
         return TIDE_ERR_NO_MEMORY;
     p->hints.needs_lines = output->needs_lines;
     if (!copy_grouping(p, log, &output->grouping, arena) || !find_needed(p, log, arena) ||
-        !order_stages(p, log, arena) || !tide__find_implied_filters(p, arena) ||
-        !derive_hints(p, arena))
+        !order_stages(p, log, arena) || !tide__compile_predicate(p, arena))
         return TIDE_ERR_NO_MEMORY;
+    p->hints.needs_all_metadata = p->needs_all;
+    p->hints.metadata_names = p->needed;
+    p->hints.metadata_name_count = p->needed_count;
+    tide__plan_groups(p);
     *out = p;
     return TIDE_OK;
 }
@@ -312,33 +222,6 @@ enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,
 struct tide_logs_hints tide_logql_pipeline_hints(const struct tide_logql_pipeline *pipeline)
 {
     return pipeline->hints;
-}
-
-void tide_logql_pipeline_allow_groups(const struct tide_logql_pipeline *p,
-                                      struct tide_logs_hints *hints)
-{
-    unsigned parsers = 0;
-
-    if (p->needs_all || p->leading_count > 0)
-        return;
-    /* Two fields may compete for such a label, and a representative has them in another order. */
-    for (size_t i = 0; i < p->needed_count; i++)
-        if (tide_slice_ends(p->needed[i], TIDE_SLICE(TIDE__EXTRACTED)))
-            return;
-    for (size_t i = 0; i < p->stage_count; i++) {
-        const struct tide_logql_stage *stage = p->stages[i];
-        const bool is_plain = stage->param_count == 0 && !stage->strict && !stage->keep_empty;
-
-        if (stage->kind == TIDE_LOGQL_JSON && is_plain)
-            parsers |= TIDE_LOGS_JSON;
-        else if (stage->kind == TIDE_LOGQL_LOGFMT && is_plain)
-            parsers |= TIDE_LOGS_LOGFMT;
-        else if (stage->kind != TIDE_LOGQL_LABEL_FILTER && stage->kind != TIDE_LOGQL_UNWRAP &&
-                 stage->kind != TIDE_LOGQL_DROP && stage->kind != TIDE_LOGQL_KEEP)
-            return;
-    }
-    hints->allows_groups = true;
-    hints->parsers = parsers;
 }
 
 bool tide_logql_pipeline_reads_clock(const struct tide_logql_pipeline *pipeline)

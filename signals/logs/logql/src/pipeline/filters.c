@@ -144,6 +144,13 @@ static bool convert(enum tide_logql_conversion conversion, struct tide_slice tex
     return false;
 }
 
+bool tide__convert(enum tide_logql_conversion conversion, struct tide_slice text, double *out)
+{
+    struct tide__line_error unused;
+
+    return convert(conversion, text, out, &unused);
+}
+
 bool tide__run_unwrap(struct tide_logql_runner *r, const struct tide_logql_stage *stage)
 {
     const struct tide__label *label = tide__labels_get(&r->labels, stage->text);
@@ -172,18 +179,29 @@ bool tide__value_matches(struct tide_logql_runner *r, const struct tide_matcher 
            tide_matcher_match(matcher, value);
 }
 
+static enum tide_logql_conversion conversion_of(const struct tide_logql_filter *filter)
+{
+    return filter->kind == TIDE_LOGQL_FILTER_NUMBER  ? TIDE_LOGQL_AS_NUMBER
+           : filter->kind == TIDE_LOGQL_FILTER_BYTES ? TIDE_LOGQL_AS_BYTES
+                                                     : TIDE_LOGQL_AS_DURATION;
+}
+
+bool tide__comparison_passes(const struct tide_logql_filter *filter, struct tide_slice text)
+{
+    double value = 0;
+
+    return !tide__convert(conversion_of(filter), text, &value) ||
+           tide__logql_compare(filter->op, value, filter->value);
+}
+
 /* A value that cannot be converted passes, with an error. The first error stays. */
 static bool passes_comparison(struct tide_logql_runner *r, const struct tide_logql_filter *filter,
                               struct tide_slice text)
 {
-    const enum tide_logql_conversion conversion =
-        filter->kind == TIDE_LOGQL_FILTER_NUMBER  ? TIDE_LOGQL_AS_NUMBER
-        : filter->kind == TIDE_LOGQL_FILTER_BYTES ? TIDE_LOGQL_AS_BYTES
-                                                  : TIDE_LOGQL_AS_DURATION;
     struct tide__line_error error;
     double value = 0;
 
-    if (convert(conversion, text, &value, &error))
+    if (convert(conversion_of(filter), text, &value, &error))
         return tide__logql_compare(filter->op, value, filter->value);
     if (r->error.name.len == 0) {
         r->error = error;

@@ -6,21 +6,27 @@
 #include "label_set_private.h"
 #include "match/match_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/signal/query_memory.h"
 
 /* What a parser appends to a name that the stream or the metadata has already. */
 #define TIDE__EXTRACTED "_extracted"
 
+/* What tide_logql_pipeline_allow_groups() adds to the hints. */
+struct tide__groups {
+    struct tide_slice names[TIDE_LOGS_GROUP_NAMES_MAX];
+    struct tide_logs_name_use uses[TIDE_LOGS_GROUP_NAMES_MAX];
+    size_t name_count;
+    unsigned parsers;
+    bool are_allowed, changes_lines;
+};
+
 struct tide_logql_pipeline {
     /* The line filters that see the stored line. They run first, wherever they were written. */
     const struct tide_logql_line_filter **leading;
     size_t leading_count;
-    /* Line filters that follow from label filters. They spare the parsers most lines. */
-    struct tide__implied_filter {
-        struct tide_logql_line_filter filter;
-        struct tide__literal label; /* It holds for entries that get this label from a parser. */
-    } * implied;
-    size_t implied_count;
+    /* The part of the hints' predicate for which a search can spare a parser or a template. */
+    const struct tide_predicate *window_predicate;
     const struct tide_logql_stage **stages; /* All others, in their order. */
     size_t stage_count;
     struct tide_logql_grouping grouping; /* Of the output. Its labels are sorted and distinct. */
@@ -37,6 +43,7 @@ struct tide_logql_pipeline {
     bool keeps_parser_errors; /* They are labels like others, and no errors of a row. */
 
     struct tide_logs_hints hints;
+    struct tide__groups groups;
 };
 
 /* The value of __error__, with the makings of __error_details__, which few rows need. */
@@ -100,27 +107,52 @@ static inline bool tide__changes_line(const struct tide_logql_stage *stage)
            stage->kind == TIDE_LOGQL_DECOLORIZE;
 }
 
-/* Returns whether a filter is `=` or `=~` on a label that is stored or parsed under this name. */
-static inline bool tide__requires_value(const struct tide_logql_filter *filter)
+/* Returns the tide_logs_parser of a stage, or 0. */
+static inline unsigned tide__parser_bit(const struct tide_logql_stage *stage)
 {
-    return filter->kind == TIDE_LOGQL_FILTER_STRING &&
-           (filter->matcher->op == TIDE_MATCH_EQ || filter->matcher->op == TIDE_MATCH_RE) &&
-           !tide_slice_eq(filter->name, TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR)) &&
-           !tide_slice_ends(filter->name, TIDE_SLICE(TIDE__EXTRACTED));
+    return stage->kind == TIDE_LOGQL_JSON     ? TIDE_LOGS_JSON
+           : stage->kind == TIDE_LOGQL_LOGFMT ? TIDE_LOGS_LOGFMT
+                                              : 0u;
 }
 
-/* ---- implied_filters.c ---- */
+/* Returns the path of an argument of json or logfmt if it is one key that is also a valid name of a
+ * label, or else an empty text. */
+static inline struct tide_slice tide__key_of(const struct tide_logql_param *param)
+{
+    const struct tide__step *step = param->path->steps;
 
-/* Finds the implied filters of a pipeline that has its stages. Returns false if there is no memory.
- */
-bool tide__find_implied_filters(struct tide_logql_pipeline *p, struct tide_arena *arena);
-/* Applies them to the window, unless its entries may have their labels without a parser. */
-void tide__apply_implied_filters(struct tide_logql_runner *r);
+    return param->path->count == 1 && step->index == SIZE_MAX &&
+                   tide_is_identifier(step->key, false)
+               ? step->key
+               : TIDE_SLICE("");
+}
 
-/* ---- conditions.c ---- */
+/* ---- predicate.c, groups.c. Both get a pipeline that has its stages. ---- */
 
-/* Sets the conditions of the hints. Returns false if there is no memory. */
-bool tide__find_conditions(struct tide_logql_pipeline *p, struct tide_arena *arena);
+/* The context of each leaf that is not negated. */
+struct tide__leaf_context {
+    const struct tide_logql_filter *filter; /* For `accepts`. */
+    /* Finds the lines for which the leaf may hold, unless its prefilter is empty. */
+    struct tide_logql_line_matcher search;
+};
+
+/* Sets the predicate of the hints, and that of windows. Returns false if there is no memory. */
+bool tide__compile_predicate(struct tide_logql_pipeline *p, struct tide_arena *arena);
+/* Sets p->groups. */
+void tide__plan_groups(struct tide_logql_pipeline *p);
+
+/* ---- window_filter.c ---- */
+
+/* Each costs a pass over the lines, so a pipeline has no more. */
+#define TIDE__WINDOW_LITERALS_MAX 64u
+
+/* Sets the search for a leaf if it has one, and takes the number of its literals from *budget. */
+void tide__window_search_init(struct tide_predicate_builder *builder,
+                              const struct tide_predicate *leaf, size_t *budget,
+                              struct tide_logql_line_matcher *out);
+bool tide__window_can_search(const struct tide_predicate *leaf);
+/* Keeps those rows of the window that may satisfy the pipeline's window_predicate. */
+void tide__window_select(struct tide_logql_runner *r);
 
 /* ---- runner.c ---- */
 
@@ -202,6 +234,11 @@ bool tide__passes_label_filter(struct tide_logql_runner *r, const struct tide_lo
 /* Returns whether a value satisfies a matcher. `prefilter` may be NULL. */
 bool tide__value_matches(struct tide_logql_runner *r, const struct tide_matcher *matcher,
                          const struct tide_logql_prefilter *prefilter, struct tide_slice value);
+/* Reads a value as a number, as seconds or as bytes. Returns false if it is none. */
+bool tide__convert(enum tide_logql_conversion conversion, struct tide_slice text, double *out);
+/* Returns whether a value passes a filter on numbers, durations or bytes, with or without an error.
+ */
+bool tide__comparison_passes(const struct tide_logql_filter *filter, struct tide_slice text);
 /* Sets the entry's value. Returns false if it does not have the label. */
 bool tide__run_unwrap(struct tide_logql_runner *r, const struct tide_logql_stage *stage);
 

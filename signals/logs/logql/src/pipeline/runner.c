@@ -140,7 +140,8 @@ enum tide_err tide_logql_runner_begin(struct tide_logql_runner *r,
 static void next_window(struct tide_logql_runner *r)
 {
     const uint32_t *offsets = r->batch.line_offsets;
-    size_t count = 1,
+    const bool *selected = r->batch.selected;
+    size_t kept = 0, count = 1,
            high = r->to - r->from < TIDE__WINDOW_ROWS ? r->to - r->from : TIDE__WINDOW_ROWS, first;
 
     TIDE_SEARCH(count, high, mid,
@@ -151,13 +152,15 @@ static void next_window(struct tide_logql_runner *r)
         r->to -= count;
     else
         r->from += count;
-    for (size_t i = 0; i < count; i++)
-        r->rows[i] = (uint32_t)(first + i);
-    r->row_count = count;
+    for (size_t i = first; i < first + count; i++) {
+        r->rows[kept] = (uint32_t)i;
+        kept += selected == NULL || selected[i];
+    }
+    r->row_count = kept;
     r->rows_done = 0;
     for (size_t i = 0; i < r->pipeline->leading_count && r->row_count > 0; i++)
         tide__filter_window(r, r->pipeline->leading[i]);
-    tide__apply_implied_filters(r);
+    tide__window_select(r);
 }
 
 /* ---- Rows ---- */

@@ -42,12 +42,9 @@ struct tide_logs_chunk_info {
 struct tide_logs_block_query {
     const struct tide_matcher *matchers;
     size_t matcher_count;
-    int64_t min_ns, max_ns;         /* Both inclusive. */
-    const struct tide_label *pairs; /* As in tide_logs_hints. */
-    size_t pair_count;
-    const struct tide_key_range *keys;            /* Only streams with these keys. NULL: all. */
-    const struct tide_logs_condition *conditions; /* As in tide_logs_hints. */
-    size_t condition_count;
+    int64_t min_ns, max_ns;                 /* Both inclusive. */
+    const struct tide_key_range *keys;      /* Only streams with these keys. NULL: all. */
+    const struct tide_predicate *predicate; /* As in tide_logs_hints. */
 };
 
 /* Its memory is charged to the reader's limits. */

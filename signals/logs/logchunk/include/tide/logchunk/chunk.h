@@ -109,13 +109,14 @@ const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decode
 /* Gets the entries of a run from min_ns to max_ns, both inclusive. A column is read when the first
  * batch needs it. Runs may be requested in any order, and again.
  *
- * stream  The labels of the run's stream, for the hints' pairs. They become out->stream.
+ * stream  The labels of the run's stream, for the hints' predicate. They become out->stream.
  * out     Its arrays are valid until the next chunk is opened, and may be changed by nobody. Its
  *         sequence is 0. Its offsets need not start at 0. Entries that cannot satisfy the hints'
- *         substrings and pairs may be left out, so its count may be 0. It may have more than the
- *         hints need. If it has counts, it is valid only until the next batch.
+ *         predicate may be left out, so its count may be 0. It may have more than the hints need.
+ *         If it has groups or `selected`, it is valid only until the next batch.
  *
- * Errors: as tide_logs_decoder_open(). After one, only opening a chunk is allowed. */
+ * Errors: as tide_logs_decoder_open(), and those of tide_waiter_check(). After one, only opening a
+ * chunk is allowed. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder,
                                                         size_t run_index, struct tide_labels stream,
                                                         int64_t min_ns, int64_t max_ns,

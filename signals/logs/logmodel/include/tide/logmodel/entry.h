@@ -6,6 +6,7 @@
 
 #include "tide/base/units.h"
 #include "tide/labels/labels.h"
+#include "tide/predicate/predicate.h"
 
 /* No tenant's limit on an entry, its line and metadata together, can be higher. */
 #define TIDE_LOGS_ENTRY_BYTES_MAX ((size_t)4 << 20)
@@ -48,6 +49,10 @@ static inline bool tide_logs_metadata_next(struct tide_reader *reader, struct ti
     return !reader->failed;
 }
 
+/* Gets the value of a name in packed metadata. Returns false if it is not there. */
+bool tide_logs_metadata_get(struct tide_slice metadata, struct tide_slice name,
+                            struct tide_slice *out);
+
 /* Entries of one stream in columns, in ascending order of time. Everything is borrowed. */
 struct tide_logs_batch {
     struct tide_labels stream;
@@ -74,6 +79,17 @@ struct tide_logs_batch {
     /* Set if there are groups, and the hints have steps. Entry i then stands for counts[i] entries
      * of its group and its step, and line_offsets is NULL. */
     const uint32_t *counts;
+    /* With groups, this may be set. Unless values[i] is NaN, entry i has it in the place of the
+     * value that its representative gives for the name with `convert` in the hints. */
+    const double *values;
+    /* If this is set, a query skips the entries i without selected[i]. They cannot satisfy the
+     * predicate of the hints, or they are a case of the next field. */
+    const bool *selected;
+    /* With groups, this is set if the columns do not suffice for some entries. Their
+     * representatives are not selected. This batch has them with their lines and metadata, and
+     * selects no others. Without counts, it has the same rows. It has neither a stream nor a
+     * sequence. */
+    const struct tide_logs_batch *undecided;
 };
 
 /* A query that needs more labels gets no groups, because it would seldom have few. */
@@ -98,19 +114,35 @@ uint64_t tide_logs_entry_hash(const struct tide_logs_entry *entry, uint64_t stre
 /* Receives a batch, which is borrowed during the call. An error ends the read. */
 typedef enum tide_err (*tide_logs_batch_sink)(void *context, const struct tide_logs_batch *batch);
 
-/* A line satisfies it if it contains one of the needles, whatever the case of its ASCII letters. */
-struct tide_logs_condition {
-    const struct tide_slice *needles; /* None is empty. */
-    size_t needle_count;
-    /* If this has a name, the needle is in what a parser extracts, so the line may have it with
-     * escapes. An entry then also satisfies the condition if its stream or its metadata has this
-     * label, with any value if that is empty. */
-    struct tide_label label;
-    bool is_field; /* The needle is the whole value of a field of JSON or logfmt. */
+/* The parsers json and logfmt of LogQL, as bits. Chunks store them. */
+enum tide_logs_parser { TIDE_LOGS_JSON = 1, TIDE_LOGS_LOGFMT = 2 };
+
+/* The source of a leaf in a predicate on entries. All values are texts, and `accepts` gets a struct
+ * tide_slice. A source may also be a set of tide_logs_parser. It is then the field of the leaf's
+ * name that one of these finds in the line, without its escapes. */
+enum tide_logs_field {
+    /* Goes with one parser, which has the name as its argument. The name is then one key. */
+    TIDE_LOGS_FIELD_BY_KEY = 4,
+    TIDE_LOGS_FIELD_PARSED = 8, /* Any value that a parser takes from the line. It has no name. */
+    TIDE_LOGS_FIELD_LINE = 16,  /* It has no name, and is only for TIDE_PREDICATE_CONTAINS. */
+    TIDE_LOGS_FIELD_STREAM = 32,
+    TIDE_LOGS_FIELD_METADATA = 64
 };
 
-/* The parsers of LogQL without arguments, as bits. Chunks store them. */
-enum tide_logs_parser { TIDE_LOGS_JSON = 1, TIDE_LOGS_LOGFMT = 2 };
+/* What a query that allows groups does with a name. */
+struct tide_logs_name_use {
+    /* Unless this is NaN, it only compares the label with this number. */
+    double threshold;
+    /* If this is set, it only takes the label for the value of an entry. This function converts it,
+     * or returns false. At most one name has it. Threads: any. */
+    bool (*convert)(const void *context, struct tide_slice text, double *out);
+    const void *context;
+    unsigned keyed_by; /* The parsers that have the name as an argument. */
+    bool is_no_field;  /* No parser looks for it in lines. */
+    /* It does not matter what logfmt finds under the name if the line is an object with such a
+     * field, or if the stream or the metadata has it. */
+    bool is_final;
+};
 
 /* What a query needs of the entries. A reader may use it to skip work, and may also ignore it: the
  * query applies its filters to all entries that it gets. Everything is borrowed. */
@@ -121,23 +153,13 @@ struct tide_logs_hints {
     bool needs_all_metadata;
     const struct tide_slice *metadata_names;
     size_t metadata_name_count;
-    /* Each line of the result contains all these texts. None is empty. */
-    const struct tide_slice *substrings;
-    size_t substring_count;
-    /* Each entry of the result has all these pairs, as labels of its stream or as metadata. No
-     * value is empty. */
-    const struct tide_label *pairs;
-    size_t pair_count;
-    /* Each entry of the result satisfies all of them. */
-    const struct tide_logs_condition *conditions;
-    size_t condition_count;
+    /* Each entry of the result satisfies it. May be NULL. */
+    const struct tide_predicate *predicate;
     /* Batches may have groups. Of a line, the query needs only its length, and the fields with
      * metadata_names that these parsers find. The names are sorted. */
     bool allows_groups;
     unsigned parsers;
-    /* NULL, or a number for each of metadata_names. Unless it is NaN, the query only compares the
-     * label with it. */
-    const double *thresholds;
+    const struct tide_logs_name_use *uses; /* NULL, or one for each of metadata_names. */
     /* If this is set, the query only counts entries in steps of time. It returns the first time
      * after the step of a selected entry. Threads: any. */
     int64_t (*step_end_ns)(const void *steps, int64_t time_ns);

@@ -38,9 +38,10 @@ TIDE_CHECK_RESULT enum tide_err tide_logql_pipeline_new(const struct tide_logql_
 /* Returns what the pipeline needs of the entries. Batches must have at least that. */
 struct tide_logs_hints tide_logql_pipeline_hints(const struct tide_logql_pipeline *pipeline);
 /* Lets the hints allow groups if the pipeline gives an entry and its representative the same
- * labels, value and error. The caller must run it on the representatives of such batches. */
+ * labels, value and error. The caller must run it on the representatives of such batches.
+ * needs_lengths: it takes the stored length of a line for that of the row. */
 void tide_logql_pipeline_allow_groups(const struct tide_logql_pipeline *pipeline,
-                                      struct tide_logs_hints *hints);
+                                      bool needs_lengths, struct tide_logs_hints *hints);
 /* Returns whether a template may read the current time, so that results must not be cached. */
 bool tide_logql_pipeline_reads_clock(const struct tide_logql_pipeline *pipeline);
 
@@ -56,8 +57,9 @@ TIDE_CHECK_RESULT enum tide_err tide_logql_runner_new(const struct tide_logql_pi
 void tide_logql_runner_free(struct tide_logql_runner *runner); /* NULL is allowed. */
 
 /* Starts to process the entries of a batch from index `from` up to `to`, which is not included; the
- * last one first if `backward` is set. The batch is borrowed until the next call, which may come
- * before all rows were read. Errors: those of tide_logql_runner_next(). */
+ * last one first if `backward` is set. It skips those that the batch does not select. The batch is
+ * borrowed until the next call, which may come before all rows were read.
+ * Errors: those of tide_logql_runner_next(). */
 TIDE_CHECK_RESULT enum tide_err tide_logql_runner_begin(struct tide_logql_runner *runner,
                                                         const struct tide_logs_batch *batch,
                                                         size_t from, size_t to, bool backward);
