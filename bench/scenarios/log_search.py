@@ -8,6 +8,10 @@ lines. The requests wait in a temporary file, which takes 1.15 times --mb.
 The stores do not do quite the same. Tidemark is told to compact, while VictoriaLogs is flushed and merges as it sees
 fit. Of JSON, VictoriaLogs searches only the message for words, and it has a level only for JSON.
 
+With --generator applications, the lines are those of other programs: nested JSON with spaces, and logfmt. They have
+UUIDs, addresses, fractions, query strings, stack traces, and numbers that several fields share. The queries are then
+searches by fields, and what Grafana and Logs Drilldown send.
+
 With --field-names, each line of JSON has one more field, with one of so many names. With --files, each file of plain
 lines is a service instead. It is repeated until there are --mb, each time with its digits permuted."""
 import array
@@ -22,8 +26,9 @@ import random
 import struct
 import tempfile
 import time
+import uuid
 
-from harness import HOUR_S, MIB
+from harness import HOUR_S, MIB, Failed
 from harness.bench import Size
 from harness.pushes import ingest, search
 from harness.queries import Query, repeat
@@ -95,6 +100,67 @@ FILE_QUERIES = (
 )
 
 
+# For the lines of applications. The numbers also occur as sizes, and the customer is one of CUSTOMERS.
+RARE_UUID, RARE_ORDER, RARE_STATUS, CUSTOMER, CUSTOMERS = str(uuid.UUID(RARE_ID)), 77001234, 418, 31337, 50000
+JSON, LOGFMT, MIXED = '{kind="json"}', '{kind="logfmt"}', "| json | logfmt | drop __error__, __error_details__"
+APPLICATION_QUERIES = (
+    ("JSON field, UUID", f'{JSON} | json | request="{RARE_UUID}"', f'{JSON} request:="{RARE_UUID}"', 2),
+    ("logfmt field, UUID", f'{LOGFMT} | logfmt | request="{RARE_UUID}"', f'{LOGFMT} "request={RARE_UUID}"', 2),
+    ("JSON field, rare number", f'{JSON} | json | order="{RARE_ORDER}"', f"{JSON} order:={RARE_ORDER}", 2),
+    (
+        "JSON field, a customer",
+        f'{JSON} | json | customer="{CUSTOMER}"',
+        f"{JSON} customer:={CUSTOMER}",
+        "json customer",
+    ),
+    (
+        "logfmt field, a customer",
+        f'{LOGFMT} | logfmt | customer="{CUSTOMER}"',
+        f'{LOGFMT} "customer={CUSTOMER}"',
+        "logfmt customer",
+    ),
+    (
+        "JSON field, rare status",
+        f'{JSON} | json | http_status="{RARE_STATUS}"',
+        f"{JSON} http.status:={RARE_STATUS}",
+        2,
+    ),
+    ("logfmt field, rare status", f'{LOGFMT} | logfmt | status="{RARE_STATUS}"', f'{LOGFMT} "status={RARE_STATUS}"', 2),
+    (
+        "one of two fields",
+        f'{JSON} | json | order=~"{RARE_ORDER}|77005678" or http_status="{RARE_STATUS}"',
+        f"{JSON} (order:in({RARE_ORDER},77005678) or http.status:={RARE_STATUS})",
+        2,
+    ),
+    (
+        "logs for a span",
+        ALL
+        + ' | label_format has_id=`{{ contains "%s" __line__ }}` | has_id="true" or trace_id="%s"'
+        % (RARE_UUID, RARE_UUID),
+        f'"{RARE_UUID}" or request:="{RARE_UUID}"',
+        4,
+    ),
+    (
+        "graph by level, both parsers",
+        f'sum by (level) (count_over_time({JSON} {MIXED} | level!="" [1m]))',
+        JSON + BY % "level",
+        "json",
+    ),
+    (
+        "graph by level, one key",
+        f"sum by (level) (count_over_time({JSON} | json level [1m]))",
+        JSON + BY % "level",
+        "json",
+    ),
+    (
+        "retries by status",
+        f"sum by (http_status) (sum_over_time({JSON} | json | unwrap retries [1m]))",
+        JSON + "| stats by (_time:1m, http.status) sum(retries) lines",
+        "json retries",
+    ),
+)
+
+
 def rare_line(kind):
     event = FORMATS[kind] % (b"info", RARE_MESSAGE.encode(), b"GET", b"cart", 200)
     return event % (b"-", b"000", 1, 1, int(RARE_USER[1:]), RARE_ID.encode())
@@ -109,6 +175,7 @@ class GeneratedLines:
     """Most values are drawn from tables, because gigabytes of lines would otherwise take longer than the stores."""
 
     kinds, services, line_bytes = KINDS, SERVICES, 187
+    queries, rare_line = QUERIES, staticmethod(rare_line)
 
     def __init__(self, rng, counts, start_s, field_names):
         self.rng, self.counts, self.field_names = rng, counts, field_names
@@ -143,8 +210,52 @@ class GeneratedLines:
         return lines
 
 
+class ApplicationLines:
+    kinds, services, line_bytes, queries = ("json", "logfmt"), SERVICES, 315, APPLICATION_QUERIES
+    FORMATS = {
+        "json": '{"time": "%s", "level": "%s", "msg": "%s", "http": {"method": "%s", "url": "%s", "status": %d, '
+        '"bytes": %d}, "client": "%s", "customer": %d, "order": %d, "seconds": %.4f, "retries": %d, "request": "%s"}',
+        "logfmt": 'time=%s level=%s msg="%s" method=%s url="%s" status=%d bytes=%d client=%s customer=%d order=%d '
+        "seconds=%.4f retries=%d request=%s",
+    }
+    STACK = r"failed: timeout\n\tat shop.Cart.load(Cart.java:81)\n\tat shop.Api.serve(\"main\")"
+
+    def __init__(self, rng, counts, start_s):
+        self.rng, self.counts = rng, counts
+        self.clocks = [time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(start_s + s)) for s in range(HOUR_S)]
+        self.messages = [f"{verb.decode()} the {noun.decode()}" for noun in NOUNS for verb in VERBS]
+
+    def line(self, kind, clock, status, order, request):
+        draw = self.rng.random
+        noun, customer, retries = (
+            NOUNS[int(draw() * len(NOUNS))].decode(),
+            int(draw() * CUSTOMERS),
+            int(draw() ** 9 * 4),
+        )
+        self.counts[kind + " customer"] += customer == CUSTOMER
+        self.counts[kind + " retries"] += retries
+        level, message = ("ERROR", self.STACK) if status == 500 else ("INFO", self.rng.choice(self.messages))
+        url = f"/{noun}s?page={int(draw() * 40)}" if draw() < 0.2 else f"/{noun}s/{int(draw() * 9000)}"
+        client = "10.%d.%d.%d" % (draw() * 4, draw() * 256, draw() * 256)
+        http = "GET" if draw() < 0.8 else "POST", url, status, draw() ** 3 * 60000
+        numbers = customer, order, draw() ** 4, retries
+        return (self.FORMATS[kind] % (clock, level, message, *http, client, *numbers, request)).encode()
+
+    def rare_line(self, kind):
+        return self.line(kind, "-", RARE_STATUS, RARE_ORDER, RARE_UUID)
+
+    def lines(self, pod, times):
+        kind, rng, lines = self.kinds[pod % len(self.kinds)], self.rng, []
+        for (s, ns), status in zip(times, rng.choices((200, 201, 404, 500), (90, 5, 4, 1), k=len(times))):
+            digits = rng.randbytes(16).hex()
+            request = f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
+            clock = "%s.%06d+00:00" % (self.clocks[s], ns // 1000)
+            lines.append(self.line(kind, clock, status, rng.randrange(10**7, 7 * 10**7), request))
+        return lines
+
+
 class FileLines:
-    kinds = ("plain",)
+    kinds, queries, rare_line = ("plain",), FILE_QUERIES, staticmethod(rare_line)
 
     def __init__(self, rng, counts, files):
         texts = [pathlib.Path(path).read_bytes() for path in files]
@@ -188,7 +299,7 @@ def requests_of(source, mb, start_s):
         streams, starts_ns = [], [S + (number * LINES_PER_POD + i) * gap_ns for i in range(LINES_PER_POD)]
         for pod, (kind, service) in enumerate(pods):
             times = [divmod(ns + int(draw() * gap_ns), S) for ns in starts_ns]  # Since start_s.
-            rare = [rare_line(kind)] if pod < 4 and number == rounds // 2 else []
+            rare = [source.rare_line(kind)] if pod < 4 and number == rounds // 2 else []
             lines, parts = rare + source.lines(pod, times[len(rare) :]), [labels[pod]]
             for name in ("all", kind, service):
                 counts[name] += len(lines)
@@ -215,7 +326,7 @@ def queries_of(store, table, start_s):
         if isinstance(store, VictoriaLogs):
             yield Query(name, LOGSQL_PATH, {"query": logsql, **times}, None)
         else:
-            steps = {"start": start_s + 60, "step": 60} if "count_over_time" in logql else {}
+            steps = {"start": start_s + 60, "step": 60} if "_over_time" in logql else {"limit": 5000}
             yield Query(name, "/loki/api/v1/query_range", {"query": logql, "nocache": 1, **times, **steps}, None)
 
 
@@ -243,10 +354,17 @@ def record_patterns(bench, store, start_s, name, streams, lines):
     bench.record(store, name + ", CPU ms", timing.mean_cpu_ms)
 
 
-def run(bench, mb=Size(1000, 1), field_names=0, files=()):
+def run(bench, mb=Size(1000, 1), field_names=0, files=(), generator="requests"):
     start_s, rng, counts = int(time.time()) // 60 * 60 - HOUR_S, random.Random(1), collections.Counter()
-    source = FileLines(rng, counts, files) if files else GeneratedLines(rng, counts, start_s, field_names)
-    requests, table = spooled(requests_of(source, mb, start_s)), FILE_QUERIES if files else QUERIES
+    if generator not in ("requests", "applications"):
+        raise Failed("--generator is requests or applications")
+    if files:
+        source = FileLines(rng, counts, files)
+    elif generator == "applications":
+        source = ApplicationLines(rng, counts, start_s)
+    else:
+        source = GeneratedLines(rng, counts, start_s, field_names)
+    requests, table = spooled(requests_of(source, mb, start_s)), source.queries
     expected = {name: counts[lines] if isinstance(lines, str) else lines for name, _, _, lines in table}
     for spec in bench.specs:
         with bench.open(spec, settings=NO_SELF_SCRAPE) as store:

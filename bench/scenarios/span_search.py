@@ -32,6 +32,11 @@ SEARCHES = {
     "element of an array": '{span.http.request.header.x-request-id = "%s"}'
     % RARE["http.request.header.x-request-id"][0],
     "regular expression": '{span.url.path =~ ".*admin.*"}',
+    "an attribute or a name": '{span.http.response.status_code = 418 || name = "refund"}',
+    "one of two span sets": '{span.user.id = "user-x"} || {span.http.response.body.size > 500000}',
+    "one of two names": '{name =~ "refund|void"}',
+    "event": '{event:name = "refund.denied"}',
+    "one of two trace IDs": '{trace:id = "1" || trace:id = "2"}',
 }
 AGGREGATIONS = {
     "count by route": "{} | count_over_time() by (span.http.route)",
@@ -59,7 +64,8 @@ def measure(bench, store, spans, services, end_s):
         return timing.body
 
     load = ("--spans", spans, "--services", services, "--history", "1h", "--end", end_s, "--no-queries")
-    rare = Span(trace_id=1, span_id=1, start=(end_s - HOUR_S // 2) * S, attributes=RARE)
+    rare_ns = (end_s - HOUR_S // 2) * S
+    rare = Span(1, 1, rare_ns, name="refund", attributes=RARE, events=[(rare_ns, "refund.denied", {})])
     with store.probe.measure() as cost:
         store.writer.post(store.traces_path, protobuf_body([rare]), PROTOBUF)
         output_of(PROGRAM, "bench", "traces", "--url", store.write_url, *load)
