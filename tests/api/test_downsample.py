@@ -400,6 +400,14 @@ class Downsample(unittest.TestCase):
         self.assertEqual(len(self.instant(tide, "count(theirs)", noon)[1]), 1)
         self.assertEqual(self.instant(tide, "count(theirs)", noon, lookback_delta="1h"), (8, []))
 
+    def test_the_last_interval_of_a_block_counts_whatever_the_range_of_the_query(self):
+        """The window at `late` has the end of the last interval, but none of its samples."""
+        tide = self.only_rows("retention_1h: 0s")
+        late, query = self.first + DAY + 3600000 - 10000, "sum(max_over_time(theirs[1h]))"
+        points = self.range(tide, query, start=late - DAY, end=late)[0]
+        self.assertEqual(float(points["{}", late // 1000]), 8)
+        self.assertEqual(self.instant(tide, query, late), (8, []))
+
     def test_restored_rows_stand_only_for_what_they_have(self):
         source, noon = self.only_rows("retention_5m: 0s, retention_1h: 0s"), self.first + DAY // 2
         target = self.start("shards: 1\n")  # Its configuration knows nothing of rows.

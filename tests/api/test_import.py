@@ -175,6 +175,10 @@ class Import(ImportCase):
             ("resets(requests_total[1d]) + resets(latency[1d])", 0),
             ("increase(requests_total[1d])", 0.001),
             ("irate(requests_total[5m] offset 9h10m)", 0.001),
+            # At the reset, one of five samples gets the growth of two. One of the 660 steps is 0, since its window
+            # begins with the value before it.
+            ("quantile_over_time(1 / 659, irate(requests_total[5m])[11h:1m])", 0.5),
+            ("max_over_time(irate(requests_total[5m])[11h:1m])", 1.1),
             ("histogram_count(sum_over_time(latency[1d]))", 0),
             ("histogram_count(rate(latency[10h]))", 0.01),
         ):
@@ -195,6 +199,9 @@ class Import(ImportCase):
             sorted(re.findall(r"temperature.* \((\w+) of 1h\) at .*: missing in Tidemark", said)),
             ["count", "first", "last", "max", "min", "resets", "sum"],
         )
+        (rules := self.folder / "rules.yml").write_text("- {target_label: __name__, replacement: all}\n")
+        self.call(tide, hourly, "--relabel-config", rules)
+        self.assertIn("the values differ", self.call(tide, hourly, "--relabel-config", rules, "--verify", status=3))
         self.assertIn("--querier-url", self.call(self.server("http: {admin: off}\n"), hourly, status=1))
 
     def test_resumes_within_a_block_after_a_kill(self):

@@ -1,13 +1,18 @@
 """Queries as Grafana sends them have about the same results when only hourly data is left. Here that is so in one shard
 only: the other one keeps its raw samples, because they are smaller than their hourly data."""
+import os
+import pathlib
 import random
+import subprocess
 import time
 import unittest
 
 from cluster import Cluster
-from tidemark import STALE_BITS, Tidemark, histogram, v1_series
+from importing import url_of
+from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
 from waiting import answered, wait_until
 
+THANOS = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/formats/test/golden/thanos"
 HOUR, DAY, SCRAPE, PODS = 3600, 86400, 30, 40
 START = (int(time.time()) // (14 * DAY) - 5) * 14 * DAY
 END = START + DAY
@@ -51,7 +56,7 @@ def scrapes(start, end):
             "marked": short and short[:-1] + [(short[-1][0], STALE_BITS)],
         }.items():
             body += v1_series({"__name__": name, "pod": str(pod)}, samples) if samples else b""
-        for name, values in (("latency", counts), ("sizes", [3] * len(times))) if pod < 6 else ():
+        for name, values in (("latency", counts), ("sizes", [3] * len(times))) if pod < 18 else ():
             records = [histogram(ms, n, 2.0 * n, positive=[(0, (n,))]) for ms, n in zip(times, values)]
             body += v1_series({"__name__": name, "pod": str(pod)}, [], (), records)
     return body
@@ -73,8 +78,12 @@ class OldData(unittest.TestCase):
 
     def check(self, writer, reader, expire):
         self.writer, self.reader, rng = writer, reader, random.Random(1)
-        self.write(scrapes(START, END))
-        # Only the shard of this series saves space by downsampling.
+        body = scrapes(START, END)
+        # Hourly data of sparse series is larger than their samples. Only the shard of `noise` makes up for that.
+        for i in range(200):
+            sparse = [(1000 * t, rng.random()) for t in range(START + 7, END, HOUR // 2)]
+            body += v1_series({"__name__": "sparse", "i": str(i)}, sparse)
+        self.write(body)
         self.write(v1_series({"__name__": "noise"}, [(1000 * t, rng.random()) for t in range(START, END, 2)]))
         self.admin("compact?wait=true")
         self.write(scrapes(END, END + HOUR))  # The graphs cross into these, which stay raw.
@@ -114,6 +123,13 @@ class OldData(unittest.TestCase):
     def test_cluster(self):
         with Cluster(distributors=1, queriers=1, shards=2, more=CONFIG % "0s") as cluster:
             self.check(cluster.distributors[0], cluster.queriers[0], lambda: cluster.cli("set", "retention=30d"))
+            # Downsampled blocks of Thanos go to a querier, which adds them to both shards.
+            urls = "--url", url_of(cluster.distributors[0]), "--querier-url", url_of(cluster.queriers[0])
+            for mode in ("--state", os.devnull), ("--verify",):
+                words = [PROGRAM, "import", *urls, *mode, "--tenant", "thanos", max(THANOS.iterdir())]
+                done = subprocess.run(words, capture_output=True, text=True)
+                self.assertEqual(done.returncode, 0, done)
+                self.assertIn(" 36 samples", done.stdout)
 
 
 if __name__ == "__main__":

@@ -25,6 +25,16 @@ static bool is_downsampled_block(const struct tide_block_entry *entry)
 /* Aggregates have times up to this long after their samples. */
 #define RESOLUTION_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
+/* Returns the end of the longest interval that contains a time. One that would end at
+ * midnight ends just before it. */
+static int64_t interval_end_of(int64_t time_ms)
+{
+    const int64_t rest_ms = (RESOLUTION_MS_MAX - time_ms % RESOLUTION_MS_MAX) % RESOLUTION_MS_MAX;
+    const int64_t end_ms = tide_saturating_add(time_ms, rest_ms);
+
+    return rest_ms > 0 && end_ms % (24 * INT64_C(3600000)) == 0 ? end_ms - 1 : end_ms;
+}
+
 static void note_change(const struct catalog *blocks, enum tide_signal_id signal,
                         struct tide_slice tenant, int64_t min_ms, int64_t max_ms)
 {
@@ -997,8 +1007,12 @@ static void list_blocks(const struct catalog *blocks, const struct catalog_filte
 {
     for (size_t i = 0; i < blocks->count; i++) {
         const struct tide_block_entry *entry = &blocks->list[i]->entry;
+        /* Aggregates have the time at which their interval ends. A reader that gets a downsampled
+         * block must get its raw block, too, so the same holds for all. */
+        const int64_t end_ms =
+            entry->signal != TIDE_SIGNAL_METRICS ? entry->max_ms : interval_end_of(entry->max_ms);
 
-        if (entry->min_ms <= filter->max_ms && entry->max_ms >= filter->min_ms &&
+        if (entry->min_ms <= filter->max_ms && end_ms >= filter->min_ms &&
             tide__catalog_filter_has(filter, entry->signal, entry->tenant))
             sink->block(sink->context, entry);
     }

@@ -430,6 +430,7 @@ static enum tide_err store_add(void *context, const struct tide_backup_upload *u
     enum tide_err err;
 
     (void)context, (void)upload;
+    target.request_count++;
     snprintf(path, sizeof(path), "%s/uploaded", dir);
     err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : tide_file_save(path, bytes, diag);
     if (err == TIDE_OK)

@@ -118,6 +118,31 @@ static void test_merge__takes_each_window_from_the_replica_with_most_samples(voi
     assert_string_equal(stored_maxima("m"), "300=1 600=2 900=2 1200=1");
 }
 
+/* The windows take twice the buffer of one of 16 threads. */
+static void test_merge__sorts_more_downsampled_data_than_fits_into_memory(void **state)
+{
+    enum { NAMES = 40, WINDOWS = 4000 };
+    static char names[NAMES][8], samples[WINDOWS * 12];
+    const char *series[2 * NAMES + 1] = {NULL};
+    size_t len = 0;
+
+    (void)state;
+    for (int i = 0; i < WINDOWS; i++)
+        len += (size_t)snprintf(samples + len, sizeof(samples) - len, "%d=%d ", 300 * i + 9, i % 7);
+    for (size_t i = 0; i < NAMES; i++) {
+        snprintf(names[i], sizeof(names[i]), "m%02zu", i);
+        series[2 * i] = names[i];
+        series[2 * i + 1] = samples;
+    }
+    block_write(
+        (struct block){.end_s = (int64_t)300 * WINDOWS, .resolution_s = 300, .series = series});
+    options.threads = 16;
+    assert_int_equal(run_import(), 0);
+    assert_int_equal(target.series_count, NAMES);
+    assert_int_equal(target.sample_count, NAMES * WINDOWS);
+    assert_int_equal(target.request_count, 1); /* The runs have become one block. */
+}
+
 static void test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one(void **state)
 {
     const char *raw_path;
@@ -185,6 +210,7 @@ int main(void)
         IMPORT_TEST(test_merge__keeps_the_interval_of_replicas_with_random_outages),
         IMPORT_TEST(test_merge__uses_downsampled_data_only_where_no_raw_block_has_the_series),
         IMPORT_TEST(test_merge__takes_each_window_from_the_replica_with_most_samples),
+        IMPORT_TEST(test_merge__sorts_more_downsampled_data_than_fits_into_memory),
         IMPORT_TEST(test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one),
         IMPORT_TEST(test_merge__reports_samples_outside_the_times_of_their_block),
         IMPORT_TEST(test_merge__reads_each_series_of_a_divided_block_once),

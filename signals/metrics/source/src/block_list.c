@@ -20,13 +20,28 @@ static bool is_wanted(const struct tide__block_list *list, struct tide_slice ten
            tide_slice_eq(tenant, list->tenant);
 }
 
+/* Returns the last time at which a reader may find something of a block. Minima, maxima and sums
+ * are at the end of their interval. Raw blocks follow the same rule, so that a downsampled block is
+ * never listed without its raw block. */
+static int64_t end_for(const struct tide__block_list *list, const struct tide_block_entry *block)
+{
+    const unsigned at_ends = TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN) |
+                             TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX) |
+                             TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM);
+
+    if ((list->downsample.aggregates & at_ends) == 0 || block->max_ms > TIDE_DOWNSAMPLE_SHIFT_MS ||
+        block->max_ms < -TIDE_DOWNSAMPLE_SHIFT_MS)
+        return block->max_ms;
+    return tide_downsample_interval_end(block->max_ms, TIDE_MERGE_RESOLUTION_MS_MAX);
+}
+
 static void take_block(void *context, const struct tide_block_entry *block)
 {
     struct tide__block_list *list = context;
     struct tide_block_entry *copy;
     char *name;
 
-    if (!is_wanted(list, block->tenant, block->min_ms, block->max_ms))
+    if (!is_wanted(list, block->tenant, block->min_ms, end_for(list, block)))
         return;
     if (list->downsample.is_exact &&
         tide_level_resolution_ms(block->level) != list->downsample.resolution_max_ms)

@@ -197,9 +197,11 @@ static void put_at_edges(struct interpolator *p, const struct line *line)
 static void put_in_windows(struct interpolator *p, const struct line *line)
 {
     const struct tide_window_edges *w = p->options->windows;
+    const int64_t steps = line->to.index - line->from.index;
     int64_t k = 1;
 
-    for (size_t i = p->next_end; i < w->count && w->start_ms[i] < line->to.ts_ms; i++) {
+    for (size_t i = p->next_end; i < w->count && w->start_ms[i] < line->to.ts_ms && k < steps;
+         i++) {
         const int64_t last = line_index(line, w->end_ms[i]) + 1;
 
         for (k = tide_max_i64(k, line_index(line, w->start_ms[i])); k <= last && p->err == TIDE_OK;
