@@ -154,6 +154,7 @@ class Search(unittest.TestCase):
             '| json | logfmt | label_format name=user | name="user-3000"',
             '| json | line_format "{{.user}}" |= "panic"',
             '| json | status="123"',  # The text index has this number, but the column does not.
+            '| json | status="123" or item="1000001"',  # Only the text index rules out the second.
             "| json | status > 600",
         ):
             self.assertEqual(self.ask("blocks", ALL + stages), [])

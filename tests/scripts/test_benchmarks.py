@@ -64,6 +64,10 @@ class Benchmarks(unittest.TestCase):
         figures = self.figures(scenario + " --store tidemark --files", path)["tidemark"]
         return [value for name, value in figures.items() if name.endswith(", found")]
 
+    def test_log_search_of_applications(self):
+        figures = self.figures("log_search --store tidemark --generator applications")["tidemark"]
+        self.assertEqual(figures["logs for a span, found"], 4)
+
     def test_logs(self):
         lines = 3 * [("docker", '{"stream":"stdout","log":"Error"}')] + [("docker", '{"stream":"stderr"}')]
         lines += 5 * [("access", '"GET /" 200 refused')] + [("logfmt", "duration=5ms")]

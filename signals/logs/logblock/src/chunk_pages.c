@@ -28,17 +28,32 @@ static enum tide_err pages_open(struct tide_logs_chunk_pages *pages, struct tide
     return tide_chunk_pages_open(&pages->stored, first, pager);
 }
 
+static enum tide_err may_hold(void *context, const struct tide_predicate *leaf, bool *out)
+{
+    const struct tide_logs_chunk_pages *pages = context;
+    struct tide_logs_chunk_info chunk = *pages->chunk;
+    struct tide_logs_selection selection = {.chunks = &chunk, .chunk_count = 1};
+    const enum tide_err err = tide__logs_chunks_prune(
+        pages->reader, &(struct tide_logs_block_query){.predicate = leaf}, &selection);
+
+    TIDE_ASSERT(leaf->source != TIDE_LOGS_FIELD_STREAM); /* The selection has no streams. */
+    *out = selection.chunk_count > 0;
+    return err;
+}
+
 enum tide_err tide_logs_chunk_open(struct tide_logs_chunk_pages *pages,
                                    struct tide_logs_decoder *decoder,
                                    const struct tide_logs_hints *hints)
 {
     struct tide_pager pager;
     struct tide_slice first = {NULL, 0};
-    const enum tide_err err = pages_open(pages, &first, &pager);
+    enum tide_err err = pages_open(pages, &first, &pager);
 
-    return err == TIDE_OK
-               ? tide_logs_decoder_open_paged(decoder, first, pager, hints, pages->reader->diag)
-               : err;
+    if (err == TIDE_OK)
+        err = tide_logs_decoder_open_paged(decoder, first, pager, hints, pages->reader->diag);
+    if (err == TIDE_OK)
+        tide_logs_decoder_set_filter(decoder, (struct tide_logs_text_filter){may_hold, pages});
+    return err;
 }
 
 void tide_logs_chunk_close(struct tide_logs_chunk_pages *pages)

@@ -116,6 +116,12 @@ enum tide_err tide_logs_decoder_open_paged(struct tide_logs_decoder *decoder,
     return result(decoder, "directory");
 }
 
+void tide_logs_decoder_set_filter(struct tide_logs_decoder *decoder,
+                                  struct tide_logs_text_filter filter)
+{
+    decoder->selector.filter = filter;
+}
+
 const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
                                                    size_t *count)
 {

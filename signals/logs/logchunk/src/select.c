@@ -139,6 +139,14 @@ static bool values_may_contain(struct tide__logs_selector *s, struct tide_slice 
 /* Returns false if no line has a text of a leaf. */
 static bool text_may_occur(struct tide__logs_selector *s, const struct tide_predicate *leaf)
 {
+    enum tide_err *err = &s->input->reader.err;
+    bool may_hold = true;
+
+    /* Templates say little about a number, which is what fields often are. */
+    if (leaf->source != TIDE_LOGS_FIELD_LINE && s->filter.may_hold != NULL && *err == TIDE_OK)
+        *err = s->filter.may_hold(s->filter.context, leaf, &may_hold);
+    if (!may_hold || *err != TIDE_OK)
+        return false;
     if (!can_search(leaf) || !s->lines->column->has_templates)
         return true;
     for (size_t i = 0; i < leaf->text_count; i++)

@@ -10,7 +10,8 @@ struct tide__logs_selector {
     struct tide__logs_decoded *lines;
     struct tide__logs_decoded *metadata; /* Like the directory's. */
 
-    bool *candidates; /* By entry. */
+    struct tide_logs_text_filter filter; /* Its function may be NULL. */
+    bool *candidates;                    /* By entry. */
     bool *scratch;
     struct tide__logs_leaf_result *results; /* Of the leaves that were tested so far. */
     size_t result_count;

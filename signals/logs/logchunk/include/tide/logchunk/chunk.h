@@ -102,6 +102,18 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open_paged(struct tide_logs_de
                                                              const struct tide_logs_hints *hints,
                                                              struct tide_diag *diag);
 
+/* An index of the open chunk's text. That a chunk has passed it for a whole predicate does not say
+ * for which alternative, so the decoder asks again before it reads lines for a field. */
+struct tide_logs_text_filter {
+    /* Gets whether a leaf may hold for some entry. Its errors become those of the decoder. */
+    enum tide_err (*may_hold)(void *context, const struct tide_predicate *leaf, bool *out);
+    void *context;
+};
+
+/* Sets the filter of the open chunk. Its context is borrowed until the next one is opened. */
+void tide_logs_decoder_set_filter(struct tide_logs_decoder *decoder,
+                                  struct tide_logs_text_filter filter);
+
 /* Returns the runs of the open chunk, borrowed until the next one is opened. */
 const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
                                                    size_t *count);
