@@ -6,6 +6,7 @@
 #include "mem_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/file_sink.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_spill.h"
@@ -321,6 +322,9 @@ struct tide_file_writer {
     size_t used; /* Bytes in buffer. */
     uint8_t *buffer;
     bool broken; /* A write failed, so the file has a gap: commit must fail. */
+    /* If this is set, the writer has no file, no paths and no buffer. */
+    tide_file_sink sink;
+    void *sink_context;
 };
 
 static void writer_free(struct tide_file_writer *writer)
@@ -360,6 +364,18 @@ enum tide_err tide_file_writer_begin(const char *path, struct tide_file_writer *
 fail:
     writer_free(writer);
     return err;
+}
+
+enum tide_err tide_file_writer_begin_sink(tide_file_sink sink, void *context,
+                                          struct tide_file_writer **out)
+{
+    struct tide_file_writer *writer = tide_mem_alloc(sizeof(*writer));
+
+    if (writer == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *writer = (struct tide_file_writer){.fd = -1, .sink = sink, .sink_context = context};
+    *out = writer;
+    return TIDE_OK;
 }
 
 static enum tide_err write_all(struct tide_file_writer *writer, const uint8_t *bytes, size_t len,
@@ -410,6 +426,8 @@ enum tide_err tide_file_writer_add(struct tide_file_writer *writer, struct tide_
                              writer->path_tmp);
     writer->crc = tide_crc32c(writer->crc, bytes);
     writer->bytes += bytes.len;
+    if (writer->sink != NULL)
+        return writer->sink(writer->sink_context, bytes, diag);
     if (bytes.len > WRITE_BYTES - writer->used) {
         err = flush(writer, diag);
         if (err != TIDE_OK)
@@ -437,6 +455,7 @@ static enum tide_err seal(struct tide_file_writer *writer, bool durable, struct 
     enum tide_err err;
     int fd = writer->fd;
 
+    TIDE_ASSERT(writer->sink == NULL);
     if (writer->broken)
         return tide_diag_err(diag, TIDE_ERR_IO, "cannot write %s: an earlier write failed",
                              writer->path_tmp);
@@ -479,7 +498,8 @@ void tide_file_writer_abort(struct tide_file_writer *writer)
 {
     if (writer == NULL)
         return;
-    unlink(writer->path_tmp);
+    if (writer->sink == NULL)
+        unlink(writer->path_tmp);
     writer_free(writer);
 }
 

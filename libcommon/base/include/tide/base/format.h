@@ -5,7 +5,8 @@
  *
  * Level 6 has the formats of 0.1.0. It is only read. Lower levels belonged to development builds.
  * Level 7 has those of 0.2.0, which docs/upgrading.md lists.
- * Level 8 adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
+ * Level 8 stores checkpoints in fragments, and their sealed chunks by time.
+ * It also adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -20,6 +21,7 @@
 #define TIDE_FORMAT_LAST 8u
 #define TIDE_FORMAT_MANIFESTS 8u
 #define TIDE_FORMAT_VACUUMS 8u
+#define TIDE_FORMAT_FRAGMENTS 8u
 #define TIDE_FORMAT_COMPRESSED_PUSHES 8u
 #define TIDE_FORMAT_PLAN_OPTIONS 8u /* Pushdown requests say how to plan the query. */
 /* The lowest level that this program can write. A store with a lower one is raised to it before

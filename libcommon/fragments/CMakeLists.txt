@@ -1,0 +1,1 @@
+tide_library(fragments DEPS base codec)
