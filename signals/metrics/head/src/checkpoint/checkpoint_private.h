@@ -15,9 +15,13 @@ enum tide__section {
     TIDE__SECTION_END = 5,
     TIDE__SECTION_HISTOGRAMS = 6, /* Precedes END. */
     TIDE__SECTION_STARTS = 7,     /* Follows HISTOGRAMS. */
+    TIDE__SECTION_SEALED = 8,     /* Follows STARTS. Format level 8. */
 };
 /* Kind of a packed chunk. 0 is a plain chunk, 1 a timed one. */
 #define TIDE__CHECKPOINT_PACKED 2u
+/* Added to the kind in a section SEALED: the chunk names its column, because that differs from the
+ * one that was named last. */
+#define TIDE__CHECKPOINT_OTHER_COLUMN 4u
 /* A section ends after the item with which it reaches this size. */
 #define TIDE__SECTION_BYTES (1u << 20)
 

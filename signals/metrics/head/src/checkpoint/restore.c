@@ -111,15 +111,34 @@ struct chunk_head {
     int64_t last_ms;
 };
 
+/* Reads the number of samples, and checks it against the fields before it. */
+static enum tide_err read_count(struct tide_reader *r, struct chunk_head *c)
+{
+    c->count = get_u32(r, TIDE_CHUNK_SAMPLES_MAX);
+    if (c->count == 0) /* Or a failure. */
+        return TIDE_ERR_CORRUPT;
+    if (c->timed) {
+        if (c->last < c->first || c->last - c->first < c->count - 1 ||
+            (c->count == 1 && c->last != c->first))
+            return TIDE_ERR_CORRUPT;
+        c->first_ms = c->start_ms + c->first;
+        c->last_ms = c->start_ms + c->last;
+        return TIDE_OK;
+    }
+    if (c->column == NULL || c->row + c->count > c->column->count)
+        return TIDE_ERR_CORRUPT;
+    c->start_ms = c->column->start_ms;
+    c->first_ms = tide__column_ms(c->column, c->row);
+    c->last_ms = tide__column_ms(c->column, c->row + c->count - 1);
+    return TIDE_OK;
+}
+
 static enum tide_err read_chunk_head(struct input *in, struct tide_reader *r, bool open,
                                      struct chunk_head *out)
 {
     const uint8_t kind = tide_get_kind(r, open ? 1 : TIDE__CHECKPOINT_PACKED);
-    uint32_t number = 0;
 
-    *out = (struct chunk_head){0};
-    out->timed = kind == 1;
-    out->packed = kind == TIDE__CHECKPOINT_PACKED;
+    *out = (struct chunk_head){.timed = kind == 1, .packed = kind == TIDE__CHECKPOINT_PACKED};
     if (out->timed) {
         out->start_ms = get_start(in, r);
         out->first = get_offset(in, r);
@@ -127,28 +146,46 @@ static enum tide_err read_chunk_head(struct input *in, struct tide_reader *r, bo
         if (open)
             out->delta = get_offset(in, r);
     } else {
-        number = get_u32(r, UINT32_MAX);
+        const uint32_t number = get_u32(r, UINT32_MAX);
+
+        if (number < in->column_count)
+            out->column = in->head->columns.items[in->columns[number]];
         out->row = get_u32(r, TIDE__COLUMN_ROWS_MAX);
     }
-    out->count = get_u32(r, TIDE_CHUNK_SAMPLES_MAX);
-    if (out->count == 0) /* Or a failure. */
+    return read_count(r, out);
+}
+
+/* Reads the stream of a sealed chunk, and makes the chunk the newest sealed one of its series. */
+static enum tide_err add_sealed(struct input *in, struct tide_reader *r, const struct chunk_head *c,
+                                struct tide__record *record)
+{
+    const struct tide_slice stream = tide_get_bytes(r);
+    struct tide__sealed *chunk;
+    uint32_t id;
+    enum tide_err err;
+
+    if (r->failed || stream.len > TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX))
         return TIDE_ERR_CORRUPT;
-    if (out->timed) {
-        if (out->last < out->first || out->last - out->first < out->count - 1 ||
-            (out->count == 1 && out->last != out->first))
-            return TIDE_ERR_CORRUPT;
-        out->first_ms = out->start_ms + out->first;
-        out->last_ms = out->start_ms + out->last;
-        return TIDE_OK;
+    err = tide__slab_pool_add(&in->head->slab_pool, c->start_ms,
+                              stream.len + (c->timed ? sizeof(uint32_t) : 0), c->count,
+                              record->sealed, &id);
+    if (err != TIDE_OK)
+        return err;
+    chunk = tide__slab_pool_at(&in->head->slab_pool, id);
+    if (c->timed) {
+        chunk->timed = 1;
+        chunk->first = c->first;
+        memcpy(tide__sealed_data(chunk), &c->last, sizeof(uint32_t));
+    } else {
+        chunk->first = c->column->id;
+        chunk->row = (uint16_t)c->row;
+        chunk->packed = c->packed;
     }
-    if (number >= in->column_count)
-        return TIDE_ERR_CORRUPT;
-    out->column = in->head->columns.items[in->columns[number]];
-    if (out->row + out->count > out->column->count)
-        return TIDE_ERR_CORRUPT;
-    out->start_ms = out->column->start_ms;
-    out->first_ms = tide__column_ms(out->column, out->row);
-    out->last_ms = tide__column_ms(out->column, out->row + out->count - 1);
+    if (stream.len > 0)
+        memcpy(tide__sealed_data(chunk) + (c->timed ? sizeof(uint32_t) : 0), stream.ptr,
+               stream.len);
+    record->sealed = id;
+    tide__map_slab_later(in->head, &in->head->slab_pool, &in->head->mapping.queue);
     return TIDE_OK;
 }
 
@@ -156,38 +193,14 @@ static enum tide_err read_sealed(struct input *in, struct tide_reader *r,
                                  struct tide__record *record, int64_t *last_ms)
 {
     struct chunk_head c;
-    struct tide_slice stream;
-    struct tide__sealed *chunk;
-    uint32_t id;
-    enum tide_err err = read_chunk_head(in, r, false, &c);
+    const enum tide_err err = read_chunk_head(in, r, false, &c);
 
     if (err != TIDE_OK)
         return err;
-    stream = tide_get_bytes(r);
-    if (r->failed || c.first_ms <= *last_ms ||
-        stream.len > TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX))
+    if (c.first_ms <= *last_ms)
         return TIDE_ERR_CORRUPT;
-    err = tide__slab_pool_add(&in->head->slab_pool, c.start_ms,
-                              stream.len + (c.timed ? sizeof(uint32_t) : 0), c.count,
-                              record->sealed, &id);
-    if (err != TIDE_OK)
-        return err;
-    chunk = tide__slab_pool_at(&in->head->slab_pool, id);
-    if (c.timed) {
-        chunk->timed = 1;
-        chunk->first = c.first;
-        memcpy(tide__sealed_data(chunk), &c.last, sizeof(uint32_t));
-    } else {
-        chunk->first = c.column->id;
-        chunk->row = (uint16_t)c.row;
-        chunk->packed = c.packed;
-    }
-    if (stream.len > 0)
-        memcpy(tide__sealed_data(chunk) + (c.timed ? sizeof(uint32_t) : 0), stream.ptr, stream.len);
-    record->sealed = id;
-    tide__map_slab_later(in->head, &in->head->slab_pool, &in->head->mapping.queue);
     *last_ms = c.last_ms;
-    return TIDE_OK;
+    return add_sealed(in, r, &c, record);
 }
 
 static enum tide_err read_open(struct input *in, struct tide_reader *r, struct tide__record *record,
@@ -265,6 +278,86 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     if (r->failed || (open == 0 && sealed > 0))
         return TIDE_ERR_CORRUPT;
     return open == 1 ? read_open(in, r, record, last_ms) : TIDE_OK;
+}
+
+/* ---- Sealed chunks apart from their series ---- */
+
+/* What the chunks of a section SEALED share, or take from those before them. */
+struct sealed_section {
+    int64_t start_ms;
+    uint32_t ref;
+    const struct tide__column *column; /* NULL: none was named yet, or it does not exist. */
+};
+
+static const struct tide__column *get_column(struct input *in, struct tide_reader *r,
+                                             int64_t start_ms)
+{
+    const struct tide__columns *columns = &in->head->columns;
+    const uint64_t target = tide_get_u64(r);
+    const uint8_t track = tide_get_byte(r);
+    const struct tide__column *column = tide__columns_find(columns, target, start_ms);
+
+    while (column != NULL && column->track != track)
+        column =
+            column->next_track == TIDE__COLUMN_NONE ? NULL : columns->items[column->next_track];
+    return column;
+}
+
+/* Returns whether a chunk is after the sealed chunks of a series, and before its open one. */
+static bool is_next_sealed(const struct tide_head *head, const struct tide__record *record,
+                           const struct chunk_head *c)
+{
+    struct tide__sealed *before = tide__slab_pool_at(&head->slab_pool, record->sealed);
+    int64_t first_ms = INT64_MIN, last_ms = INT64_MIN;
+
+    if (before != NULL)
+        tide__sealed_range(head, record->sealed, before, &first_ms, &last_ms);
+    return c->first_ms > last_ms && record->count > 0 &&
+           c->last_ms < tide__open_first_ms(head, record);
+}
+
+static enum tide_err read_listed(struct input *in, struct tide_reader *r,
+                                 struct sealed_section *section)
+{
+    const uint32_t step = get_u32(r, UINT32_MAX);
+    const uint8_t byte = tide_get_byte(r);
+    const unsigned kind = byte & ~TIDE__CHECKPOINT_OTHER_COLUMN;
+    struct chunk_head c = {.timed = kind == 1,
+                           .packed = kind == TIDE__CHECKPOINT_PACKED,
+                           .start_ms = section->start_ms};
+    struct tide__record *record;
+    enum tide_err err;
+
+    if (kind > TIDE__CHECKPOINT_PACKED || step >= in->ref_count - section->ref)
+        return TIDE_ERR_CORRUPT;
+    section->ref += step;
+    if ((byte & TIDE__CHECKPOINT_OTHER_COLUMN) != 0)
+        section->column = get_column(in, r, section->start_ms);
+    if (c.timed) {
+        c.first = get_offset(in, r);
+        c.last = get_offset(in, r);
+    } else {
+        c.column = section->column;
+        c.row = get_u32(r, TIDE__COLUMN_ROWS_MAX);
+    }
+    err = read_count(r, &c);
+    if (err != TIDE_OK)
+        return err;
+    record = tide__record(&in->head->records, section->ref);
+    if (record == NULL || !is_next_sealed(in->head, record, &c))
+        return TIDE_ERR_CORRUPT;
+    return add_sealed(in, r, &c, record);
+}
+
+/* Reads a whole section. */
+static enum tide_err read_sealed_section(struct input *in, struct tide_reader *r)
+{
+    struct sealed_section section = {.start_ms = get_start(in, r)};
+    enum tide_err err = tide_get_ok(r);
+
+    while (err == TIDE_OK && r->rest.len > 0)
+        err = read_listed(in, r, &section);
+    return err;
 }
 
 /* ---- Out-of-order samples ---- */
@@ -535,6 +628,7 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
         [TIDE__SECTION_OOO] = {read_ooo, "out-of-order samples are malformed"},
         [TIDE__SECTION_HISTOGRAMS] = {read_histograms, "histograms are malformed"},
         [TIDE__SECTION_STARTS] = {read_starts, "start timestamps are malformed"},
+        [TIDE__SECTION_SEALED] = {read_sealed_section, "a sealed chunk is malformed"},
     };
     enum tide_err err = TIDE_OK;
 
@@ -569,7 +663,7 @@ static enum tide_err read_all(struct input *in, struct tide_reader *r)
         err = read_section(in, r, &kind, &payload);
         if (err != TIDE_OK)
             break;
-        if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_STARTS ||
+        if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_SEALED ||
             (before >= TIDE__SECTION_OOO && kind < before && kind != TIDE__SECTION_END))
             return corrupt(in, "a section is unknown or out of order");
         if (kind == TIDE__SECTION_END && payload.rest.len > 0)

@@ -1,16 +1,31 @@
 /* Freezes the head and writes the frozen view as a checkpoint. Records, open chunks, clocks and the
  * tables of slabs, columns and out-of-order samples are copied. Sealed chunks, out-of-order chunks
  * and rows of columns are read in place: while the view exists, the writer only adds to them, and
- * memory that it drops is freed only with the view. */
+ * memory that it drops is freed only with the view.
+ *
+ * From format level 8 on, the bytes of old sealed chunks stay the same from one checkpoint to the
+ * next, so that they need not be stored again (docs/design/checkpoints.md). The chunks are then not
+ * written with their series, but in *generations*: those of one partition that were sealed in the
+ * same window of time. A chunk is sealed by the first sample of the next one, so the time of that
+ * sample is used. It depends only on the content of the head, and unless old samples are being
+ * backfilled, only the newest generations still get chunks. */
 #include "checkpoint_private.h"
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
+
+/* A window is this part of a partition: 7.5 minutes by default. */
+#define WINDOWS_PER_PARTITION 16u
+/* The last chunks of a partition are sealed after its end, so it has more generations than windows.
+ * The last one has all later chunks. */
+#define GENERATIONS_PER_PARTITION (2 * WINDOWS_PER_PARTITION)
 
 struct frozen_slab {
     uint8_t *memory; /* Read only. */
     int64_t start_ms;
+    size_t partition; /* The number of older partitions. */
 };
 
 struct frozen_column {
@@ -57,6 +72,7 @@ struct tide_head_frozen {
     struct tide_segments segments;
     struct tide_pages clocks;
     struct frozen_slab *slabs;
+    size_t partition_count;
     struct frozen_column *columns;
     struct frozen_ooo *ooo; /* Sorted by reference. */
     size_t ooo_count;
@@ -85,6 +101,17 @@ static enum tide_err copy_index(const struct tide_head *head, struct tide_head_f
     return tide_index_snapshot_new(index, &frozen->index);
 }
 
+static struct frozen_slab freeze_slab(const struct tide__slab_pool *pool,
+                                      const struct tide__slab *slab)
+{
+    const int64_t start_ms = slab->partition->start_ms;
+    size_t partition = 0, end = pool->partition_count;
+
+    TIDE_SEARCH(partition, end, mid, pool->partitions[mid]->start_ms < start_ms);
+    TIDE_ASSERT(partition < pool->partition_count); /* Only a truncation retires partitions. */
+    return (struct frozen_slab){slab->memory, start_ms, partition};
+}
+
 static enum tide_err copy_tables(const struct tide_head *head, struct tide_head_frozen *frozen)
 {
     frozen->slabs = tide_mem_array(head->slab_pool.slab_count, sizeof(*frozen->slabs));
@@ -95,8 +122,9 @@ static enum tide_err copy_tables(const struct tide_head *head, struct tide_head_
         const struct tide__slab *slab = &head->slab_pool.slabs[i];
 
         if (slab->memory != NULL)
-            frozen->slabs[i] = (struct frozen_slab){slab->memory, slab->partition->start_ms};
+            frozen->slabs[i] = freeze_slab(&head->slab_pool, slab);
     }
+    frozen->partition_count = head->slab_pool.partition_count;
     for (size_t i = 0; i < head->columns.count; i++) {
         const struct tide__column *column = head->columns.items[i];
 
@@ -297,6 +325,17 @@ enum tide_err tide_head_frozen_restrict(struct tide_head_frozen *frozen, uint32_
 
 /* ---- Write ---- */
 
+/* A sealed chunk that waits for the sections SEALED. */
+struct listed_chunk {
+    uint32_t ref;
+    uint32_t id;
+};
+
+struct generation {
+    struct listed_chunk *chunks; /* By reference, then by time. */
+    size_t count, capacity;
+};
+
 struct output {
     struct tide_head_frozen *frozen;
     struct tide_file_writer *writer;
@@ -306,6 +345,9 @@ struct output {
     uint32_t column_count;
     uint32_t *ids; /* Chunks of the current series, newest first. */
     size_t id_capacity;
+    /* For each partition, NULL or its GENERATIONS_PER_PARTITION generations. NULL itself if chunks
+     * are written with their series. */
+    struct generation **generations;
     uint8_t scratch[TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX) + TIDE_CHUNK_PAD];
 };
 
@@ -375,21 +417,37 @@ static uint32_t column_number(struct output *out, uint32_t id)
     return column->number - 1;
 }
 
+static const struct frozen_slab *slab_of(const struct output *out, uint32_t id)
+{
+    return &out->frozen->slabs[id >> TIDE__SLAB_OFFSET_BITS];
+}
+
+static uint8_t sealed_kind(const struct tide__sealed *chunk)
+{
+    return chunk->packed ? TIDE__CHECKPOINT_PACKED : chunk->timed;
+}
+
+/* Writes the offsets of the first and the last sample of a timed chunk. */
+static void write_offsets(struct tide_buf *buf, struct tide__sealed *chunk)
+{
+    uint32_t last;
+
+    memcpy(&last, tide__sealed_data(chunk), sizeof(last));
+    tide_buf_uvarint(buf, chunk->first);
+    tide_buf_uvarint(buf, last);
+}
+
 static void write_sealed(struct output *out, uint32_t id)
 {
-    const struct frozen_slab *slab = &out->frozen->slabs[id >> TIDE__SLAB_OFFSET_BITS];
+    const struct frozen_slab *slab = slab_of(out, id);
     struct tide__sealed *chunk = tide__slab_chunk(slab->memory, id);
     struct tide_slice stream = tide__sealed_stream(chunk);
     struct tide_buf *buf = &out->series;
 
-    tide_buf_byte(buf, chunk->packed ? TIDE__CHECKPOINT_PACKED : chunk->timed);
+    tide_buf_byte(buf, sealed_kind(chunk));
     if (chunk->timed) {
-        uint32_t last;
-
-        memcpy(&last, tide__sealed_data(chunk), sizeof(last));
         tide_buf_varint(buf, partition_number(out, slab->start_ms));
-        tide_buf_uvarint(buf, chunk->first);
-        tide_buf_uvarint(buf, last);
+        write_offsets(buf, chunk);
     } else {
         tide_buf_uvarint(buf, column_number(out, chunk->first));
         tide_buf_uvarint(buf, chunk->row);
@@ -428,16 +486,91 @@ static void write_open(struct output *out, const struct tide__record *r)
     tide_buf_add(buf, out->scratch, len);
 }
 
-static enum tide_err write_record(struct output *out, const struct tide__record *r, uint32_t gap)
+static int64_t row_ms(const struct output *out, uint32_t column_id, uint32_t row)
+{
+    const struct frozen_column *column = &out->frozen->columns[column_id];
+
+    return column->start_ms +
+           (column->offsets == NULL ? column->first + row * column->step : column->offsets[row]);
+}
+
+static int64_t sealed_first_ms(const struct output *out, uint32_t id)
+{
+    const struct frozen_slab *slab = slab_of(out, id);
+    const struct tide__sealed *chunk = tide__slab_chunk(slab->memory, id);
+
+    return chunk->timed ? slab->start_ms + chunk->first : row_ms(out, chunk->first, chunk->row);
+}
+
+static int64_t open_first_ms(const struct output *out, const struct tide__record *r)
+{
+    const struct tide__clock *clock;
+
+    TIDE_ASSERT(r->count > 0);
+    if ((r->open.owner & TIDE__TIMED) == 0)
+        return row_ms(out, r->column, r->row);
+    clock = tide__clock(&out->frozen->clocks, r->column);
+    return clock->start_ms + clock->first;
+}
+
+/* Adds a chunk to its generation, and has its column written. */
+static enum tide_err list_sealed(struct output *out, struct listed_chunk listed, int64_t sealed_ms)
+{
+    const struct frozen_slab *slab = slab_of(out, listed.id);
+    const struct tide__sealed *chunk = tide__slab_chunk(slab->memory, listed.id);
+    const uint64_t window_ms =
+        ((uint64_t)out->frozen->options.partition_ms + WINDOWS_PER_PARTITION - 1) /
+        WINDOWS_PER_PARTITION;
+    const uint64_t window = ((uint64_t)sealed_ms - (uint64_t)slab->start_ms) / window_ms;
+    struct generation **generations = &out->generations[slab->partition], *generation;
+    enum tide_err err;
+
+    TIDE_ASSERT(sealed_ms > slab->start_ms);
+    if (!chunk->timed)
+        (void)column_number(out, chunk->first);
+    if (*generations == NULL)
+        *generations = tide_mem_array(GENERATIONS_PER_PARTITION, sizeof(struct generation));
+    if (*generations == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    generation = &(
+        *generations)[window < GENERATIONS_PER_PARTITION ? window : GENERATIONS_PER_PARTITION - 1];
+    err = tide_mem_grow((void **)&generation->chunks, &generation->capacity, generation->count + 1,
+                        sizeof(*generation->chunks));
+    if (err == TIDE_OK)
+        generation->chunks[generation->count++] = listed;
+    return err;
+}
+
+/* Writes or lists the `count` sealed chunks in out->ids, from old to new. */
+static enum tide_err write_chain(struct output *out, uint32_t ref, const struct tide__record *r,
+                                 size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    tide_buf_uvarint(&out->series, out->generations == NULL ? count : 0);
+    while (err == TIDE_OK && count-- > 0) {
+        const struct listed_chunk listed = {ref, out->ids[count]};
+
+        if (out->generations == NULL)
+            write_sealed(out, listed.id);
+        else if (count > 0)
+            err = list_sealed(out, listed, sealed_first_ms(out, out->ids[count - 1]));
+        else
+            err = list_sealed(out, listed, open_first_ms(out, r));
+    }
+    return err;
+}
+
+static enum tide_err write_record(struct output *out, uint32_t ref, const struct tide__record *r,
+                                  uint32_t gap)
 {
     const struct frozen_slab *slab;
     size_t count = 0;
     uint32_t id = r->sealed;
+    enum tide_err err;
 
-    while (id != 0 && (slab = &out->frozen->slabs[id >> TIDE__SLAB_OFFSET_BITS])->memory != NULL) {
-        enum tide_err err =
-            tide_mem_grow((void **)&out->ids, &out->id_capacity, count + 1, sizeof(*out->ids));
-
+    while (id != 0 && (slab = slab_of(out, id))->memory != NULL) {
+        err = tide_mem_grow((void **)&out->ids, &out->id_capacity, count + 1, sizeof(*out->ids));
         if (err != TIDE_OK)
             return err;
         out->ids[count++] = id;
@@ -445,9 +578,9 @@ static enum tide_err write_record(struct output *out, const struct tide__record 
     }
     tide_buf_uvarint(&out->series, gap);
     tide_buf_byte(&out->series, r->misfits);
-    tide_buf_uvarint(&out->series, count);
-    while (count-- > 0)
-        write_sealed(out, out->ids[count]);
+    err = write_chain(out, ref, r, count);
+    if (err != TIDE_OK)
+        return err;
     tide_buf_byte(&out->series, r->count > 0);
     if (r->count > 0)
         write_open(out, r);
@@ -462,7 +595,7 @@ static enum tide_err write_records(struct output *out)
     uint32_t next = 0; /* The reference after the one written last. */
 
     for (uint32_t ref = 0; (r = tide__record_next(&out->frozen->records, &ref)) != NULL; ref++) {
-        const enum tide_err err = write_record(out, r, ref - next);
+        const enum tide_err err = write_record(out, ref, r, ref - next);
 
         if (err != TIDE_OK)
             return err;
@@ -585,6 +718,77 @@ static enum tide_err write_starts(struct output *out)
     return buf->len > 0 ? write_section(out, TIDE__SECTION_STARTS, buf) : TIDE_OK;
 }
 
+/* Writes a chunk of a section SEALED. It names its column by target and track, since the numbers of
+ * columns change. *column_id is the one that the section has named last. */
+static void write_listed(struct output *out, uint32_t id, uint32_t *column_id)
+{
+    struct tide__sealed *chunk = tide__slab_chunk(slab_of(out, id)->memory, id);
+    struct tide_buf *buf = &out->series;
+    const bool names_column = !chunk->timed && chunk->first != *column_id;
+
+    tide_buf_byte(
+        buf, (uint8_t)(sealed_kind(chunk) | (names_column ? TIDE__CHECKPOINT_OTHER_COLUMN : 0)));
+    if (names_column) {
+        const struct frozen_column *column = &out->frozen->columns[chunk->first];
+
+        TIDE_ASSERT(column->start_ms == slab_of(out, id)->start_ms);
+        tide_buf_u64(buf, column->target);
+        tide_buf_byte(buf, (uint8_t)column->track);
+        *column_id = chunk->first;
+    }
+    if (chunk->timed)
+        write_offsets(buf, chunk);
+    else
+        tide_buf_uvarint(buf, chunk->row);
+    tide_buf_uvarint(buf, chunk->count);
+    tide_buf_bytes(buf, tide__sealed_stream(chunk));
+}
+
+/* Each generation begins a section, so that its bytes do not depend on those before it. */
+static enum tide_err write_generation(struct output *out, const struct generation *generation)
+{
+    struct tide_buf *buf = &out->series; /* Free for reuse by now. */
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < generation->count;) {
+        const int64_t start_ms = slab_of(out, generation->chunks[i].id)->start_ms;
+        uint32_t ref = 0, column_id = TIDE__COLUMN_NONE;
+
+        tide_buf_varint(buf, partition_number(out, start_ms));
+        for (; i < generation->count && buf->len < TIDE__SECTION_BYTES; i++) {
+            tide_buf_uvarint(buf, generation->chunks[i].ref - ref);
+            ref = generation->chunks[i].ref;
+            write_listed(out, generation->chunks[i].id, &column_id);
+        }
+        err = write_section(out, TIDE__SECTION_SEALED, buf);
+    }
+    return err;
+}
+
+static enum tide_err write_generations(struct output *out)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; out->generations != NULL && i < out->frozen->partition_count; i++) {
+        const struct generation *generations = out->generations[i];
+
+        for (size_t k = 0; err == TIDE_OK && generations != NULL && k < GENERATIONS_PER_PARTITION;
+             k++)
+            err = write_generation(out, &generations[k]);
+    }
+    return err;
+}
+
+static void generations_free(struct output *out)
+{
+    for (size_t i = 0; out->generations != NULL && i < out->frozen->partition_count; i++) {
+        for (size_t k = 0; out->generations[i] != NULL && k < GENERATIONS_PER_PARTITION; k++)
+            tide_mem_free(out->generations[i][k].chunks);
+        tide_mem_free(out->generations[i]);
+    }
+    tide_mem_free(out->generations);
+}
+
 static enum tide_err write_start(struct output *out)
 {
     struct tide_buf *buf = &out->series;
@@ -627,14 +831,19 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
                                      struct tide_file_writer *writer, struct tide_diag *diag)
 {
     struct output *out = tide_mem_new(sizeof(*out));
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     if (out == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->frozen = frozen;
     out->writer = writer;
     out->diag = diag;
-    err = write_start(out);
+    if (tide_format() >= TIDE_FORMAT_FRAGMENTS) {
+        out->generations = tide_mem_array(frozen->partition_count, sizeof(struct generation *));
+        err = out->generations == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    if (err == TIDE_OK)
+        err = write_start(out);
     if (err == TIDE_OK)
         err = write_index(out);
     if (err == TIDE_OK)
@@ -646,6 +855,8 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
     if (err == TIDE_OK)
         err = write_starts(out);
     if (err == TIDE_OK)
+        err = write_generations(out);
+    if (err == TIDE_OK)
         err = write_section(out, TIDE__SECTION_END, &out->series);
     /* Afterwards, because a page that is corrupt on the disk may be read again at any time. */
     if (err == TIDE_OK)
@@ -653,6 +864,7 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
     tide_buf_deinit(&out->columns);
     tide_buf_deinit(&out->series);
     tide_mem_free(out->ids);
+    generations_free(out);
     tide_mem_free(out);
     return err;
 }
