@@ -5,6 +5,8 @@
 
 /* That is four million floats, which a copy takes less than a second to append. */
 #define JOURNAL_BYTES_MAX ((size_t)128 << 20)
+/* A journal reserves memory in steps of this size, so that it seldom asks the budget. */
+#define JOURNAL_STEP_BYTES ((size_t)256 << 10)
 
 const struct tide_head_options tide_head_options_default = {
     .partition_ms = TIDE_HEAD_PARTITION_MS,
@@ -142,11 +144,27 @@ void tide__head_track_sample(struct tide_head *head, int64_t ts_ms)
     }
 }
 
+/* Returns whether a journal may grow by so many bytes. The writer must not wait for memory, and can
+ * do without: a journal that fails only makes its copy useless. */
+static bool journal_reserve(struct tide__journal *journal, size_t bytes)
+{
+    const size_t needed = journal->entries.len + bytes, more = bytes + JOURNAL_STEP_BYTES;
+
+    if (needed <= journal->reserved_bytes)
+        return true;
+    if (needed > JOURNAL_BYTES_MAX ||
+        tide_memory_reserve(&journal->memory, more) != TIDE_MEMORY_GRANTED)
+        return false;
+    journal->reserved_bytes += more;
+    return true;
+}
+
 void tide__journals_add(struct tide_head *head, const struct tide__journal_entry *entry,
                         const uint8_t *histogram)
 {
     for (struct tide__journal *journal = head->journals; journal != NULL; journal = journal->next) {
-        if (journal->entries.len > JOURNAL_BYTES_MAX)
+        if (!journal->entries.failed &&
+            !journal_reserve(journal, sizeof(*entry) + entry->histogram_bytes))
             journal->entries.failed = true;
         if (journal->entries.failed)
             continue;

@@ -12,6 +12,7 @@
 #include "timestamp_columns_private.h"
 #include "write_queue_private.h"
 
+#include "tide/base/memory_budget.h"
 #include "tide/base/sparse_array.h"
 #include "tide/index/index.h"
 #include "tide/signal/changes.h"
@@ -87,7 +88,9 @@ struct tide__journal_entry {
 
 /* The samples that a copy of the head lacks: see checkpoint/copy.c. */
 struct tide__journal {
-    struct tide_buf entries; /* It fails if it grows too long. */
+    struct tide_buf entries; /* It fails if it grows too long, or beyond the memory budget. */
+    struct tide_memory_consumer memory;
+    size_t reserved_bytes; /* The part of `memory` that is for `entries`. */
     struct tide__journal *next;
 };
 

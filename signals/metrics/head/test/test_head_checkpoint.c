@@ -1,10 +1,17 @@
+#include "checkpoint/checkpoint_private.h"
 #include "support_model.h"
 
+#include "tide/base/format.h"
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
+#include "tide/signal/signal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -193,6 +200,196 @@ static void test_checkpoint__survives_each_failed_allocation(void **state)
     model_deinit(&m);
 }
 
+/* ---- Sealed chunks by generation ---- */
+
+#define HEADER_BYTES 12u
+#define SECTIONS_MAX 256u
+
+/* Finds the sections SEALED by their kind and checksum, and gets them with their headers. */
+static size_t find_sealed(struct tide_slice bytes, struct tide_slice out[SECTIONS_MAX])
+{
+    size_t count = 0;
+
+    for (size_t at = 0; at < bytes.len; at++) {
+        struct tide_reader r = tide_reader((struct tide_slice){bytes.ptr + at, bytes.len - at});
+        const uint32_t kind = tide_get_u32(&r), len = tide_get_u32(&r), crc = tide_get_u32(&r);
+        const struct tide_slice payload = tide_get_slice(&r, len);
+
+        if (r.failed || kind != TIDE__SECTION_SEALED ||
+            crc != tide_crc32c(tide_crc32c(0, (struct tide_slice){bytes.ptr + at, 8}), payload))
+            continue;
+        assert_true(count < SECTIONS_MAX);
+        out[count++] = (struct tide_slice){bytes.ptr + at, HEADER_BYTES + len};
+    }
+    return count;
+}
+
+#define STEADY_SERIES 40u
+#define SCRAPE_MS 30000
+
+/* Scrapes four targets. The first one is down from scrape 100 to 349. */
+static void scrape_steadily(struct tide_head *head, int from, int to)
+{
+    for (int scrape = from; scrape < to; scrape++) {
+        for (uint32_t n = 0; n < STEADY_SERIES; n++) {
+            const uint8_t instance = (uint8_t)('a' + n / 10), name = (uint8_t)('a' + n % 10);
+            struct tide_label pairs[] = {{TIDE_SLICE("__name__"), {&name, 1}},
+                                         {TIDE_SLICE("instance"), {&instance, 1}},
+                                         {TIDE_SLICE("job"), TIDE_SLICE("steady")}};
+            const struct tide_labels labels = {pairs, 3};
+            const int64_t ts_ms = (int64_t)scrape * SCRAPE_MS;
+            const uint64_t bits = tide_value_bits((double)scrape * n);
+            struct tide_head_rejects rejects = {0};
+            uint32_t ref = 0;
+
+            if (instance == 'a' && scrape >= 100 && scrape < 350)
+                continue;
+            assert_int_equal(tide_head_series(head,
+                                              tide_labels_identity(TIDE_SLICE("t"), labels, 0),
+                                              labels, &ref),
+                             TIDE_OK);
+            assert_int_equal(tide_head_append(head, &ref, &ts_ms, &bits, NULL, 1, NULL, &rejects),
+                             TIDE_OK);
+            assert_int_equal(rejects.count, 0);
+        }
+    }
+}
+
+/* Returns how many sections SEALED of one checkpoint are not in another. */
+static size_t count_missing(const struct tide_buf *of, const struct tide_buf *in)
+{
+    struct tide_slice wanted[SECTIONS_MAX], present[SECTIONS_MAX];
+    const size_t wanted_count = find_sealed(tide_buf_view(of), wanted);
+    const size_t present_count = find_sealed(tide_buf_view(in), present);
+    size_t missing = 0;
+
+    assert_true(wanted_count >= 8);
+    for (size_t i = 0; i < wanted_count; i++) {
+        bool is_found = false;
+
+        for (size_t k = 0; k < present_count; k++)
+            is_found = is_found || tide_slice_eq(wanted[i], present[k]);
+        missing += !is_found;
+    }
+    return missing;
+}
+
+static void test_checkpoint__old_sealed_chunks_keep_their_bytes(void **state)
+{
+    struct tide_buf first, second, truncated;
+    struct model m;
+
+    (void)state;
+    model_init(&m, 1);
+    tide_head_free(m.head);
+    assert_int_equal(tide_head_new(&tide_head_options_default, &m.head), TIDE_OK);
+    scrape_steadily(m.head, 0, 310);
+    first = model_checkpoint(m.head);
+    scrape_steadily(m.head, 310, 470);
+    second = model_checkpoint(m.head);
+    /* Only the newest generation has grown, although a target has returned to its old chunks. */
+    assert_in_range(count_missing(&first, &second), 0, 1);
+    assert_true(count_missing(&second, &first) >= 8);
+
+    assert_int_equal(tide_head_truncate(m.head, TIDE_HEAD_PARTITION_MS), TIDE_OK);
+    truncated = model_checkpoint(m.head);
+    assert_int_equal(count_missing(&truncated, &second), 0);
+    tide_buf_deinit(&first);
+    tide_buf_deinit(&second);
+    tide_buf_deinit(&truncated);
+    model_deinit(&m);
+}
+
+static void test_checkpoint__has_no_generations_at_level_7(void **state)
+{
+    struct tide_slice sections[SECTIONS_MAX];
+    struct tide_buf bytes;
+    struct model m;
+
+    (void)state;
+    fill(&m, 40, 100);
+    bytes = model_checkpoint(m.head);
+    assert_int_equal(find_sealed(tide_buf_view(&bytes), sections) > 0,
+                     tide_format() >= TIDE_FORMAT_FRAGMENTS);
+    tide_buf_deinit(&bytes);
+    model_deinit(&m);
+}
+
+static void test_checkpoint__refuses_sealed_chunks_that_come_twice(void **state)
+{
+    struct tide_slice sections[SECTIONS_MAX] = {{NULL, 0}};
+    struct tide_buf bytes, twice = {0};
+    struct model m;
+
+    (void)state;
+    fill(&m, 40, 100);
+    bytes = model_checkpoint(m.head);
+    assert_true(find_sealed(tide_buf_view(&bytes), sections) > 0);
+    tide_buf_add(&twice, bytes.ptr, bytes.len - HEADER_BYTES);
+    tide_buf_slice(&twice, sections[0]);
+    tide_buf_add(&twice, bytes.ptr + bytes.len - HEADER_BYTES, HEADER_BYTES);
+    assert_int_equal(restore(tide_buf_view(&twice), &m.options), TIDE_ERR_CORRUPT);
+    tide_buf_deinit(&bytes);
+    tide_buf_deinit(&twice);
+    model_deinit(&m);
+}
+
+/* ---- Copies ---- */
+
+#define CAPACITY_BYTES ((uint64_t)1 << 30)
+
+static uint64_t resident_bytes;
+
+static uint64_t measure(void)
+{
+    return resident_bytes;
+}
+
+static void purge_nothing(void)
+{
+}
+
+static enum tide_err call_here(void *context, void (*function)(void *argument), void *argument)
+{
+    (void)context;
+    function(argument);
+    return TIDE_OK;
+}
+
+static void test_copy__its_journal_reserves_memory(void **state)
+{
+    char path[64];
+    const struct tide_copy_request request = {
+        .keys = TIDE_KEYS_ALL, .path = path, .applier = {NULL, call_here}};
+    struct tide_head_copy *copy = NULL;
+    struct model m;
+
+    (void)state;
+    resident_bytes = 0;
+    tide_memory_budget_set(&(struct tide_memory_budget_options){.capacity_bytes = CAPACITY_BYTES,
+                                                                .write_limit_bytes = CAPACITY_BYTES,
+                                                                .measure = measure,
+                                                                .purge = purge_nothing});
+    snprintf(path, sizeof(path), "/tmp/tide-head-journal-%ld", (long)getpid());
+    fill(&m, 70, 10);
+    assert_int_equal(tide_head_copy_new(m.head, &request, &copy, NULL), TIDE_OK);
+    model_scrape(&m);
+    assert_true(tide_memory_budget_stats().work_bytes > 0);
+    assert_int_equal(tide_head_copy_update(copy), TIDE_OK);
+    assert_int_equal(tide_memory_budget_stats().work_bytes, 0);
+
+    /* Without room, the samples are still stored, and the copy is given up. */
+    resident_bytes = CAPACITY_BYTES / 100 * (TIDE_MEMORY_LARGE_QUERIES_PERCENT + 1);
+    tide_memory_budget_tick(0);
+    model_scrape(&m);
+    assert_int_equal(tide_head_copy_update(copy), TIDE_ERR_CONFLICT);
+    tide_head_copy_free(copy);
+    resident_bytes = 0;
+    tide_memory_budget_tick(0);
+    model_compare(&m);
+    model_deinit(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,7 +399,16 @@ int main(void)
         cmocka_unit_test(test_checkpoint__refuses_every_cut_and_changed_bytes),
         cmocka_unit_test(test_checkpoint__keeps_its_partitions_whatever_the_options_say),
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
+        cmocka_unit_test(test_checkpoint__has_no_generations_at_level_7),
     };
+    const struct CMUnitTest newest_level_tests[] = {
+        cmocka_unit_test(test_checkpoint__old_sealed_chunks_keep_their_bytes),
+        cmocka_unit_test(test_checkpoint__refuses_sealed_chunks_that_come_twice),
+        cmocka_unit_test(test_copy__its_journal_reserves_memory),
+    };
+    int failures = cmocka_run_group_tests(tests, NULL, NULL);
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    tide_format_set(TIDE_FORMAT_LAST);
+    failures += cmocka_run_group_tests(tests, NULL, NULL);
+    return failures + cmocka_run_group_tests(newest_level_tests, NULL, NULL);
 }

@@ -98,6 +98,7 @@ enum tide_err tide_head_copy_new(struct tide_head *head, const struct tide_copy_
 
     if (start.copy == NULL)
         return TIDE_ERR_NO_MEMORY;
+    tide_memory_consumer_begin(&start.copy->journal.memory, TIDE_MEMORY_COMPACTION, NULL);
     start.copy->original = head;
     start.copy->keys = request->keys;
     err = request->applier.call(request->applier.context, start_copy, &start);
@@ -138,6 +139,7 @@ void tide_head_copy_free(struct tide_head_copy *copy)
         *link = copy->journal.next;
     tide__head_unlock(copy->original);
     tide_buf_deinit(&copy->journal.entries);
+    tide_memory_consumer_end(&copy->journal.memory);
     tide_head_free(copy->head);
     tide_mem_free(copy);
 }
@@ -217,13 +219,16 @@ enum tide_err tide_head_copy_update(struct tide_head_copy *copy)
     struct tide_head *original = copy->original;
     struct tide_index *index;
     struct tide_buf journal;
+    size_t reserved_bytes;
     uint32_t ref_count;
     bool has_empty;
     enum tide_err err;
 
     tide__head_lock_write(original);
     journal = copy->journal.entries;
+    reserved_bytes = copy->journal.reserved_bytes;
     copy->journal.entries = (struct tide_buf){0};
+    copy->journal.reserved_bytes = 0;
     err = original->epoch != copy->epoch || journal.failed ? TIDE_ERR_CONFLICT : TIDE_OK;
     index = tide__index_hold(original);
     ref_count = tide_index_ref_count(index);
@@ -238,5 +243,6 @@ enum tide_err tide_head_copy_update(struct tide_head_copy *copy)
         tide_head_allow_empty(copy->head);
     tide_index_unref(index);
     tide_buf_deinit(&journal);
+    tide_memory_release(&copy->journal.memory, reserved_bytes);
     return err;
 }
