@@ -1,4 +1,4 @@
-tide_library(ingester DEPS base labels tenant signal object manifest mover raft cluster shardrpc)
+tide_library(ingester DEPS base fragments labels tenant signal object manifest mover raft cluster shardrpc)
 target_link_libraries(tide_ingester_support PUBLIC tide_signal_support)
 
 # These tests write samples. The others, test_toy among them, link no real signal.

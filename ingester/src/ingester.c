@@ -20,8 +20,8 @@
 
 /* ---- Checkpoints ---- */
 
-/* Removes files that a checkpoint of another replica has replaced, and a fetched state that is no
- * longer needed. */
+/* Removes files that a checkpoint of another replica has replaced, fragments that were still being
+ * sent to another node, and a fetched state that is no longer needed. */
 static void leftovers_sweep(struct tide_shard *shard)
 {
     struct shard_state *unused = NULL;

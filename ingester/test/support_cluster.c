@@ -10,6 +10,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/fragments/fragments.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -46,18 +47,23 @@ static void send_frame(void *context, uint32_t node, struct tide_buf *frame)
     tide_buf_deinit(frame);
 }
 
-static enum tide_err copy_file(int fd, const char *path, bool spoil, struct tide_diag *diag)
+static enum tide_err copy_file(struct tide_fragment_reader *file, const char *path, bool spoil,
+                               struct tide_diag *diag)
 {
+    const uint64_t size = tide_fragment_reader_bytes(file);
     struct tide_file_writer *writer;
     uint8_t bytes[4096];
-    ssize_t n = 1;
     enum tide_err err = tide_file_writer_begin(path, &writer, diag);
 
     if (err != TIDE_OK)
         return err;
-    while (err == TIDE_OK && (n = read(fd, bytes, sizeof(bytes))) > 0)
-        err = tide_file_writer_add(writer, (struct tide_slice){bytes, (size_t)n}, diag);
-    assert_true(n >= 0);
+    for (uint64_t at = 0; err == TIDE_OK && at < size; at += sizeof(bytes)) {
+        const size_t len = size - at < sizeof(bytes) ? (size_t)(size - at) : sizeof(bytes);
+
+        err = tide_fragment_reader_read(file, at, bytes, len, diag);
+        if (err == TIDE_OK)
+            err = tide_file_writer_add(writer, (struct tide_slice){bytes, len}, diag);
+    }
     if (err == TIDE_OK && spoil)
         err = tide_file_writer_add(writer, TIDE_SLICE("x"), diag);
     if (err == TIDE_OK)
@@ -67,18 +73,17 @@ static enum tide_err copy_file(int fd, const char *path, bool spoil, struct tide
 }
 
 /* Opens a checkpoint or a block of a member. */
-static enum tide_err open_file(const struct member *from, uint32_t shard, const char *name, int *fd)
+static enum tide_err open_file(const struct member *from, uint32_t shard, const char *name,
+                               struct tide_fragment_reader **out)
 {
     char path[TIDE_BLOCK_NAME_BYTES_MAX + 100];
-    uint64_t size;
 
     if (from->ingester == NULL)
         return TIDE_ERR_UNAVAILABLE;
     if (strchr(name, '/') == NULL)
-        return tide_ingester_checkpoint_file(from->ingester, shard, name, fd, &size);
+        return tide_ingester_checkpoint_file(from->ingester, shard, name, out);
     snprintf(path, sizeof(path), "%s/blocks/%s", from->dir, name);
-    *fd = open(path, O_RDONLY);
-    return *fd < 0 ? TIDE_ERR_NOT_FOUND : TIDE_OK;
+    return tide_fragment_reader_open(path, out, NULL);
 }
 
 static enum tide_err fetch_file(void *context, uint32_t node, uint32_t shard, const char *name,
@@ -86,11 +91,11 @@ static enum tide_err fetch_file(void *context, uint32_t node, uint32_t shard, co
 {
     struct member *to = context;
     struct cluster *c = to->cluster;
+    struct tide_fragment_reader *file = NULL;
     enum tide_err err;
-    int fd = -1;
 
     pthread_rwlock_rdlock(&c->lock);
-    err = open_file(&c->members[node - 1], shard, name, &fd);
+    err = open_file(&c->members[node - 1], shard, name, &file);
     pthread_rwlock_unlock(&c->lock);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "node %u does not have it", node);
@@ -98,11 +103,11 @@ static enum tide_err fetch_file(void *context, uint32_t node, uint32_t shard, co
         err = TIDE_ERR_CANCELED;
     if (err == TIDE_OK && atomic_load(&to->spoils) > 0) {
         atomic_fetch_sub(&to->spoils, 1);
-        err = copy_file(fd, path, true, diag);
+        err = copy_file(file, path, true, diag);
     } else if (err == TIDE_OK) {
-        err = copy_file(fd, path, false, diag);
+        err = copy_file(file, path, false, diag);
     }
-    close(fd);
+    tide_fragment_reader_close(file);
     if (err == TIDE_OK)
         atomic_fetch_add(&to->fetches, 1);
     return err;

@@ -10,8 +10,12 @@
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/fragments/fragments.h"
 
+#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -485,6 +489,191 @@ static void test_checkpoint__each_failed_file_call_loses_nothing(void **state)
     assert_true(failures >= 6); /* Create, write, sync, rename, and open and sync the folder. */
 }
 
+/* ---- Fragments ---- */
+
+/* Opens a store whose checkpoints have fragments of about 1 KiB. */
+static void open_with_fragments(struct store *store)
+{
+    store->options.checkpoint_log_bytes = 64u << 10;
+    store->options.clock_ms = no_clock;
+    store_open(store);
+    assert_true(tide_format() >= TIDE_FORMAT_FRAGMENTS);
+}
+
+/* Writes scrapes of 30 series, whose values do not compress. */
+static void scrape(struct store *store, int from, int to)
+{
+    struct request request;
+    struct outcome out;
+
+    request_init(&request, store, "a");
+    for (int n = 0; n < 30; n++) {
+        uint32_t id;
+        const uint32_t ref = request_series(&request, "x", n, &id);
+
+        for (int i = from; i < to; i++) {
+            const int numbers[] = {n, i};
+            const uint64_t bits =
+                tide_hash64((struct tide_slice){(const uint8_t *)numbers, sizeof(numbers)}, 0);
+
+            tide_push_add_sample(&request.builders[id], ref, (int64_t)i * 15000,
+                                 tide_value_bits((double)bits));
+        }
+    }
+    request_send(&request, (int64_t)to * 15000, &out);
+    assert_int_equal(out.err, TIDE_OK);
+    assert_int_equal(out.reject_count, 0);
+    request_deinit(&request);
+}
+
+/* Returns the size of the fragments of all shards. */
+static uint64_t fragment_bytes(const struct store *store)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        char path[512];
+        const struct dirent *entry;
+        DIR *dir;
+
+        snprintf(path, sizeof(path), "%s/shards/%u", store->dir, id);
+        dir = opendir(path);
+        assert_non_null(dir);
+        while ((entry = readdir(dir)) != NULL) {
+            struct stat info;
+
+            assert_int_equal(fstatat(dirfd(dir), entry->d_name, &info, 0), 0);
+            if (strncmp(entry->d_name, "fragment-", strlen("fragment-")) == 0)
+                bytes += (uint64_t)info.st_size;
+        }
+        closedir(dir);
+    }
+    return bytes;
+}
+
+static void checkpoint(struct store *store)
+{
+    assert_int_equal(tide_ingester_checkpoint(store->ingester, NULL), TIDE_OK);
+}
+
+static struct tide_hash128 digest_of(struct store *store, uint32_t id)
+{
+    struct tide_hash128 digest = {0};
+    struct head *head = tide__state_head_find(store->ingester->shards[id]->state,
+                                              TIDE_SIGNAL_METRICS, TIDE_SLICE("a"));
+
+    if (head != NULL)
+        assert_int_equal(head->signal->digest(head->data, &digest), TIDE_OK);
+    return digest;
+}
+
+static void expect_same_after_restart(struct store *store)
+{
+    struct tide_hash128 before[STORE_SHARDS];
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        before[id] = digest_of(store, id);
+    store_close(store);
+    store_open(store);
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        assert_true(tide_hash128_eq(digest_of(store, id), before[id]));
+}
+
+static uint64_t written_bytes(void)
+{
+    static const char name[] = "\ntide_ingester_checkpoint_written_bytes_total ";
+    struct tide_buf text = {0};
+    const char *line;
+    uint64_t bytes;
+
+    tide_metrics_register("tide_ingester_checkpoint_");
+    tide_metrics_write(&text);
+    tide_buf_byte(&text, 0);
+    line = strstr((const char *)text.ptr, name);
+    assert_non_null(line);
+    bytes = strtoull(line + strlen(name), NULL, 10);
+    tide_buf_deinit(&text);
+    return bytes;
+}
+
+static void test_checkpoint__old_samples_are_not_written_again(void **state)
+{
+    struct store *store = *state;
+    uint64_t before;
+
+    open_with_fragments(store);
+    scrape(store, 0, 1400);
+    checkpoint(store);
+    expect_same_after_restart(store); /* It needs nothing that only the last process knew. */
+    checkpoint(store);
+    before = written_bytes();
+    scrape(store, 1400, 1430);
+    checkpoint(store);
+    assert_in_range(written_bytes() - before, 1, fragment_bytes(store) / 2);
+    expect_same_after_restart(store);
+}
+
+/* The fragments have exactly the last checkpoint, unless an older one is still being sent. */
+static void test_checkpoint__fragments_go_with_their_data(void **state)
+{
+    struct store *store = *state;
+    const struct tide_tombstone everything = {.tenant = TIDE_SLICE("a"), .max_ms = INT64_MAX};
+    struct tide_fragment_reader *sent = NULL;
+    struct tide_shard *shard;
+    char name[TIDE__CHECKPOINT_NAME_BYTES];
+    uint8_t *content;
+    uint64_t all_bytes;
+    uint32_t id;
+    struct request request;
+
+    open_with_fragments(store);
+    request_init(&request, store, "a");
+    (void)request_series(&request, "x", 0, &id);
+    request_deinit(&request);
+    shard = store->ingester->shards[id];
+    scrape(store, 0, 600);
+    checkpoint(store);
+    all_bytes = fragment_bytes(store);
+    assert_true(all_bytes > 30 * 600 * 6);
+    tide__checkpoint_name(shard->checkpoint_index, name);
+    assert_int_equal(tide_ingester_checkpoint_file(store->ingester, id, name, &sent), TIDE_OK);
+
+    for (uint32_t i = 0; i < STORE_SHARDS; i++)
+        assert_int_equal(tide_ingester_delete(store->ingester, i, &everything, NULL), TIDE_OK);
+    checkpoint(store);
+    assert_true(fragment_bytes(store) > 0);
+    assert_true(shard->leftovers);
+    content = malloc(tide_fragment_reader_bytes(sent));
+    assert_int_equal(
+        tide_fragment_reader_read(sent, 0, content, tide_fragment_reader_bytes(sent), NULL),
+        TIDE_OK);
+    free(content);
+    tide_fragment_reader_close(sent);
+    pthread_mutex_lock(&store->ingester->lock);
+    tide__checkpoint_cleanup(shard, false);
+    pthread_mutex_unlock(&store->ingester->lock);
+    assert_int_equal(fragment_bytes(store), 0);
+}
+
+static void test_checkpoint__a_missing_fragment_keeps_the_store_from_opening(void **state)
+{
+    struct store *store = *state;
+    struct tide_diag diag;
+    char path[512] = "", moved[540];
+
+    open_with_fragments(store);
+    scrape(store, 0, 600);
+    store_close(store);
+    for (uint32_t id = 0; id < STORE_SHARDS && path[0] == '\0'; id++)
+        shard_file(store, id, "fragment-", path, sizeof(path));
+    snprintf(moved, sizeof(moved), "%s/hidden", store->dir);
+    assert_int_equal(rename(path, moved), 0);
+    assert_int_equal(store_open_err(store, &diag), TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(diag.text, strrchr(path, '/')));
+    assert_int_equal(rename(moved, path), 0);
+    store_open(store);
+}
+
 static void test_checkpoint__a_store_is_made_after_each_failed_file_call(void **state)
 {
     struct store *store = *state;
@@ -528,6 +717,9 @@ int main(void)
         TEST(a_damaged_manifest_is_refused),
         TEST(restoring_survives_each_failed_allocation),
         TEST(each_failed_file_call_loses_nothing),
+        TEST(old_samples_are_not_written_again),
+        TEST(fragments_go_with_their_data),
+        TEST(a_missing_fragment_keeps_the_store_from_opening),
         TEST(a_store_is_made_after_each_failed_file_call),
     };
 

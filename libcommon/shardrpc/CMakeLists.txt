@@ -1,1 +1,1 @@
-tide_library(shardrpc DEPS base proto codec tenant signal rpc cluster raft object tracing PACKAGES liblz4)
+tide_library(shardrpc DEPS base proto codec fragments tenant signal rpc cluster raft object tracing PACKAGES liblz4)

@@ -186,16 +186,21 @@ static void block_suspect(void *context, const char *name)
 }
 
 /* Opens a checkpoint or a block for another node. Only names of blocks have a '/'. */
-static enum tide_err open_file(void *context, uint32_t shard, const char *name, int *fd,
-                               uint64_t *size)
+static enum tide_err open_file(void *context, uint32_t shard, const char *name,
+                               struct tide_fragment_reader **out)
 {
     struct node *self = context;
     struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
 
-    if (is_block(name))
-        return tide_peerstore_open(self->blocks, name, fd, size);
+    if (is_block(name)) {
+        uint64_t size = 0;
+        int fd = -1;
+        const enum tide_err err = tide_peerstore_open(self->blocks, name, &fd, &size);
+
+        return err == TIDE_OK ? tide_fragment_reader_adopt(fd, size, name, out) : err;
+    }
     return ingester == NULL ? TIDE_ERR_UNAVAILABLE
-                            : tide_ingester_checkpoint_file(ingester, shard, name, fd, size);
+                            : tide_ingester_checkpoint_file(ingester, shard, name, out);
 }
 
 static void receive(void *context, uint32_t from, struct tide_buf *frame)

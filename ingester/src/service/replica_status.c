@@ -4,12 +4,9 @@
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/memory_budget.h"
+#include "tide/fragments/fragments.h"
 
 #include "cluster.pb-c.h"
-
-#include <fcntl.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 /* ---- Reports ---- */
 
@@ -255,32 +252,24 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
 /* ---- Serving checkpoints ---- */
 
 enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester, uint32_t shard_id,
-                                            const char *name, int *fd, uint64_t *size)
+                                            const char *name, struct tide_fragment_reader **out)
 {
     struct tide_shard *shard = tide__shard_use(ingester, shard_id);
-    struct stat info;
     char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
-    int file = -1;
+    enum tide_err err = TIDE_ERR_NOT_FOUND;
 
     if (shard == NULL)
-        return TIDE_ERR_NOT_FOUND;
+        return err;
+    /* With the lock, the reader exists before a newer checkpoint can sweep the fragments. */
     pthread_mutex_lock(&shard->files_lock);
     tide__checkpoint_name(shard->checkpoint_index, last);
     if (strcmp(last, name) == 0) {
         tide__shard_path(shard, last, path, sizeof(path));
-        file = open(path, O_RDONLY | O_CLOEXEC);
+        err = tide_fragment_reader_open(path, out, NULL);
     }
     pthread_mutex_unlock(&shard->files_lock);
     tide__shard_release(shard);
-    if (file < 0)
-        return TIDE_ERR_NOT_FOUND;
-    if (fstat(file, &info) != 0) {
-        close(file);
-        return TIDE_ERR_IO;
-    }
-    *fd = file;
-    *size = (uint64_t)info.st_size;
-    return TIDE_OK;
+    return err;
 }
 
 /* ---- Digests ---- */

@@ -2,21 +2,18 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/number.h"
+#include "tide/fragments/fragments.h"
 
 #include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
-/* Small enough for the stack, and large enough that the system calls cost little. */
-#define VERIFY_PIECE_BYTES (32u << 10)
-/* A network volume can fail for a moment on all replicas at once, which is no damage. */
-#define IO_RETRIES 3u
-#define IO_RETRY_MS 1000
+/* Fragments are joined on the heap if they take at most this part of the free memory. The heads
+ * that are restored from them need the rest, and several shards are restored at once. */
+#define HEAP_PART_OF_ROOM 16u
 
 static enum tide_err restore_head(struct shard_state *state, struct tide_reader *r,
                                   struct tide_diag *diag)
@@ -171,70 +168,21 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
                                           (size_t)(r.rest.ptr - bytes.ptr), tide_err_text(err));
 }
 
-/* Compares the size and the checksum of an open file with its manifest. */
-static enum tide_err verify_content(int fd, const char *path, const Store__Manifest *manifest,
-                                    struct tide_diag *diag)
-{
-    uint8_t piece[VERIFY_PIECE_BYTES];
-    uint64_t bytes = 0;
-    uint32_t crc = 0;
-    unsigned io_errors = 0;
-    ssize_t got;
-
-    while ((got = read(fd, piece, sizeof(piece))) != 0) {
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got < 0 && errno == EIO && io_errors++ < IO_RETRIES) {
-            tide_clock_sleep_ms(IO_RETRY_MS);
-            continue;
-        }
-        if (got < 0 && errno == EIO)
-            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the disk cannot be read at byte %llu",
-                                 path, (unsigned long long)bytes);
-        if (got < 0)
-            return tide_file_failure(diag, "read", path, errno);
-        crc = tide_crc32c(crc, (struct tide_slice){piece, (size_t)got});
-        bytes += (uint64_t)got;
-    }
-    if (bytes != manifest->bytes || crc != manifest->crc)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "%s: size or CRC-32C does not match the manifest (%llu bytes)", path,
-                             (unsigned long long)bytes);
-    return TIDE_OK;
-}
-
-/* Verifies a checkpoint before it is mapped. With read(), an unreadable sector is an error. In a
- * mapping, it would end the process with SIGBUS at each start. */
-static enum tide_err verify_file(const char *path, const Store__Manifest *manifest,
-                                 struct tide_diag *diag)
-{
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    enum tide_err err;
-
-    if (fd < 0)
-        return tide_file_failure(diag, "open", path, errno);
-    err = verify_content(fd, path, manifest, diag);
-    (void)close(fd);
-    return err;
-}
-
-enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t index,
-                                    const Store__Manifest *manifest, const char *path,
-                                    struct shard_state **out, struct tide_diag *diag)
+static enum tide_err read_file(const struct tide_shard *shard, uint64_t index, const char *path,
+                               const struct tide_fragments_load *load, struct shard_state **out,
+                               struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
     struct shard_state *state = NULL;
-    struct tide_file_map map;
-    enum tide_err err = verify_file(path, manifest, diag);
+    struct tide_fragments_view content;
+    enum tide_err err = tide_fragments_load(path, load, &content, diag);
 
-    if (err == TIDE_OK)
-        err = tide_file_map(path, &map, diag);
     if (err != TIDE_OK)
         return err;
     err = tide__state_new(shard->ingester, &state);
     if (err == TIDE_OK)
-        err = restore_file(state, shard->id, index, map.bytes, &cause);
-    tide_file_unmap(&map);
+        err = restore_file(state, shard->id, index, content.bytes, &cause);
+    tide_fragments_unload(&content);
     if (err == TIDE_OK) {
         *out = state;
         return TIDE_OK;
@@ -242,6 +190,22 @@ enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t ind
     tide__state_unref(state);
     return tide_diag_err(diag, err, "%s: %s", path,
                          cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+}
+
+enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t index,
+                                    const Store__Manifest *manifest, const char *path,
+                                    struct shard_state **out, struct tide_diag *diag)
+{
+    struct tide_fragments_load load = {.bytes = manifest->bytes, .crc = manifest->crc};
+    struct tide_memory_consumer memory;
+    enum tide_err err;
+
+    tide_memory_consumer_begin(&memory, TIDE_MEMORY_COMPACTION, NULL);
+    load.prefers_disk = load.bytes > tide_memory_room() / HEAP_PART_OF_ROOM ||
+                        tide_memory_reserve(&memory, load.bytes) != TIDE_MEMORY_GRANTED;
+    err = read_file(shard, index, path, &load, out, diag);
+    tide_memory_consumer_end(&memory);
+    return err;
 }
 
 void tide__fetched_path(const struct tide_shard *shard, uint64_t index, char *path,
@@ -267,33 +231,51 @@ static struct shard_state *take_prepared(struct tide_shard *shard, uint64_t inde
     return state;
 }
 
-/* Reads the checkpoint that the log names. It is at path, or still has the name of a fetched file
- * if the process ended after the log had named it. Then it replaces a file at path, which is that
- * of another replica. */
+/* Reads the checkpoint that the log names. It is at path, or still has the name of a fetched file:
+ * also if the process ended after the log had named it. Sets *is_fetched in that case. */
 static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
                                 const Store__Manifest *manifest, const char *path,
-                                struct shard_state **out, struct tide_diag *diag)
+                                struct shard_state **out, bool *is_fetched, struct tide_diag *diag)
 {
+    struct tide_diag cause = {{0}};
     char fetched[4096];
     enum tide_err err;
 
-    tide__fetched_path(shard, index, fetched, sizeof(fetched));
+    *is_fetched = true;
     *out = take_prepared(shard, index, manifest->crc);
-    if (*out == NULL) {
-        struct tide_diag cause = {{0}};
-
-        err = access(fetched, F_OK) != 0
-                  ? TIDE_ERR_NOT_FOUND
-                  : tide__checkpoint_read(shard, index, manifest, fetched, out, &cause);
-        if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
-            return tide__checkpoint_read(shard, index, manifest, path, out, diag);
-        if (err !=
-            TIDE_OK) /* It may be the right file, so the replica must not count as damaged. */
-            return tide_diag_err(diag, err, "%s", cause.text);
+    if (*out != NULL)
+        return TIDE_OK;
+    tide__fetched_path(shard, index, fetched, sizeof(fetched));
+    err = access(fetched, F_OK) != 0
+              ? TIDE_ERR_NOT_FOUND
+              : tide__checkpoint_read(shard, index, manifest, fetched, out, &cause);
+    if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT) {
+        *is_fetched = false;
+        return tide__checkpoint_read(shard, index, manifest, path, out, diag);
     }
-    err = tide_file_rename(fetched, path, diag);
-    if (err != TIDE_OK)
-        tide__state_unref(*out);
+    /* After other errors it may be the right file, so the replica must not count as damaged. */
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
+}
+
+/* Makes the checkpoint at path the last one. A fetched file is moved there, and replaces any file
+ * of this replica. That is one step for a cleanup, which would otherwise remove the file. */
+static enum tide_err make_last(struct tide_shard *shard, uint64_t index, uint64_t bytes,
+                               const char *path, bool is_fetched, struct tide_diag *diag)
+{
+    char fetched[4096];
+    enum tide_err err = TIDE_OK;
+
+    tide__fetched_path(shard, index, fetched, sizeof(fetched));
+    pthread_mutex_lock(&shard->files_lock);
+    if (is_fetched)
+        err = tide_file_rename(fetched, path, diag);
+    if (err == TIDE_OK) {
+        shard->leftovers = shard->leftovers || shard->unsure || shard->checkpoint_index != 0;
+        shard->unsure = false;
+        shard->checkpoint_index = index;
+        shard->checkpoint_bytes = bytes;
+    }
+    pthread_mutex_unlock(&shard->files_lock);
     return err;
 }
 
@@ -318,8 +300,9 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
                                        struct tide_diag *diag)
 {
     struct tide_shard *shard = context;
-    struct shard_state *state;
+    struct shard_state *state = NULL;
     Store__Manifest manifest = STORE__MANIFEST__INIT;
+    bool is_fetched = false;
     char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
     enum tide_err err;
 
@@ -330,18 +313,16 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
         return tide_diag_err(diag, err, "shard %u: its checkpoint manifest is damaged", shard->id);
     tide__checkpoint_name(index, name);
     tide__shard_path(shard, name, path, sizeof(path));
-    err = find_state(shard, index, &manifest, path, &state, diag);
-    if (err != TIDE_OK)
+    err = find_state(shard, index, &manifest, path, &state, &is_fetched, diag);
+    if (err == TIDE_OK)
+        err = make_last(shard, index, manifest.bytes, path, is_fetched, diag);
+    if (err != TIDE_OK) {
+        tide__state_unref(state);
         return err;
+    }
     TIDE_ASSERT(state->next_index == index + 1); /* The log continues after the checkpoint. */
     tide__shard_state_set(shard, state);
     tide__manifests_witness(shard);
-    pthread_mutex_lock(&shard->files_lock);
-    shard->leftovers = shard->leftovers || shard->unsure || shard->checkpoint_index != 0;
-    shard->unsure = false;
-    shard->checkpoint_index = index;
-    shard->checkpoint_bytes = manifest.bytes;
-    pthread_mutex_unlock(&shard->files_lock);
     return TIDE_OK;
 }
 
@@ -375,19 +356,46 @@ enum tide_err tide__checkpoint_check(const struct tide_shard *shard, uint64_t la
     return err;
 }
 
+/* Removes the fragments that the checkpoint at index does not have; 0: all. There may be thousands,
+ * so files_lock is not held. The only checkpoint that can take over meanwhile is a fetched one,
+ * which has no fragments. */
+static void sweep_fragments(struct tide_shard *shard, uint64_t index)
+{
+    char dir[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
+    struct tide_diag diag = {{0}};
+    bool is_complete = true;
+
+    tide__shard_path(shard, "", dir, sizeof(dir));
+    tide__checkpoint_name(index, name);
+    if (tide_fragments_sweep(dir, index == 0 ? NULL : name, &is_complete, &diag) != TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "failed to remove obsolete fragments; they stay until the next checkpoint",
+                 "shard=%u error=%s", shard->id, diag.text);
+    if (is_complete)
+        return;
+    pthread_mutex_lock(&shard->files_lock);
+    shard->leftovers = true;
+    pthread_mutex_unlock(&shard->files_lock);
+    tide__shard_changed(shard);
+}
+
 void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
 {
     char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
     DIR *dir;
     const struct dirent *entry;
+    uint64_t index;
+    bool is_sure;
 
     tide__shard_path(shard, "", path, sizeof(path));
     dir = opendir(path);
     if (dir == NULL)
         return;
     pthread_mutex_lock(&shard->files_lock);
-    tide__checkpoint_name(shard->checkpoint_index, last);
-    while (!shard->unsure && (entry = readdir(dir)) != NULL) {
+    index = shard->checkpoint_index;
+    is_sure = !shard->unsure;
+    tide__checkpoint_name(index, last);
+    while (is_sure && (entry = readdir(dir)) != NULL) {
         const struct tide_slice name = tide_slice_str(entry->d_name);
         const bool ours = tide_slice_starts(name, TIDE_SLICE(TIDE__CHECKPOINT_PREFIX)) &&
                           strcmp(entry->d_name, last) != 0;
@@ -398,7 +406,9 @@ void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
         if (unlink(path) == 0)
             tide_log(TIDE_LOG_INFO, "ingester", "removed an obsolete checkpoint", "path=%s", path);
     }
-    shard->leftovers = shard->leftovers && shard->unsure;
+    shard->leftovers = shard->leftovers && !is_sure;
     pthread_mutex_unlock(&shard->files_lock);
     closedir(dir);
+    if (is_sure)
+        sweep_fragments(shard, index);
 }

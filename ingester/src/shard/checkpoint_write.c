@@ -3,7 +3,10 @@
  * A file is written under a temporary name, synced and renamed. Then the log stores its size and
  * CRC-32C as the manifest of the shard, in the same batch that deletes the log before it. So after
  * a crash there is the old manifest with the whole log, or the new one. The next start removes
- * files that no manifest names. */
+ * files that no manifest names.
+ *
+ * A large checkpoint is stored in fragments, which it shares with the one before it. That changes
+ * neither its content nor its manifest (docs/design/checkpoints.md). */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -11,15 +14,22 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/fragments/fragments.h"
 
 #include <stdio.h>
 #include <unistd.h>
+
+/* The mean size of fragments is this part of storage.checkpoint_threshold. A checkpoint of less
+ * than three fragments is a plain file, which then costs little beside its log. */
+#define FRAGMENT_PART_OF_THRESHOLD 64u
 
 TIDE_COUNTER(checkpoints, "tide_ingester_checkpoints_total", "", "Checkpoints created.");
 TIDE_COUNTER(checkpoint_failures, "tide_ingester_checkpoint_failures_total", "",
              "Failed checkpoints.");
 TIDE_COUNTER(checkpoint_bytes_written, "tide_ingester_checkpoint_written_bytes_total", "",
              "Bytes written to checkpoint files.");
+TIDE_COUNTER(checkpoint_bytes_reused, "tide_ingester_checkpoint_reused_bytes_total", "",
+             "Uncompressed bytes of checkpoints that were on the disk already.");
 TIDE_HISTOGRAM_SECONDS(freeze_seconds, "tide_ingester_checkpoint_freeze_duration_seconds", "",
                        "Time for which a checkpoint blocked writes to its shard.");
 TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_duration_seconds", "",
@@ -40,8 +50,8 @@ struct frozen_shard {
     struct frozen_head *heads;
     size_t count;
     uint64_t index;
-    uint64_t bytes;              /* Size of the file. */
-    uint64_t decompressed_bytes; /* Those of the shard at `index`. */
+    uint64_t written_bytes, reused_bytes; /* As in struct tide_fragments_saved. */
+    uint64_t decompressed_bytes;          /* Those of the shard at `index`. */
     struct tide_buf header;
     enum tide_err err;
 };
@@ -211,25 +221,51 @@ static enum tide_err write_head(struct tide_file_writer *writer, const struct fr
     return err == TIDE_OK ? head->signal->checkpoint_write(frozen->data, writer, diag) : err;
 }
 
-static enum tide_err write_file(const struct frozen_shard *frozen, const char *path,
-                                Store__Manifest *manifest, struct tide_diag *diag)
+/* Implements tide_fragments_content; context is a frozen shard. */
+static enum tide_err write_content(void *context, struct tide_file_writer *writer,
+                                   struct tide_diag *diag)
+{
+    const struct frozen_shard *frozen = context;
+    enum tide_err err = tide_file_writer_add(writer, tide_buf_view(&frozen->header), diag);
+
+    for (size_t i = 0; err == TIDE_OK && i < frozen->count; i++)
+        err = write_head(writer, &frozen->heads[i], diag);
+    return err;
+}
+
+static enum tide_err write_plain(struct frozen_shard *frozen, const char *path,
+                                 Store__Manifest *manifest, struct tide_diag *diag)
 {
     struct tide_file_writer *writer;
     enum tide_err err = tide_file_writer_begin(path, &writer, diag);
 
     if (err != TIDE_OK)
         return err;
-    err = tide_file_writer_add(writer, tide_buf_view(&frozen->header), diag);
-    for (size_t i = 0; err == TIDE_OK && i < frozen->count; i++)
-        err = write_head(writer, &frozen->heads[i], diag);
+    err = write_content(frozen, writer, diag);
     if (err != TIDE_OK) {
         tide_file_writer_abort(writer);
         return err;
     }
-    manifest->bytes = tide_file_writer_bytes(writer);
+    manifest->bytes = frozen->written_bytes = tide_file_writer_bytes(writer);
     manifest->crc = tide_file_writer_crc(writer);
     return frozen->half != NULL ? tide_file_writer_rename(writer, diag)
                                 : tide_file_writer_commit(writer, diag);
+}
+
+static enum tide_err write_fragments(struct frozen_shard *frozen, const char *path,
+                                     Store__Manifest *manifest, struct tide_diag *diag)
+{
+    const uint64_t threshold = frozen->shard->ingester->options.checkpoint_log_bytes;
+    struct tide_fragments_saved saved = {0};
+    const enum tide_err err =
+        tide_fragments_save(path, (size_t)(threshold / FRAGMENT_PART_OF_THRESHOLD), write_content,
+                            frozen, &saved, diag);
+
+    manifest->bytes = saved.bytes;
+    manifest->crc = saved.crc;
+    frozen->written_bytes = saved.written_bytes;
+    frozen->reused_bytes = saved.reused_bytes;
+    return err;
 }
 
 enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard, uint64_t index,
@@ -240,7 +276,7 @@ enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard, u
     enum tide_err err;
 
     freeze_state(&frozen, state, shard, index);
-    err = frozen.err == TIDE_OK ? write_file(&frozen, path, manifest, diag) : frozen.err;
+    err = frozen.err == TIDE_OK ? write_plain(&frozen, path, manifest, diag) : frozen.err;
     frozen_free(&frozen);
     return err;
 }
@@ -254,14 +290,13 @@ static void checkpoint_path(const struct tide_shard *shard, uint64_t index, char
     tide__shard_path(shard, name, path, path_bytes);
 }
 
-/* Stores the manifest in the log and removes the file of the previous checkpoint. */
+/* Stores the manifest in the log and removes what only earlier checkpoints need. */
 static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
                            const Store__Manifest *manifest)
 {
     struct tide_buf bytes = {0};
     char path[4096];
     enum tide_err err;
-    bool sweep;
 
     TIDE_ASSERT(index > 0 && manifest->bytes > 0); /* The log is about to be cut at this file. */
     tide_proto_write(manifest, &bytes);
@@ -272,8 +307,8 @@ static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
     if (err != TIDE_OK)
         return err;
     pthread_mutex_lock(&shard->files_lock);
-    sweep = shard->leftovers || shard->unsure;
     shard->unsure = false;
+    /* Otherwise a newer one of another replica was restored meanwhile. */
     if (index > shard->checkpoint_index) {
         if (shard->checkpoint_index != 0) {
             checkpoint_path(shard, shard->checkpoint_index, path, sizeof(path));
@@ -281,12 +316,9 @@ static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
         }
         shard->checkpoint_index = index;
         shard->checkpoint_bytes = manifest->bytes;
-    } else {
-        sweep = true; /* A newer one of another replica was restored meanwhile. */
     }
     pthread_mutex_unlock(&shard->files_lock);
-    if (sweep)
-        tide__checkpoint_cleanup(shard, false);
+    tide__checkpoint_cleanup(shard, false);
     return TIDE_OK;
 }
 
@@ -308,7 +340,8 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
     if (taken)
         return TIDE_OK; /* The log has no new entries since the last checkpoint. */
     checkpoint_path(shard, frozen->index, path, sizeof(path));
-    err = write_file(frozen, path, &manifest, diag);
+    err = tide_format() >= TIDE_FORMAT_FRAGMENTS ? write_fragments(frozen, path, &manifest, diag)
+                                                 : write_plain(frozen, path, &manifest, diag);
     if (err == TIDE_OK)
         err = adopt(shard, frozen->index, &manifest);
     if (err != TIDE_OK) {
@@ -318,8 +351,8 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
         return err;
     }
     tide__shard_changed(shard);
-    tide_metric_add(&checkpoint_bytes_written, (int64_t)manifest.bytes);
-    frozen->bytes = manifest.bytes;
+    tide_metric_add(&checkpoint_bytes_written, (int64_t)frozen->written_bytes);
+    tide_metric_add(&checkpoint_bytes_reused, (int64_t)frozen->reused_bytes);
     return TIDE_OK;
 }
 
@@ -341,7 +374,9 @@ enum tide_err tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *
     tide_metric_add(err == TIDE_OK ? &checkpoints : &checkpoint_failures, 1);
     tide_metric_observe(&checkpoint_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)
-        tide_log(TIDE_LOG_DEBUG, "ingester", "checkpoint taken", "shard=%u index=%llu bytes=%llu",
-                 shard->id, (unsigned long long)frozen.index, (unsigned long long)frozen.bytes);
+        tide_log(TIDE_LOG_DEBUG, "ingester", "checkpoint taken",
+                 "shard=%u index=%llu bytes=%llu reused_bytes=%llu", shard->id,
+                 (unsigned long long)frozen.index, (unsigned long long)frozen.written_bytes,
+                 (unsigned long long)frozen.reused_bytes);
     return err;
 }

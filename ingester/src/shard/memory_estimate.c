@@ -3,6 +3,8 @@
  * hides nothing. */
 #include "shard_private.h"
 
+#include "tide/fragments/fragments.h"
+
 /* A flush sorts references and ranks of all series. */
 #define FLUSH_BYTES_PER_SERIES 32u
 /* Its other buffers hold decoded data, and spill to files beyond a fixed size. */
@@ -10,17 +12,24 @@
 #define FLUSH_BUFFER_BYTES ((uint64_t)40 << 20)
 /* A checkpoint copies the record and the open chunk of each series. */
 #define CHECKPOINT_BYTES_PER_SERIES 128u
+/* It also lists the sealed chunks, with 8 bytes for about 60 samples. */
+#define CHECKPOINT_SAMPLES_PER_BYTE 7u
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
+/* The sum of some heads. Series and samples are only those of metrics. */
+struct heads_size {
+    uint64_t series, samples, bytes;
+};
+
 /* Adds up the heads of a signal, or all heads if it is NULL. */
-static void heads_measure(struct shard_state *state, const struct tide_signal *signal,
-                          uint64_t *series, uint64_t *bytes)
+static struct heads_size heads_measure(struct shard_state *state, const struct tide_signal *signal)
 {
-    *series = *bytes = 0;
+    struct heads_size size = {0};
+
     pthread_rwlock_rdlock(&state->lock);
     TIDE__EACH_HEAD (head, state) {
         struct tide_head_usage usage;
@@ -28,32 +37,48 @@ static void heads_measure(struct shard_state *state, const struct tide_signal *s
         if (signal != NULL && head->signal != signal)
             continue;
         usage = tide__state_head_usage(head);
-        *series += tide__is_bulk(head->signal) ? 0 : usage.series;
-        *bytes += usage.bytes;
+        size.bytes += usage.bytes;
+        if (tide__is_bulk(head->signal))
+            continue;
+        size.series += usage.series;
+        size.samples += usage.items;
     }
     pthread_rwlock_unlock(&state->lock);
+    return size;
 }
 
 uint64_t tide__flush_memory_bytes(struct shard_state *state, const struct tide_signal *signal)
 {
-    uint64_t series, bytes;
+    const struct heads_size size = heads_measure(state, signal);
 
-    heads_measure(state, signal, &series, &bytes);
-    return series * FLUSH_BYTES_PER_SERIES + smaller(bytes * FLUSH_EXPANSION, FLUSH_BUFFER_BYTES);
+    return size.series * FLUSH_BYTES_PER_SERIES +
+           smaller(size.bytes * FLUSH_EXPANSION, FLUSH_BUFFER_BYTES);
+}
+
+/* Returns what it takes to freeze heads and to write them. */
+static uint64_t frozen_bytes(const struct heads_size *size)
+{
+    return smaller(size->series * CHECKPOINT_BYTES_PER_SERIES, size->bytes) +
+           size->samples / CHECKPOINT_SAMPLES_PER_BYTE;
 }
 
 uint64_t tide__checkpoint_memory_bytes(struct shard_state *state)
 {
-    uint64_t series, bytes;
+    const struct heads_size size = heads_measure(state, NULL);
 
-    heads_measure(state, NULL, &series, &bytes);
-    return smaller(series * CHECKPOINT_BYTES_PER_SERIES, bytes);
+    return frozen_bytes(&size) + smaller(size.bytes, TIDE_FRAGMENTS_MEMORY_BYTES);
 }
 
 uint64_t tide__split_memory_bytes(struct shard_state *state)
 {
-    uint64_t series, bytes;
+    const struct heads_size size = heads_measure(state, NULL);
 
-    heads_measure(state, NULL, &series, &bytes);
-    return bytes + tide__checkpoint_memory_bytes(state); /* The halves are copied by checkpoints. */
+    return size.bytes + frozen_bytes(&size); /* The halves are copied by checkpoints. */
+}
+
+/* The index is serialized, and a new one is read from that. It is up to half of a head, unless the
+ * label values are long. */
+uint64_t tide__repack_memory_bytes(const struct head *head)
+{
+    return tide__state_head_usage(head).bytes;
 }

@@ -309,7 +309,7 @@ struct tide_shard {
 
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
     uint64_t checkpoint_index;  /* Index of the last checkpoint; 0: none. */
-    uint64_t checkpoint_bytes;  /* Size of its file. */
+    uint64_t checkpoint_bytes;  /* Size of its content. */
     uint64_t split_index; /* Index of the last split that this process has applied; 0: none. */
     /* The state in a fetched checkpoint that the log does not name yet. */
     struct shard_state *prepared;
@@ -996,6 +996,7 @@ bool tide__readers_gone(struct readers *readers, uint64_t epoch);
 uint64_t tide__flush_memory_bytes(struct shard_state *state, const struct tide_signal *signal);
 uint64_t tide__checkpoint_memory_bytes(struct shard_state *state);
 uint64_t tide__split_memory_bytes(struct shard_state *state);
+uint64_t tide__repack_memory_bytes(const struct head *head);
 
 /* ---- checkpoint_write.c ---- */
 
@@ -1046,9 +1047,9 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_read(const struct tide_shard *s
                                                       const Store__Manifest *manifest,
                                                       const char *path, struct shard_state **out,
                                                       struct tide_diag *diag);
-/* Removes checkpoint files that the log does not name: a crash or a newer checkpoint has left them.
- * fetched: also fetched files; then nothing may be under way. Under ingester->lock, or before the
- * shard can be used. */
+/* Removes checkpoint files that the log does not name, and their fragments: a crash or a newer
+ * checkpoint has left them. fetched: also fetched files; then nothing may be under way. Under
+ * ingester->lock, or before the shard can be used. */
 void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched);
 
 /* ---- query_pinning.c ---- */

@@ -11,10 +11,7 @@
 #include "tide/base/thread.h"
 #include "tide/base/worker.h"
 
-#include <errno.h>
 #include <pthread.h>
-#include <string.h>
-#include <unistd.h>
 
 #define METHOD "/tide.Files/Fetch"
 #define TRANSFERS_MAX 16
@@ -32,10 +29,10 @@ struct transfer {
     struct tide_rpc_stream *stream; /* NULL: closed. */
     struct tide__fetch_request request;
     bool asked;
-    bool blocked;          /* The stream had no room for piece; on_drained comes. */
-    bool done;             /* The stream is finished and will be closed. */
-    struct tide_buf piece; /* The next message to send; empty: none is ready. */
-    int fd;                /* -1: not open yet. */
+    bool blocked;                      /* The stream had no room for piece; on_drained comes. */
+    bool done;                         /* The stream is finished and will be closed. */
+    struct tide_buf piece;             /* The next message to send; empty: none is ready. */
+    struct tide_fragment_reader *file; /* NULL: not open yet. */
     uint64_t size;
     uint64_t offset; /* Where the next piece is read. */
 };
@@ -87,8 +84,7 @@ static struct transfer *take_locked(struct tide_fetch_server *server)
 
 static void transfer_free(struct transfer *t)
 {
-    if (t->fd >= 0)
-        close(t->fd);
+    tide_fragment_reader_close(t->file);
     tide_buf_deinit(&t->piece);
     tide_mem_free(t);
 }
@@ -98,14 +94,15 @@ static void transfer_free(struct transfer *t)
 static enum tide_err open_file(struct transfer *t, struct tide_diag *diag)
 {
     struct tide_fetch_server *server = t->server;
-    enum tide_err err =
-        server->open(server->context, t->request.shard, t->request.name, &t->fd, &t->size);
+    struct tide_fragment_reader *file = NULL;
+    const enum tide_err err =
+        server->open(server->context, t->request.shard, t->request.name, &file);
 
-    if (err != TIDE_OK) {
-        t->fd = -1;
+    if (err != TIDE_OK)
         return tide_diag_err(diag, err, "%s of shard %u: %s", t->request.name, t->request.shard,
                              tide_err_text(err));
-    }
+    t->file = file;
+    t->size = tide_fragment_reader_bytes(file);
     if (t->request.offset > t->size)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s of shard %u has no byte %llu",
                              t->request.name, t->request.shard,
@@ -120,22 +117,14 @@ static enum tide_err read_piece(struct transfer *t, struct tide_diag *diag)
     const uint64_t left = t->size - t->offset;
     const size_t len = left < TIDE__FETCH_PIECE_BYTES ? (size_t)left : TIDE__FETCH_PIECE_BYTES;
     uint8_t *to = tide__fetch_piece_begin(&t->piece, len);
-    size_t got = 0;
+    enum tide_err err;
 
     if (to == NULL)
         return TIDE_ERR_NO_MEMORY;
-    while (got < len) {
-        ssize_t n = pread(t->fd, to + got, len - got, (off_t)(t->offset + got));
-
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return tide_diag_err(diag, TIDE_ERR_IO, "%s of shard %u: reading at %llu: %s",
-                                 t->request.name, t->request.shard,
-                                 (unsigned long long)t->offset + got,
-                                 n == 0 ? "unexpected end of file" : strerror(errno));
-        got += (size_t)n;
-    }
+    err = tide_fragment_reader_read(t->file, t->offset, to, len, diag);
+    /* For a client, TIDE_ERR_CORRUPT means that the transfer has gone wrong, not this disk. */
+    if (err != TIDE_OK)
+        return err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_IO;
     tide__fetch_piece_end(&t->piece, t->offset, len);
     t->offset += len;
     tide_metric_add(&sent_bytes, (int64_t)len);
@@ -147,7 +136,7 @@ static enum tide_err prepare(struct transfer *t, struct tide_diag *diag)
 {
     if (t->piece.len > 0)
         return TIDE_OK;
-    if (t->fd < 0)
+    if (t->file == NULL)
         return open_file(t, diag);
     return t->offset == t->size ? TIDE_OK : read_piece(t, diag);
 }
@@ -169,7 +158,7 @@ static void send_locked(struct transfer *t, enum tide_err err, const struct tide
 static size_t turn_locked(struct tide_fetch_server *server, struct transfer *t)
 {
     const uint64_t before = t->offset;
-    const bool was_open = t->fd >= 0;
+    const bool was_open = t->file != NULL;
     struct tide_diag diag = {0};
     enum tide_err err;
 
@@ -278,7 +267,6 @@ static void *opened(void *context, struct tide_rpc_stream *stream,
         return NULL;
     t->server = server;
     t->stream = stream;
-    t->fd = -1;
     pthread_mutex_lock(&server->lock);
     append_locked(t);
     pthread_mutex_unlock(&server->lock);

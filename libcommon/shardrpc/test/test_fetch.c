@@ -39,24 +39,25 @@ static const char *at(char path[256], const char *name)
 /* ---- The server's side ---- */
 
 /* "longer" claims more than its file has. */
-static enum tide_err open_file(void *context, uint32_t shard, const char *name, int *fd,
-                               uint64_t *size)
+static enum tide_err open_file(void *context, uint32_t shard, const char *name,
+                               struct tide_fragment_reader **out)
 {
     char path[256];
     struct stat st;
+    int fd;
 
     (void)context;
     if (shard != SHARD)
         return TIDE_ERR_NOT_FOUND;
-    *fd = open(at(path, name), O_RDONLY | O_CLOEXEC);
-    if (*fd < 0)
+    fd = open(at(path, name), O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
         return TIDE_ERR_NOT_FOUND;
-    if (fstat(*fd, &st) != 0) {
-        close(*fd);
+    if (fstat(fd, &st) != 0) {
+        close(fd);
         return TIDE_ERR_IO;
     }
-    *size = (uint64_t)st.st_size + (strcmp(name, "longer") == 0 ? 1000 : 0);
-    return TIDE_OK;
+    return tide_fragment_reader_adopt(
+        fd, (uint64_t)st.st_size + (strcmp(name, "longer") == 0 ? 1000 : 0), name, out);
 }
 
 static void serve(void)

@@ -12,6 +12,7 @@
 
 struct tide_ingester;
 struct tide_cluster_map;
+struct tide_fragment_reader;
 struct Cluster__Report;
 struct tide_quotas; /* tide/ingester/quotas.h */
 
@@ -254,11 +255,11 @@ void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t t
 TIDE_CHECK_RESULT enum tide_err tide_ingester_report(struct tide_ingester *ingester,
                                                      struct tide_arena *arena,
                                                      struct Cluster__Report *out);
-/* Opens the checkpoint file with this name for another node; the caller closes *fd.
+/* Opens the checkpoint file with this name for another node; the caller closes *out.
  * TIDE_ERR_NOT_FOUND: a newer checkpoint has replaced it. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester,
                                                               uint32_t shard, const char *name,
-                                                              int *fd, uint64_t *size);
+                                                              struct tide_fragment_reader **out);
 /* Gets for each of these blocks whether the shard's replica on this node has or needs it. Errors
  * with diag: TIDE_ERR_UNAVAILABLE if there is no up-to-date replica here. */
 TIDE_CHECK_RESULT enum tide_err

@@ -5,6 +5,7 @@
 #define TIDE_SHARDRPC_FETCH_H
 
 #include "tide/cluster/view.h"
+#include "tide/fragments/fragments.h"
 #include "tide/object/object.h"
 
 /* Names of files follow the rules in tide/object/object.h. So a name can have folders, but cannot
@@ -14,10 +15,10 @@
 
 struct tide_fetch_server;
 
-/* Opens file name of shard for reading. The caller owns *fd and reads the first *size bytes. May
- * block. Errors, such as TIDE_ERR_NOT_FOUND, are sent to the node that fetches. */
+/* Opens file name of shard for reading. The caller owns *out. May block. Errors, such as
+ * TIDE_ERR_NOT_FOUND, are sent to the node that fetches. */
 typedef enum tide_err (*tide_fetch_open_func)(void *context, uint32_t shard, const char *name,
-                                              int *fd, uint64_t *size);
+                                              struct tide_fragment_reader **out);
 
 /* Serves "/tide.Files/Fetch" from a thread of its own. Files are sent in pieces of 256 KiB, as fast
  * as the other side takes them but no faster than the rate. At most 16 files are sent at a time;
