@@ -3,15 +3,21 @@
  * replicas on this node, once they have lost many series. */
 #include "blocks_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 
 #define POLL_MS 1000
+/* Repacking frees memory in the end, so after this time without room it takes what is left. */
+#define MEMORY_WAIT_MS 30000
 
 struct autovacuum {
     struct tide_ingester *ingester;
     struct tide_worker *worker;
     struct dirty_tracker dirty;
+    int64_t waiting_ms; /* The monotonic time since which a head waits for memory; 0: none does. */
+    bool is_waiting;    /* One has had to wait in this turn. */
 };
 
 /* ---- Repacking ---- */
@@ -30,27 +36,54 @@ static struct head *find_sparse_head(struct shard_state *state)
     return found;
 }
 
-/* Repacks one head of a shard. Returns false if none needs it. */
-static bool repack_one(struct autovacuum *autovacuum, struct tide_shard *shard)
+/* Reserves the memory for repacking a head. Returns false if it must be tried again later. This
+ * thread does not wait for memory, because it must go on with the steps of vacuums. */
+static bool reserve(struct autovacuum *autovacuum, const struct head *head,
+                    struct tide_memory_consumer *memory)
+{
+    const uint64_t bytes = tide__repack_memory_bytes(head);
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (tide_memory_reserve(memory, bytes) == TIDE_MEMORY_GRANTED)
+        return true;
+    if (autovacuum->waiting_ms == 0)
+        autovacuum->waiting_ms = now_ms;
+    if (now_ms - autovacuum->waiting_ms < MEMORY_WAIT_MS) {
+        autovacuum->is_waiting = true;
+        return false;
+    }
+    tide_memory_reserve_wait(memory, bytes, 0, NULL);
+    return true;
+}
+
+/* Repacks one head of a shard. Returns TIDE_END if none needs it, and TIDE_ERR_BUSY if one waits
+ * for memory. A failure is logged, and counts as done. */
+static enum tide_err repack_one(struct autovacuum *autovacuum, struct tide_shard *shard)
 {
     struct applier_use use = {.shard = shard,
                               .state = tide__shard_state(shard),
                               .worker = autovacuum->worker,
                               .needs_live = true};
     struct head *head = find_sparse_head(use.state);
-    const bool is_found = head != NULL;
-    enum tide_err err = TIDE_OK;
+    struct tide_memory_consumer memory;
+    enum tide_err result = TIDE_OK, err = TIDE_OK;
 
-    if (is_found)
+    tide_memory_consumer_begin(&memory, TIDE_MEMORY_COMPACTION, NULL);
+    if (head == NULL)
+        result = TIDE_END;
+    else if (!reserve(autovacuum, head, &memory))
+        result = TIDE_ERR_BUSY;
+    else
         err =
             head->signal->repack(head->data, &(struct tide_applier_call){&use, tide__applier_call});
+    tide_memory_consumer_end(&memory);
     if (err == TIDE_ERR_NO_MEMORY)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "failed to free the labels of removed series; they stay until the next flush",
                  "shard=%u error=%s", shard->id, tide_err_text(err));
     tide__state_head_unref(head);
     tide__state_unref(use.state);
-    return is_found;
+    return result;
 }
 
 /* ---- The thread ---- */
@@ -62,6 +95,7 @@ static int64_t turn(void *context)
     struct tide_ingester *ingester = autovacuum->ingester;
     bool has_more = false;
 
+    autovacuum->is_waiting = false;
     tide__dirty_begin(&autovacuum->dirty);
     for (uint32_t i = 0; i < ingester->shard_count && !tide_worker_stopping(autovacuum->worker);
          i++) {
@@ -73,12 +107,17 @@ static int64_t turn(void *context)
             autovacuum->dirty.seen[i] = 0;
             if (tide__shard_proposes(shard) && tide__vacuum_propose(shard) == TIDE_OK)
                 has_more = true;
-        } else if (repack_one(autovacuum, shard)) {
-            autovacuum->dirty.seen[i] = 0;
-            has_more = true;
+        } else {
+            const enum tide_err err = repack_one(autovacuum, shard);
+
+            if (err != TIDE_END)
+                autovacuum->dirty.seen[i] = 0;
+            has_more = has_more || err == TIDE_OK;
         }
         tide__shard_release(shard);
     }
+    if (!autovacuum->is_waiting)
+        autovacuum->waiting_ms = 0;
     return has_more ? 0 : POLL_MS;
 }
 

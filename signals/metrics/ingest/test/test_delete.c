@@ -9,6 +9,9 @@
 
 #include "support_ingester.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/memory_budget.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -327,6 +330,72 @@ static void test_delete__a_tenant_that_comes_again_has_other_references(void **s
     request_deinit(&request);
 }
 
+/* ---- The memory of deleted series ---- */
+
+#define CAPACITY_BYTES ((uint64_t)1 << 30)
+
+static _Atomic uint64_t resident_bytes;
+
+static uint64_t measure(void)
+{
+    return resident_bytes;
+}
+
+static void purge_nothing(void)
+{
+}
+
+static void set_resident_percent(unsigned percent)
+{
+    resident_bytes = CAPACITY_BYTES / 100 * percent;
+    tide_memory_budget_tick(0);
+}
+
+static unsigned count_sparse_heads(const struct store *store)
+{
+    unsigned count = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        struct head *head = tide__state_head_use(store->ingester->shards[id]->state,
+                                                 TIDE_SIGNAL_METRICS, TIDE_SLICE("t"));
+
+        count += head->signal->needs_repack(head->data);
+        tide__state_head_unref(head);
+    }
+    return count;
+}
+
+static void test_delete__a_large_index_is_compacted_once_there_is_room(void **state)
+{
+    struct store *store = *state;
+    struct request request;
+    struct outcome out;
+    int64_t deadline_ms;
+
+    tide_memory_budget_set(&(struct tide_memory_budget_options){.capacity_bytes = CAPACITY_BYTES,
+                                                                .write_limit_bytes = CAPACITY_BYTES,
+                                                                .measure = measure,
+                                                                .purge = purge_nothing});
+    store_open(store);
+    request_init(&request, store, "t");
+    for (int n = 0; n < 14000 * (int)STORE_SHARDS; n++)
+        request_sample(&request, "x", n, 1000, 1);
+    request_send(&request, 1000, &out);
+    request_deinit(&request);
+    assert_int_equal(out.err, TIDE_OK);
+
+    set_resident_percent(TIDE_MEMORY_LARGE_QUERIES_PERCENT + 1);
+    delete_matching(store, "t", ".*[012]", INT64_MIN, INT64_MAX);
+    tide_clock_sleep_ms(1500); /* The worker looks once a second. */
+    assert_int_equal(count_sparse_heads(store), STORE_SHARDS);
+
+    set_resident_percent(0);
+    deadline_ms = tide_clock_mono_ms() + 60000;
+    while (count_sparse_heads(store) > 0 && tide_clock_mono_ms() < deadline_ms)
+        tide_clock_sleep_ms(10);
+    assert_int_equal(count_sparse_heads(store), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -339,6 +408,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_delete__a_tenant_without_data_gives_its_place_back,
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_delete__a_tenant_that_comes_again_has_other_references,
+                                        store_setup, store_teardown),
+        cmocka_unit_test_setup_teardown(test_delete__a_large_index_is_compacted_once_there_is_room,
                                         store_setup, store_teardown),
     };
 
