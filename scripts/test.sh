@@ -251,6 +251,7 @@ step_sim() {
     first=${TEST_SEED:-1}
     if is_long; then seeds=2000; else seeds=160; fi
     build/release/bin/sim_cluster --first "$first" --seeds "$seeds" --jobs "$cores"
+    build/release/bin/sim_cluster --first "$first" --seeds 8 --jobs "$cores" --scenario checkpoints
     build/release/bin/sim_cluster --first "$first" --scenario repair-without-memory
     build/release/bin/sim_cluster --first "$first" --seeds 2 --jobs "$cores" --scenario hostile-query
     build/release/bin/sim_cluster --first "$first" --seeds 2 --jobs "$cores" --scenario lowered-memory

@@ -122,6 +122,53 @@ static void retention(void)
     scenario_check_all();
 }
 
+/* Makes a process write its last checkpoint, and ends it during that or soon after. */
+static void crash_in_checkpoint(struct sim_machine *machine)
+{
+    const int64_t deadline_us = sim_now() + 4 * SIM_SECOND;
+
+    sim_terminate(machine);
+    for (int64_t changes = sim_between(1, 80); changes > 0 && sim_now() < deadline_us; changes--)
+        sim_await_directory_change(machine, deadline_us);
+    (sim_one_in(3) ? sim_kill : sim_power_off)(machine);
+}
+
+/* Checkpoints follow one another within seconds, and share most of their fragments. A cluster would
+ * hide a damaged one by replacing its replica, so half of the runs have a single process. */
+static void checkpoints(void)
+{
+    const int ingesters = sim_one_in(2) ? 1 : 3;
+    const struct client lines = {"busy", .kind = CLIENT_LINES, .series = 2, .padding_bytes = 2000,
+                                 .interval_us = 300 * SIM_MS};
+    const struct client samples = {"busy", .series = 20, .interval_us = 200 * SIM_MS,
+                                   .deletes = sim_one_in(2)};
+
+    cluster_configure("shards=1");
+    cluster_configure("storage.checkpoint_threshold=64KiB");
+    if (ingesters > 1)
+        cluster_configure("cluster.dead_node_timeout=20s");
+    cluster_create(ingesters, false);
+    workload_add(lines, 0, 1);
+    workload_add(samples, SIM_HOUR, 100);
+    requests_expect_service(false);
+    for (int round = 0; round < 10; round++) {
+        struct sim_machine *machine = cluster_random_ingester();
+
+        sim_sleep(sim_between(0, 4 * SIM_SECOND));
+        cluster_stop(machine, crash_in_checkpoint);
+        cluster_start(machine);
+        cluster_await_ready(machine);
+    }
+    if (!cluster_is_single()) {
+        cluster_await_stable();
+        faults_replace(cluster_random_ingester());
+        cluster_await_stable();
+        faults_split();
+    }
+    faults_inject_many(5 * SIM_SECOND);
+    scenario_check_all();
+}
+
 /* Six ingesters in three zones use 70 % of their memory, and one dies. The other one of its zone
  * has no room for all its replicas. At 85 % an ingester begins to reject writes. */
 static void repair_without_memory(void)
@@ -295,6 +342,7 @@ const struct scenario scenarios[] = {
     {"clone", history_clone, 4},
     {"recover", history_recover, 4},
     {"upgrade", history_upgrade, 3},
+    {"checkpoints", checkpoints, 0},
     {"repair-without-memory", repair_without_memory, 0},
     {"hostile-query", hostile_query, 0},
     {"lowered-memory", lowered_memory, 0},
