@@ -35,6 +35,12 @@ BACKLOG_MAX_S = 0.5
 RECORDED, RECORDED_SERVICES = "service:request_duration:p99", 25
 P99 = 'histogram_quantile(0.99, sum by (le) (rate(%s{service="%s"}[5m])))'
 
+WRITE_COUNTERS = {
+    "log": "tide_raft_log_payload_bytes_total",
+    "syncs": "tide_raft_log_fsyncs_total",
+    "checkpoints": "tide_ingester_checkpoint_written_bytes_total",
+}
+
 
 class Phase:
     """What the clients have seen in one phase. A request belongs to the phase in which it began."""
@@ -43,6 +49,7 @@ class Phase:
         self.seconds = collections.defaultdict(list)  # By kind of request.
         self.refusals = []
         self.duration_s = self.cpu_s = self.written_bytes = 0
+        self.parts = {}  # What one copy of Tidemark has counted in WRITE_COUNTERS.
 
 
 class Clients:
@@ -140,7 +147,9 @@ def events(store, clients):
 
 
 def run_phase(store, clients, event):
-    storage = Probe(store.cluster.ingesters if isinstance(store, TidemarkCluster) else store.nodes)
+    nodes = store.cluster.ingesters if isinstance(store, TidemarkCluster) else store.nodes
+    storage, copies = Probe(nodes), min(3, len(nodes))
+    counted = store.metrics(nodes) if isinstance(store, Tidemark) else None
     phase = clients.phase = Phase()
     began_s, written_bytes = time.monotonic(), storage.written_bytes()
     # By process, because one event replaces the distributor's.
@@ -150,7 +159,10 @@ def run_phase(store, clients, event):
     # A backlog is a cost of this event, and must not count for the next one.
     wait_until(lambda: max(clients.backlogs_s) < BACKLOG_MAX_S, "the sender stays behind")
     phase.duration_s = time.monotonic() - began_s
-    phase.written_bytes = (storage.written_bytes() - written_bytes) / min(3, len(storage.pids))
+    phase.written_bytes = (storage.written_bytes() - written_bytes) / copies
+    if counted:
+        now = store.metrics(nodes)
+        phase.parts = {part: (now[name] - counted[name]) / copies for part, name in WRITE_COUNTERS.items()}
     phase.cpu_s = sum(Probe([node]).cpu_s() - cpu_s.get(node.process.pid, 0) for node in store.nodes)
     return phase
 
@@ -175,6 +187,11 @@ def record_costs(bench, store, clients, phases):
 
     bench.record(store, "CPU µs for a sample, with rules and queries", usual.cpu_s / samples * 1e6)
     bench.record(store, "bytes written for a sample", usual.written_bytes / samples)
+    if usual.parts:
+        # The rest is mostly the last page of the log, which each sync writes again.
+        bench.record(store, "of these in entries of the log", usual.parts["log"] / samples)
+        bench.record(store, "of these in checkpoints", usual.parts["checkpoints"] / samples)
+        bench.record(store, "syncs of the log for a write", usual.parts["syncs"] / max(1, len(usual.seconds["write"])))
     new_series = math.ceil(clients.pod_count / 3) * pods.SERIES
     bench.record(store, "further bytes written for a new series", extra_bytes(phases["rollout"]) / new_series)
     if "restart" in phases:
