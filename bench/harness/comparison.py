@@ -34,9 +34,15 @@ TABLES = {
     "histograms": Table("5,000 native histograms, 100 minutes", "histogram_fleet", "^(writes|heap|disk|p99|median)"),
     "windows": Table(
         "2,000 series, windows of 30 days",
-        "long_windows --series 2000",
+        "long_windows --series 2000 --graph-days 0",
         "^each.*: (disk|(error ratio|max_over_time), CPU)",
         "^each",
+    ),
+    "graphs": Table(
+        "100 series, a week's graph of windows of 30 days",
+        "long_windows --series 100 --repeats 2",
+        "^each.*: graph",
+        "^each.*: graph",
     ),
     "joins": Table(
         "A Kubernetes with 5,000 pods",

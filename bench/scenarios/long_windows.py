@@ -1,6 +1,6 @@
 """The CPU time of windows of 30 days, with a sample a minute and with four times as many.
 
-Single points, and graphs of a week. The windows begin and end within blocks. With --data, a later run uses the loaded stores again."""
+Single points, and graphs of a week unless --graph-days is 0. The windows begin and end within blocks. With --data, a later run uses the loaded stores again."""
 import contextlib
 import statistics
 
@@ -63,7 +63,7 @@ def run(bench, series=Size(10_000, 30), days=Size(30, 1), graph_days=Size(7, 1),
     stored_days = days + graph_days
     # A peer takes minutes for a graph, so these are not repeated as often.
     rounds = [(query, repeats, min(repeats, 3)) for query in queries(days)]
-    rounds += [(query, min(repeats, 3), min(repeats - 1, 1)) for query in graphs(days, graph_days)]
+    rounds += [(query, min(repeats, 3), min(repeats - 1, 1)) for query in graphs(days, graph_days) if graph_days]
     with loaded(bench, series, stored_days, 60) as sparse, loaded(bench, series, stored_days, 15) as dense:
         for query, count, warmup in rounds:
             # They take turns, so that other work on the machine affects both intervals alike.

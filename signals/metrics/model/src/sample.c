@@ -41,14 +41,21 @@ bool tide_values_add_exactly(const double *values, size_t count, double *sum)
     const double shift = 0x1p52;
     uint64_t total = (uint64_t)*sum;
 
-    for (size_t i = 0; i < count; i++) {
-        const double shifted = values[i] + shift;
-        const uint64_t number = tide_value_bits(shifted) - tide_value_bits(shift);
+    /* The inner loop has no branches, so that it is vectorized. Its sum cannot overflow. */
+    for (size_t from = 0; from < count; from += 1024) {
+        const size_t end = count - from < 1024 ? count : from + 1024;
+        uint64_t too_large = 0, differs = 0;
 
-        if (isnan(shifted))
-            continue;
-        total += number;
-        if (shifted - shift != values[i] || (number | total) >> 52 != 0)
+        for (size_t i = from; i < end; i++) {
+            /* Adding 0 turns -0 into 0. */
+            const double value = (isnan(values[i]) ? 0 : values[i]) + 0.0;
+            const uint64_t number = tide_value_bits(value + shift) - tide_value_bits(shift);
+
+            total += number;
+            too_large |= number;
+            differs |= tide_value_bits(value + shift - shift) ^ tide_value_bits(value);
+        }
+        if (differs != 0 || (too_large | total) >> 52 != 0)
             return false;
     }
     *sum = (double)total;

@@ -143,7 +143,7 @@ struct seen {
     uint64_t first, last; /* Bits of the values. */
     double before_resets; /* The sum of all values that a reset followed. */
     double least;
-    uint32_t samples;
+    uint32_t samples, first_weight;
 };
 
 /* Looks at the window (start_ms, end_ms]. Without markers if it belongs to a counter. */
@@ -164,6 +164,7 @@ static struct seen look(const struct tide_series_samples *s, int64_t start_ms, i
         if (!any) {
             seen.first_ms = s->times_ms[i];
             seen.first = tide_value_bits(v);
+            seen.first_weight = tide_samples_raw(s, i);
         } else if (is_counter && v < before) {
             seen.before_resets += before;
         }
@@ -177,7 +178,7 @@ static struct seen look(const struct tide_series_samples *s, int64_t start_ms, i
     if (!is_counter) { /* Only the last sample is needed. */
         seen.first_ms = 0;
         seen.first = 0;
-        seen.samples = 0;
+        seen.samples = seen.first_weight = 0;
     }
     return seen;
 }
@@ -195,7 +196,10 @@ static void expect_same(const struct tide_series_samples *needed,
         const struct seen want = look(all, start_ms, end_ms, is_counter),
                           got = look(needed, start_ms, end_ms, is_counter);
 
-        assert_int_equal(got.samples, want.samples);
+        if (tide_window_edges_find_resets(edges)) /* Only the samples after the first one count. */
+            assert_int_equal(got.samples - got.first_weight, want.samples - want.first_weight);
+        else
+            assert_int_equal(got.samples, want.samples);
         assert_int_equal(got.last_ms, want.last_ms);
         if (edges->summary == TIDE_WINDOW_MIN) {
             assert_true(got.least == want.least || (isnan(got.least) && isnan(want.least)));

@@ -76,26 +76,58 @@ static uint32_t samples_until(const struct column *c, int64_t at_ms)
     return (uint32_t)(distance_ms / step_ms + 1);
 }
 
-/* Chooses the sample before each time, and the one after it if `after` is set. *next is the first
- * time that may lie in the column. Times i > 0 that equal known_ms[i - 1] are omitted. */
-static void choose_near(struct column *c, const int64_t *times_ms, size_t count, bool after,
-                        const int64_t *known_ms, size_t *next)
+/* The samples next to an edge. */
+enum side { BEFORE = 1, AFTER = 2 };
+
+/* Chooses the samples on some sides of an edge that lies in the column. */
+static inline void choose_at(struct column *c, int64_t edge_ms, unsigned sides)
 {
-    size_t i = *next;
+    const uint32_t until = samples_until(c, edge_ms);
 
-    if (i < count && times_ms[i] < c->of->min_ms)
-        i += tide_search_times(times_ms + i, count - i, c->of->min_ms);
-    for (; i < count && times_ms[i] < c->of->max_ms; i++) {
-        uint32_t until;
-
-        if (known_ms != NULL && i > 0 && times_ms[i] == known_ms[i - 1])
-            continue;
-        until = samples_until(c, times_ms[i]);
+    if ((sides & BEFORE) != 0)
         choose(c, until - 1);
-        if (after)
-            choose(c, until);
+    if ((sides & AFTER) != 0)
+        choose(c, until);
+}
+
+/* Moves *next to the first time that may lie in the column. */
+static void skip_earlier(const struct column *c, const int64_t *times_ms, size_t count,
+                         size_t *next)
+{
+    if (*next < count && times_ms[*next] < c->of->min_ms)
+        *next += tide_search_times(times_ms + *next, count - *next, c->of->min_ms);
+}
+
+/* The first start and end of a window that may lie in the next column. */
+struct next_edges {
+    size_t start, end;
+};
+
+/* Chooses the samples next to the edges in a column. A counter needs only the first and the last
+ * sample of each window. Other readers add up weights, so a run must end at each edge. */
+static void choose_near_edges(struct column *c, const struct tide_window_edges *edges,
+                              struct next_edges *next)
+{
+    const int64_t *starts = edges->start_ms, *ends = edges->end_ms;
+    const unsigned at_start =
+        (needs_firsts(edges) ? AFTER : 0) | (tide_window_edges_find_resets(edges) ? 0 : BEFORE);
+    size_t i;
+
+    /* Windows often begin where the one before ends. One search then serves both. */
+    if (starts != NULL) {
+        skip_earlier(c, starts, edges->count, &next->start);
+        for (i = next->start; i < edges->count && starts[i] < c->of->max_ms; i++)
+            if (i == 0 || starts[i] != ends[i - 1])
+                choose_at(c, starts[i], at_start);
+        next->start = i;
     }
-    *next = i;
+    skip_earlier(c, ends, edges->count, &next->end);
+    for (i = next->end; i < edges->count && ends[i] < c->of->max_ms; i++) {
+        const bool is_start = starts != NULL && i + 1 < edges->count && starts[i + 1] == ends[i];
+
+        choose_at(c, ends[i], BEFORE | (is_start ? at_start : 0));
+    }
+    next->end = i;
 }
 
 /* Adds the chosen samples of a column. `place` is that of the sample `low`. */
@@ -126,9 +158,8 @@ static enum tide_err times_choose(const struct tide_window_edges *edges,
     int64_t *times_ms = tide_arena_alloc(arena, most * sizeof(*times_ms));
     uint32_t *places = tide_arena_alloc(arena, most * sizeof(*places));
     uint32_t *weights = tide_arena_alloc(arena, most * sizeof(*weights));
-    const bool firsts = needs_firsts(edges);
     int64_t column_ms[TIDE_VALUES_MAX];
-    size_t next_start = 0, next_end = 0;
+    struct next_edges next = {0, 0};
     uint32_t place = 0;
 
     if (times_ms == NULL || places == NULL || weights == NULL)
@@ -144,11 +175,9 @@ static enum tide_err times_choose(const struct tide_window_edges *edges,
         }
         /* Nothing is known about the samples around the range. */
         choose(&c, range->high - 1u);
-        if (firsts)
+        if (needs_firsts(edges))
             choose(&c, range->low);
-        if (edges->start_ms != NULL) /* Windows often begin where the one before ends. */
-            choose_near(&c, edges->start_ms, edges->count, firsts, edges->end_ms, &next_start);
-        choose_near(&c, edges->end_ms, edges->count, firsts, NULL, &next_end);
+        choose_near_edges(&c, edges, &next);
         add_chosen(&c, place, times_ms, places, &out->count);
         place += tide__chunk_range_samples(range);
     }
@@ -356,6 +385,20 @@ static enum tide_err times_find(const struct tide_window_edges *edges,
     return err == TIDE_OK ? tide__times_keep(memo, ranges, *out) : err;
 }
 
+/* Returns whether the first chunk of a series already shows that its sums would be rounded. That
+ * spares most such series the search for their edges. */
+static bool begins_rounded(const struct tide__chunk_ranges *ranges)
+{
+    double values[TIDE_VALUES_MAX], sum = 0;
+    size_t used;
+
+    /* An error comes again when the chunk is read. */
+    return tide__floats_decode(ranges->taken[0].chunk, (uint64_t *)(void *)values, &used) ==
+               TIDE_OK &&
+           !tide_values_add_exactly(values + ranges->of[0].low,
+                                    tide__chunk_range_samples(&ranges->of[0]), &sum);
+}
+
 enum tide_err tide__edges_read(const struct tide_window_edges *edges,
                                const struct tide__chunk_ranges *ranges, size_t samples,
                                struct tide__times_memo *memo, struct tide_arena *arena,
@@ -364,9 +407,12 @@ enum tide_err tide__edges_read(const struct tide_window_edges *edges,
     struct chosen_values chosen = {.edges = edges};
     struct tide__shared_times *times;
     bool no_nan = edges->start_ms != NULL;
-    enum tide_err err = times_find(edges, ranges, memo, &times);
+    enum tide_err err;
 
     *out = (struct tide_series_samples){.count = 0};
+    if (edges->summary == TIDE_WINDOW_SUM && begins_rounded(ranges))
+        return TIDE_OK;
+    err = times_find(edges, ranges, memo, &times);
     if (err != TIDE_OK)
         return err;
     chosen.values = tide_arena_alloc(arena, times->count * sizeof(*chosen.values));
