@@ -61,7 +61,7 @@ static double value_draw(enum shape shape)
 /* Cuts windows over samples that are a second apart. Sometimes they jump, or are empty. */
 static void windows_draw(void)
 {
-    const uint32_t length = 1 + (uint32_t)fn_random_below(fn_random_below(2) == 0 ? 3000 : 100);
+    const uint32_t length = 1 + (uint32_t)fn_random_below(fn_random_below(2) == 0 ? 3000 : 400);
     const uint32_t stride = 1 + (uint32_t)fn_random_below(fn_random_below(2) == 0 ? 60 : 3);
     const size_t steps = 1 + fn_random_below(FN_STEPS_MAX / 2);
     uint32_t end = (uint32_t)fn_random_below(3000);
@@ -140,8 +140,8 @@ static void compare_floats(enum tide_fn fn, size_t rounds, size_t slid_min)
 static void test_sliding__sums_and_means_have_the_same_bits(void **state)
 {
     (void)state;
-    compare_floats(TIDE_FN_SUM_OVER_TIME, 450, 400);
-    compare_floats(TIDE_FN_AVG_OVER_TIME, 450, 400);
+    compare_floats(TIDE_FN_SUM_OVER_TIME, 450, 280);
+    compare_floats(TIDE_FN_AVG_OVER_TIME, 450, 280);
 }
 
 static void test_sliding__extremes_and_their_times_have_the_same_bits(void **state)

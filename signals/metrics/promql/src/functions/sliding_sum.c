@@ -36,6 +36,8 @@
 /* Within these limits of 2^a, no sum overflows, and q is a normal number. */
 #define MAGNITUDE_MIN 0x1p-900
 #define MAGNITUDE_MAX 0x1p900
+/* Shorter windows are added up faster than their values are split. */
+#define WINDOW_MIN 160u
 /* Independent sums in a loop over values, so that it is vectorized. */
 #define LANES 4u
 /* Windows whose plain sums are computed together. They fill eight registers of AVX2. */
@@ -171,17 +173,22 @@ struct slider {
     struct tide__work work;
 };
 
-/* Chooses the shifts for a series. Returns false if its values are too large or too small. */
+/* Chooses the shifts for a series. Returns false if its values are too large or too small, or its
+ * windows too short. */
 TIDE__TWICE bool scale_init(const struct tide__range_args *args, struct scale *out)
 {
-    /* The factor covers the rounding errors of this sum and of the plain sums. */
-    const double total = 1.001 * magnitude(args->values, args->windows->count);
+    const uint32_t longest = tide__longest_window(args->windows);
+    double total;
     int a, b;
 
+    if (longest < WINDOW_MIN)
+        return false;
+    /* The factor covers the rounding errors of this sum and of the plain sums. */
+    total = 1.001 * magnitude(args->values, args->windows->count);
     if (total > MAGNITUDE_MAX || (total < MAGNITUDE_MIN && total != 0))
         return false;
     (void)frexp(total, &a);
-    (void)frexp((double)tide__longest_window(args->windows) + 8, &b);
+    (void)frexp(longest, &b);
     *out = (struct scale){.high_shift = ldexp(1.5, a - 51 + 52),
                           .low_shift = ldexp(1.5, a + b - 103 + 52),
                           .error = ldexp(1, b + 1 + a + b - 103)};
