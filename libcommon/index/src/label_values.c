@@ -1,17 +1,52 @@
-/* Lists names and values, and computes statistics. */
+/* Lists label names, or the values of one label. Both are called texts here.
+ *
+ * A text is listed as soon as one series is found that has it, is selected by the matchers, and is
+ * wanted by the caller's filter. Such a series is searched in the postings of each value, in
+ * rounds: the first round probes one series of each value, and each further round four times as
+ * many, spread evenly over the postings, until a round takes them all. References rise with the
+ * time at which series were created, so those of a time range lie together. If a share p of the
+ * series of a value is wanted, about 1 / p probes find one, wherever they lie. Only a value without
+ * any has all its series tested, apart from those that the filter skips. A name is searched in the
+ * postings of its values, the newest first.
+ *
+ * If the matchers select few series for each value, it is cheaper to read the labels of those.
+ *
+ * Series are tested in batches, with the lock released. No pointer into postings is kept meanwhile.
+ * Texts that are added during the listing are ignored. */
 #include "series_ref_set_private.h"
 
-#include <roaring/roaring.h>
-#include <stdlib.h>
+#include "tide/base/search.h"
 
-/* Packing is not worth it for fewer bytes of removed series. With their postings and their part
- * of the series table, they take two to three times as much. */
-#define SPARSE_BYTES_MIN ((uint64_t)4 << 10)
-/* An index is sparse if it has more than one removed series for so many others. Then a compaction
- * copies at most this many series for each removal. */
-#define SPARSE_RATIO 4u
-/* Values that are searched together. */
-#define TOGETHER 16u
+#include <roaring/roaring.h>
+
+/* The series of a batch. The first batches of a name are small, since one series may settle it. */
+#define BATCH_SERIES_MIN 8u
+#define BATCH_SERIES_MAX 256u
+#define PROBES_GROWTH 4u
+/* Seeking a selected series in postings takes as long as reading the labels of this many series. */
+#define SEEK_COST 8u
+
+struct listing {
+    const struct tide_index *index;
+    struct tide_index_filter filter;
+    struct tide_query_limits *limits;
+    const struct tide_index_lock *lock;
+    tide_string_sink sink;
+    void *context;
+
+    const struct tide_index_refs *selected; /* NULL: all series. */
+    uint32_t name_id;                       /* TIDE_INDEX_NONE: names are listed. */
+    uint32_t text_count;
+    uint32_t open_count; /* Texts that are not settled. 0 also if the sink wants no more. */
+    uint8_t *settled;    /* A bit for each text: it is listed, known, or has no series. */
+    uint64_t seeks_left; /* At 0, reading the labels of the selected series has become cheaper. */
+    size_t steps;        /* Work since the lock was last released. */
+
+    /* The series that wait for their test, and their ids of the listed label's value. */
+    uint32_t refs[BATCH_SERIES_MAX], value_ids[BATCH_SERIES_MAX];
+    size_t batch_count, batch_max;
+    bool has_unwanted; /* A series has failed its test. */
+};
 
 /* Returns a zeroed bitmap of count bits, or NULL if there is no memory. */
 static uint8_t *bits_new(size_t count)
@@ -34,416 +69,402 @@ static bool bit_has(const uint8_t *bits, uint32_t i)
     return (bits[i / 8] >> (i % 8) & 1) != 0;
 }
 
-static void all_names(const struct tide_index *index, tide_string_sink sink, void *context)
-{
-    for (uint32_t id = 0; id < index->symbols.name_count; id++) {
-        const struct tide__name *name = tide__name_at(&index->symbols, id);
+/* ---- Texts ---- */
 
-        if (name->live_series > 0 && !sink(context, name->text))
-            return;
-    }
+static bool lists_names(const struct listing *l)
+{
+    return l->name_id == TIDE_INDEX_NONE;
 }
 
-/* Lists the names of some series. Few shapes have to be read, because series share them. */
-static enum tide_err names_of(const struct tide_index *index, const struct tide_index_refs *refs,
-                              tide_string_sink sink, void *context)
+static struct tide_slice text_of(const struct listing *l, uint32_t id)
 {
-    uint8_t *shapes = bits_new(index->symbols.shape_count);
-    uint8_t *names = bits_new(index->symbols.name_count);
-    bool go_on = true;
-    enum tide_err err = shapes == NULL || names == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    const struct tide__symbols *symbols = &l->index->symbols;
 
-    for (size_t i = 0; err == TIDE_OK && i < refs->count && go_on; i++) {
-        struct tide__label_list list = tide__label_list(index, refs->refs[i]);
+    return lists_names(l) ? tide__name_at(symbols, id)->text
+                          : tide__value_text(symbols, tide__name_at(symbols, l->name_id), id);
+}
 
-        if (!bit_take(shapes, list.shape))
-            continue;
-        for (uint32_t k = 0; k < list.count && go_on; k++)
-            if (bit_take(names, list.name_ids[k]))
-                go_on = sink(context, tide__name_at(&index->symbols, list.name_ids[k])->text);
+static bool has_series(const struct listing *l, uint32_t id)
+{
+    const struct tide__symbols *symbols = &l->index->symbols;
+
+    return lists_names(l) ? tide__name_at(symbols, id)->live_series > 0
+                          : tide__value_at(tide__name_at(symbols, l->name_id), id)->postings != 0;
+}
+
+static bool is_open(const struct listing *l, uint32_t id)
+{
+    return l->open_count > 0 && id < l->text_count && !bit_has(l->settled, id);
+}
+
+static void settle(struct listing *l, uint32_t id)
+{
+    TIDE_ASSERT(is_open(l, id));
+    (void)bit_take(l->settled, id);
+    l->open_count--;
+}
+
+static void emit(struct listing *l, uint32_t id)
+{
+    if (!is_open(l, id))
+        return;
+    settle(l, id);
+    if (!l->sink(l->context, text_of(l, id)))
+        l->open_count = 0;
+}
+
+static void emit_series(struct listing *l, uint32_t ref, uint32_t value_id)
+{
+    struct tide__label_list list;
+
+    if (!lists_names(l)) {
+        emit(l, value_id);
+        return;
     }
-    tide_mem_free(shapes);
-    tide_mem_free(names);
+    list = tide__label_list(l->index, ref);
+    for (uint32_t k = 0; k < list.count; k++)
+        emit(l, list.name_ids[k]);
+}
+
+/* ---- Batches ---- */
+
+/* Tests the waiting series, and lists the texts of the wanted ones. Writers get the lock meanwhile.
+ */
+static enum tide_err batch_test(struct listing *l)
+{
+    const size_t count = l->batch_count;
+    bool wanted[BATCH_SERIES_MAX];
+    enum tide_err err;
+
+    memset(wanted, true, sizeof(wanted));
+    if (l->lock != NULL)
+        l->lock->release(l->lock->context);
+    err = tide_query_check(l->limits);
+    if (err == TIDE_OK && l->filter.test != NULL && count > 0)
+        err = l->filter.test(l->filter.context, l->refs, count, wanted);
+    if (l->lock != NULL)
+        l->lock->take(l->lock->context);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        if (wanted[i])
+            emit_series(l, l->refs[i], l->value_ids[i]);
+        else
+            l->has_unwanted = true;
+    }
+    if (count == l->batch_max && count < BATCH_SERIES_MAX)
+        l->batch_max *= 2;
+    l->batch_count = 0;
+    l->steps = 0;
     return err;
 }
 
-static void all_values(const struct tide_index *index, const struct tide__name *name,
-                       tide_string_sink sink, void *context)
+static uint32_t skip(const struct listing *l, uint32_t ref)
 {
-    for (uint32_t id = 0; id < name->value_count; id++)
-        if (tide__value_at(name, id)->postings != 0 &&
-            !sink(context, tide__value_text(&index->symbols, name, id)))
-            return;
+    return l->filter.skip == NULL ? ref : l->filter.skip(l->filter.context, ref);
 }
 
-/* Returns whether series have a value, and is_known() (NULL: never) returns false for it. */
-static bool is_unknown(const struct tide_index *index, const struct tide__name *name, uint32_t id,
-                       tide_string_sink is_known, void *context)
+static void batch_add(struct listing *l, uint32_t ref, uint32_t value_id)
 {
-    return tide__value_at(name, id)->postings != 0 &&
-           (is_known == NULL || !is_known(context, tide__value_text(&index->symbols, name, id)));
+    TIDE_ASSERT(l->batch_count < l->batch_max);
+    l->refs[l->batch_count] = ref;
+    l->value_ids[l->batch_count++] = value_id;
 }
 
-static bool has_unknown_name(const struct tide_index *index, tide_string_sink is_known,
-                             void *context)
+/* Counts a step of work. Tests the batch if it is full, or if the lock has been held for long. */
+static enum tide_err step(struct listing *l)
 {
-    for (uint32_t id = 0; id < index->symbols.name_count; id++) {
-        const struct tide__name *name = tide__name_at(&index->symbols, id);
-
-        if (name->live_series > 0 && !is_known(context, name->text))
-            return true;
-    }
-    return false;
+    l->steps++;
+    return l->batch_count == l->batch_max || l->steps >= TIDE__CHECK_EVERY ? batch_test(l)
+                                                                           : TIDE_OK;
 }
 
-bool tide_index_has_unknown(const struct tide_index *index, struct tide_slice name,
-                            tide_string_sink is_known, void *context)
-{
-    const struct tide__name *entry;
-    uint32_t name_id;
+/* ---- Searching in postings ---- */
 
-    if (name.len == 0)
-        return has_unknown_name(index, is_known, context);
-    name_id = tide__name_find(&index->symbols, name);
-    if (name_id == TIDE_INDEX_NONE)
-        return false;
-    entry = tide__name_at(&index->symbols, name_id);
-    for (uint32_t id = 0; id < entry->value_count; id++)
-        if (is_unknown(index, entry, id, is_known, context))
-            return true;
-    return false;
-}
-
-/* A search for the values that selected series have. */
-struct search {
-    const struct tide_index *index;
-    const struct tide_index_refs *refs; /* The selected series; NULL: all. */
-    /* One bit for each reference; NULL if all are selected, or if few references have a series.
-     * Only the first `marked` of refs have theirs: most searches end before they come to the
-     * others. */
-    uint8_t *selected;
-    size_t marked;
-    uint32_t name_id;
-    const struct tide__name *name;
-    uint8_t *seen; /* One bit for each value that was found. */
-    const struct tide_index_filter *wanted;
-    size_t looks; /* How many series may still be looked at. */
-    bool stopped; /* The receiver wants no more. */
-};
-
-static enum tide_err search_init(struct search *s, const struct tide_index *index,
-                                 const struct tide_index_refs *refs, uint32_t name_id,
-                                 const struct tide_index_filter *wanted)
-{
-    const struct tide__name *name = tide__name_at(&index->symbols, name_id);
-    const bool has_bits = refs != NULL && tide__refs_are_dense(index);
-
-    *s = (struct search){.index = index,
-                         .refs = refs,
-                         .selected = has_bits ? bits_new(index->ref_count) : NULL,
-                         .name_id = name_id,
-                         .name = name,
-                         .seen = bits_new(name->value_count),
-                         .wanted = wanted};
-    return (has_bits && s->selected == NULL) || s->seen == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
-static void search_deinit(struct search *s)
-{
-    tide_mem_free(s->selected);
-    tide_mem_free(s->seen);
-}
-
-static void found(struct search *s, uint32_t id, bool is_wanted)
-{
-    const tide_string_sink sink = is_wanted ? s->wanted->give : s->wanted->note;
-
-    if (bit_take(s->seen, id) &&
-        !sink(s->wanted->context, tide__value_text(&s->index->symbols, s->name, id)))
-        s->stopped = true;
-}
-
-/* Goes through the selected series that have a value. */
+/* A position in the postings of a value, and in the selected series. It only moves forward, and is
+ * valid until the lock is released. */
 struct cursor {
     struct tide__postings_view view;
     roaring_uint32_iterator_t it; /* If the view is a bitmap. */
-    uint32_t at;                  /* Number of references that were taken. */
-    uint32_t ref;                 /* The current series, or TIDE_INDEX_NONE. */
+    uint32_t at;                  /* Otherwise. */
+    size_t selected_at;
 };
 
-/* Returns the next series of the value, or TIDE_INDEX_NONE. */
-static uint32_t next_ref(struct cursor *c)
+static void cursor_init(struct cursor *c, const struct tide_index *index, uint32_t postings)
 {
-    if (c->at == c->view.count)
-        return TIDE_INDEX_NONE;
-    if (c->view.bitmap == NULL)
-        return c->view.refs[c->at++];
-    if (c->at++ > 0)
-        roaring_advance_uint32_iterator(&c->it);
-    return c->it.current_value;
-}
-
-static bool is_selected(struct search *s, uint32_t ref)
-{
-    if (s->refs == NULL)
-        return true;
-    if (s->selected == NULL)
-        return s->refs->count > 0 &&
-               bsearch(&ref, s->refs->refs, s->refs->count, sizeof(ref), tide__id_cmp) != NULL;
-    while (s->marked < s->refs->count && s->refs->refs[s->marked] <= ref)
-        (void)bit_take(s->selected, s->refs->refs[s->marked++]);
-    return bit_has(s->selected, ref);
-}
-
-/* Moves to the next selected series. Finds none once too many series were looked at. */
-static void cursor_move(struct search *s, struct cursor *c)
-{
-    do {
-        c->ref = s->looks == 0 ? TIDE_INDEX_NONE : next_ref(c);
-        s->looks -= c->ref != TIDE_INDEX_NONE;
-    } while (c->ref != TIDE_INDEX_NONE && !is_selected(s, c->ref));
-}
-
-/* Moves to the first selected series, and fetches what is_wanted() will read of it. */
-static void cursor_begin(struct search *s, struct cursor *c)
-{
-    c->at = 0;
+    tide__postings_view(&index->postings, postings, &c->view);
     if (c->view.bitmap != NULL)
         roaring_init_iterator(c->view.bitmap, &c->it);
-    cursor_move(s, c);
-    if (c->ref != TIDE_INDEX_NONE && s->wanted->fetch != NULL)
-        s->wanted->fetch(s->wanted->context, c->ref);
+    c->at = 0;
+    c->selected_at = 0;
 }
 
-/* Gives the value if one of its selected series is wanted, and otherwise notes it. */
-static void search_value(struct search *s, uint32_t id, struct cursor *c)
+/* Returns the first series of the value from a reference on, or TIDE_INDEX_NONE. */
+static uint32_t seek_posting(struct cursor *c, uint32_t from)
 {
-    const struct tide_index_filter *wanted = s->wanted;
-    const bool selected = c->ref != TIDE_INDEX_NONE;
-
-    while (c->ref != TIDE_INDEX_NONE && wanted->is_wanted != NULL &&
-           !wanted->is_wanted(wanted->context, c->ref))
-        cursor_move(s, c);
-    if (c->ref != TIDE_INDEX_NONE || (selected && s->looks > 0))
-        found(s, id, c->ref != TIDE_INDEX_NONE);
+    if (c->view.bitmap == NULL) {
+        while (c->at < c->view.count && c->view.refs[c->at] < from)
+            c->at++;
+        return c->at < c->view.count ? c->view.refs[c->at] : TIDE_INDEX_NONE;
+    }
+    if (c->it.has_value && c->it.current_value < from) /* Often the next one is sought. */
+        roaring_advance_uint32_iterator(&c->it);
+    if (c->it.has_value && c->it.current_value < from)
+        roaring_move_uint32_iterator_equalorlarger(&c->it, from);
+    return c->it.has_value ? c->it.current_value : TIDE_INDEX_NONE;
 }
 
-/* Finds the next values that series have and that the caller does not know yet, beginning with
- * *next. Returns how many there are. */
-static uint32_t next_values(struct search *s, uint32_t *next, uint32_t ids[TOGETHER])
+/* Returns the first selected series from a reference on, or TIDE_INDEX_NONE. It takes steps that
+ * double, so the time follows the distance. */
+static uint32_t seek_selected(const struct tide_index_refs *selected, struct cursor *c,
+                              uint32_t from)
 {
-    const struct tide_index_filter *wanted = s->wanted;
-    uint32_t count = 0;
+    size_t low = c->selected_at, high = low;
 
-    for (; *next < s->name->value_count && count < TOGETHER; ++*next)
-        if (is_unknown(s->index, s->name, *next, wanted->is_known, wanted->context))
-            ids[count++] = *next;
-    return count;
+    for (size_t stride = 1; high < selected->count && selected->refs[high] < from; stride *= 2) {
+        low = high + 1;
+        high += stride;
+    }
+    high = high < selected->count ? high : selected->count;
+    TIDE_SEARCH(low, high, middle, selected->refs[middle] < from);
+    c->selected_at = low;
+    return low < selected->count ? selected->refs[low] : TIDE_INDEX_NONE;
 }
 
-/* Looks for a series of each value. Usually one of the first is selected, so this takes much less
- * time than reading the labels of all selected series. Most of that time is waiting for memory, so
- * the first series of several values are fetched together. Returns false after scanned_max series:
- * values are then missing. */
-static bool search_postings(struct search *s, size_t scanned_max)
+/* Returns the first selected series of the value from a reference on that the filter does not skip.
+ * Returns TIDE_INDEX_NONE if there is none, or if no seeks are left. */
+static uint32_t seek(struct listing *l, struct cursor *c, uint32_t from)
 {
-    struct cursor cursors[TOGETHER];
-    uint32_t ids[TOGETHER];
-    uint32_t next = 0, here;
+    for (; l->seeks_left > 0; l->seeks_left--) {
+        const uint32_t ref = seek_posting(c, from);
 
-    s->looks = scanned_max;
-    while (s->looks > 0 && !s->stopped && (here = next_values(s, &next, ids)) > 0) {
-        for (uint32_t i = 0; i < here; i++) {
-            struct tide__postings_view *view = &cursors[i].view;
+        if (ref == TIDE_INDEX_NONE)
+            return ref;
+        from = skip(l, ref);
+        if (l->selected != NULL)
+            from = seek_selected(l->selected, c, from);
+        if (from == ref || from == TIDE_INDEX_NONE)
+            return from;
+    }
+    return TIDE_INDEX_NONE;
+}
 
-            tide__postings_view(&s->index->postings, tide__value_at(s->name, ids[i])->postings,
-                                view);
-            __builtin_prefetch(view->bitmap != NULL ? (const void *)view->bitmap : view->refs);
+/* Returns the distance between the references of so many probes, or 1 if all series are taken. */
+static uint64_t stride_of(const struct tide__postings_view *view, uint64_t probes)
+{
+    uint32_t span;
+
+    if (view->count <= 2 * probes)
+        return 1;
+    span = view->bitmap == NULL
+               ? view->refs[view->count - 1] - view->refs[0]
+               : roaring_bitmap_maximum(view->bitmap) - roaring_bitmap_minimum(view->bitmap);
+    return span / probes + 1;
+}
+
+/* Returns whether it is still worth searching in the postings of a value. */
+static bool is_sought(const struct listing *l, uint32_t name_id, uint32_t value_id)
+{
+    return l->seeks_left > 0 && is_open(l, lists_names(l) ? name_id : value_id);
+}
+
+/* Adds about `probes` series of a value to batches. Sets *is_exhausted if it has no others. */
+static enum tide_err probe_value(struct listing *l, uint32_t name_id, uint32_t value_id,
+                                 uint64_t probes, bool *is_exhausted)
+{
+    const struct tide__name *name = tide__name_at(&l->index->symbols, name_id);
+    uint64_t from = 0, stride = 0;
+    uint32_t ref = 0;
+    enum tide_err err = TIDE_OK;
+
+    /* A pass ends with the postings or with a full batch, whose test releases the lock. */
+    while (err == TIDE_OK && ref != TIDE_INDEX_NONE && is_sought(l, name_id, value_id)) {
+        struct cursor c;
+
+        cursor_init(&c, l->index, tide__value_at(name, value_id)->postings);
+        stride = stride == 0 ? stride_of(&c.view, probes) : stride;
+        while (l->batch_count < l->batch_max) {
+            ref = from < TIDE_INDEX_NONE ? seek(l, &c, (uint32_t)from) : TIDE_INDEX_NONE;
+            if (ref == TIDE_INDEX_NONE)
+                break;
+            batch_add(l, ref, value_id);
+            from = ref + stride;
         }
-        for (uint32_t i = 0; i < here; i++)
-            cursor_begin(s, &cursors[i]);
-        for (uint32_t i = 0; i < here && !s->stopped; i++)
-            search_value(s, ids[i], &cursors[i]);
+        l->seeks_left -= l->seeks_left > 0;
+        err = step(l);
     }
-    return s->looks > 0 || s->stopped;
-}
-
-static void search_series(struct search *s)
-{
-    for (size_t i = 0; i < s->refs->count && !s->stopped; i++) {
-        uint32_t id = tide_index_value_id(s->index, s->refs->refs[i], s->name_id);
-
-        if (id != TIDE_INDEX_NONE)
-            found(s, id, true);
-    }
-}
-
-static enum tide_err values_of(const struct tide_index *index, const struct tide_index_refs *refs,
-                               uint32_t name_id, tide_string_sink sink, void *context)
-{
-    const struct tide_index_filter all = {.give = sink, .context = context};
-    struct search search;
-    enum tide_err err = search_init(&search, index, refs, name_id, &all);
-
-    if (err == TIDE_OK && !search_postings(&search, refs->count))
-        search_series(&search);
-    search_deinit(&search);
+    *is_exhausted = stride == 1 || from == 0;
     return err;
 }
 
-enum tide_err tide_index_list_filtered(const struct tide_index *index,
-                                       const struct tide_index_refs *refs, struct tide_slice name,
-                                       const struct tide_index_filter *wanted, size_t scanned_max,
-                                       bool *complete)
+/* Searches in the postings of a label, until its values or its name are listed or exhausted. */
+static enum tide_err probe_label(struct listing *l, uint32_t name_id)
 {
-    const uint32_t name_id = tide__name_find(&index->symbols, name);
-    struct search search;
-    enum tide_err err;
+    const uint32_t value_count =
+        lists_names(l) ? tide__name_at(&l->index->symbols, name_id)->value_count : l->text_count;
+    uint8_t *exhausted = bits_new(value_count);
+    enum tide_err err = exhausted == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    bool has_more = true;
 
-    *complete = true;
-    if (name_id == TIDE_INDEX_NONE)
-        return TIDE_OK;
-    err = search_init(&search, index, refs, name_id, wanted);
-    if (err == TIDE_OK)
-        *complete = search_postings(&search, scanned_max);
-    search_deinit(&search);
+    l->batch_max = BATCH_SERIES_MIN;
+    for (uint64_t probes = 1; err == TIDE_OK && has_more; probes *= PROBES_GROWTH) {
+        has_more = false;
+        for (uint32_t id = value_count; err == TIDE_OK && id-- > 0;) {
+            bool is_exhausted = false;
+
+            if (lists_names(l) && !is_open(l, name_id))
+                break;
+            if (bit_has(exhausted, id) || !is_sought(l, name_id, id))
+                continue;
+            err = probe_value(l, name_id, id, probes, &is_exhausted);
+            if (is_exhausted)
+                (void)bit_take(exhausted, id);
+            else
+                has_more = true;
+        }
+        if (err == TIDE_OK && l->batch_count > 0)
+            err = batch_test(l);
+    }
+    tide_mem_free(exhausted);
+    return err;
+}
+
+static enum tide_err search_postings(struct listing *l)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (!lists_names(l))
+        return probe_label(l, l->name_id);
+    for (uint32_t id = 0; err == TIDE_OK && id < l->text_count && l->seeks_left > 0; id++)
+        if (is_open(l, id))
+            err = probe_label(l, id);
+    return err;
+}
+
+/* ---- Reading the labels of the selected series ---- */
+
+static bool has_open_name(const struct listing *l, struct tide__label_list list)
+{
+    for (uint32_t k = 0; k < list.count; k++)
+        if (is_open(l, list.name_ids[k]))
+            return true;
+    return false;
+}
+
+/* Adds a series to the batch if it has an open text. If `tried` is not NULL, it has a bit for each
+ * value, or for each shape if names are listed, and only the first series of each is added. */
+static void consider(struct listing *l, uint32_t ref, uint8_t *tried)
+{
+    if (lists_names(l)) {
+        const struct tide__label_list list = tide__label_list(l->index, ref);
+
+        if ((tried == NULL || bit_take(tried, list.shape)) && has_open_name(l, list))
+            batch_add(l, ref, TIDE_INDEX_NONE);
+    } else {
+        const uint32_t id = tide_index_value_id(l->index, ref, l->name_id);
+
+        if (is_open(l, id) && (tried == NULL || bit_take(tried, id)))
+            batch_add(l, ref, id);
+    }
+}
+
+static enum tide_err sweep(struct listing *l, uint8_t *tried)
+{
+    uint32_t from = 0; /* The filter has skipped the series before this one. */
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < l->selected->count && l->open_count > 0; i++) {
+        const uint32_t ref = l->selected->refs[i];
+
+        if (ref < from)
+            continue;
+        from = skip(l, ref);
+        if (from == ref)
+            consider(l, ref, tried);
+        err = step(l);
+    }
+    return err == TIDE_OK ? batch_test(l) : err;
+}
+
+/* The first series of a text is usually wanted. Its others are tested only if it is not. */
+static enum tide_err search_series(struct listing *l)
+{
+    uint8_t *tried = bits_new(lists_names(l) ? l->index->symbols.shape_count : l->text_count);
+    enum tide_err err = tried == NULL ? TIDE_ERR_NO_MEMORY : sweep(l, tried);
+
+    tide_mem_free(tried);
+    return err == TIDE_OK && l->has_unwanted ? sweep(l, NULL) : err;
+}
+
+/* ---- The listing ---- */
+
+/* Settles the texts that need no search: all of them if every series counts. */
+static enum tide_err settle_at_once(struct listing *l, bool takes_all)
+{
+    const tide_string_sink is_known = l->filter.is_known;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t id = 0; err == TIDE_OK && id < l->text_count && l->open_count > 0; id++) {
+        if (!has_series(l, id) || (is_known != NULL && is_known(l->filter.context, text_of(l, id))))
+            settle(l, id);
+        else if (takes_all)
+            emit(l, id);
+        err = step(l);
+    }
+    return err;
+}
+
+static enum tide_err search_selected(struct listing *l, const struct tide_matcher *matchers,
+                                     size_t count)
+{
+    struct tide_index_refs refs;
+    enum tide_err err = tide_index_select(l->index, matchers, count, l->limits, l->lock, &refs);
+
+    if (err != TIDE_OK)
+        return err;
+    l->selected = &refs;
+    l->seeks_left = refs.count / SEEK_COST;
+    if (l->seeks_left < l->open_count) /* Each text takes at least one. */
+        l->seeks_left = 0;
+    if (l->seeks_left > 0)
+        err = search_postings(l);
+    if (err == TIDE_OK && l->seeks_left == 0)
+        err = search_series(l);
+    l->selected = NULL;
+    tide_index_refs_deinit(&refs);
     return err;
 }
 
 enum tide_err tide_index_list(const struct tide_index *index, struct tide_slice name,
                               const struct tide_matcher *matchers, size_t count,
+                              const struct tide_index_filter *filter,
                               struct tide_query_limits *limits, const struct tide_index_lock *lock,
                               tide_string_sink sink, void *context)
 {
-    const uint32_t name_id =
-        name.len == 0 ? TIDE_INDEX_NONE : tide__name_find(&index->symbols, name);
-    struct tide_index_refs refs;
+    struct listing l = {.index = index,
+                        .limits = limits,
+                        .lock = lock,
+                        .sink = sink,
+                        .context = context,
+                        .name_id = TIDE_INDEX_NONE,
+                        .text_count = index->symbols.name_count,
+                        .seeks_left = UINT64_MAX,
+                        .batch_max = BATCH_SERIES_MIN};
     enum tide_err err;
 
-    if (name.len > 0 && name_id == TIDE_INDEX_NONE)
-        return TIDE_OK;
-    if (count == 0) {
-        if (name.len == 0)
-            all_names(index, sink, context);
-        else
-            all_values(index, tide__name_at(&index->symbols, name_id), sink, context);
-        return TIDE_OK;
+    if (filter != NULL)
+        l.filter = *filter;
+    if (name.len > 0) {
+        l.name_id = tide__name_find(&index->symbols, name);
+        if (l.name_id == TIDE_INDEX_NONE)
+            return TIDE_OK;
+        l.text_count = tide__name_at(&index->symbols, l.name_id)->value_count;
     }
-    err = tide_index_select(index, matchers, count, limits, lock, &refs);
-    if (err != TIDE_OK)
-        return err;
-    err = name.len == 0 ? names_of(index, &refs, sink, context)
-                        : values_of(index, &refs, name_id, sink, context);
-    tide_index_refs_deinit(&refs);
+    l.open_count = l.text_count;
+    l.settled = bits_new(l.text_count);
+    if (l.settled == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = settle_at_once(&l, count == 0 && l.filter.test == NULL);
+    if (err == TIDE_OK && l.open_count > 0)
+        err = count == 0 ? search_postings(&l) : search_selected(&l, matchers, count);
+    tide_mem_free(l.settled);
     return err;
-}
-
-/* Lists the pairs of one name. Returns false if sink wants no more. */
-static bool pairs_of(const struct tide_index *index, const struct tide__name *name,
-                     tide_index_pair_sink sink, void *context)
-{
-    for (uint32_t id = 0; id < name->value_count; id++) {
-        const struct tide__value *value = tide__value_at(name, id);
-        uint32_t series = tide__postings_count(&index->postings, value->postings);
-
-        if (series > 0 &&
-            !sink(context, name->text, tide__text_at(&index->symbols, value->text), series))
-            return false;
-    }
-    return true;
-}
-
-/* Returns the handle of the postings of a label pair, which is 0 if no series has the pair. */
-static uint32_t pair_postings(const struct tide_index *index, struct tide_slice name,
-                              struct tide_slice value)
-{
-    const uint32_t name_id = tide__name_find(&index->symbols, name);
-    const struct tide__name *entry;
-    uint32_t id;
-
-    if (name_id == TIDE_INDEX_NONE)
-        return 0;
-    entry = tide__name_at(&index->symbols, name_id);
-    id = tide__value_find(&index->symbols, entry, value);
-    return id == TIDE_INDEX_NONE ? 0 : tide__value_at(entry, id)->postings;
-}
-
-uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice name,
-                               struct tide_slice value)
-{
-    return tide__postings_count(&index->postings, pair_postings(index, name, value));
-}
-
-uint32_t tide_index_pair_newest(const struct tide_index *index, struct tide_label pair)
-{
-    struct tide__postings_view view;
-
-    tide__postings_view(&index->postings, pair_postings(index, pair.name, pair.value), &view);
-    if (view.count == 0)
-        return TIDE_INDEX_NONE;
-    return view.bitmap != NULL ? roaring_bitmap_maximum(view.bitmap) : view.refs[view.count - 1];
-}
-
-void tide_index_each_pair(const struct tide_index *index, struct tide_slice name,
-                          tide_index_pair_sink sink, void *context)
-{
-    uint32_t only = name.len == 0 ? TIDE_INDEX_NONE : tide__name_find(&index->symbols, name);
-
-    if (only != TIDE_INDEX_NONE)
-        (void)pairs_of(index, tide__name_at(&index->symbols, only), sink, context);
-    for (uint32_t id = 0; name.len == 0 && id < index->symbols.name_count; id++)
-        if (!pairs_of(index, tide__name_at(&index->symbols, id), sink, context))
-            return;
-}
-
-static uint64_t label_bytes(const struct tide_index *index)
-{
-    return index->restored.bytes +
-           tide__vec_bytes(&index->added, index->ref_count - index->first_added, TIDE__SERIES_SHIFT,
-                           sizeof(struct tide__series)) +
-           tide__vec_bytes(&index->labels, index->labels_used, TIDE__LABELS_SHIFT, 1);
-}
-
-static uint64_t symbol_bytes(const struct tide_index *index)
-{
-    return sizeof(*index) + tide__symbols_bytes(&index->symbols);
-}
-
-uint64_t tide_index_bytes(const struct tide_index *index)
-{
-    return label_bytes(index) + tide__table_bytes(&index->series_table) + symbol_bytes(index);
-}
-
-static uint64_t dead_bytes(const struct tide_index *index)
-{
-    return index->dead_bytes + index->symbols.dead_bytes;
-}
-
-bool tide_index_is_sparse(const struct tide_index *index)
-{
-    return index->removed_count > index->series_count / SPARSE_RATIO &&
-           dead_bytes(index) >= SPARSE_BYTES_MIN;
-}
-
-bool tide_index_is_compact(const struct tide_index *index)
-{
-    return index->removed_count == 0 && dead_bytes(index) == 0;
-}
-
-void tide_index_stats(const struct tide_index *index, struct tide_index_stats *out)
-{
-    struct tide_index_stats stats = {.series = index->series_count};
-
-    for (uint32_t id = 0; id < index->symbols.name_count; id++) {
-        const struct tide__name *name = tide__name_at(&index->symbols, id);
-
-        stats.names += name->live_series > 0;
-        stats.values += name->live_values;
-    }
-    stats.bytes_labels = label_bytes(index);
-    stats.bytes_table = tide__table_bytes(&index->series_table);
-    stats.bytes_symbols = symbol_bytes(index);
-    stats.bytes_postings = tide__postings_bytes(&index->postings);
-    stats.bytes_dead = dead_bytes(index);
-    *out = stats;
 }

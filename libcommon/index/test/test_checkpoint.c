@@ -182,12 +182,9 @@ static void test_compact__of_scattered_series_is_small_and_complete(void **state
     const struct tide_matcher low = support_matcher(arena, "b", TIDE_MATCH_EQ, "0");
     const struct tide_matcher any = support_matcher(arena, "a", TIDE_MATCH_RE, "x.*");
     size_t values = 0;
-    const struct tide_index_filter filter = {
-        .give = count_value, .note = count_value, .context = &values};
     struct tide_index *index, *compact;
     struct tide_index_stats stats;
     struct tide_index_refs refs;
-    bool complete = false;
 
     (void)state;
     assert_int_equal(tide_index_new(&index), TIDE_OK);
@@ -208,13 +205,10 @@ static void test_compact__of_scattered_series_is_small_and_complete(void **state
     for (uint32_t i = 0; i < kept; i++)
         assert_int_equal(refs.refs[i], i * step);
     tide_index_refs_deinit(&refs);
-    assert_int_equal(tide_index_select(compact, &low, 1, NULL, NULL, &refs), TIDE_OK);
     assert_int_equal(
-        tide_index_list_filtered(compact, &refs, TIDE_SLICE("b"), &filter, SIZE_MAX, &complete),
+        tide_index_list(compact, TIDE_SLICE("b"), &low, 1, NULL, NULL, NULL, count_value, &values),
         TIDE_OK);
-    assert_true(complete);
     assert_int_equal(values, 1);
-    tide_index_refs_deinit(&refs);
     assert_int_equal(tide_index_label(compact, 1, TIDE_SLICE("c")).len, 0);
     assert_int_equal(support_add(compact, arena, "c=1"), kept * step);
     assert_int_equal(tide_index_label(compact, kept * step, TIDE_SLICE("c")).len, 1);

@@ -271,11 +271,11 @@ static void test_index__listings_stop_when_the_sink_has_enough(void **state)
         support_add(f->index, f->arena, tide_arena_printf(f->arena, "a=%u,b=1", i));
     for (size_t count = 0; count < 2; count++) {
         assert_int_equal(tide_index_list(f->index, (struct tide_slice){NULL, 0}, &m, count, NULL,
-                                         NULL, sink_stops, &calls),
+                                         NULL, NULL, sink_stops, &calls),
                          TIDE_OK);
-        assert_int_equal(
-            tide_index_list(f->index, TIDE_SLICE("a"), &m, count, NULL, NULL, sink_stops, &calls),
-            TIDE_OK);
+        assert_int_equal(tide_index_list(f->index, TIDE_SLICE("a"), &m, count, NULL, NULL, NULL,
+                                         sink_stops, &calls),
+                         TIDE_OK);
     }
     assert_int_equal(calls, 4);
 }

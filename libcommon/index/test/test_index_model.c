@@ -300,34 +300,46 @@ static bool is_known(void *context, struct tide_slice text)
     return text.len % 2 == 0;
 }
 
-static size_t leave_unknown(struct listing *listing)
+/* Wants one series in *context. */
+static enum tide_err is_multiple(void *context, const uint32_t *refs, size_t count, bool *wanted)
 {
-    size_t kept = 0;
-
-    for (size_t i = 0; i < listing->count; i++)
-        if (!is_known(NULL, listing->items[i]))
-            listing->items[kept++] = listing->items[i];
-    return listing->count = kept;
+    for (size_t i = 0; i < count; i++)
+        wanted[i] = refs[i] % *(const uint32_t *)context == 0;
+    return TIDE_OK;
 }
 
-/* want has the values of the selected series. */
-static void check_unknown(struct model *m, struct tide_slice name,
-                          const struct tide_matcher *matcher, size_t count, struct listing *want)
+static uint32_t next_multiple(void *context, uint32_t ref)
 {
-    struct listing got = {.count = 0};
-    const struct tide_index_filter wanted = {
-        .is_known = is_known, .give = listing_add, .context = &got};
-    struct tide_index_refs refs;
-    bool complete;
+    const uint32_t one_in = *(const uint32_t *)context;
 
-    if (leave_unknown(want) > 0 || count == 0)
-        assert_int_equal(tide_index_has_unknown(m->index, name, is_known, NULL), want->count > 0);
-    assert_int_equal(tide_index_select(m->index, matcher, count, NULL, NULL, &refs), TIDE_OK);
-    assert_int_equal(tide_index_list_filtered(m->index, &refs, name, &wanted, SIZE_MAX, &complete),
-                     TIDE_OK);
-    assert_true(complete);
-    tide_index_refs_deinit(&refs);
-    check_same_listing(&got, want);
+    return (ref + one_in - 1) / one_in * one_in;
+}
+
+static void check_listing(struct model *m, struct tide_slice name,
+                          const struct tide_matcher *matcher, size_t count,
+                          const struct tide_index_filter *filter)
+{
+    struct listing got = {.count = 0}, want = {.count = 0};
+
+    for (uint32_t ref = 0; ref < m->count; ref++) {
+        struct tide_labels labels = m->sets[ref];
+
+        if (!m->there[ref] || !tide_matchers_match(matcher, count, labels) ||
+            (filter != NULL && ref % *(const uint32_t *)filter->context != 0))
+            continue;
+        for (size_t i = 0; i < labels.count; i++) {
+            const struct tide_label pair = labels.pairs[i];
+            const struct tide_slice text = name.len == 0 ? pair.name : pair.value;
+
+            if ((name.len == 0 || tide_slice_eq(pair.name, name)) &&
+                (filter == NULL || !is_known(NULL, text)))
+                listing_add(&want, text);
+        }
+    }
+    assert_int_equal(
+        tide_index_list(m->index, name, matcher, count, filter, NULL, NULL, listing_add, &got),
+        TIDE_OK);
+    check_same_listing(&got, &want);
 }
 
 static void check_listings(struct model *m)
@@ -335,31 +347,14 @@ static void check_listings(struct model *m)
     struct tide_matcher matcher = random_matcher(m);
     size_t count = support_below(&m->seed, 2);
     struct tide_slice name = tide_slice_str(names[support_below(&m->seed, NAMES)]);
-    struct listing got = {.count = 0}, want = {.count = 0};
-    struct listing got_values = {.count = 0}, want_values = {.count = 0};
-    struct listing want_unknown = {.count = 0};
+    uint32_t one_in = 1 + (m->count + (uint32_t)matcher.value.len) % 97;
+    const struct tide_index_filter filter = {is_known, one_in % 2 == 0 ? next_multiple : NULL,
+                                             is_multiple, &one_in};
 
-    for (uint32_t ref = 0; ref < m->count; ref++) {
-        struct tide_labels labels = m->sets[ref];
-
-        if (!m->there[ref] || !tide_matchers_match(&matcher, count, labels))
-            continue;
-        for (size_t i = 0; i < labels.count; i++)
-            listing_add(&want, labels.pairs[i].name);
-        if (tide_labels_get(labels, name).len > 0) {
-            listing_add(&want_values, tide_labels_get(labels, name));
-            listing_add(&want_unknown, tide_labels_get(labels, name));
-        }
-    }
-    assert_int_equal(tide_index_list(m->index, (struct tide_slice){NULL, 0}, &matcher, count, NULL,
-                                     NULL, listing_add, &got),
-                     TIDE_OK);
-    assert_int_equal(
-        tide_index_list(m->index, name, &matcher, count, NULL, NULL, listing_add, &got_values),
-        TIDE_OK);
-    check_same_listing(&got, &want);
-    check_same_listing(&got_values, &want_values);
-    check_unknown(m, name, &matcher, count, &want_unknown);
+    check_listing(m, (struct tide_slice){NULL, 0}, &matcher, count, NULL);
+    check_listing(m, (struct tide_slice){NULL, 0}, &matcher, count, &filter);
+    check_listing(m, name, &matcher, count, NULL);
+    check_listing(m, name, &matcher, count, &filter);
     tide_matcher_release(&matcher);
 }
 

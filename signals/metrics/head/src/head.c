@@ -121,6 +121,7 @@ void tide_head_free(struct tide_head *head)
     tide_segments_deinit(&head->segments);
     tide_pages_deinit(&head->clocks);
     tide_sparse_deinit(&head->records);
+    tide_sparse_deinit(&head->zones);
     tide_mem_free(head->truncation);
     tide_changes_deinit(&head->changes);
     tide_index_unref(atomic_load(&head->index));
@@ -255,6 +256,17 @@ enum tide_err tide__head_record_add(struct tide_head *head, uint32_t ref)
     return TIDE_OK;
 }
 
+/* Forgets the zone of a removed series, if that was its last. */
+static void zone_release(struct tide_head *head, uint32_t ref)
+{
+    const uint32_t number = ref / TIDE__ZONE_REFS;
+    uint32_t next = number * TIDE__ZONE_REFS;
+
+    if (tide__zone_of(&head->zones, ref) != NULL &&
+        (tide__record_next(&head->records, &next) == NULL || next / TIDE__ZONE_REFS != number))
+        tide_sparse_remove(&head->zones, number, sizeof(struct tide__zone));
+}
+
 void tide__head_record_remove(struct tide_head *head, uint32_t ref)
 {
     const struct tide__record *r = tide__record(&head->records, ref);
@@ -266,6 +278,7 @@ void tide__head_record_remove(struct tide_head *head, uint32_t ref)
     if (r->open.owner & TIDE__STARTS)
         tide__starts_remove(&head->starts, ref);
     tide_sparse_remove(&head->records, ref, sizeof(*r));
+    zone_release(head, ref);
 }
 
 enum tide_err tide__clock_take(struct tide_head *head, uint32_t *id)
@@ -371,6 +384,8 @@ enum tide_err tide_head_series(struct tide_head *head, struct tide_hash128 ident
         tide__index_changed(head);
     if (err == TIDE_OK && created)
         err = tide__head_record_add(head, *ref);
+    if (err == TIDE_OK && created)
+        err = tide__zone_begin(&head->zones, *ref);
     tide__head_unlock(head);
     return err;
 }

@@ -11,6 +11,7 @@
 #include "start_timestamps_private.h"
 #include "timestamp_columns_private.h"
 #include "write_queue_private.h"
+#include "zone_map_private.h"
 
 #include "tide/base/memory_budget.h"
 #include "tide/base/sparse_array.h"
@@ -104,6 +105,7 @@ struct tide_head {
     _Atomic(struct tide_index *) index;
     struct tide__hibernation hibernation;
     struct tide_sparse_array records; /* struct tide__record, indexed by reference. */
+    struct tide_sparse_array zones;   /* struct tide__zone. */
     struct tide_segments segments;
     struct tide_pages clocks; /* struct tide__clock. */
     uint32_t clock_free;      /* Id of the first free clock, plus 1, or 0. */

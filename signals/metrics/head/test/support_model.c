@@ -720,6 +720,30 @@ static void check_order(const struct tide_select *select, struct tide_series_set
         assert_true(set->ops->order_key(set, i - 1) <= set->ops->order_key(set, i));
 }
 
+static bool has_sample(const struct model_series *s, int64_t mint_ms, int64_t maxt_ms)
+{
+    const size_t f = position(s, mint_ms), h = histogram_position(s, mint_ms);
+
+    return (f < s->count && s->samples[f].ts_ms <= maxt_ms) ||
+           (h < s->histogram_count && s->histograms[h].ts_ms <= maxt_ms);
+}
+
+/* Selects the series with a sample in a range. */
+static void compare_present(struct model *m, int64_t mint_ms, int64_t maxt_ms)
+{
+    const struct tide_select select = {.mint_ms = mint_ms, .maxt_ms = maxt_ms, .present = true};
+    struct tide_series_set *set = NULL;
+    size_t count = 0;
+
+    assert_int_equal(tide_head_select(m->head, &select, NULL, &set), TIDE_OK);
+    for (size_t i = 0; i < set->count; i++)
+        assert_true(has_sample(find_series(m, set, i), mint_ms, maxt_ms));
+    for (size_t i = 0; i < m->count; i++)
+        count += has_sample(&m->series[i], mint_ms, maxt_ms);
+    assert_int_equal(set->count, count);
+    set->ops->free(set);
+}
+
 void model_compare(struct model *m)
 {
     int64_t span_ms = below(m, 2) ? 300000 : 12 * m->options.partition_ms;
@@ -734,6 +758,9 @@ void model_compare(struct model *m)
     struct tide_read_size most = {0};
     size_t first;
 
+    /* The short ranges fall between the samples of a chunk. */
+    for (int64_t length_ms = maxt_ms - mint_ms; length_ms > 0; length_ms /= 16)
+        compare_present(m, mint_ms, mint_ms + length_ms);
     if (below(m, 4) == 0) {
         select.mint_ms = mint_ms = INT64_MIN;
         select.maxt_ms = maxt_ms = INT64_MAX;

@@ -9,7 +9,7 @@
 
 #define START_MS INT64_C(1700006400000)
 #define MINUTE_MS 60000
-/* More than are looked at to find one for each value at once. */
+/* So many values that the index releases the lock while it lists them. */
 #define SERIES 17000u
 #define GROUPS 40u
 
@@ -140,10 +140,87 @@ static void test_label_values__are_those_of_series_with_samples_in_the_range(voi
     tide_head_free(head);
 }
 
+/* ---- The zone map ---- */
+
+/* Adds a pod whose series fill one zone, and have a sample in the minute of its number. */
+static void add_pod(struct tide_head *head, unsigned pod)
+{
+    for (unsigned i = 0; i < TIDE__ZONE_REFS; i++) {
+        char name[16], number[16];
+        struct tide_label pairs[] = {{TIDE_SLICE("__name__"), {(const uint8_t *)name, 0}},
+                                     {TIDE_SLICE("pod"), {(const uint8_t *)number, 0}}};
+        const struct tide_labels labels = {pairs, 2};
+        const int64_t ts_ms = START_MS + (int64_t)pod * MINUTE_MS;
+        const uint64_t bits = tide_value_bits(1);
+        struct tide_head_rejects rejects = {0};
+        uint32_t ref = 0;
+
+        pairs[0].value.len = (size_t)snprintf(name, sizeof(name), "m%u", i);
+        pairs[1].value.len = (size_t)snprintf(number, sizeof(number), "%u", pod);
+        assert_int_equal(
+            tide_head_series(head, tide_labels_identity(TIDE_SLICE("t"), labels, 0), labels, &ref),
+            TIDE_OK);
+        assert_int_equal(tide_head_append(head, &ref, &ts_ms, &bits, NULL, 1, NULL, &rejects),
+                         TIDE_OK);
+    }
+}
+
+static size_t count_pods(struct tide_head *head, int64_t ts_ms)
+{
+    const struct tide_select select = {.mint_ms = ts_ms, .maxt_ms = ts_ms, .present = true};
+
+    return count_values(head, &select, TIDE_SLICE("pod"), NULL);
+}
+
+static void test_zone_map__follows_each_way_of_storing_a_sample(void **state)
+{
+    const int64_t ts_ms = START_MS + (int64_t)5 * MINUTE_MS;
+    const uint32_t ended = TIDE__ZONE_REFS + 7, later = 8 * TIDE__ZONE_REFS + 7;
+    const uint32_t with_histogram = 2 * TIDE__ZONE_REFS, replaced = 3 * TIDE__ZONE_REFS;
+    const uint64_t bits = tide_value_bits(1);
+    const double value = 1;
+    const struct tide_series_samples sample = {.times_ms = &ts_ms, .values = &value, .count = 1};
+    struct tide_head_rejects rejects = {0};
+    struct tide_buf encoded = {0};
+    struct tide_slice histogram;
+    struct tide_head *head = NULL;
+
+    (void)state;
+    assert_int_equal(tide_head_new(&tide_head_options_default, &head), TIDE_OK);
+    for (unsigned pod = 0; pod < 10; pod++)
+        add_pod(head, pod);
+    for (uint32_t pod = 1; pod < 10; pod++)
+        assert_int_equal(tide__zone_excludes(&head->zones, pod * TIDE__ZONE_REFS, ts_ms, ts_ms),
+                         pod != 5);
+    assert_int_equal(count_pods(head, ts_ms), 1);
+
+    assert_int_equal(tide_head_append(head, &ended, &ts_ms, &bits, NULL, 1, NULL, &rejects),
+                     TIDE_OK);
+    assert_int_equal(count_pods(head, ts_ms), 2);
+    assert_int_equal(tide_head_append(head, &later, &ts_ms, &bits, NULL, 1, NULL, &rejects),
+                     TIDE_OK);
+    assert_int_equal(count_pods(head, ts_ms), 3);
+    tide_histogram_encode(&(struct tide_histogram){.count = 0}, &encoded);
+    histogram = tide_buf_view(&encoded);
+    assert_int_equal(tide_head_append_histograms(head, &with_histogram, &ts_ms, &histogram, NULL, 1,
+                                                 0, NULL, &rejects),
+                     TIDE_OK);
+    assert_int_equal(count_pods(head, ts_ms), 4);
+    assert_int_equal(tide_head_replace(head, replaced, &sample, ts_ms, ts_ms), TIDE_OK);
+    assert_int_equal(count_pods(head, ts_ms), 5);
+
+    assert_int_equal(tide_head_truncate(head, INT64_MAX), TIDE_OK);
+    for (uint32_t pod = 0; pod < 10; pod++)
+        assert_null(tide__zone_of(&head->zones, pod * TIDE__ZONE_REFS));
+    tide_buf_deinit(&encoded);
+    tide_head_free(head);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_label_values__are_those_of_series_with_samples_in_the_range),
+        cmocka_unit_test(test_zone_map__follows_each_way_of_storing_a_sample),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -197,6 +197,17 @@ size_t tide__block_query_deleted(const struct tide__block_query *a, size_t i,
     return count;
 }
 
+size_t tide__block_query_touched(const struct tide__block_query *a, size_t i,
+                                 const struct tide_tombstone **out)
+{
+    size_t count = 0;
+
+    for (size_t k = 0; k < a->list.tombstone_count; k++)
+        if (deletion_of(a, &a->list.blocks[i], &a->list.tombstones[k]) != DELETES_NONE)
+            out[count++] = &a->list.tombstones[k];
+    return count;
+}
+
 bool tide__block_query_present(const struct tide__block_query *a, size_t i)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];

@@ -1,8 +1,9 @@
 /* Lists names and values of labels: first those of recent series, then those that blocks add. They
- * come from the tables of the blocks. Series are only selected where a tombstone may delete a text
- * that no other block has. */
+ * come from the tables of the blocks. Series are only selected for a text that no series has but
+ * those that a tombstone matches. */
 #include "storage_private.h"
 
+#include "tide/base/mem.h"
 #include "tide/model/label_collector.h"
 #include "tide/model/presence.h"
 #include "tide/source/merge.h"
@@ -99,6 +100,23 @@ static enum tide_err names_emit(struct candidates *c, size_t i, struct tide_sele
     return err;
 }
 
+/* Gives the texts of the series of a block that no tombstone matches. */
+static enum tide_err untouched_emit(struct labels *l, size_t i, const struct tide_select *select)
+{
+    const struct tide__block_query *a = &l->query;
+    const struct tide_tombstone **touched =
+        tide_mem_array(a->list.tombstone_count, sizeof(const struct tide_tombstone *));
+    enum tide_err err;
+
+    if (touched == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_block_list_without(a->blocks[i], select, touched,
+                                  tide__block_query_touched(a, i, touched), l->request->name,
+                                  a->limits, emit, l);
+    tide_mem_free(touched);
+    return err;
+}
+
 /* Gives the texts of a block that some series has in spite of the tombstones. */
 static enum tide_err visible_emit(struct labels *l, size_t i, const struct tide_select *listed)
 {
@@ -138,14 +156,17 @@ static enum tide_err block_list(void *context, size_t i)
     struct tide_select select = l->request->select;
     const bool deletes = tide__block_query_deleted(a, i, NULL) > 0 ||
                          (select.present && !tide__block_query_present(a, i));
+    enum tide_err err;
 
     if (deletes != l->with_tombstones || has_enough(l))
         return TIDE_OK;
     select.keys = tide_block_select_keys(&a->list.blocks[i]);
     if (tide_level_resolution_ms(a->list.blocks[i].level) > 0)
         tide__downsampled_select_all(&select);
-    return deletes ? visible_emit(l, i, &select)
-                   : tide_block_list(a->blocks[i], &select, l->request->name, a->limits, emit, l);
+    if (!deletes)
+        return tide_block_list(a->blocks[i], &select, l->request->name, a->limits, emit, l);
+    err = untouched_emit(l, i, &select);
+    return err == TIDE_OK ? visible_emit(l, i, &select) : err;
 }
 
 static bool take_recent(void *collector, const union tide_source_response *response)

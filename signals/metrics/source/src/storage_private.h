@@ -128,6 +128,9 @@ struct tide_merge_options tide__block_query_merge_options(const struct tide__blo
  * number. out has room for them, or is NULL. */
 size_t tide__block_query_deleted(const struct tide__block_query *query, size_t i,
                                  const struct tide_tombstone **out);
+/* Finds the tombstones that delete any of those samples. out has room for all of the query. */
+size_t tide__block_query_touched(const struct tide__block_query *query, size_t i,
+                                 const struct tide_tombstone **out);
 /* Returns whether no tombstone deletes a sample of block i in the range of the call, apart from
  * those of tide__block_query_deleted(). Then the block knows which series are present. Downsampled
  * series are assumed to be present, since their times are only as precise as the resolution. */

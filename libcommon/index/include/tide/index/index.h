@@ -169,39 +169,29 @@ uint32_t tide_index_order_key(const struct tide_index *index, uint32_t ref);
 
 /* ---- Listings ---- */
 
-/* [shared] Lists the distinct values of a label, or all label names if name is empty, of the series
- * that satisfy the matchers, unordered. Returns TIDE_OK also if sink stops it. The texts borrow
- * from the index. limits, lock and errors are those of tide_index_select(). */
-TIDE_CHECK_RESULT enum tide_err
-tide_index_list(const struct tide_index *index, struct tide_slice name,
-                const struct tide_matcher *matchers, size_t count, struct tide_query_limits *limits,
-                const struct tide_index_lock *lock, tide_string_sink sink, void *context);
-
-/* [shared] Returns whether series have a value of a label, or a label if name is empty, for which
- * is_known() returns false. */
-bool tide_index_has_unknown(const struct tide_index *index, struct tide_slice name,
-                            tide_string_sink is_known, void *context);
-
-/* Filters series, and receives the values of a label. All functions get the context. */
+/* Narrows a listing. All functions get the context, and may be NULL. */
 struct tide_index_filter {
-    /* Returns true for values that the caller has already. No series is searched for them, and they
-     * are passed to neither sink. NULL: it has none. */
+    /* Returns true for the texts that the caller has already. No series is searched for them. */
     tide_string_sink is_known;
-    bool (*is_wanted)(void *context, uint32_t ref); /* NULL: all selected series are wanted. */
-    /* Prefetches what is_wanted() reads of a series. NULL: nothing. */
-    void (*fetch)(void *context, uint32_t ref);
-    tide_string_sink give; /* Receives values that a selected and wanted series has. */
-    tide_string_sink note; /* Receives values that only other selected series have. */
+    /* Returns a reference from ref on, such that no series before it would pass the test. It is
+     * called under the lock, and must be fast. */
+    uint32_t (*skip)(void *context, uint32_t ref);
+    /* Sets wanted[i] to whether the series refs[i] counts. It is called without the lock, so the
+     * series may have been removed. An error ends the listing. */
+    enum tide_err (*test)(void *context, const uint32_t *refs, size_t count, bool *wanted);
     void *context;
 };
-/* [shared] Lists the distinct values of a label of the series in refs (sorted; NULL: all),
- * unordered. Examines at most scanned_max series. If that was not enough, *complete is false
- * and some values are missing. The texts borrow from the index. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_index_list_filtered(const struct tide_index *index,
-                                                         const struct tide_index_refs *refs,
-                                                         struct tide_slice name,
-                                                         const struct tide_index_filter *wanted,
-                                                         size_t scanned_max, bool *complete);
+
+/* [shared] Lists the distinct values of a label, or all label names if name is empty, of the series
+ * that satisfy the matchers and the filter, which may be NULL. They are unordered, and borrow from
+ * the index. A text that is listed usually costs a few tests, however many series have it. sink is
+ * called under the lock, and may stop the listing, which is no error. limits, lock and errors are
+ * those of tide_index_select(), and the errors of the filter. */
+TIDE_CHECK_RESULT enum tide_err
+tide_index_list(const struct tide_index *index, struct tide_slice name,
+                const struct tide_matcher *matchers, size_t count,
+                const struct tide_index_filter *filter, struct tide_query_limits *limits,
+                const struct tide_index_lock *lock, tide_string_sink sink, void *context);
 
 /* [shared] Returns how many series have a label pair. */
 uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice name,

@@ -111,9 +111,11 @@ static enum tide_err symbols_list(struct listing *l, const struct tide_block_sym
     return err;
 }
 
-enum tide_err tide_block_list(struct tide_block *block, const struct tide_select *select,
-                              struct tide_slice name, struct tide_query_limits *limits,
-                              tide_string_sink sink, void *sink_context)
+enum tide_err tide_block_list_without(struct tide_block *block, const struct tide_select *select,
+                                      const struct tide_tombstone *const *tombstones,
+                                      size_t tombstone_count, struct tide_slice name,
+                                      struct tide_query_limits *limits, tide_string_sink sink,
+                                      void *sink_context)
 {
     struct tide_diag diag = {""};
     struct listing l = {.reader = {&block->file, limits, &diag},
@@ -129,6 +131,8 @@ enum tide_err tide_block_list(struct tide_block *block, const struct tide_select
 
     if (err == TIDE_OK && symbol.id != TIDE_BLOCK_INDEX_NONE)
         err = tide__index_candidates(&l.reader, select, &l.candidates);
+    for (size_t i = 0; err == TIDE_OK && i < tombstone_count && l.candidates.count > 0; i++)
+        err = tide__index_hide(&l.reader, tombstones[i], &l.candidates);
     if (err == TIDE_OK && l.candidates.count > 0)
         err = symbols_list(&l, name.len == 0 ? NULL : &symbol);
     tide_ranges_deinit(&l.candidates);
@@ -136,4 +140,11 @@ enum tide_err tide_block_list(struct tide_block *block, const struct tide_select
     tide_ranges_deinit(&l.some);
     tide_ranges_deinit(&l.hits);
     return tide__index_result(&l.reader, err == TIDE_END ? TIDE_OK : err);
+}
+
+enum tide_err tide_block_list(struct tide_block *block, const struct tide_select *select,
+                              struct tide_slice name, struct tide_query_limits *limits,
+                              tide_string_sink sink, void *sink_context)
+{
+    return tide_block_list_without(block, select, NULL, 0, name, limits, sink, sink_context);
 }

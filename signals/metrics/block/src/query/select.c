@@ -123,10 +123,8 @@ enum tide_err tide__index_candidates(const struct tide_block_index_reader *reade
                : err;
 }
 
-/* Removes the series that a tombstone matches. */
-static enum tide_err tombstone_apply(const struct tide_block_index_reader *reader,
-                                     const struct tide_tombstone *tombstone,
-                                     struct tide_ranges *series)
+enum tide_err tide__index_hide(const struct tide_block_index_reader *reader,
+                               const struct tide_tombstone *tombstone, struct tide_ranges *series)
 {
     struct tide_ranges hidden = {.memory.limits = reader->limits};
     enum tide_err err = TIDE_OK;
@@ -158,7 +156,7 @@ enum tide_err tide_block_select_without(struct tide_block *block, const struct t
     diag.text[0] = '\0';
     err = tide__index_candidates(&reader, select, &series);
     for (size_t i = 0; err == TIDE_OK && i < tombstone_count; i++)
-        err = tombstone_apply(&reader, tombstones[i], &series);
+        err = tide__index_hide(&reader, tombstones[i], &series);
     if (err == TIDE_OK)
         err = tide__index_filter(&reader, select, select->any_order ? limit : UINT64_MAX, &series);
     if (err != TIDE_OK) {

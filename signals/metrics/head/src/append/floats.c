@@ -371,6 +371,7 @@ static inline enum tide_err append_one(struct tide_head *head, uint32_t ref, str
 enum tide_err tide__sample_append(struct tide_head *head, uint32_t ref, struct tide__record *r,
                                   int64_t ts_ms, uint64_t bits, enum tide__outcome *outcome)
 {
+    tide__zone_extend(tide__zone_of(&head->zones, ref), ts_ms);
     return append_one(head, ref, r, ts_ms, bits, outcome);
 }
 
@@ -536,6 +537,9 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
     struct tide__record *records[GROUP_SAMPLES];
     struct chains chains;
     struct tracked tracked = {0, 0};
+    /* The samples of a scrape have one time, and mostly the zone of the one before. */
+    uint32_t noted_zone = UINT32_MAX;
+    int64_t noted_ms = 0;
     enum tide_err err = TIDE_OK;
 
     chains.count = 0;
@@ -574,6 +578,11 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
                                                           .bits = bits[i]};
 
                 tide__journals_add(head, &entry, NULL);
+            }
+            if (refs[i] / TIDE__ZONE_REFS != noted_zone || times_ms[i] != noted_ms) {
+                noted_zone = refs[i] / TIDE__ZONE_REFS;
+                noted_ms = times_ms[i];
+                tide__zone_extend(tide__zone_of(&head->zones, refs[i]), noted_ms);
             }
             if ((uint64_t)times_ms[i] - (uint64_t)tracked.from_ms >= tracked.length_ms)
                 tracked = track(head, times_ms[i]);

@@ -313,6 +313,7 @@ static enum tide_err append_one(struct tide_head *head, uint32_t ref, struct tid
     bool exists;
     enum tide_err err = tide__sample_exists(head, ref, r, ts_ms, &exists);
 
+    tide__zone_extend(tide__zone_of(&head->zones, ref), ts_ms);
     *outcome = exists ? TIDE__CONFLICT : TIDE__STORED;
     if (err != TIDE_OK || exists)
         return err;

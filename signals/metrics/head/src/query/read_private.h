@@ -22,9 +22,11 @@ TIDE_CHECK_RESULT enum tide_err tide__head_count(struct tide_head *head, const u
 /* Returns the lock for selections in the index. The caller holds tide__head_lock_read(). */
 struct tide_index_lock tide__head_index_lock(struct tide_head *head);
 
-/* Sets present[i] to whether the newest sample of refs[i] is between mint_ms and maxt_ms, both
- * inclusive. Such series have a sample in the range, so they need not be read to find out. */
-void tide__head_mark_newest(struct tide_head *head, const uint32_t *refs, size_t count,
-                            int64_t mint_ms, int64_t maxt_ms, bool *present);
+/* Sets present[i] to whether refs[i] has a sample between mint_ms and maxt_ms, both inclusive.
+ * Takes the lock itself. flushes and the errors are those of tide__head_read(). */
+TIDE_CHECK_RESULT enum tide_err
+tide__head_find_present(struct tide_head *head, const uint32_t *refs, size_t count, int64_t mint_ms,
+                        int64_t maxt_ms, uint64_t flushes, struct tide_query_limits *limits,
+                        bool *present);
 
 #endif

@@ -2,7 +2,6 @@
 #include "read_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/model/presence.h"
 
 /* References checked before the lock is released. */
 #define SLICE_REFS 32768u
@@ -208,45 +207,18 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t flushes,
     return moved ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
 }
 
-void tide__head_mark_newest(struct tide_head *head, const uint32_t *refs, size_t count,
-                            int64_t mint_ms, int64_t maxt_ms, bool *present)
-{
-    for (size_t first = 0; first < count; first += SLICE_REFS) {
-        const size_t end = count - first < SLICE_REFS ? count : first + SLICE_REFS;
-
-        tide__head_lock_read(head);
-        for (size_t i = first; i < end; i++) {
-            const struct tide__record *r = tide__record(&head->records, refs[i]);
-            int64_t newest_ms;
-
-            present[i] = r != NULL && tide__newest_ms(head, refs[i], r, &newest_ms) &&
-                         newest_ms >= mint_ms && newest_ms <= maxt_ms;
-        }
-        tide__head_unlock(head);
-    }
-}
-
 /* Drops series without a sample in the time range. */
 static enum tide_err keep_present(struct set *set, const struct tide_select *select)
 {
     const size_t count = set->refs.count;
     bool *present = tide_mem_array(count, sizeof(*present));
-    int64_t min_ms, max_ms;
     size_t kept = 0;
     enum tide_err err;
 
     if (present == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide__head_lock_read(set->head);
-    min_ms = set->head->min_ms;
-    max_ms = set->head->max_ms;
-    tide__head_unlock(set->head);
-    tide__head_mark_newest(set->head, set->refs.refs, count, select->mint_ms, select->maxt_ms,
-                           present);
-    set->base.count = count;
-    err = tide_series_find_present(
-        &set->base, 0, count, select->mint_ms > min_ms ? select->mint_ms : min_ms,
-        select->maxt_ms < max_ms ? select->maxt_ms : max_ms, set->limits, present);
+    err = tide__head_find_present(set->head, set->refs.refs, count, select->mint_ms,
+                                  select->maxt_ms, set->flushes, set->limits, present);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         if (present[i])
             set->refs.refs[kept++] = set->refs.refs[i];

@@ -164,6 +164,13 @@ tide_block_select_without(struct tide_block *block, const struct tide_select *se
 TIDE_CHECK_RESULT enum tide_err
 tide_block_list(struct tide_block *block, const struct tide_select *select, struct tide_slice name,
                 struct tide_query_limits *limits, tide_string_sink sink, void *sink_context);
+/* Lists like tide_block_list(), but omits all series that match one of the tombstones, whatever
+ * their time ranges. */
+TIDE_CHECK_RESULT enum tide_err
+tide_block_list_without(struct tide_block *block, const struct tide_select *select,
+                        const struct tide_tombstone *const *tombstones, size_t tombstone_count,
+                        struct tide_slice name, struct tide_query_limits *limits,
+                        tide_string_sink sink, void *sink_context);
 
 /* ---- Checking ---- */
 
