@@ -258,6 +258,7 @@ enum tide_err tide_logs_volumes(struct tide_logs_engine *engine,
     if (err != TIDE_OK)
         return err;
     request.key = volume->key;
+    request.lists_only = volume->lists_only;
     request.names = volume->names;
     request.name_count = volume->name_count;
     if (volume->has_steps)

@@ -17,6 +17,7 @@ struct tide__query {
     unsigned threads_max;
     struct tide_query_limits *limits;
     struct tide_diag *diag;
+    bool misses_late_entries; /* Some job has reported that. */
     struct tide_logs_stats stats;
     /* The earliest wall clock of the processes that have run a request, when they began; 0: there
      * was none. */

@@ -43,6 +43,7 @@ static enum tide_err select_streams(struct tide__job *job, const struct tide_log
                                             .matchers = matchers,
                                             .start_ns = request->start_ns,
                                             .end_ns = request->end_ns,
+                                            .misses_late_entries = &job->misses_late_entries,
                                             .limits = job->limits};
     for (size_t i = 0; i < log->matcher_count; i++) {
         const struct tide_matcher *matcher = &log->matchers[i];
@@ -92,6 +93,7 @@ static enum tide_err send_stats(const struct tide__job *job, int64_t clock_ms)
     tide_buf_uvarint(&record, job->stats.matches);
     tide_buf_uvarint(&record, (uint64_t)clock_ms);
     tide_buf_uvarint(&record, job->stats.estimated_lines);
+    tide_buf_byte(&record, job->misses_late_entries);
     err = tide_record_send(job->sink, &record);
     tide_buf_deinit(&record);
     return err;

@@ -20,7 +20,8 @@ struct tide__job {
     struct tide_logql query;
     struct tide_logs_select select;
     const struct tide_logql_pipeline *pipeline;
-    unsigned threads; /* From 1 to TIDE_SCAN_THREADS_MAX. */
+    unsigned threads;         /* From 1 to TIDE_SCAN_THREADS_MAX. */
+    bool misses_late_entries; /* As in tide_logs_select. */
     struct tide_logs_stats stats;
 };
 

@@ -96,6 +96,7 @@ static enum tide_err keep_largest(struct tide__result *result, struct tide__temp
     }
     result->base.patterns = kept;
     result->base.pattern_count = count;
+    result->base.has_more_patterns = count < patterns->count;
     return err;
 }
 

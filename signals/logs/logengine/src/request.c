@@ -30,6 +30,7 @@ enum tide_err tide__request_write(const struct tide__request *request, struct ti
     query.received_from_ms = request->received_from_ms;
     query.key = request->key;
     query.sample_bytes = request->sample_bytes;
+    query.lists_only = request->lists_only;
     tide_proto_write(&query, out);
     tide_mem_free(query.names);
     return tide_buf_ok(out);
@@ -84,7 +85,8 @@ enum tide_err tide__request_read(struct tide_slice message, struct tide_arena *a
                                   .key = (enum tide_logs_volume_key)query->key,
                                   .names = names,
                                   .name_count = query->n_names,
-                                  .sample_bytes = query->sample_bytes};
+                                  .sample_bytes = query->sample_bytes,
+                                  .lists_only = query->lists_only != 0};
     return TIDE_OK;
 }
 

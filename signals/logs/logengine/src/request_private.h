@@ -41,6 +41,7 @@ struct tide__request {
     const struct tide_slice *names;
     size_t name_count;
     uint64_t sample_bytes;
+    bool lists_only;
 };
 
 /* Appends a logs.Query, which has neither tenant nor shards. Errors: TIDE_ERR_NO_MEMORY. */

@@ -31,6 +31,7 @@ struct tide_logs_tail {
     struct tide_map seen; /* The least recently seen entry is first. */
     uint32_t round, poll;
     bool has_begun;
+    bool misses_late_entries;  /* The last poll found that. */
     struct tide__request next; /* The next page. */
     int64_t round_clock_ms;    /* The ingesters' clock at the first page; 0 before that page. */
 };
@@ -208,6 +209,10 @@ static enum tide_err follow(struct tide_logs_tail *tail, struct tide__result *re
 
     if (err != TIDE_OK)
         return err;
+    /* Polls overlap, so several report the same flush. */
+    result->base.misses_late_entries =
+        result->query.misses_late_entries && !tail->misses_late_entries;
+    tail->misses_late_entries = result->query.misses_late_entries;
     tail->next = request;
     if (tail->round_clock_ms == 0)
         tail->round_clock_ms = result->query.clock_ms;

@@ -89,31 +89,11 @@ struct summary {
     struct tide_arena *scratch;
 };
 
-/* Returns how much of a total is before a time, if it is spread evenly over the entries' times. */
-static uint64_t share_before(const struct tide_logs_stream_stats *stats, uint64_t total,
-                             int64_t time_ns)
-{
-    if (time_ns <= stats->min_ns)
-        return 0;
-    if (time_ns > stats->max_ns)
-        return total;
-    return (uint64_t)((double)total * ((double)(time_ns - stats->min_ns) /
-                                       ((double)(stats->max_ns - stats->min_ns) + 1)) +
-                      0.5);
-}
-
-static uint64_t share_of(const struct tide_logs_stream_stats *stats, uint64_t total,
-                         int64_t from_ns, int64_t to_ns)
-{
-    return share_before(stats, total, to_ns) - share_before(stats, total, from_ns);
-}
-
 /* Adds to the group whose key is in summary->key. */
 static enum tide_err add_to_group(struct summary *summary,
                                   const struct tide_logs_stream_stats *stats, bool is_new)
 {
     const struct tide__request *request = summary->job->request;
-    const int64_t start_ns = request->start_ns, end_ns = request->end_ns, step = request->step_ns;
     enum tide_err err = tide_buf_ok(&summary->key);
     struct group *group =
         err == TIDE_OK ? group_of(&summary->groups, tide_buf_view(&summary->key), &err) : NULL;
@@ -123,16 +103,16 @@ static enum tide_err add_to_group(struct summary *summary,
         return err;
     group->counts[STREAMS] += is_new;
     group->counts[CHUNKS] += stats->chunks;
-    group->counts[ENTRIES] += share_of(stats, stats->entries, start_ns, end_ns);
-    group->counts[BYTES] += share_of(stats, stats->bytes, start_ns, end_ns);
-    if (request->step_count == 0)
-        return TIDE_OK;
-    for (int64_t i = stats->min_ns > start_ns ? (stats->min_ns - start_ns) / step : 0;
-         i < request->step_count && start_ns + i * step <= stats->max_ns; i++) {
-        const int64_t from_ns = start_ns + i * step;
+    group->counts[ENTRIES] += stats->entries;
+    group->counts[BYTES] += stats->bytes;
+    if (request->step_count > 0) {
+        const int64_t step = (stats->min_ns - request->start_ns) / request->step_ns;
 
-        group->counts[TOTALS + i] += share_of(stats, stats->bytes, from_ns,
-                                              end_ns - from_ns > step ? from_ns + step : end_ns);
+        /* The times come from an index or a chunk, which may be corrupt. */
+        if (step < 0 || step >= request->step_count)
+            return tide_diag_err(summary->job->diag, TIDE_ERR_CORRUPT,
+                                 "a chunk has entries outside of its time range");
+        group->counts[TOTALS + step] += stats->bytes;
     }
     return TIDE_OK;
 }
@@ -185,8 +165,6 @@ static enum tide_err take_stream(void *context, const struct tide_logs_stream_st
     struct tide_hash128 hash;
     enum tide_err err;
 
-    if (stats->max_ns < request->start_ns || stats->min_ns >= request->end_ns)
-        return TIDE_OK;
     hash = tide_labels_identity(request->tenant, stream, 0);
     if (tide_query_memory_entry(&summary->job->memory, &summary->seen, TIDE_MAP_KEY(hash),
                                 sizeof(struct tide_map_node), &err) != NULL)
@@ -228,8 +206,9 @@ enum tide_err tide__job_volumes(struct tide__job *job)
 
     if (job->request->step_count > 0)
         job->select.step_ns = job->request->step_ns;
-    else if (job->request->key != TIDE_LOGS_BY_STREAM) /* A list of series needs no numbers. */
+    else if (!job->request->lists_only)
         job->select.step_ns = INT64_MAX;
+    job->select.steps_from_ns = job->request->start_ns;
     if (err == TIDE_OK)
         err = source->streams(source->context, &job->select, take_stream, &summary, job->diag);
     if (err == TIDE_OK)

@@ -637,7 +637,7 @@ static void test_indexes__give_labels_volumes_and_plans(void **state)
         "{app=\"a\", pod=\"0\"} 1 2 15;{app=\"a\", pod=\"1\"} 1 1 8;{app=\"b\", pod=\"0\"} 1 2 8;");
     volume.key = TIDE_LOGS_BY_VALUES;
     expect_index(tide_logs_volumes(engine, &params, &volume, &limits, &r, NULL), &r, "{} 3 5 31;");
-    volume = (struct tide_logs_volume_params){TIDE_LOGS_BY_VALUES, names, 2, true};
+    volume = (struct tide_logs_volume_params){TIDE_LOGS_BY_VALUES, names, 2, true, false};
     expect_index(tide_logs_volumes(engine, &params, &volume, &limits, &r, NULL), &r,
                  "{app=\"a\"} 2 3 23 [15] [8];{app=\"b\"} 1 2 8 [3] [5];");
     volume.key = TIDE_LOGS_BY_NAME;

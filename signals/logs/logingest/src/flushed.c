@@ -11,9 +11,11 @@
 #define BYTES_MAX ((size_t)16 << 20)
 /* Of one flush, so that a busy head does not displace all others. */
 #define FLUSH_BYTES_MAX (BYTES_MAX / 8)
+/* A tail finds the entries in blocks that were less late than this, by their timestamps. */
+#define LATE_MS 2000
 
 struct flushed_record {
-    const struct tide_push_head *head; /* Only compared. */
+    struct tide_push_head *head; /* It forgets its records before it is freed. */
     struct tide_push_record *record;
 };
 
@@ -26,6 +28,15 @@ static struct flushed *flushed_of(const struct tide_push_head *head)
 static size_t cost(const struct tide_push_record *record)
 {
     return record->len + 1024;
+}
+
+/* Notes that a tail can no longer get a record of a head. */
+static void lose_locked(struct tide_push_head *head, const struct tide_push_record *record)
+{
+    if (record->kind == TIDE_RECORD_PUSH &&
+        tide_logs_ms(record->min_ns) <= record->received_ms - LATE_MS &&
+        record->received_ms > head->late_lost_ms)
+        head->late_lost_ms = record->received_ms;
 }
 
 /* Removes the records of a head, which may be NULL, and the first ones while they have expired or
@@ -43,6 +54,7 @@ static void prune_locked(struct flushed *flushed, const struct tide_push_head *h
             flushed->records[kept++] = item;
             continue;
         }
+        lose_locked(item.head, item.record);
         flushed->bytes -= cost(item.record);
         tide_push_record_unref(item.record);
     }
@@ -51,7 +63,7 @@ static void prune_locked(struct flushed *flushed, const struct tide_push_head *h
     flushed->count = kept;
 }
 
-void tide__flushed_keep(const struct tide_push_head *head, size_t sealed)
+void tide__flushed_keep(struct tide_push_head *head, size_t sealed)
 {
     struct flushed *flushed = flushed_of(head);
     const int64_t oldest_ms = tide_clock_wall_ms() - KEEP_MS;
@@ -65,11 +77,14 @@ void tide__flushed_keep(const struct tide_push_head *head, size_t sealed)
             break;
         bytes += cost(record);
     }
-    if (first == sealed)
-        return;
     pthread_mutex_lock(&flushed->lock);
-    if (tide_mem_grow((void **)&flushed->records, &flushed->capacity,
-                      flushed->count + head->count - first, sizeof(*flushed->records)) == TIDE_OK) {
+    if (first < sealed &&
+        tide_mem_grow((void **)&flushed->records, &flushed->capacity,
+                      flushed->count + head->count - first, sizeof(*flushed->records)) != TIDE_OK)
+        first = sealed;
+    for (size_t i = 0; i < first; i++)
+        lose_locked(head, head->records[i]);
+    if (first < sealed) {
         for (size_t i = first; i < head->count; i++) {
             struct tide_push_record *record = head->records[i];
 
@@ -84,7 +99,7 @@ void tide__flushed_keep(const struct tide_push_head *head, size_t sealed)
     pthread_mutex_unlock(&flushed->lock);
 }
 
-void tide__flushed_forget(const struct tide_push_head *head)
+void tide__flushed_forget(struct tide_push_head *head)
 {
     struct flushed *flushed = flushed_of(head);
 
@@ -114,4 +129,15 @@ enum tide_err tide__flushed_take(const struct tide_push_head *head,
     }
     pthread_mutex_unlock(&flushed->lock);
     return err;
+}
+
+bool tide__flushed_has_lost(const struct tide_push_head *head, int64_t received_from_ms)
+{
+    struct flushed *flushed = flushed_of(head);
+    bool has_lost;
+
+    pthread_mutex_lock(&flushed->lock);
+    has_lost = head->late_lost_ms >= received_from_ms;
+    pthread_mutex_unlock(&flushed->lock);
+    return has_lost;
 }

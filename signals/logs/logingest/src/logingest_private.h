@@ -36,8 +36,10 @@ TIDE_CHECK_RESULT enum tide_err tide__snapshot_fill(const struct tide_push_snaps
 
 /* Keeps the newest of the first `sealed` records of a head, and the tombstones after them, unless
  * there is no memory. The applier calls it before it drops them. */
-void tide__flushed_keep(const struct tide_push_head *head, size_t sealed);
-void tide__flushed_forget(const struct tide_push_head *head);
+void tide__flushed_keep(struct tide_push_head *head, size_t sealed);
+void tide__flushed_forget(struct tide_push_head *head);
+/* Returns whether a push with late entries has arrived since a time, and is now only in blocks. */
+bool tide__flushed_has_lost(const struct tide_push_head *head, int64_t received_from_ms);
 /* Adds the selected ones to a snapshot of their head. Since that was taken before, no push is
  * missed, but one may be there twice. Errors: TIDE_ERR_NO_MEMORY. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__flushed_take(const struct tide_push_head *head,

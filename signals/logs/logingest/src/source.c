@@ -110,8 +110,12 @@ static enum tide_err fill(struct read *read, struct tide_logs_view *view)
 
         if (head != NULL)
             err = tide_push_snapshot_take(head, &filter, snapshot);
-        if (head != NULL && err == TIDE_OK && read->select.received_from_ms > 0)
+        if (head != NULL && err == TIDE_OK && read->select.received_from_ms > 0) {
             err = tide__flushed_take(head, &filter, snapshot);
+            if (read->select.misses_late_entries != NULL &&
+                tide__flushed_has_lost(head, read->select.received_from_ms))
+                *read->select.misses_late_entries = true;
+        }
         if (err != TIDE_OK || snapshot->count == 0)
             continue;
         err = tide__snapshot_fill(snapshot, tide_pinned_shard(pinned, i), view);

@@ -385,8 +385,7 @@ static void test_logingest__keeps_few_flushed_pushes(void **state)
 {
     static struct tide_push_record *records[4000];
     struct tide_push_record record = {.refs = 1, .len = 7u << 10, .received_ms = INT64_MAX};
-    const struct tide_push_head head = {
-        .heads = &logs_state()->heads, .records = records, .count = 4000};
+    struct tide_push_head head = {.heads = &logs_state()->heads, .records = records, .count = 4000};
     const struct flushed *flushed = &logs_state()->flushed;
 
     (void)state;
@@ -400,6 +399,25 @@ static void test_logingest__keeps_few_flushed_pushes(void **state)
     record.received_ms = store.now_ms - 60000;
     tide__flushed_keep(&head, head.count);
     assert_int_equal(record.refs, 1);
+}
+
+static void test_logingest__knows_when_tails_have_lost_late_entries(void **state)
+{
+    const int64_t old_ms = store.now_ms - 60000; /* No longer kept for tails. */
+    struct tide_push_record record = {.refs = 1,
+                                      .kind = TIDE_RECORD_PUSH,
+                                      .received_ms = old_ms,
+                                      .min_ns = (old_ms - 100) * TIDE_NS_PER_MS};
+    struct tide_push_record *records[] = {&record};
+    struct tide_push_head head = {.heads = &logs_state()->heads, .records = records, .count = 1};
+
+    (void)state;
+    tide__flushed_keep(&head, 1);
+    assert_false(tide__flushed_has_lost(&head, old_ms));
+    record.min_ns = (old_ms - 5000) * TIDE_NS_PER_MS;
+    tide__flushed_keep(&head, 1);
+    assert_true(tide__flushed_has_lost(&head, old_ms));
+    assert_false(tide__flushed_has_lost(&head, old_ms + 1));
 }
 
 static void test_logingest__is_flushed_by_size(void **state)
@@ -550,6 +568,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_logingest__shows_flushed_pushes_to_a_tail, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_logingest__keeps_few_flushed_pushes, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_logingest__knows_when_tails_have_lost_late_entries,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__is_flushed_by_size, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__takes_only_its_share, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__a_full_shard_does_not_keep_others_out,

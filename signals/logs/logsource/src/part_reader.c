@@ -93,7 +93,8 @@ static bool block_prefetch(void *context, size_t i)
     for (; i < part->chunk_count && part->chunks[i]->block == block &&
            count + TIDE_LOGS_PAGES <= PREFETCH_PAGES_MAX;
          i++)
-        count += tide_logs_chunk_extents(part->chunks[i]->info, r->needs_text, pages + count);
+        if (r->sink->decodes == NULL || r->sink->decodes(r->sink->context, part->chunks[i]))
+            count += tide_logs_chunk_extents(part->chunks[i]->info, r->needs_text, pages + count);
     (void)!tide_page_prefetch(block->file, &tide_chunk_page_type, pages, count, NULL);
     return true;
 }
@@ -105,7 +106,7 @@ static void part_prefetch(struct reading *r)
 
     for (size_t i = 0; i < part->chunk_count && part->chunks[i]->block != NULL; i++)
         count = part->chunks[i]->block->file->blob.remote ? i + 1 : count;
-    if (count > 1 && !r->sink->takes_most_whole)
+    if (count > 1)
         tide_thread_parallel_for(&tide_thread_pool_io, count, block_prefetch, r);
 }
 
@@ -453,7 +454,7 @@ static enum tide_err deletions_find(struct reading *r, bool *found)
 /* Adds the columns that the tombstones of a view need. */
 static void deletion_hints_add(const struct tide_logs_view *view, struct tide_logs_hints *hints)
 {
-    hints->allows_groups = false;
+    hints->allows_groups = hints->needs_only_times = false;
     for (size_t i = 0; i < view->tombstone_count; i++) {
         const struct tide_tombstone *t = &view->tombstones[i].tombstone;
 

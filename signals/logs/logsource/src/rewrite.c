@@ -74,13 +74,19 @@ static enum tide_err batch_count(void *context, uint32_t key, const struct tide_
     return TIDE_OK;
 }
 
+static bool crosses_days(void *context, const struct tide__chunk *chunk)
+{
+    (void)context;
+    return tide_day_of(chunk->span.min_ns) != tide_day_of(chunk->span.max_ns);
+}
+
 static enum tide_err chunk_count(void *context, const struct tide__chunk *chunk,
                                  struct tide_diag *why)
 {
     uint64_t entries = 0;
 
     (void)why;
-    if (tide_day_of(chunk->span.min_ns) != tide_day_of(chunk->span.max_ns))
+    if (crosses_days(context, chunk))
         return TIDE_END;
     for (size_t i = 0; i < chunk->run_count; i++)
         entries += chunk->runs[i].count;
@@ -93,7 +99,7 @@ static enum tide_err histogram_compute(struct tide_logs_view *view, struct tide_
                                        struct histogram *out, struct tide_diag *diag)
 {
     const struct tide_logs_hints lengths_only = {.needs_lines = false};
-    const struct tide__part_sink sink = {out, batch_count, chunk_count, NULL, true};
+    const struct tide__part_sink sink = {out, batch_count, chunk_count, NULL, crosses_days};
     const enum tide_err err = tide_days_init(&out->days, span.min_ns, span.max_ns);
 
     out->entries = 0;
@@ -223,7 +229,7 @@ static enum tide_err output_finish(const struct rewrite *r, size_t output)
 /* Writes the entries of a time range into one block, or with `cuts` into blocks of days. */
 static enum tide_err blocks_write(struct rewrite *r, struct tide__time_span span, bool cuts)
 {
-    const struct tide__part_sink sink = {r, batch_write, chunk_copy, NULL, false};
+    const struct tide__part_sink sink = {r, batch_write, chunk_copy, NULL, NULL};
     enum tide_err err = cuts && tide_day_of(span.min_ns) != tide_day_of(span.max_ns)
                             ? outputs_add_days(r, span)
                             : output_add(r, span.max_ns, 1);

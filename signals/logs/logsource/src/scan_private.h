@@ -104,7 +104,9 @@ struct tide__part_sink {
      * are those of the sink. May be NULL. */
     enum tide_err (*run)(void *context, const struct tide__chunk *chunk,
                          const struct tide__run *run, struct tide_labels stream);
-    bool takes_most_whole; /* Then chunks are not prefetched. */
+    /* Returns whether a chunk will probably be decoded, so that it is worth prefetching. NULL: all
+     * will. Threads: any. */
+    bool (*decodes)(void *context, const struct tide__chunk *chunk);
 };
 
 struct tide__part_reader;

@@ -2,47 +2,47 @@
  * the index. Only the others are decoded, without their lines. */
 #include "scan_private.h"
 
-/* The most that a read decodes for the sake of its steps, about a second's work. Further runs are
- * passed as they are. */
-#define DECODED_BYTES_MAX ((uint64_t)512 << 20)
-/* A request to a remote store takes about as long as decoding this much. */
-#define REMOTE_CHUNK_BYTES ((uint64_t)8 << 20)
-
 struct counter {
     const struct tide_logs_select *select;
     tide_logs_stream_sink sink;
     void *context;
-    uint64_t decoded_bytes;
-    const struct tide__chunk *decoded; /* The last chunk of the current part that is decoded. */
 };
 
 /* Returns the last time of the step of a selected time. */
 static int64_t step_last_ns(const struct tide_logs_select *select, int64_t time_ns)
 {
     const uint64_t passed_ns =
-        ((uint64_t)time_ns - (uint64_t)select->start_ns) % (uint64_t)select->step_ns;
+        ((uint64_t)time_ns - (uint64_t)select->steps_from_ns) % (uint64_t)select->step_ns;
     const int64_t left_ns = select->step_ns - (int64_t)passed_ns;
 
     return (left_ns < select->end_ns - time_ns ? time_ns + left_ns : select->end_ns) - 1;
 }
 
+static bool is_in_one_step(const struct tide_logs_select *select, const struct tide__run *run)
+{
+    return run->whole.min_ns == run->span.min_ns &&
+           run->whole.max_ns <= step_last_ns(select, run->whole.min_ns);
+}
+
+static bool crosses_steps(void *context, const struct tide__chunk *chunk)
+{
+    const struct counter *c = context;
+
+    for (size_t i = 0; i < chunk->run_count; i++)
+        if (!is_in_one_step(c->select, &chunk->runs[i]))
+            return true;
+    return false;
+}
+
 static enum tide_err count_run(void *context, const struct tide__chunk *chunk,
                                const struct tide__run *run, struct tide_labels stream)
 {
-    struct counter *c = context;
+    const struct counter *c = context;
     const struct tide_logs_stream_stats stats = {stream, run->whole.min_ns, run->whole.max_ns,
                                                  1,      run->count,        run->bytes};
-    const bool is_in_one_step =
-        stats.min_ns == run->span.min_ns && stats.max_ns <= step_last_ns(c->select, stats.min_ns);
 
-    if (is_in_one_step || (chunk != c->decoded && c->decoded_bytes >= DECODED_BYTES_MAX))
-        return c->sink(c->context, &stats);
-    if (chunk != c->decoded)
-        c->decoded_bytes += chunk->block != NULL && chunk->block->file->blob.remote
-                                ? REMOTE_CHUNK_BYTES
-                                : chunk->bytes;
-    c->decoded = chunk;
-    return TIDE_END;
+    (void)chunk;
+    return is_in_one_step(c->select, run) ? c->sink(c->context, &stats) : TIDE_END;
 }
 
 static enum tide_err count_batch(void *context, uint32_t key, const struct tide_logs_batch *batch)
@@ -74,7 +74,7 @@ enum tide_err tide__view_statistics(struct tide_logs_view *view, tide_logs_strea
     const struct tide_waiter before = tide_waiter_set(tide_query_waiter(view->select.limits));
     struct counter counter = {.select = &view->select, .sink = sink, .context = context};
     const struct tide__part_sink to = {
-        .context = &counter, .batch = count_batch, .run = count_run, .takes_most_whole = true};
+        .context = &counter, .batch = count_batch, .run = count_run, .decodes = crosses_steps};
     struct tide__part_reader *reader = NULL;
     struct tide__scan *scan = NULL;
     struct tide__part *part = NULL;
@@ -83,7 +83,6 @@ enum tide_err tide__view_statistics(struct tide_logs_view *view, tide_logs_strea
     view->select.hints = (struct tide_logs_hints){.needs_all_metadata = true};
     err = tide__scan_new(view, tide__view_span(view), false, &scan);
     while (err == TIDE_OK && (err = tide__scan_next(scan, &part, diag)) == TIDE_OK) {
-        counter.decoded = NULL;
         err = tide__part_read(tide__scan_read(scan), part, &view->select.hints, &reader, &to, diag);
         tide__part_free(part);
     }

@@ -1,12 +1,17 @@
-/* Lists the streams of a view and their labels, from the indexes of blocks and the headers of
- * pushes. */
+/* Lists the streams that have an entry in a view, or their labels. Each question goes to the
+ * cheapest thing that can answer it:
+ *
+ * 1. If all of a block is read, so are all its streams, and its dictionary has their labels.
+ * 2. Otherwise the index has the times of each stream's first and last entry. One of them may be in
+ *    the range, or both on one side of it.
+ * 3. For the other streams, the same is true of each of their runs. A chunk's list of runs is only
+ *    loaded if one of its streams has a text that is not listed yet.
+ * 4. The timestamps of a run are decoded if the range lies strictly within it. If a tombstone may
+ *    delete some of its entries, so is whatever the tombstone needs. */
 #include "scan_private.h"
 
-/* The selected runs of a stream in a block. */
-struct totals {
-    struct tide__time_span span;
-    uint64_t runs, entries, bytes;
-};
+/* So many chunks of a remote block are read at once. */
+#define REMOTE_CHUNKS_MAX 32u
 
 struct listing {
     struct tide__read read;
@@ -17,40 +22,135 @@ struct listing {
     struct tide_slice name;
     void *context;
     enum tide_err sink_err; /* TIDE_END if the sink has had enough. */
+    struct tide_map listed; /* The texts that the sink has got. */
+    struct tide_query_memory memory;
+    struct tide__part_reader *reader;
 
-    /* The current block, or pushes. */
+    /* The current block. */
     struct tide__stream_reader streams;
     struct tide_diag why;
-    struct totals *totals; /* For the streams from `first` on. */
-    uint32_t first, end;
-    struct tide_query_memory memory; /* Owns the totals. */
+    struct tide_ranges present, uncertain; /* Its streams, by their own times. */
 };
+
+/* ---- Texts and streams ---- */
 
 static enum tide_err text_emit(struct listing *l, struct tide_slice text)
 {
-    return l->sink_err = l->text_sink(l->context, text) ? TIDE_OK : TIDE_END;
+    const size_t count = l->listed.count;
+
+    if (l->sink_err != TIDE_OK)
+        return l->sink_err;
+    (void)tide_query_memory_entry(&l->memory, &l->listed, text, sizeof(struct tide_map_node),
+                                  &l->sink_err);
+    if (l->sink_err == TIDE_OK && l->listed.count > count && !l->text_sink(l->context, text))
+        l->sink_err = TIDE_END;
+    return l->sink_err;
 }
 
-static enum tide_err stream_emit(struct listing *l, struct tide_labels labels,
-                                 const struct totals *totals)
+/* Returns what a label adds to the list of texts, which is empty if it is not the listed one. */
+static struct tide_slice text_of(const struct listing *l, struct tide_label pair)
 {
-    const struct tide_logs_stream_stats stats = {
-        labels,       totals->span.min_ns, totals->span.max_ns,
-        totals->runs, totals->entries,     totals->bytes};
+    if (l->name.len == 0)
+        return pair.name;
+    return tide_slice_eq(pair.name, l->name) ? pair.value : (struct tide_slice){NULL, 0};
+}
+
+static bool is_new(const struct listing *l, struct tide_slice text)
+{
+    return text.len > 0 && tide_map_get(&l->listed, text) == NULL;
+}
+
+/* Returns whether a stream would add to the list. */
+static bool stream_is_new(const struct listing *l, struct tide_labels labels)
+{
+    for (size_t i = 0; l->text_sink != NULL && i < labels.count; i++)
+        if (is_new(l, text_of(l, labels.pairs[i])))
+            return true;
+    return l->text_sink == NULL;
+}
+
+static enum tide_err stream_emit(struct listing *l, struct tide_labels labels)
+{
+    if (l->stream_sink != NULL && l->sink_err == TIDE_OK)
+        l->sink_err =
+            l->stream_sink(l->context, &(struct tide_logs_stream_stats){.stream = labels});
+    for (size_t i = 0; l->text_sink != NULL && i < labels.count; i++)
+        if (text_of(l, labels.pairs[i]).len > 0)
+            (void)text_emit(l, text_of(l, labels.pairs[i]));
+    return l->sink_err;
+}
+
+/* ---- Chunks. Errors of the sink wait in sink_err, because TIDE_END means something else here.
+ * ----
+ */
+
+/* Returns whether the first or the last entry of a run is in the time range. */
+static bool ends_in_range(const struct tide__run *run)
+{
+    return run->span.min_ns == run->whole.min_ns || run->span.max_ns == run->whole.max_ns;
+}
+
+static bool has_uncertain_run(void *context, const struct tide__chunk *chunk)
+{
+    (void)context;
+    for (size_t i = 0; i < chunk->run_count; i++)
+        if (!ends_in_range(&chunk->runs[i]))
+            return true;
+    return false;
+}
+
+static enum tide_err run_take(void *context, const struct tide__chunk *chunk,
+                              const struct tide__run *run, struct tide_labels stream)
+{
+    (void)chunk;
+    if (!ends_in_range(run))
+        return stream_is_new(context, stream) ? TIDE_END : TIDE_OK;
+    (void)stream_emit(context, stream);
+    return TIDE_OK;
+}
+
+static enum tide_err batch_take(void *context, uint32_t key, const struct tide_logs_batch *batch)
+{
+    (void)key;
+    (void)stream_emit(context, batch->stream);
+    return TIDE_OK;
+}
+
+/* Lists the streams of some chunks, and releases the chunks, also if err is an error already. They
+ * are not compared with others, since a duplicate shows its stream as well as the original. */
+static enum tide_err chunks_list(struct listing *l, struct tide__chunk **chunks, size_t count,
+                                 enum tide_err err)
+{
+    const struct tide_logs_hints times_only = {.needs_only_times = true};
+    const struct tide__part_sink sink = {
+        .context = l, .batch = batch_take, .run = run_take, .decodes = has_uncertain_run};
+    struct tide__part part = {.chunks = chunks, .chunk_count = count};
+
+    if (err == TIDE_OK && count > 0)
+        err = tide__part_read(&l->read, &part, &times_only, &l->reader, &sink, l->diag);
+    for (size_t i = 0; i < count; i++)
+        tide__chunk_unref(chunks[i]);
+    if (err == TIDE_OK)
+        err = l->sink_err;
+    return err == TIDE_OK ? tide__view_check(l->read.view) : err;
+}
+
+static enum tide_err pushes_list(struct listing *l)
+{
     enum tide_err err = TIDE_OK;
 
-    if (l->stream_sink != NULL)
-        return l->sink_err = l->stream_sink(l->context, &stats);
-    for (size_t i = 0; err == TIDE_OK && i < labels.count; i++) {
-        if (l->name.len == 0)
-            err = text_emit(l, labels.pairs[i].name);
-        else if (tide_slice_eq(labels.pairs[i].name, l->name))
-            err = text_emit(l, labels.pairs[i].value);
+    for (size_t i = 0; err == TIDE_OK && i < l->read.view->push_count; i++) {
+        struct tide__chunk *chunk = NULL;
+
+        err = tide__chunk_of_push(&l->read, i, &chunk, l->diag);
+        err = chunks_list(l, &chunk, chunk != NULL, err);
     }
     return err;
 }
 
-/* Returns the result of the listing, after a block or a push has ended with err. */
+/* ---- The index of a block ---- */
+
+/* Returns the result of the listing, after reading the index of its block has ended with err. */
 static enum tide_err result_of(struct listing *l, enum tide_err err)
 {
     if (l->sink_err == TIDE_OK)
@@ -59,102 +159,9 @@ static enum tide_err result_of(struct listing *l, enum tide_err err)
     return err == TIDE_OK ? tide__view_check(l->read.view) : err;
 }
 
-/* Emits the runs of a push, or adds those of a block to its totals. */
-static enum tide_err runs_list(struct listing *l, const struct tide__chunk *chunk)
-{
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < chunk->run_count; i++) {
-        const struct tide__run *run = &chunk->runs[i];
-        struct tide_labels labels = {NULL, 0};
-        struct totals *sum;
-
-        if (chunk->block == NULL) {
-            err = tide__stream_reader_get(&l->streams, run, &labels);
-            if (err == TIDE_OK)
-                err =
-                    stream_emit(l, labels, &(struct totals){run->whole, 1, run->count, run->bytes});
-            continue;
-        }
-        sum = &l->totals[run->stream - l->first];
-        *sum = (struct totals){sum->runs == 0 ? run->whole : tide__span_join(sum->span, run->whole),
-                               sum->runs + 1, sum->entries + run->count, sum->bytes + run->bytes};
-    }
-    return err;
-}
-
-static enum tide_err pushes_list(struct listing *l)
-{
-    enum tide_err err = TIDE_OK;
-
-    tide__stream_reader_init(&l->streams, &l->read, NULL, l->read.arena, &l->why);
-    for (size_t i = 0; err == TIDE_OK && i < l->read.view->push_count; i++) {
-        struct tide__chunk *chunk;
-
-        err = tide__chunk_of_push(&l->read, i, &chunk, l->diag);
-        if (err == TIDE_OK)
-            err = result_of(l, chunk == NULL ? TIDE_OK : runs_list(l, chunk));
-        tide__chunk_unref(chunk);
-    }
-    tide__stream_reader_deinit(&l->streams);
-    return err;
-}
-
-/* ---- Blocks ---- */
-
-/* Returns whether the runs decide which streams of a block are listed. Otherwise all are that
- * satisfy the matchers. */
-static bool runs_decide(const struct tide__read *read, const struct tide__read_block *block)
-{
-    const struct tide__time_span all = tide__span_of_ms(block->entry->min_ms, block->entry->max_ms);
-
-    return block->span.min_ns > all.min_ns || block->span.max_ns < all.max_ns ||
-           tide__tombstones_apply(read->view, block, NULL, block->span);
-}
-
-static enum tide_err totals_compute(struct listing *l, struct tide__read_block *block)
-{
-    const struct tide_ranges *streams = &block->selection.streams;
-    enum tide_err err = TIDE_OK;
-
-    l->first = tide_ranges_at(streams, 0).first;
-    l->end = tide_ranges_at(streams, streams->count - 1).end;
-    l->memory.limits = l->read.memory.limits;
-    l->totals = tide_query_memory_calloc(&l->memory, l->end - l->first, sizeof(*l->totals), &err);
-    for (size_t i = 0; err == TIDE_OK && i < block->selection.chunk_count; i++) {
-        struct tide__chunk *chunk;
-
-        err = tide__chunk_of_block(&l->read, block, i, &chunk, l->diag);
-        if (err == TIDE_OK)
-            err = result_of(l, chunk == NULL ? TIDE_OK : runs_list(l, chunk));
-        tide__chunk_unref(chunk);
-    }
-    return err;
-}
-
-static enum tide_err totals_emit(struct listing *l)
-{
-    enum tide_err err = TIDE_OK;
-
-    for (uint32_t n = l->first; err == TIDE_OK && n < l->end; n++) {
-        struct tide_labels labels;
-
-        if (l->totals[n - l->first].runs == 0)
-            continue;
-        err = tide_logs_stream_read(&l->streams.labels, n, &labels, NULL);
-        if (err == TIDE_OK)
-            err = stream_emit(l, labels, &l->totals[n - l->first]);
-    }
-    return err;
-}
-
-static enum tide_err symbol_emit(void *context, const struct tide_block_symbol *symbol)
-{
-    return text_emit(context, symbol->text);
-}
-
-/* Emits the label names, or the values of one, that some streams of the block have. */
-static enum tide_err symbols_emit(struct listing *l, const struct tide_ranges *streams)
+/* Visits the label names, or the values of one, that some streams of the block have. */
+static enum tide_err symbols_each(struct listing *l, const struct tide_ranges *streams,
+                                  enum tide_err (*visit)(void *, const struct tide_block_symbol *))
 {
     const struct tide_block_index_reader *reader = &l->streams.labels.reader;
     const struct tide_block_index *index = &reader->block->index;
@@ -163,7 +170,7 @@ static enum tide_err symbols_emit(struct listing *l, const struct tide_ranges *s
     struct tide_ranges ids = {.memory.limits = reader->limits};
     enum tide_err err = lists_names ? TIDE_OK : tide_block_index_name(reader, l->name, &name);
 
-    if (err != TIDE_OK || name.id == TIDE_BLOCK_INDEX_NONE)
+    if (err != TIDE_OK || name.id == TIDE_BLOCK_INDEX_NONE || streams->count == 0)
         return err;
     if (streams->numbers == index->series_count)
         err = tide_ranges_add(&ids, name.pairs.first, name.pairs.end);
@@ -171,25 +178,145 @@ static enum tide_err symbols_emit(struct listing *l, const struct tide_ranges *s
         err = tide_block_series_symbols(reader, streams, lists_names ? NULL : &name, &ids);
     if (err == TIDE_OK)
         err = tide_block_symbols_each(reader, lists_names ? &index->names : &index->pairs, &ids,
-                                      symbol_emit, l);
+                                      visit, l);
     tide_ranges_deinit(&ids);
     return err;
 }
 
-static enum tide_err labels_emit(struct listing *l, const struct tide__read_block *block)
+static enum tide_err symbol_emit(void *context, const struct tide_block_symbol *symbol)
 {
-    struct tide_ranges streams = {.memory.limits = l->read.memory.limits};
+    return text_emit(context, symbol->text);
+}
+
+static enum tide_err symbol_stop_if_new(void *context, const struct tide_block_symbol *symbol)
+{
+    return is_new(context, symbol->text) ? TIDE_END : TIDE_OK;
+}
+
+/* Lists streams of the block that are known to have an entry. */
+static enum tide_err streams_emit(struct listing *l, const struct tide_ranges *streams)
+{
     enum tide_err err = TIDE_OK;
 
-    if (l->totals == NULL)
-        return symbols_emit(l, &block->selection.streams);
-    for (uint32_t n = l->first; err == TIDE_OK && n < l->end; n++)
-        if (l->totals[n - l->first].runs > 0)
-            err = tide_ranges_add(&streams, n, n + 1);
-    if (err == TIDE_OK)
-        err = symbols_emit(l, &streams);
-    tide_ranges_deinit(&streams);
+    if (l->text_sink != NULL)
+        return symbols_each(l, streams, symbol_emit);
+    for (size_t i = 0; err == TIDE_OK && i < streams->count; i++) {
+        const struct tide_range range = tide_ranges_at(streams, i);
+
+        for (uint32_t n = range.first; err == TIDE_OK && n < range.end; n++) {
+            struct tide_labels labels = {NULL, 0};
+
+            err = tide_logs_stream_read(&l->streams.labels, n, &labels, NULL);
+            if (err == TIDE_OK)
+                err = stream_emit(l, labels);
+        }
+    }
     return err;
+}
+
+/* Returns whether a span has all of a millisecond. */
+static bool covers(struct tide__time_span span, int64_t time_ms)
+{
+    const struct tide__time_span ms = tide__span_of_ms(time_ms, time_ms);
+
+    return span.min_ns <= ms.min_ns && ms.max_ns <= span.max_ns;
+}
+
+static enum tide_err times_test(void *context, const struct tide_btree_node *leaf, uint32_t row,
+                                struct tide_range streams)
+{
+    struct listing *l = context;
+    const struct tide__time_span span = l->streams.block->span;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t n = streams.first; err == TIDE_OK && n < streams.end; n++, row++) {
+        const struct tide_block_time_range times = tide_block_time_range_read(leaf, row);
+
+        if (covers(span, times.min_ms) || covers(span, times.max_ms))
+            err = tide_ranges_add(&l->present, n, n + 1);
+        else if (tide__spans_overlap(span, tide__span_of_ms(times.min_ms, times.max_ms)))
+            err = tide_ranges_add(&l->uncertain, n, n + 1);
+    }
+    return err;
+}
+
+/* Lists the streams that begin or end in the range, and leaves only the uncertain ones selected. */
+static enum tide_err ends_list(struct listing *l, struct tide__read_block *block)
+{
+    enum tide_err err =
+        tide_block_series_scan(&l->streams.labels.reader, &block->selection.streams, times_test, l);
+
+    if (err == TIDE_OK)
+        err = streams_emit(l, &l->present);
+    tide_ranges_clear(&l->present);
+    tide_ranges_move(&block->selection.streams, &l->uncertain);
+    return err;
+}
+
+/* Gets whether a selected stream among those of a chunk would add to the list. */
+static enum tide_err chunk_is_new(struct listing *l, const struct tide_logs_chunk_info *chunk,
+                                  bool *out)
+{
+    const struct tide_ranges *selected = &l->streams.block->selection.streams;
+    struct tide_ranges streams = {.memory.limits = l->memory.limits};
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = tide_ranges_find(selected, 0, chunk->streams.first);
+         err == TIDE_OK && i < selected->count; i++) {
+        const struct tide_range range = tide_ranges_at(selected, i);
+
+        if (range.first >= chunk->streams.end)
+            break;
+        err = tide_ranges_add(
+            &streams, range.first > chunk->streams.first ? range.first : chunk->streams.first,
+            range.end < chunk->streams.end ? range.end : chunk->streams.end);
+    }
+    *out = streams.count > 0;
+    if (err == TIDE_OK && *out && l->text_sink != NULL) {
+        err = symbols_each(l, &streams, symbol_stop_if_new);
+        *out = err == TIDE_END;
+    }
+    tide_ranges_deinit(&streams);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+/* Lists the selected streams of a block by their runs. */
+static enum tide_err runs_list(struct listing *l, struct tide__read_block *block)
+{
+    const size_t count_max = block->file->blob.remote ? REMOTE_CHUNKS_MAX : 1;
+    struct tide__chunk *chunks[REMOTE_CHUNKS_MAX];
+    size_t count = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < block->selection.chunk_count; i++) {
+        struct tide__chunk *chunk = NULL;
+        bool is_needed = false;
+
+        err = result_of(l, chunk_is_new(l, &block->selection.chunks[i], &is_needed));
+        if (err == TIDE_OK && is_needed)
+            err = tide__chunk_of_block(&l->read, block, i, &chunk, l->diag);
+        if (chunk != NULL)
+            chunks[count++] = chunk;
+        if (count == count_max) {
+            err = chunks_list(l, chunks, count, err);
+            count = 0;
+        }
+    }
+    return chunks_list(l, chunks, count, err);
+}
+
+static bool has_deletions(const struct tide__read *read, const struct tide__read_block *block)
+{
+    return tide__tombstones_apply(read->view, block, NULL, block->span);
+}
+
+/* Returns whether a stream of a block may be left out although it satisfies the matchers. */
+static bool is_cut(const struct tide__read *read, const struct tide__read_block *block)
+{
+    const struct tide__time_span all = tide__span_of_ms(block->entry->min_ms, block->entry->max_ms);
+
+    return block->span.min_ns > all.min_ns || block->span.max_ns < all.max_ns ||
+           has_deletions(read, block);
 }
 
 static enum tide_err block_list(struct listing *l, struct tide__read_block *block)
@@ -199,25 +326,33 @@ static enum tide_err block_list(struct listing *l, struct tide__read_block *bloc
     if (block->selection.streams.count == 0)
         return tide__view_check(l->read.view);
     tide__stream_reader_init(&l->streams, &l->read, block, NULL, &l->why);
-    if (l->stream_sink != NULL || runs_decide(&l->read, block))
-        err = totals_compute(l, block);
-    if (err == TIDE_OK)
-        err = result_of(l, l->stream_sink != NULL ? totals_emit(l) : labels_emit(l, block));
+    if (!is_cut(&l->read, block)) {
+        err = result_of(l, streams_emit(l, &block->selection.streams));
+    } else {
+        if (!has_deletions(&l->read, block))
+            err = result_of(l, ends_list(l, block));
+        if (err == TIDE_OK)
+            err = runs_list(l, block);
+    }
     tide__stream_reader_deinit(&l->streams);
-    l->totals = NULL;
-    tide_query_memory_deinit(&l->memory);
     return err;
 }
+
+/* ---- The view ---- */
 
 /* Frees the view. */
 static enum tide_err view_list(struct tide_logs_view *view, struct listing *l)
 {
-    const struct tide_waiter before = tide_waiter_set(tide_query_waiter(view->select.limits));
+    struct tide_query_limits *limits = view->select.limits;
+    const struct tide_waiter before = tide_waiter_set(tide_query_waiter(limits));
     enum tide_err err;
 
     view->select.hints = TIDE_LOGS_HINTS_NONE;
+    l->present.memory.limits = l->uncertain.memory.limits = limits;
     err = tide__read_init(&l->read, view, tide__view_span(view));
-    l->read.needs_chunks = l->stream_sink != NULL ? NULL : runs_decide;
+    l->read.needs_chunks = is_cut;
+    if (err == TIDE_OK)
+        err = tide_query_memory_init(&l->memory, limits);
     if (err == TIDE_OK)
         err = pushes_list(l);
     for (size_t i = 0; err == TIDE_OK && i < l->read.block_count; i++) {
@@ -226,6 +361,11 @@ static enum tide_err view_list(struct tide_logs_view *view, struct listing *l)
             err = block_list(l, &l->read.blocks[i]);
         tide__read_block_unref(&l->read.blocks[i]);
     }
+    tide_ranges_deinit(&l->present);
+    tide_ranges_deinit(&l->uncertain);
+    tide_map_clear(&l->listed, NULL);
+    tide_query_memory_deinit(&l->memory);
+    tide__part_reader_free(l->reader);
     tide__read_deinit(&l->read);
     tide_logs_view_free(view);
     tide_waiter_set(before);

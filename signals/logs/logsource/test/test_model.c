@@ -125,7 +125,7 @@ static void compaction(struct run *r)
 
 struct listed {
     uint64_t entries[STREAMS];
-    bool has_value[STREAMS];
+    bool has_stream[STREAMS], has_value[STREAMS];
     const struct tide_logs_select *select;
 };
 
@@ -137,14 +137,17 @@ static size_t pod_number(struct tide_slice pod)
 static enum tide_err stream_take(void *context, const struct tide_logs_stream_stats *stats)
 {
     struct listed *l = context;
+    const size_t pod = pod_number(tide_labels_get(stats->stream, TIDE_SLICE("pod")));
 
     assert_true(tide_matchers_match(l->select->matchers, l->select->matcher_count, stats->stream));
-    assert_true(stats->max_ns >= l->select->start_ns && stats->min_ns < l->select->end_ns);
-    assert_true((stats->chunks > 0 || l->select->step_ns > 0) && stats->entries >= stats->chunks);
-    if (l->select->step_ns > 0)
-        assert_int_equal((stats->min_ns - l->select->start_ns) / l->select->step_ns,
-                         (stats->max_ns - l->select->start_ns) / l->select->step_ns);
-    l->entries[pod_number(tide_labels_get(stats->stream, TIDE_SLICE("pod")))] += stats->entries;
+    l->has_stream[pod] = true;
+    if (l->select->step_ns == 0)
+        return TIDE_OK;
+    assert_true(stats->min_ns >= l->select->start_ns && stats->max_ns < l->select->end_ns);
+    assert_true(stats->entries >= stats->chunks);
+    assert_int_equal((stats->min_ns - l->select->steps_from_ns) / l->select->step_ns,
+                     (stats->max_ns - l->select->steps_from_ns) / l->select->step_ns);
+    l->entries[pod] += stats->entries;
     return TIDE_OK;
 }
 
@@ -154,8 +157,7 @@ static bool value_take(void *context, struct tide_slice value)
     return true;
 }
 
-/* Both lists have the same streams, among them all with entries. With a step, the counts are exact.
- */
+/* Both lists have exactly the streams with entries. With a step, the counts are exact. */
 static void lists_expect(struct world *world, struct tide_logs_select select, int64_t step_ns)
 {
     struct tide_query_limits limits = {.memory_bytes_max = 0};
@@ -171,13 +173,16 @@ static void lists_expect(struct world *world, struct tide_logs_select select, in
                      TIDE_OK);
     assert_int_equal(world_scan(world, select, &got, NULL), TIDE_OK);
     assert_int_equal(limits.memory_bytes, 0);
-    for (size_t i = 0; i < STREAMS; i++)
-        assert_int_equal(listed.has_value[i], listed.entries[i] > 0);
     for (size_t i = 0; i < got.count; i++)
-        assert_true(listed.entries[got.of[i].stream]-- > 0);
+        listed.entries[got.of[i].stream]++;
+    for (size_t i = 0; i < STREAMS; i++) {
+        assert_int_equal(listed.has_stream[i], listed.entries[i] > 0);
+        assert_int_equal(listed.has_value[i], listed.entries[i] > 0);
+    }
 
     listed = (struct listed){.select = &select};
     select.step_ns = step_ns;
+    select.steps_from_ns = select.start_ns / 2;
     assert_int_equal(tide_logs_view_streams(world_view(world, &select), stream_take, &listed, NULL),
                      TIDE_OK);
     assert_int_equal(limits.memory_bytes, 0);
@@ -215,8 +220,11 @@ static void query(struct run *r)
                                      : tide_predicate_and(&tree, label, text);
     }
     (void)world_expect(r->world, select);
-    if (below(r, 3) == 0)
-        lists_expect(r->world, select, select.backward ? INT64_MAX : 7 * r->tick_ns);
+    if (below(r, 3) != 0)
+        return;
+    lists_expect(r->world, select, select.backward ? INT64_MAX : 7 * r->tick_ns);
+    select.end_ns = select.start_ns + r->tick_ns; /* Often between the entries of a run. */
+    lists_expect(r->world, select, INT64_MAX);
 }
 
 /* Splits a shard in the middle of its keys. */

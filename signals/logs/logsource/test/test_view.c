@@ -279,6 +279,45 @@ static void test_labels__follow_time_ranges_and_tombstones(void **unused)
     world_free(world);
 }
 
+static void test_labels__leave_out_streams_with_a_gap_at_the_range(void **unused)
+{
+    struct world *world = days_new(true);
+
+    (void)unused;
+    /* Stream n of a day has entries at n, n + 5, n + 10 … microseconds. */
+    labels_expect(world, (struct tide_logs_select){.start_ns = 6000, .end_ns = 8000}, "pod",
+                  "p1 p2 ");
+    labels_expect(world, (struct tide_logs_select){.start_ns = 6001, .end_ns = 7000}, "", "");
+    world_free(world);
+}
+
+static enum tide_err count_in_steps(void *entries, const struct tide_logs_stream_stats *stats)
+{
+    assert_int_equal(stats->min_ns / 2000, stats->max_ns / 2000);
+    *(uint64_t *)entries += stats->entries;
+    return TIDE_OK;
+}
+
+static void test_statistics__are_exact_however_many_remote_chunks_cross_steps(void **unused)
+{
+    const uint32_t days = 80;
+    struct tide_logs_select select = {.end_ns = INT64_MAX, .step_ns = 2000};
+    struct world *world = world_new(1);
+    uint64_t entries = 0;
+
+    (void)unused;
+    world->is_remote = true;
+    for (uint32_t day = 0; day < days; day++) {
+        entries_push(world, day * DAY_NS, 4, 0, 1, 10);
+        assert_int_equal(world_flush(world, 0, SIZE_MAX), TIDE_OK);
+    }
+    assert_int_equal(
+        tide_logs_view_streams(world_view(world, &select), count_in_steps, &entries, NULL),
+        TIDE_OK);
+    assert_int_equal(entries, 4 * days);
+    world_free(world);
+}
+
 /* ---- Flushes and compactions ---- */
 
 static void test_flush__gives_sparse_days_a_common_block(void **unused)
@@ -566,6 +605,8 @@ int main(void)
         cmocka_unit_test(test_scan__needs_no_memory_for_the_entries_of_other_parts),
         cmocka_unit_test(test_scan__parts_grow_with_their_overlaps_up_to_a_number_of_entries),
         cmocka_unit_test(test_labels__follow_time_ranges_and_tombstones),
+        cmocka_unit_test(test_labels__leave_out_streams_with_a_gap_at_the_range),
+        cmocka_unit_test(test_statistics__are_exact_however_many_remote_chunks_cross_steps),
         cmocka_unit_test(test_flush__gives_sparse_days_a_common_block),
         cmocka_unit_test(test_compact__copies_dense_chunks_and_erases_only_what_matches),
         cmocka_unit_test(test_inspect__checks_the_seed_and_finds_the_keys),

@@ -34,6 +34,10 @@ struct tide_push_head {
     uint64_t deferred_sequence;
     uint64_t generation; /* Rises when records are removed. Not replicated. */
     struct tide_changes changes;
+
+    /* For tails of logs, under the lock of their flushed pushes: when the last push with late
+     * entries arrived that is now only in blocks. Not replicated. */
+    int64_t late_lost_ms;
 };
 
 void tide_push_head_init(struct tide_push_head *head, const struct tide_head_owner *owner);

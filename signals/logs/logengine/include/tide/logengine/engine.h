@@ -80,7 +80,7 @@ struct tide_logs_hit {
     struct tide_labels stream, metadata, parsed;
 };
 
-/* The size of some streams, estimated from indexes. */
+/* The size of some streams: what a query without a pipeline would return. */
 struct tide_logs_volume {
     struct tide_labels labels;
     uint64_t streams, chunks, entries, bytes;
@@ -125,6 +125,9 @@ struct tide_logs_result {
     size_t text_count;
     const struct tide_logs_pattern *patterns; /* The one with the most lines first. */
     size_t pattern_count;
+    bool has_more_patterns; /* The limit has left some out. */
+    /* For a tail: a flush has moved late entries out of its reach, so it may have missed some. */
+    bool misses_late_entries;
     struct tide_logs_stats stats;
 };
 
@@ -165,8 +168,8 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_patterns(struct tide_logs_engine *engi
                                                    struct tide_logs_result **out,
                                                    struct tide_diag *diag);
 
-/* The next two read only indexes. params->expr is a log query, of which only the selector counts,
- * or empty or "{}" for all streams. */
+/* The next two read mostly indexes, and are exact. params->expr is a log query, of which only the
+ * selector counts, or empty or "{}" for all streams. */
 
 /* Sets `texts` to the values of a stream label, or to all names if `name` is empty. */
 TIDE_CHECK_RESULT enum tide_err
@@ -188,7 +191,8 @@ struct tide_logs_volume_params {
     enum tide_logs_volume_key key;
     const struct tide_slice *names;
     size_t name_count;
-    bool has_steps; /* Uses params->step_ns for at most TIDE_LOGS_VOLUME_STEPS_MAX steps. */
+    bool has_steps;  /* Uses params->step_ns for at most TIDE_LOGS_VOLUME_STEPS_MAX steps. */
+    bool lists_only; /* Without steps: only the labels are needed, and the numbers may be 0. */
 };
 #define TIDE_LOGS_VOLUME_STEPS_MAX 11001u
 

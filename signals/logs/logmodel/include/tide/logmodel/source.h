@@ -19,9 +19,12 @@ struct tide_logs_select {
     /* Scans for live tail; 0 otherwise. Heads leave out the entries that they received before this
      * time of their wall clock. Blocks leave out the entries with an earlier timestamp. */
     int64_t received_from_ms;
-    /* For `streams`: the numbers are needed for each step of this length from start_ns on. 0: they
-     * are not needed. */
-    int64_t step_ns;
+    /* Unless this is NULL, such a scan sets it if a flush has moved late entries out of its reach.
+     */
+    bool *misses_late_entries;
+    /* For `streams`: the numbers are needed for each step of this length. 0: they are not needed.
+     * The first step begins at steps_from_ns, which is not after start_ns. */
+    int64_t step_ns, steps_from_ns;
     /* Scans: a part ends as soon as it can after this many selected bytes. 0: the usual size. */
     uint64_t part_bytes;
     struct tide_logs_hints hints;
@@ -55,8 +58,7 @@ struct tide_logs_scan {
     void (*close)(void *state);
 };
 
-/* Some entries of a stream, and the times of the first and the last. These may be outside of the
- * selected time range. */
+/* Some selected entries of a stream, and the times of the first and the last. */
 struct tide_logs_stream_stats {
     struct tide_labels stream;
     int64_t min_ns, max_ns;
@@ -74,13 +76,13 @@ struct tide_logs_source {
     void *context;
     enum tide_err (*scan)(void *context, const struct tide_logs_select *select,
                           struct tide_logs_scan *out, struct tide_diag *diag);
-    /* It may pass a stream several times; the numbers then add up. Without a step it reads only
-     * indexes, and counts duplicates and deleted entries. With one it does not count them, and
-     * decodes a bounded amount of entries, so that each of the statistics is within one step. */
+    /* Passes exactly the streams of which a scan would return entries, some of them several times.
+     * With a step, each of the statistics is within one step, and they add up to what a scan would
+     * return. Without one, all but their `stream` may be 0. */
     enum tide_err (*streams)(void *context, const struct tide_logs_select *select,
                              tide_logs_stream_sink sink, void *sink_context,
                              struct tide_diag *diag);
-    /* Passes the values of a label in the selected streams, or all label names if `name` is empty.
+    /* Passes the values of a label in these streams, or all label names if `name` is empty.
      * A text may be passed several times. */
     enum tide_err (*labels)(void *context, const struct tide_logs_select *select,
                             struct tide_slice name, tide_string_sink sink, void *sink_context,

@@ -56,8 +56,7 @@ void tide_logs_view_add_tombstone(struct tide_logs_view *view,
 TIDE_CHECK_RESULT enum tide_err tide_logs_view_scan(struct tide_logs_view *view,
                                                     struct tide_logs_scan *out,
                                                     struct tide_diag *diag);
-/* Both read no entries. They omit a stream if none of its runs overlaps the time range, apart from
- * those that a tombstone without line filters covers. */
+/* Both decode only the runs that the indexes leave in doubt. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_view_streams(struct tide_logs_view *view,
                                                        tide_logs_stream_sink sink, void *context,
                                                        struct tide_diag *diag);
