@@ -1,4 +1,4 @@
-/* Visits the distinct values of a chunk, for Bloom filters and checks. */
+/* Visits the distinct values of a chunk, for Bloom filters, lists and checks. */
 #include "decoder_private.h"
 
 #include <stdlib.h>
@@ -47,6 +47,76 @@ enum tide_err tide_traces_decoder_attributes(struct tide_traces_decoder *d,
                 err = visit(context, list);
             (void)tide_frame_expect(&d->reader, !field.failed);
         }
+    return err == TIDE_OK ? tide__decoder_result(d, diag) : err;
+}
+
+/* ---- Lists ---- */
+
+struct lister {
+    struct tide_dictionary_request request;
+    tide_attribute_sink sink;
+    void *context;
+};
+
+/* Passes the requested attributes in the packed field of a place. */
+static enum tide_err field_list(const struct lister *l, enum tide_attribute_place place,
+                                struct tide_slice packed)
+{
+    struct tide_reader field = tide_reader(packed);
+    struct tide_slice list;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && tide_attribute_list_next(place, &field, &list)) {
+        struct tide_reader in = tide_reader(list);
+        struct tide_attribute attribute;
+
+        while (err == TIDE_OK && tide_attribute_next(&in, &attribute))
+            if (l->request.key.len == 0 || tide_slice_eq(attribute.key, l->request.key))
+                err = l->sink(l->context, place, &attribute);
+    }
+    return err;
+}
+
+static enum tide_err column_list(struct tide_traces_decoder *d, const struct lister *l,
+                                 struct tide__column *column)
+{
+    const bool has_one_key = column->prefix.len > 0;
+    enum tide_err err = TIDE_OK;
+
+    if (has_one_key && l->request.key.len == 0) {
+        /* The prefix ends with the type. A column that no row has is empty. */
+        const struct tide_attribute attribute = {
+            column->key,
+            {.type = (enum tide_attribute_type)column->prefix.ptr[column->prefix.len - 1]}};
+
+        return column->start < column->end ? l->sink(l->context, TIDE_PLACE_SPAN, &attribute)
+                                           : TIDE_OK;
+    }
+    if ((has_one_key && !tide_slice_eq(column->key, l->request.key)) ||
+        !tide__column_texts(d, column))
+        return TIDE_OK;
+    for (uint32_t number = 1; err == TIDE_OK && number <= column->values.count; number++)
+        err = field_list(l, TIDE_PLACE_SPAN, column->values.texts[number]);
+    return err;
+}
+
+enum tide_err tide_traces_decoder_dictionaries(struct tide_traces_decoder *d,
+                                               struct tide_dictionary_request request,
+                                               tide_attribute_sink sink, void *context,
+                                               struct tide_diag *diag)
+{
+    const struct lister l = {request, sink, context};
+    enum tide_err err = TIDE_OK;
+
+    if ((request.places >> TIDE_PLACE_SPAN & 1) != 0 && tide__section_decode(d, TIDE__ATTRIBUTES))
+        for (uint32_t i = 0; err == TIDE_OK && i < d->attributes.count; i++)
+            err = column_list(d, &l, &d->attributes.columns[i]);
+    for (unsigned place = TIDE_PLACE_EVENTS; err == TIDE_OK && place < TIDE_PLACES; place++) {
+        const uint32_t count = (request.places >> place & 1) != 0 ? tide__place_count(d, place) : 0;
+
+        for (uint32_t number = 1; err == TIDE_OK && number <= count; number++)
+            err = field_list(&l, place, tide__place_field(d, place, number));
+    }
     return err == TIDE_OK ? tide__decoder_result(d, diag) : err;
 }
 

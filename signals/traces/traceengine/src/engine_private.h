@@ -63,14 +63,16 @@ struct tide__shown_fields {
     const struct tide_traceql_field *fields[TIDE__SHOWN_FIELDS_MAX];
     size_t count;
     uint32_t spans_per_set_max;
+    bool has_more; /* The query reads more fields than these. */
 };
 
 /* Adds the fields that a query reads. */
 void tide__traces_shown_fields_add(struct tide__shown_fields *shown,
                                    const struct tide_traceql_node *node);
 /* Appends the summary of the worker's trace to its first buffer, and uses the second. `sets` may be
- * NULL. The caller checks the buffer and the evaluator. */
-void tide__traces_summary_write(struct tide__traces_worker *worker, const struct tide_trace *trace,
+ * NULL. The caller checks the buffer and the evaluator. Returns false if it has had to leave
+ * something out. */
+bool tide__traces_summary_write(struct tide__traces_worker *worker, const struct tide_trace *trace,
                                 const struct tide__shown_fields *shown,
                                 const struct tide_traceql_set *sets);
 /* Reads a summary, which borrows from the reader's bytes. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_LIMIT,

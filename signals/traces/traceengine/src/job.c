@@ -52,9 +52,8 @@ static enum tide_err job_init(struct tide__traces_job *job)
                                     .limits = shared->limits};
     if (job->select.per_trace.spans_max > SPANS_PER_TRACE_MAX)
         job->select.per_trace.spans_max = SPANS_PER_TRACE_MAX;
-    /* With one thread, the same tags are found each time before a bound is reached. */
     job->threads =
-        request->kind == TIDE__SEARCH || request->kind >= TIDE__DEPENDENCIES
+        request->kind == TIDE__SEARCH || request->kind >= TIDE__TAG_NAMES
             ? tide_scan_threads(tide_thread_pool_threads(job->local->pool), request->threads_max)
             : 1;
     job->workers = tide_query_memory_array(&job->memory, job->threads, sizeof(*job->workers), &err);

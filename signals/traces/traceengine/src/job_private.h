@@ -72,6 +72,11 @@ struct tide__traces_consumer {
     /* Takes traces like `take`, while the evaluator has the representatives. May be NULL. */
     enum tide_err (*take_batch)(void *context, struct tide__traces_worker *worker,
                                 const struct tide_span_batch *batch);
+    /* Takes the entries of the dictionaries that `dictionaries` asks for. May be NULL. */
+    enum tide_err (*take_attribute)(void *context, struct tide__traces_worker *worker,
+                                    enum tide_attribute_place place,
+                                    const struct tide_attribute *attribute);
+    struct tide_dictionary_request dictionaries;
 };
 
 /* Reads the selected traces. Errors: those of the source, of tide_query_check(), of the evaluators
@@ -84,6 +89,27 @@ static inline bool tide__starts_in(const struct tide_span *span,
                                    const struct tide_traces_select *select)
 {
     return span->start_ns >= select->start_ns && span->start_ns < select->end_ns;
+}
+
+/* ---- batches.c ---- */
+
+/* Add the parts of a batch that a field needs, or an expression, which may be NULL. Return false if
+ * its value may differ within a class. */
+bool tide__batch_add_field(const struct tide_traceql_field *field, unsigned *parts);
+bool tide__batch_add_expression(const struct tide_traceql_node *node, unsigned *parts);
+
+/* Returns the rows of a trace that start in the range. Starts ascend. */
+static inline struct tide_batch_trace tide__batch_clip(const struct tide_span_batch *batch,
+                                                       size_t index,
+                                                       const struct tide_traces_select *select)
+{
+    struct tide_batch_trace trace = batch->traces[index];
+
+    while (trace.first_row < trace.end_row && batch->starts_ns[trace.first_row] < select->start_ns)
+        trace.first_row++;
+    while (trace.first_row < trace.end_row && batch->starts_ns[trace.end_row - 1] >= select->end_ns)
+        trace.end_row--;
+    return trace;
 }
 
 /* ---- jaeger_filter.c ---- */

@@ -378,35 +378,6 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
 
 /* ---- Batches ---- */
 
-/* Adds the parts of a batch that a field needs. Returns false if it may differ within a class. */
-static bool field_parts(const struct tide_traceql_field *field, unsigned *parts)
-{
-    switch (field->source) {
-    case TIDE_TRACEQL_UNSCOPED:
-    case TIDE_TRACEQL_RESOURCE:
-        *parts |= tide_slice_eq(field->key, TIDE_SLICE("service.name")) ? TIDE_BATCH_SERVICE
-                                                                        : TIDE_BATCH_RESOURCE;
-        return true;
-    case TIDE_TRACEQL_SPAN_NAME:
-    case TIDE_TRACEQL_SPAN_KIND:
-    case TIDE_TRACEQL_SPAN_STATUS:
-    case TIDE_TRACEQL_INSTRUMENTATION:
-    case TIDE_TRACEQL_INSTRUMENTATION_NAME:
-    case TIDE_TRACEQL_INSTRUMENTATION_VERSION:
-        *parts |= TIDE_BATCH_OPERATION;
-        return true;
-    default:
-        return tide_traceql_sources[field->source].column != 0;
-    }
-}
-
-static bool expression_parts(const struct tide_traceql_node *node, unsigned *parts)
-{
-    return node == NULL ||
-           ((node->op != TIDE_TRACEQL_FIELD || field_parts(&node->field, parts)) &&
-            expression_parts(node->left, parts) && expression_parts(node->right, parts));
-}
-
 /* Returns whether a function can take batches, and gets the parts that it needs. */
 static bool metric_parts(const struct observer *o, unsigned *parts)
 {
@@ -414,24 +385,11 @@ static bool metric_parts(const struct observer *o, unsigned *parts)
 
     *parts = o->is_of_durations ? TIDE_BATCH_DURATIONS : 0u;
     for (size_t i = 0; i < metric->field_count; i++)
-        if (!field_parts(&metric->fields[i], parts))
+        if (!tide__batch_add_field(&metric->fields[i], parts))
             return false;
     return o->comparison == NULL && metric->left->op == TIDE_TRACEQL_FILTER &&
-           expression_parts(metric->left, parts) &&
-           (o->is_of_durations || expression_parts(metric->right, parts));
-}
-
-/* Returns the rows of a trace that start in the range. Starts ascend. */
-static inline struct tide_batch_trace trace_clip(const struct tide_span_batch *batch, size_t index,
-                                                 const struct tide_traces_select *select)
-{
-    struct tide_batch_trace trace = batch->traces[index];
-
-    while (trace.first_row < trace.end_row && batch->starts_ns[trace.first_row] < select->start_ns)
-        trace.first_row++;
-    while (trace.first_row < trace.end_row && batch->starts_ns[trace.end_row - 1] >= select->end_ns)
-        trace.end_row--;
-    return trace;
+           tide__batch_add_expression(metric->left, parts) &&
+           (o->is_of_durations || tide__batch_add_expression(metric->right, parts));
 }
 
 /* Evaluates only the classes with a span in the range, because that adds their rows. */
@@ -443,7 +401,7 @@ static void classes_observe(struct observer *o, const struct tide_span_batch *ba
     for (uint32_t i = 0; i < all->span_count; i++)
         __builtin_prefetch(&all->spans[i].resource->fingerprint);
     for (size_t i = 0; i < batch->trace_count; i++) {
-        const struct tide_batch_trace trace = trace_clip(batch, i, select);
+        const struct tide_batch_trace trace = tide__batch_clip(batch, i, select);
 
         for (size_t row = trace.first_row; row < trace.end_row; row++)
             classes[batch->classes[row]].count = 1;
@@ -505,7 +463,7 @@ static enum tide_err take_batch(void *context, struct tide__traces_worker *worke
     epoch_enter(o, batch->representatives.epoch);
     classes_observe(o, batch, &job->select, classes);
     for (size_t i = 0; i < batch->trace_count && o->err == TIDE_OK; i++) {
-        struct tide_batch_trace run = trace_clip(batch, i, &job->select);
+        struct tide_batch_trace run = tide__batch_clip(batch, i, &job->select);
 
         for (const uint32_t end = run.end_row; run.first_row < end; run.first_row = run.end_row) {
             (void)interval_of(&o->steps, starts_ns[run.first_row] - from_ns);

@@ -65,6 +65,15 @@ static enum tide_err take_batch(void *context, const struct tide_span_batch *bat
     return err == TIDE_OK ? tide_traceql_evaluator_error(reader->worker->evaluator) : err;
 }
 
+static enum tide_err take_attribute(void *context, enum tide_attribute_place place,
+                                    const struct tide_attribute *attribute)
+{
+    const struct reader *reader = context;
+    const struct tide__traces_consumer *consumer = &reader->scan->consumer;
+
+    return consumer->take_attribute(consumer->context, reader->worker, place, attribute);
+}
+
 static enum tide_err next_part(void *context)
 {
     struct reader *reader = context;
@@ -153,6 +162,8 @@ enum tide_err tide__traces_scan(struct tide__traces_job *job, struct tide__trace
     job->select.hints.columns |= consumer.columns;
     job->select.hints.batch_parts = consumer.batch_parts;
     job->select.hints.batch_sink = consumer.take_batch != NULL ? take_batch : NULL;
+    job->select.hints.dictionaries = consumer.dictionaries;
+    job->select.hints.attribute_sink = consumer.take_attribute != NULL ? take_attribute : NULL;
     if (err != TIDE_OK || job->select.start_ns >= job->select.end_ns)
         return err;
     if (ids.are_known)

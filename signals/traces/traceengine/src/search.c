@@ -110,8 +110,9 @@ struct search {
     const struct tide__traces_request *request;
     const struct tide_traceql_node *query;
     struct tide__shown_fields shown;
-    pthread_mutex_t lock; /* Guards the hits and the job's memory. */
+    pthread_mutex_t lock; /* Guards the rest and the job's memory. */
     struct hits hits;
+    bool is_partial; /* A summary is incomplete. */
 };
 
 static enum tide_err take_trace(void *context, struct tide__traces_worker *worker,
@@ -120,6 +121,7 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
     struct search *search = context;
     struct tide_buf *record = &worker->buffers[0];
     const struct tide_traceql_set *sets;
+    bool is_complete;
     enum tide_err err;
 
     if (!hits_need(&search->hits, trace->spans[0].start_ns) ||
@@ -127,13 +129,14 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
         return TIDE_OK;
     tide_buf_reset(record);
     tide_buf_byte(record, TIDE__RECORD_HIT);
-    tide__traces_summary_write(worker, trace, &search->shown,
-                               search->request->has_filter ? NULL : sets);
+    is_complete = tide__traces_summary_write(worker, trace, &search->shown,
+                                             search->request->has_filter ? NULL : sets);
     err = search->request->whole_traces ? tide__traces_spans_write(worker, trace, record)
                                         : tide_buf_ok(record);
     if (err != TIDE_OK)
         return err;
     pthread_mutex_lock(&search->lock);
+    search->is_partial = search->is_partial || !is_complete;
     err = hits_take(&search->hits, tide_buf_view(record));
     pthread_mutex_unlock(&search->lock);
     return err;
@@ -174,6 +177,7 @@ enum tide_err tide__traces_job_search(struct tide__traces_job *job)
                                      .query = search.query,
                                      .columns = request->whole_traces ? TIDE_SPAN_COLUMNS_ALL : 0});
     pthread_mutex_destroy(&search.lock);
+    job->is_partial = search.is_partial;
     hits_sort(&search.hits);
     for (size_t i = 0; err == TIDE_OK && i < search.hits.count; i++)
         err = sink.take(sink.context,

@@ -23,6 +23,8 @@ static void show(struct tide__shown_fields *shown, const struct tide_traceql_fie
             return;
     if (shown->count < TIDE__SHOWN_FIELDS_MAX)
         shown->fields[shown->count++] = field;
+    else
+        shown->has_more = true;
 }
 
 void tide__traces_shown_fields_add(struct tide__shown_fields *shown,
@@ -136,7 +138,7 @@ static void write_set(struct tide__traces_worker *worker, const struct tide_trac
     tide_buf_byte(out, 0);
 }
 
-void tide__traces_summary_write(struct tide__traces_worker *worker, const struct tide_trace *trace,
+bool tide__traces_summary_write(struct tide__traces_worker *worker, const struct tide_trace *trace,
                                 const struct tide__shown_fields *shown,
                                 const struct tide_traceql_set *sets)
 {
@@ -144,6 +146,7 @@ void tide__traces_summary_write(struct tide__traces_worker *worker, const struct
     const uint32_t *parents = tide_traceql_parents(worker->evaluator);
     struct tide_buf *out = &worker->buffers[0];
     const struct tide_span *root = NULL;
+    const bool has_sets = sets != NULL;
     size_t orphans = 0;
 
     for (size_t i = trace->span_count; parents != NULL && i-- > 0;) {
@@ -168,6 +171,7 @@ void tide__traces_summary_write(struct tide__traces_worker *worker, const struct
          i++, sets = sets->next)
         write_set(worker, trace, shown, sets);
     tide_buf_uvarint(out, 0);
+    return sets == NULL && out->len < SUMMARY_BYTES_MAX && !(has_sets && shown->has_more);
 }
 
 /* ---- Reading ---- */

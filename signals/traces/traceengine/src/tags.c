@@ -1,11 +1,13 @@
 /* The names and values of tags, for the completion in editors. A key is a byte for the scope of a
- * name or the type of a value, and then the text. */
+ * name or the type of a value, and then the text.
+ *
+ * A list is complete unless it exceeds its limit. It takes the cheapest of four ways: the index of
+ * operations; the dictionaries of chunks, if the query has no condition; one span of each class of
+ * a batch; or each span. */
 #include "engine_private.h"
 
-/* A search for tags ends when so many matching spans, or so many spans in all, have added nothing.
- */
-#define STALE_MATCHES_MAX 100000u
-#define STALE_SPANS_MAX 2000000u
+#include <stdatomic.h>
+
 /* Longer texts are left out, since nobody picks them from a list. */
 #define TEXT_BYTES_MAX 2048u
 /* The most conditions of an invalid query that are tried. */
@@ -14,13 +16,15 @@
 static const struct {
     const char *name;
     enum tide_traceql_source source;
+    enum tide_attribute_place place;
 } scope_infos[TIDE_TRACES_TAG_SCOPES] = {
-    [TIDE_TRACES_TAGS_RESOURCE] = {"resource", TIDE_TRACEQL_RESOURCE},
-    [TIDE_TRACES_TAGS_SPAN] = {"span", TIDE_TRACEQL_SPAN},
-    [TIDE_TRACES_TAGS_EVENT] = {"event", TIDE_TRACEQL_EVENT},
-    [TIDE_TRACES_TAGS_LINK] = {"link", TIDE_TRACEQL_LINK},
-    [TIDE_TRACES_TAGS_INSTRUMENTATION] = {"instrumentation", TIDE_TRACEQL_INSTRUMENTATION},
-    [TIDE_TRACES_TAGS_INTRINSIC] = {"intrinsic", TIDE_TRACEQL_SPAN_NAME}};
+    [TIDE_TRACES_TAGS_RESOURCE] = {"resource", TIDE_TRACEQL_RESOURCE, TIDE_PLACE_RESOURCE},
+    [TIDE_TRACES_TAGS_SPAN] = {"span", TIDE_TRACEQL_SPAN, TIDE_PLACE_SPAN},
+    [TIDE_TRACES_TAGS_EVENT] = {"event", TIDE_TRACEQL_EVENT, TIDE_PLACE_EVENTS},
+    [TIDE_TRACES_TAGS_LINK] = {"link", TIDE_TRACEQL_LINK, TIDE_PLACE_LINKS},
+    [TIDE_TRACES_TAGS_INSTRUMENTATION] = {"instrumentation", TIDE_TRACEQL_INSTRUMENTATION,
+                                          TIDE_PLACE_SCOPE},
+    [TIDE_TRACES_TAGS_INTRINSIC] = {"intrinsic", TIDE_TRACEQL_SPAN_NAME, TIDE_PLACES}};
 
 /* The types of values, by their byte in a key. */
 enum value_type { STRING, INT, FLOAT, BOOL, DURATION, KEYWORD };
@@ -33,47 +37,52 @@ const char *tide_traces_tag_scope_name(enum tide_traces_tag_scope scope)
 
 /* ---- Where the traces are ---- */
 
-struct collector {
+/* What the threads of a job share. The names of each scope are a list, and values are list 0. */
+struct listing {
     struct tide__traces_job *job;
-    struct tide_traceql_field field;         /* For values. */
-    unsigned sources;                        /* For names: those that are not full yet. */
-    uint32_t counts[TIDE_TRACES_TAG_SCOPES]; /* Values use the first. */
-    uint64_t stale_matches, stale_spans;
+    struct tide_traceql_field field; /* For values. */
+    unsigned sources;                /* The kinds of attributes that are listed, if any. */
+    unsigned lists;                  /* A bit for each list. */
+    atomic_uint full; /* The lists that exceed the limit in some thread. Relaxed: it only stops. */
+    bool takes_every_span; /* The query has no condition, and attributes are listed. */
+};
+
+/* The state of one worker, whose table has the keys. */
+struct collector {
+    struct listing *listing;
+    struct tide__traces_worker *worker;
+    uint32_t counts[TIDE_TRACES_TAG_SCOPES];
+    bool has_long_text;
     enum tide_err err;
 };
 
-/* Adds a key. One more than the limit is kept, which shows the querier that there are more. Returns
- * whether there is room for another. */
-static bool add(struct collector *collector, uint32_t *count, uint8_t kind, struct tide_slice text)
+static bool lists_names(const struct listing *listing)
 {
-    struct tide__traces_worker *worker = &collector->job->workers[0];
-    const size_t before = worker->table.count;
-
-    if (collector->err == TIDE_OK && *count <= collector->job->request->limit &&
-        text.len <= TEXT_BYTES_MAX) {
-        tide_buf_byte(&worker->buffers[0], kind);
-        tide_buf_slice(&worker->buffers[0], text);
-        collector->err = tide__traces_count(worker);
-    }
-    if (worker->table.count > before) {
-        collector->stale_matches = collector->stale_spans = 0;
-        (*count)++;
-    }
-    return *count <= collector->job->request->limit;
+    return listing->job->request->kind == TIDE__TAG_NAMES;
 }
 
-static bool add_name(void *context, const struct tide_traceql_field *field,
-                     struct tide_traceql_value value)
+/* Adds a key. One more than the limit is kept, which shows the querier that there are more. Returns
+ * whether there is room for another. */
+static bool add(struct collector *collector, uint8_t kind, struct tide_slice text)
 {
-    struct collector *collector = context;
-    uint8_t scope = 0;
+    struct tide__traces_worker *worker = collector->worker;
+    const uint32_t limit = collector->listing->job->request->limit;
+    const unsigned list = lists_names(collector->listing) ? kind : 0;
+    const size_t before = worker->table.count;
 
-    (void)value;
-    while (scope_infos[scope].source != field->source)
-        scope++;
-    if (!add(collector, &collector->counts[scope], scope, field->key))
-        collector->sources &= ~(1u << field->source);
-    return true;
+    if (collector->err != TIDE_OK || collector->counts[list] > limit)
+        return false;
+    if (text.len > TEXT_BYTES_MAX) {
+        collector->has_long_text = true;
+        return true;
+    }
+    tide_buf_byte(&worker->buffers[0], kind);
+    tide_buf_slice(&worker->buffers[0], text);
+    collector->err = tide__traces_count(worker);
+    collector->counts[list] += worker->table.count > before;
+    if (collector->counts[list] > limit)
+        atomic_fetch_or_explicit(&collector->listing->full, 1u << list, memory_order_relaxed);
+    return collector->counts[list] <= limit;
 }
 
 static bool add_value(void *context, const struct tide_traceql_field *field,
@@ -88,8 +97,7 @@ static bool add_value(void *context, const struct tide_traceql_field *field,
     struct tide_reader in;
 
     if (value.type != TIDE_TRACEQL_ARRAY)
-        return add(collector, &collector->counts[0], types[value.type],
-                   tide_traceql_value_text(value, room));
+        return add(collector, types[value.type], tide_traceql_value_text(value, room));
     in = tide_reader(value.bytes);
     for (struct tide_attribute_value item; tide_attribute_value_next(&in, &item);) {
         value = tide_traceql_value_of(&item);
@@ -99,45 +107,105 @@ static bool add_value(void *context, const struct tide_traceql_field *field,
     return true;
 }
 
-static bool is_done(void *context, int64_t bound_ns)
+/* Adds the name of an attribute, or its values if it has the listed key. */
+static bool add_attribute(void *context, const struct tide_traceql_field *field,
+                          struct tide_traceql_value value)
 {
     struct collector *collector = context;
-    const struct tide__traces_request *request = collector->job->request;
+    uint8_t scope = 0;
+
+    if (!lists_names(collector->listing)) {
+        if (tide_slice_eq(field->key, collector->listing->field.key))
+            (void)add_value(collector, field, value);
+        return true;
+    }
+    while (scope_infos[scope].source != field->source)
+        scope++;
+    (void)add(collector, scope, field->key);
+    return true;
+}
+
+static void add_span(struct collector *collector, uint32_t span)
+{
+    const struct listing *listing = collector->listing;
+    struct tide_traceql_evaluator *evaluator = collector->worker->evaluator;
+
+    /* Where dictionaries may be read, a span adds just what they would. */
+    if (lists_names(listing) || listing->takes_every_span)
+        tide_traceql_attributes(evaluator, listing->sources, span, add_attribute, collector);
+    else
+        tide_traceql_field_values(evaluator, &listing->field, span, add_value, collector);
+}
+
+/* Several threads stop at the first full list, because collect() then begins again with one. */
+static bool is_done(void *context, int64_t bound_ns)
+{
+    struct listing *listing = context;
+    const unsigned full = atomic_load_explicit(&listing->full, memory_order_relaxed);
 
     (void)bound_ns;
-    collector->job->is_partial =
-        collector->stale_matches >= STALE_MATCHES_MAX ||
-        collector->stale_spans >= STALE_SPANS_MAX ||
-        (request->kind == TIDE__TAG_NAMES ? collector->sources == 0
-                                          : collector->counts[0] > request->limit);
-    return collector->job->is_partial;
+    return listing->job->threads > 1 ? full != 0 : full == listing->lists;
 }
 
 static enum tide_err take_trace(void *context, struct tide__traces_worker *worker,
                                 const struct tide_trace *trace)
 {
-    struct collector *collector = context;
+    const struct tide__traces_job *job = ((const struct listing *)context)->job;
+    struct collector *collector = worker->state;
 
-    collector->stale_spans += trace->span_count;
     for (const struct tide_traceql_set *set =
-             tide_traceql_evaluate(worker->evaluator, collector->job->query.root);
+             tide_traceql_evaluate(worker->evaluator, job->query.root);
          set != NULL; set = set->next)
-        for (size_t i = 0; i < set->count; i++) {
-            collector->stale_matches++;
-            if (collector->job->request->kind == TIDE__TAG_NAMES)
-                tide_traceql_attributes(worker->evaluator, collector->sources, set->spans[i],
-                                        add_name, collector);
-            else
-                tide_traceql_field_values(worker->evaluator, &collector->field, set->spans[i],
-                                          add_value, collector);
-        }
+        for (size_t i = 0; i < set->count; i++)
+            if (tide__starts_in(&trace->spans[set->spans[i]], &job->select))
+                add_span(collector, set->spans[i]);
+    return collector->err;
+}
+
+static enum tide_err take_batch(void *context, struct tide__traces_worker *worker,
+                                const struct tide_span_batch *batch)
+{
+    const struct tide__traces_job *job = ((const struct listing *)context)->job;
+    struct collector *collector = worker->state;
+    bool *is_selected = tide_traceql_scratch(worker->evaluator, batch->representatives.span_count,
+                                             sizeof(*is_selected));
+
+    if (is_selected == NULL)
+        return tide_traceql_evaluator_error(worker->evaluator);
+    for (size_t i = 0; i < batch->trace_count; i++) {
+        const struct tide_batch_trace trace = tide__batch_clip(batch, i, &job->select);
+
+        for (size_t row = trace.first_row; row < trace.end_row; row++)
+            is_selected[batch->classes[row]] = true;
+    }
+    for (uint32_t i = 0; i < batch->representatives.span_count; i++)
+        if (is_selected[i] && tide_traceql_matches(worker->evaluator, job->query.root, i))
+            add_span(collector, i);
+    return collector->err;
+}
+
+static enum tide_err take_attribute(void *context, struct tide__traces_worker *worker,
+                                    enum tide_attribute_place place,
+                                    const struct tide_attribute *attribute)
+{
+    const struct tide_traceql_value value = tide_traceql_value_of(&attribute->value);
+    struct collector *collector = worker->state;
+    size_t scope = 0;
+
+    (void)context;
+    while (scope_infos[scope].place != place)
+        scope++;
+    if (value.type != TIDE_TRACEQL_NIL)
+        (void)add_attribute(collector,
+                            &(struct tide_traceql_field){scope_infos[scope].source, attribute->key},
+                            value);
     return collector->err;
 }
 
 static enum tide_err take_operation(void *context, const struct tide_span_operation *operation)
 {
     struct collector *collector = context;
-    const enum tide_traceql_source source = collector->field.source;
+    const enum tide_traceql_source source = collector->listing->field.source;
 
     (void)add_value(collector, NULL,
                     source == TIDE_TRACEQL_SPAN_KIND
@@ -146,6 +214,16 @@ static enum tide_err take_operation(void *context, const struct tide_span_operat
                                                   ? operation->name
                                                   : operation->service));
     return collector->err;
+}
+
+/* Returns whether a query is `{}` or `{ true }`. */
+static bool matches_every_span(const struct tide_traceql_node *query)
+{
+    const struct tide_traceql_node *condition = query->left;
+
+    return query->op == TIDE_TRACEQL_FILTER &&
+           (condition == NULL ||
+            (condition->op == TIDE_TRACEQL_LITERAL && condition->value.integer != 0));
 }
 
 /* Returns whether the index of operations has the values, and gets the service of the query. */
@@ -160,7 +238,7 @@ static bool is_indexed(const struct tide_traceql_field *field,
          field->source != TIDE_TRACEQL_SPAN_KIND))
         return false;
     if (condition == NULL || condition->op == TIDE_TRACEQL_LITERAL)
-        return condition == NULL || condition->value.integer != 0;
+        return matches_every_span(query);
     if (condition->op != TIDE_TRACEQL_EQ || !tide_traceql_is_service(&condition->left->field) ||
         condition->right->value.type != TIDE_TRACEQL_STRING)
         return false;
@@ -183,49 +261,120 @@ static struct tide_traceql_field field_of(struct tide_slice tag)
     return field;
 }
 
-static enum tide_err collect_values(struct collector *collector,
-                                    struct tide__traces_consumer consumer)
+/* Moves the keys of another worker to the first one. */
+static enum tide_err merge(struct collector *first, struct collector *other)
 {
-    struct tide__traces_job *job = collector->job;
+    TIDE_MAP_EACH (const struct tide__count, entry, &other->worker->table) {
+        const struct tide_slice key = entry->node.key;
+
+        (void)add(first, key.ptr[0], (struct tide_slice){key.ptr + 1, key.len - 1});
+    }
+    tide_map_clear(&other->worker->table, NULL);
+    first->has_long_text = first->has_long_text || other->has_long_text;
+    return first->err;
+}
+
+/* Scans on all threads, and leaves the keys with the first worker. Which keys the threads find
+ * before a list is full is a matter of chance. So then one thread begins again, and the same query
+ * returns the same list. It does not take long, because there are many keys. */
+static enum tide_err collect(struct listing *listing, struct tide__traces_consumer consumer)
+{
+    struct tide__traces_job *job = listing->job;
+    struct collector *first = job->workers[0].state;
+    const unsigned threads = job->threads;
+    enum tide_err err = tide__traces_scan(job, consumer);
+
+    for (unsigned i = 1; err == TIDE_OK && i < threads; i++)
+        err = merge(first, job->workers[i].state);
+    if (err != TIDE_OK || threads == 1 || atomic_load(&listing->full) == 0)
+        return err;
+    tide_map_clear(&first->worker->table, NULL);
+    memset(first->counts, 0, sizeof(first->counts));
+    atomic_store(&listing->full, 0);
+    job->threads = 1;
+    err = tide__traces_scan(job, consumer);
+    job->threads = threads;
+    return err;
+}
+
+/* Lets the source read dictionaries, if the query has no condition. */
+static void use_dictionaries(struct listing *listing, struct tide__traces_consumer *consumer)
+{
+    listing->takes_every_span =
+        listing->sources != 0 && matches_every_span(listing->job->query.root);
+    if (!listing->takes_every_span)
+        return;
+    consumer->take_attribute = take_attribute;
+    for (unsigned scope = 0; scope < TIDE_TRACES_TAGS_INTRINSIC; scope++)
+        if (listing->sources & 1u << scope_infos[scope].source)
+            consumer->dictionaries.places |= 1u << scope_infos[scope].place;
+}
+
+static enum tide_err collect_names(struct listing *listing, struct tide__traces_consumer consumer)
+{
+    for (unsigned scope = 0; scope < TIDE_TRACES_TAGS_INTRINSIC; scope++)
+        if (listing->job->request->scopes & 1u << scope) {
+            listing->lists |= 1u << scope;
+            listing->sources |= 1u << scope_infos[scope].source;
+            consumer.columns |= tide_traceql_sources[scope_infos[scope].source].column;
+        }
+    use_dictionaries(listing, &consumer);
+    return listing->lists == 0 ? TIDE_OK : collect(listing, consumer);
+}
+
+static enum tide_err collect_values(struct listing *listing, struct tide__traces_consumer consumer)
+{
+    struct tide__traces_job *job = listing->job;
     const struct tide_traces_source *source = job->local->source;
+    const struct tide_traceql_node *query = job->query.root;
     /* `query | { field != nil }` lets the source skip what does not have the attribute. */
-    const struct tide_traceql_node field = {.op = TIDE_TRACEQL_FIELD, .field = collector->field};
+    const struct tide_traceql_node field = {.op = TIDE_TRACEQL_FIELD, .field = listing->field};
     const struct tide_traceql_node exists = {.op = TIDE_TRACEQL_EXISTS, .left = &field};
     const struct tide_traceql_node filter = {.op = TIDE_TRACEQL_FILTER, .left = &exists};
     const struct tide_traceql_node both = {
         .op = TIDE_TRACEQL_PIPE,
-        .left = consumer.query,
+        .left = query,
         .right = &filter,
-        .columns = consumer.query->columns | tide_traceql_sources[collector->field.source].column};
+        .columns = query->columns | tide_traceql_sources[listing->field.source].column};
     struct tide_slice service;
 
-    if (is_indexed(&collector->field, consumer.query, &service))
-        return source->operations(source->context, &job->select, service, take_operation, collector,
-                                  job->shared->diag);
-    consumer.columns = 0;
+    if (is_indexed(&listing->field, query, &service))
+        return source->operations(source->context, &job->select, service, take_operation,
+                                  job->workers[0].state, job->shared->diag);
+    listing->lists = 1;
+    if (tide_traceql_is_attribute(listing->field.source) && listing->field.key.len > 0)
+        listing->sources = listing->field.source == TIDE_TRACEQL_UNSCOPED
+                               ? 1u << TIDE_TRACEQL_SPAN | 1u << TIDE_TRACEQL_RESOURCE
+                               : 1u << listing->field.source;
     consumer.query = &both;
-    return tide__traces_scan(job, consumer);
+    consumer.dictionaries.key = listing->field.key;
+    use_dictionaries(listing, &consumer);
+    if (!listing->takes_every_span && query->op == TIDE_TRACEQL_FILTER &&
+        tide__batch_add_expression(query, &consumer.batch_parts) &&
+        tide__batch_add_field(&listing->field, &consumer.batch_parts))
+        consumer.take_batch = take_batch;
+    return collect(listing, consumer);
 }
 
 enum tide_err tide__traces_job_tags(struct tide__traces_job *job)
 {
-    struct collector collector = {.job = job, .field = field_of(job->request->tag)};
+    struct listing listing = {.job = job, .field = field_of(job->request->tag)};
     struct tide__traces_consumer consumer = {
-        .take = take_trace, .is_done = is_done, .context = &collector};
+        .take = take_trace, .is_done = is_done, .context = &listing};
     enum tide_err err = tide__traces_job_parse(job);
+    struct collector *collectors =
+        tide_query_memory_array(&job->memory, job->threads, sizeof(*collectors), &err);
 
-    if (err != TIDE_OK)
+    if (collectors == NULL)
         return err;
+    for (unsigned i = 0; i < job->threads; i++) {
+        collectors[i] = (struct collector){.listing = &listing, .worker = &job->workers[i]};
+        job->workers[i].state = &collectors[i];
+    }
     consumer.query = job->query.root;
-    for (unsigned scope = 0; scope < TIDE_TRACES_TAGS_INTRINSIC; scope++)
-        if (job->request->scopes & 1u << scope) {
-            collector.sources |= 1u << scope_infos[scope].source;
-            consumer.columns |= tide_traceql_sources[scope_infos[scope].source].column;
-        }
-    if (job->request->kind == TIDE__TAG_VALUES)
-        err = collect_values(&collector, consumer);
-    else if (collector.sources != 0)
-        err = tide__traces_scan(job, consumer);
+    err = lists_names(&listing) ? collect_names(&listing, consumer)
+                                : collect_values(&listing, consumer);
+    job->is_partial = atomic_load(&listing.full) != 0 || collectors[0].has_long_text;
     return err == TIDE_OK ? tide__traces_counts_send(job) : err;
 }
 

@@ -211,6 +211,38 @@ static void search_print(struct tide_traces_engine *engine, uint64_t seed, struc
     tide_buf_deinit(&query);
 }
 
+static void tags_append(enum tide_err err, struct tide_traces_result *result, struct tide_buf *out)
+{
+    TIDE_ASSERT(err == TIDE_OK);
+    for (size_t i = 0; i < result->tag_count; i++) {
+        tide_buf_byte(out, (uint8_t)result->tags[i].scope);
+        tide_buf_str(out, result->tags[i].type != NULL ? result->tags[i].type : "");
+        tide_buf_bytes(out, result->tags[i].text);
+    }
+    tide_traces_result_free(result);
+}
+
+/* Appends the names of attributes and the values of a field, of all spans and of those that pass
+ * the filter of a query. Half of the ranges leave out some spans. */
+static void tags_print(struct tide_traces_engine *engine, struct tide_slice query,
+                       const char *field, struct tide_buf *out)
+{
+    struct tide_traces_params params = {.tenant = TIDE_SLICE("t"),
+                                        .end_ns = query.len % 2 == 0 ? 4 * SECOND_NS : INT64_MAX};
+    struct tide_query_limits limits = {0};
+    struct tide_traces_result *result = NULL;
+    enum tide_err err = tide_traces_tag_names(engine, &params, 31, 1000, &limits, &result, NULL);
+
+    tags_append(err, result, out);
+    for (int i = 0; i < 2; i++) {
+        err = tide_traces_tag_values(engine, &params, tide_slice_str(field), 1000, &limits, &result,
+                                     NULL);
+        tags_append(err, result, out);
+        params.expr =
+            (struct tide_slice){query.ptr, tide_slice_find(query, TIDE_SLICE("} | ")) + 1};
+    }
+}
+
 static bool query_check(struct tide_traces_engine *engine, struct fake_traces *fake, uint64_t *seed)
 {
     static const char *const texts[] = {"",     "api",   "0",   "-0",   "1",  "2.5",
@@ -218,6 +250,7 @@ static bool query_check(struct tide_traces_engine *engine, struct fake_traces *f
     const struct tide_attribute tag = {
         TIDE_SLICE("db"), {TIDE_ATTRIBUTE_STRING, .bytes = tide_slice_str(PICK(seed, texts))}};
     const uint64_t search_seed = random_next(seed);
+    const char *field = PICK(seed, fields);
     struct tide_buf query = {0}, plain = {0}, fast = {0};
     size_t count;
 
@@ -225,12 +258,14 @@ static bool query_check(struct tide_traces_engine *engine, struct fake_traces *f
     fake->storage = FAKE_UNHINTED;
     count = results_print(engine, tide_buf_view(&query), &tag, &plain);
     search_print(engine, search_seed, &plain);
+    tags_print(engine, tide_buf_view(&query), field, &plain);
     fake->storage = random_below(seed, 4) == 0 ? FAKE_PLAIN_CHUNKS : FAKE_TYPED_CHUNKS;
     (void)results_print(engine, tide_buf_view(&query), &tag, &fast);
     search_print(engine, search_seed, &fast);
+    tags_print(engine, tide_buf_view(&query), field, &fast);
     if (!tide_slice_eq(tide_buf_view(&plain), tide_buf_view(&fast))) {
-        fprintf(stderr, "results differ for %.*s or db=%.*s or the search of seed %llu\n",
-                TIDE_SLICE_ARGS(query), TIDE_SLICE_ARGS(tag.value.bytes),
+        fprintf(stderr, "results differ for %.*s, db=%.*s, the tag %s or the search of seed %llu\n",
+                TIDE_SLICE_ARGS(query), TIDE_SLICE_ARGS(tag.value.bytes), field,
                 (unsigned long long)search_seed);
         abort();
     }

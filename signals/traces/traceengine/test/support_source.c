@@ -75,6 +75,14 @@ static void scratch_free(void *decoder)
     tide_traces_decoder_free(decoder);
 }
 
+static bool is_in_range(const struct tide_traces_select *select, struct tide_traces_chunk chunk)
+{
+    struct tide_traces_table table;
+
+    return tide_traces_table_open(chunk.table, &table) && table.min_ns >= select->start_ns &&
+           table.max_ns < select->end_ns;
+}
+
 static enum tide_err read_chunk(const struct scan *scan, size_t first, void **decoder,
                                 tide_trace_sink sink, void *context)
 {
@@ -98,6 +106,12 @@ static enum tide_err read_chunk(const struct scan *scan, size_t first, void **de
     TIDE_ASSERT(err == TIDE_OK);
     err = tide_traces_decoder_open(*decoder, chunk, NULL);
     tide_traces_decoder_set_keys(*decoder, hints->keys, hints->key_count);
+    if (err == TIDE_OK && hints->attribute_sink != NULL && is_in_range(scan->select, chunk)) {
+        err = tide_traces_decoder_dictionaries(*decoder, hints->dictionaries, hints->attribute_sink,
+                                               context, NULL);
+        tide_traces_encoder_free(encoder);
+        return err;
+    }
     for (size_t k = 0; err == TIDE_OK && k < hints->condition_count; k++) {
         err = tide_traces_decoder_match(*decoder, hints->conditions[k], true, matches, &any, NULL);
         for (size_t i = 0; err == TIDE_OK && i < count; i++)

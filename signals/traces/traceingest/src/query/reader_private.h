@@ -135,6 +135,11 @@ TIDE_CHECK_RESULT enum tide_err tide__plan_chunk(struct reader *reader, struct p
 /* Plans one trace, wherever it is. It probes the blocks that are not in the index. */
 TIDE_CHECK_RESULT enum tide_err tide__plan_lookup(struct reader *reader, struct tide_trace_id id);
 
+/* ---- dictionaries.c ---- */
+
+/* Reads a push or a chunk of a block at once, in a scan with an attribute_sink. */
+TIDE_CHECK_RESULT enum tide_err tide__reader_list(struct reader *reader, struct place place);
+
 /* ---- visit.c, join.c ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__reader_visit(struct reader *reader);

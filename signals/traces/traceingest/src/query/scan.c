@@ -36,6 +36,12 @@ struct scan {
     struct probed *probed; /* For each shard of the view. */
 };
 
+/* Returns whether the fragments of traces have to be found and joined. */
+static bool joins_traces(const struct tide_traces_select *select)
+{
+    return select->hints.attribute_sink == NULL;
+}
+
 static enum tide_err parts_add(struct parts *parts, struct part part)
 {
     const enum tide_err err =
@@ -107,7 +113,7 @@ static enum tide_err add_block(struct scan *scan, struct shard_view *shard, uint
     const struct place place = {position, 0};
     const int64_t min_ns = tide_ms_first_ns(entry->min_ms), max_ns = tide_ms_last_ns(entry->max_ms);
 
-    if (tide__view_probes_block(shard, position)) {
+    if (joins_traces(&scan->view.select) && tide__view_probes_block(shard, position)) {
         scan->probed[shard->pin].has_blocks = true;
         scan->probed[shard->pin].fragments += entry->series;
         shard->skips_unindexed |=
@@ -309,16 +315,21 @@ static enum tide_err next(void *state, struct tide_traces_part *out, struct tide
 
 static enum tide_err plan(struct reader *reader, const struct part *part)
 {
+    const bool joins = joins_traces(reader->select);
     enum tide_err err = TIDE_OK;
 
     reader->ids = part->ids;
     if (part->place.block != IN_HEAD)
-        return tide__plan_chunk(reader, part->place);
+        return joins ? tide__plan_chunk(reader, part->place)
+                     : tide__reader_list(reader, part->place);
     /* The snapshot is the one that was divided into parts. */
     TIDE_ASSERT(part->place.number + part->count <= part->shard->head.count);
-    for (uint32_t i = 0; err == TIDE_OK && i < part->count; i++)
-        if (tide__view_scans_record(part->shard, part->place.number + i))
-            err = tide__plan_push(reader, part->place.number + i);
+    for (uint32_t i = 0; err == TIDE_OK && i < part->count; i++) {
+        const struct place push = {IN_HEAD, part->place.number + i};
+
+        if (tide__view_scans_record(part->shard, push.number))
+            err = joins ? tide__plan_push(reader, push.number) : tide__reader_list(reader, push);
+    }
     return err;
 }
 
@@ -362,7 +373,7 @@ enum tide_err tide__scan_open(struct tide_ingester *ingester,
 
     if (scan == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__view_open(ingester, select, true, &scan->view, diag);
+    err = tide__view_open(ingester, select, joins_traces(select), &scan->view, diag);
     if (err == TIDE_OK &&
         (scan->probed = tide_mem_array(scan->view.pinned.count, sizeof(*scan->probed))) == NULL)
         err = TIDE_ERR_NO_MEMORY;

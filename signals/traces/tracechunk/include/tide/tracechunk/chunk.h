@@ -199,6 +199,14 @@ tide_traces_decoder_attributes(struct tide_traces_decoder *decoder,
                                enum tide_err (*visit)(void *context, struct tide_slice attributes),
                                void *context, struct tide_diag *diag);
 
+/* Passes the requested attributes of the open chunk to sink, some of them several times. It builds
+ * no spans, and of a typed chunk it decodes no column of another key. Errors: also those of sink.
+ */
+TIDE_CHECK_RESULT enum tide_err
+tide_traces_decoder_dictionaries(struct tide_traces_decoder *decoder,
+                                 struct tide_dictionary_request request, tide_attribute_sink sink,
+                                 void *context, struct tide_diag *diag);
+
 /* Decodes all of the open chunk, and checks that its spans are valid and sorted, as span.h says.
  * The texts of a span, of a resource and of a scope may each take TIDE_SPAN_BYTES_MAX.
  * The functions above rely on that for their results, but not for the safety of memory. */

@@ -199,7 +199,7 @@ struct tide_traces_result {
     size_t dependency_count;
     const struct tide_traces_series *series;
     size_t series_count;
-    bool is_partial; /* For tags and compare(): a bound was reached, so there may be more. */
+    bool is_partial; /* A bound has left out tags, values of compare() or parts of a summary. */
     struct tide_traces_stats stats;
 };
 
@@ -236,9 +236,10 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_matches(struct tide_traces_engine *e
                                                     struct tide_matches *matches,
                                                     struct tide_diag *diag);
 
-/* The next two set `tags` from the spans that params->expr matches. An editor sends unfinished
- * queries, so they ignore what is invalid in it. `limit` is from 1 to TIDE_TRACES_LIMIT_MAX. They
- * read the newest spans first, and stop at the limit, or when many spans have added nothing. */
+/* The next two set `tags` from the spans that start in the range and match params->expr. An editor
+ * sends unfinished queries, so they ignore what is invalid in it. `limit` is from 1 to
+ * TIDE_TRACES_LIMIT_MAX. They are complete unless they set is_partial; then they have tags of the
+ * newest spans. */
 
 /* Finds the names of attributes, sorted by scope and name. `scopes` is a set of 1 << scope, and the
  * limit is for each scope. */

@@ -49,6 +49,18 @@ enum tide_batch_part {
     TIDE_BATCH_SERVICE = 8, /* Of the resource, only this. */
 };
 
+/* Which attributes a query lists. */
+struct tide_dictionary_request {
+    unsigned places; /* A set of 1 << tide_attribute_place. */
+    /* The key whose values are listed. If it is empty, keys are, and of a value only the type may
+     * be set. */
+    struct tide_slice key;
+};
+
+/* Receives an attribute, which is borrowed during the call. An error ends the read. */
+typedef enum tide_err (*tide_attribute_sink)(void *context, enum tide_attribute_place place,
+                                             const struct tide_attribute *attribute);
+
 /* What a query needs. A reader may use it to skip work, and may also ignore it: the query applies
  * its filters to all traces that it gets. */
 struct tide_traces_hints {
@@ -65,6 +77,11 @@ struct tide_traces_hints {
     /* Unless this is NULL, a scan may pass traces to it instead of the sink, with the same context.
      * The batch is borrowed during the call, and its traces are not truncated. */
     enum tide_err (*batch_sink)(void *context, const struct tide_span_batch *batch);
+    /* Unless this is NULL, the query only asks which attributes the spans in the time range have.
+     * A scan may then pass the attributes of such spans to it, with the context of the sink. It may
+     * pass the other spans to the sink in any groups and more than once, not as whole traces. */
+    tide_attribute_sink attribute_sink;
+    struct tide_dictionary_request dictionaries;
 };
 
 /* A trace with more spans, or with more bytes in its spans, is truncated. */
