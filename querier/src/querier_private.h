@@ -206,6 +206,8 @@ void tide__top_queries_write(struct tide_querier *querier, struct tide_slice ten
 
 /* ---- query_list.c ---- */
 
+/* Returns whether a list of this size takes no more items. */
+bool tide__list_is_full(size_t bytes);
 /* Returns whether another item fits into a list. */
 bool tide__list_has_room(const struct tide_json *json);
 /* In a cluster, writes the address of this process into the open object. */
@@ -306,6 +308,8 @@ void tide__response_begin(struct response *response, struct call *call);
 void tide__response_begin_bare(struct response *response, struct call *call);
 /* Sends what was written if enough is buffered. Called between items. */
 void tide__response_flush(struct response *response);
+/* Prometheus' warning that the parameter `limit` has left something out. */
+#define TIDE__TRUNCATED TIDE_SLICE("results truncated due to limit")
 /* Ends the response. Warnings and infos may be NULL with count 0. */
 void tide__response_end(struct response *response, const struct tide_slice *warnings,
                         size_t warning_count, const struct tide_slice *infos, size_t info_count);

@@ -29,9 +29,15 @@ static void write_items(struct tide_json *json, struct tide_slice array)
 
 static void write_warnings(struct tide_json *json, const struct tide_querier_lists *lists)
 {
-    if (lists->failure == NULL && lists->silent_count == 0)
+    bool is_cut = false;
+
+    for (size_t i = 0; i < lists->array_count; i++)
+        is_cut = is_cut || tide__list_is_full(lists->arrays[i].len);
+    if (lists->failure == NULL && lists->silent_count == 0 && !is_cut)
         return;
     tide_json_field_array(json, "warnings");
+    if (is_cut)
+        tide_json_str(json, "a process has more queries than its list has room for");
     for (size_t i = 0; i <= lists->silent_count; i++) {
         const bool last = i == lists->silent_count;
         struct tide_buf text = {0};

@@ -310,7 +310,8 @@ static void test_metadata__by_metric_and_limit(void **state)
                    "\"y.z\":[{\"type\":\"gauge\",\"help\":\"Help of y.\",\"unit\":\"bytes\"}]}}");
     service_expect(s, "/api/v1/metadata?limit=1", 200,
                    "{\"status\":\"success\",\"data\":{"
-                   "\"x\":[{\"type\":\"counter\",\"help\":\"Help of x.\",\"unit\":\"\"}]}}");
+                   "\"x\":[{\"type\":\"counter\",\"help\":\"Help of x.\",\"unit\":\"\"}]},"
+                   "\"warnings\":[\"results truncated due to limit\"]}");
     service_expect(s, "/api/v1/metadata?metric=nothing", 200,
                    "{\"status\":\"success\",\"data\":{}}");
 }

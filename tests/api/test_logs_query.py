@@ -326,6 +326,10 @@ class Queries(Shared):
             {
                 "fields": [{"label": "n", "type": "int", "cardinality": 100, "parsers": ["json"], "jsonPath": ["n"]}],
                 "limit": 1,
+                "warnings": [
+                    "only the newest line_limit lines were read, so fields and values may be missing",
+                    "results truncated due to limit",
+                ],
             },
         )
         self.assertEqual(

@@ -62,7 +62,7 @@ void tide__http_cors(struct tide_http_exchange *x)
     if (!tide__http_cors_allows(x))
         return;
     add_header(x, "Access-Control-Allow-Origin", tide_http_header(x, "Origin"));
-    tide_http_add_header(x, "Access-Control-Expose-Headers", "Date, Retry-After");
+    tide_http_add_header(x, "Access-Control-Expose-Headers", "Date, Retry-After, Warning");
 }
 
 void tide__http_cors_preflight(struct tide_http_exchange *x)

@@ -12,6 +12,7 @@
 #define FIELDS_DEFAULT 1000
 /* Deeper fields get no path. */
 #define PATH_KEYS_MAX 32u
+#define SAMPLED "only the newest line_limit lines were read, so fields and values may be missing"
 
 /* In the order in which they are tried. */
 enum parser { JSON, LOGFMT, PARSERS, NO_PARSER = PARSERS };
@@ -233,16 +234,19 @@ static size_t write_field(struct detector *d, struct tide_json *json, const stru
     return i;
 }
 
-static void respond(struct detector *d, uint32_t limit)
+/* is_sample: the query may have more entries than were read. */
+static void respond(struct detector *d, uint32_t limit, bool is_sample)
 {
     const bool lists_values = d->wanted.len > 0;
     const struct field *fields = d->fields.items;
+    struct tide_slice warnings[2] = {{NULL, 0}};
+    size_t i = 0, warning_count = 0;
     struct response response;
 
     tide__list_sort(&d->fields, compare_fields, lists_values);
     tide__response_begin_bare(&response, d->fields.call);
     tide_json_field_array(&response.json, lists_values ? "values" : "fields");
-    for (size_t i = 0, written = 0; i < d->fields.count && written < limit; written++) {
+    for (size_t written = 0; i < d->fields.count && written < limit; written++) {
         if (lists_values)
             tide_json_string(&response.json, fields[i++].pair.value);
         else
@@ -251,7 +255,11 @@ static void respond(struct detector *d, uint32_t limit)
     }
     tide_json_array_end(&response.json);
     tide_json_field_u64(&response.json, "limit", limit);
-    tide__response_end(&response, NULL, 0, NULL, 0);
+    if (is_sample)
+        warnings[warning_count++] = TIDE_SLICE(SAMPLED);
+    if (i < d->fields.count)
+        warnings[warning_count++] = TIDE__TRUNCATED;
+    tide__response_end(&response, warnings, warning_count, NULL, 0);
 }
 
 enum tide_err tide__loki_detected_fields(struct call *call)
@@ -278,7 +286,7 @@ enum tide_err tide__loki_detected_fields(struct call *call)
     for (size_t i = 0; err == TIDE_OK && i < result->hit_count; i++)
         err = detect(&d, &result->hits[i]);
     if (err == TIDE_OK)
-        respond(&d, limit);
+        respond(&d, limit, result->hit_count >= request.params.limit);
     for (int p = 0; p < PARSERS; p++)
         tide_logql_runner_free(d.runners[p]);
     tide_json_reader_free(d.json);

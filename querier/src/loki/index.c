@@ -1,4 +1,4 @@
-/* The endpoints that read only indexes: labels, label values, detected_labels, series, and the
+/* The endpoints that read mostly indexes: labels, label values, detected_labels, series, and the
  * statistics and volumes under index/. */
 #include "loki_private.h"
 
@@ -151,8 +151,9 @@ static int compare_labels(const void *a, const void *b)
 enum tide_err tide__loki_series(struct call *call)
 {
     struct list list = {.call = call, .item_bytes = sizeof(struct tide_labels)};
-    struct loki_request request = {
-        .run = run_series, .volume = {.key = TIDE_LOGS_BY_STREAM}, .list = &list};
+    struct loki_request request = {.run = run_series,
+                                   .volume = {.key = TIDE_LOGS_BY_STREAM, .lists_only = true},
+                                   .list = &list};
     struct tide_logs_result *none;
     struct response response;
     enum tide_err err = tide__loki_params(call, &request.params);
@@ -313,7 +314,7 @@ static void write_volumes(const struct list *list, const struct loki_request *re
     }
     tide_json_array_end(json);
     tide_json_object_end(json);
-    tide__response_end(&response, NULL, 0, NULL, 0);
+    tide__response_end(&response, &TIDE__TRUNCATED, list->count > request->params.limit, NULL, 0);
 }
 
 static enum tide_err volume(struct call *call, bool has_steps)

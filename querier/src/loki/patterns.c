@@ -5,6 +5,9 @@
 /* Some hundred chunks, and about a second of CPU time. */
 #define SAMPLE_MB_DEFAULT 256u
 #define SECOND_NS (1000 * TIDE_NS_PER_MS)
+#define ESTIMATED                                                                                  \
+    "The counts are estimated from a sample, and rare patterns may be missing. For exact counts, " \
+    "select fewer lines or raise sample_mb."
 
 static enum tide_err run_patterns(struct call *call, const struct loki_request *request,
                                   struct tide_logs_result **out, struct tide_diag *diag)
@@ -16,9 +19,8 @@ static enum tide_err run_patterns(struct call *call, const struct loki_request *
 static void respond(struct call *call, const struct tide_logs_params *params,
                     const struct tide_logs_result *result)
 {
-    const struct tide_slice warning =
-        TIDE_SLICE("The counts are estimated from a sample, and rare patterns may be missing. For "
-                   "exact counts, select fewer lines or raise sample_mb.");
+    struct tide_slice warnings[2] = {{NULL, 0}};
+    size_t warning_count = 0;
     struct response response;
     struct tide_json *json = &response.json;
 
@@ -42,7 +44,11 @@ static void respond(struct call *call, const struct tide_logs_params *params,
         tide__response_flush(&response);
     }
     tide_json_array_end(json);
-    tide__response_end(&response, &warning, result->stats.estimated_lines > 0, NULL, 0);
+    if (result->stats.estimated_lines > 0)
+        warnings[warning_count++] = TIDE_SLICE(ESTIMATED);
+    if (result->has_more_patterns)
+        warnings[warning_count++] = TIDE__TRUNCATED;
+    tide__response_end(&response, warnings, warning_count, NULL, 0);
 }
 
 enum tide_err tide__loki_patterns(struct call *call)

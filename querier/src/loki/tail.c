@@ -131,9 +131,15 @@ static enum tide_err write_message(struct call *call, struct tail *tail,
     struct streams streams;
     struct writing writing = {tail, message, diag, tide__streams_group(call, result, &streams)};
 
-    if (writing.err == TIDE_OK && result->hit_count > 0) {
+    if (writing.err == TIDE_OK && (result->hit_count > 0 || result->misses_late_entries)) {
         tide_json_object_begin(&json);
         tide__streams_write(&streams, "streams", &json, charge_entry, &writing);
+        if (writing.err == TIDE_OK && result->misses_late_entries) {
+            /* Loki's dropped_entries would need the labels and the time of each. */
+            tide_json_field_array(&json, "warnings");
+            tide_json_str(&json, "the tail fell behind a flush, and may have missed late entries");
+            tide_json_array_end(&json);
+        }
         if (writing.err == TIDE_OK)
             tide_json_object_end(&json);
     }

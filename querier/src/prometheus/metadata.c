@@ -26,12 +26,13 @@ static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metri
     struct response response;
     struct tide_json *json = &response.json;
     uint64_t metrics = 0;
+    size_t i = 0, written = 0;
 
     tide__list_sort(list, compare_metadata, false);
     items = list->items;
     tide__response_begin(&response, list->call);
     tide_json_object_begin(json);
-    for (size_t i = 0; i < list->count && (limit == 0 || metrics < limit); metrics++) {
+    for (; i < list->count && (limit == 0 || metrics < limit); metrics++) {
         const struct tide_slice metric = items[i].metric;
         uint64_t n = 0;
 
@@ -40,6 +41,7 @@ static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metri
         for (; i < list->count && tide_slice_eq(items[i].metric, metric); i++, n++) {
             if (per_metric > 0 && n >= per_metric)
                 continue;
+            written++;
             tide_json_object_begin(json);
             tide_json_field_str(json, "type", tide_metric_kind_text(items[i].kind));
             tide_json_field_string(json, "help", items[i].help);
@@ -50,7 +52,7 @@ static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metri
         tide__response_flush(&response);
     }
     tide_json_object_end(json);
-    tide__response_end(&response, NULL, 0, NULL, 0);
+    tide__response_end(&response, &TIDE__TRUNCATED, written < list->count, NULL, 0);
 }
 
 void tide__handle_metadata(void *context, struct tide_http_exchange *x)

@@ -107,8 +107,6 @@ struct run {
 static void write_result(struct call *call, const struct tide_engine_result *result,
                          const struct run *run)
 {
-    static const struct tide_slice truncated = {(const uint8_t *)"results truncated due to limit",
-                                                30};
     const size_t count = run->limit > 0 && run->limit < result->series_count ? (size_t)run->limit
                                                                              : result->series_count;
     const struct tide_slice *warnings = result->warnings;
@@ -128,7 +126,7 @@ static void write_result(struct call *call, const struct tide_engine_result *res
 
         if (more != NULL) {
             tide_copy(more, warnings, warning_count * sizeof(*more));
-            more[warning_count++] = truncated;
+            more[warning_count++] = TIDE__TRUNCATED;
             warnings = more;
         }
     }

@@ -5,8 +5,6 @@
 #include "tide/base/hex.h"
 #include "tide/base/utf8.h"
 
-static const struct tide_slice truncated = {(const uint8_t *)"results truncated due to limit", 30};
-
 enum tide_err tide__selection_begin(struct call *call, size_t *at, int64_t start_ms, int64_t end_ms,
                                     bool required, struct selection *out)
 {
@@ -77,7 +75,7 @@ static void write_series(struct series_list *series, uint64_t limit)
         tide__response_flush(&response);
     }
     tide_json_array_end(&response.json);
-    tide__response_end(&response, &truncated, count < series->count ? 1 : 0, NULL, 0);
+    tide__response_end(&response, &TIDE__TRUNCATED, count < series->count ? 1 : 0, NULL, 0);
 }
 
 /* Gathers the series of all selections. Returns TIDE_END when that went well. */
@@ -147,7 +145,7 @@ static void write_strings(struct list *strings, uint64_t limit)
         tide__response_flush(&response);
     }
     tide_json_array_end(&response.json);
-    tide__response_end(&response, &truncated, count < strings->count ? 1 : 0, NULL, 0);
+    tide__response_end(&response, &TIDE__TRUNCATED, count < strings->count ? 1 : 0, NULL, 0);
 }
 
 /* Gathers the values of the label name, or all label names when it is empty, of all selections.

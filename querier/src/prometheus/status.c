@@ -97,9 +97,15 @@ static void merge(struct list *list)
     tide__list_sort(list, compare_counts, false);
 }
 
+/* The rankings of a response. */
+struct top {
+    uint64_t limit;
+    bool is_cut; /* One of them has more items than that. */
+};
+
 /* Writes each pair as name=value, or only the name if there is no value. */
 static void write_counted(struct response *response, const char *key, struct list *list,
-                          uint64_t limit)
+                          struct top *top)
 {
     struct tide_json *json = &response->json;
     const struct tide_pair_count *items;
@@ -107,7 +113,8 @@ static void write_counted(struct response *response, const char *key, struct lis
     merge(list);
     items = list->items;
     tide_json_field_array(json, key);
-    for (size_t i = 0; i < list->count && i < limit; i++) {
+    top->is_cut = top->is_cut || list->count > top->limit;
+    for (size_t i = 0; i < list->count && i < top->limit; i++) {
         struct tide_buf name = {0};
 
         tide_buf_slice(&name, items[i].pair.name);
@@ -125,7 +132,7 @@ static void write_counted(struct response *response, const char *key, struct lis
 
 /* Writes how many series each metric has, or each label pair. */
 static enum tide_err write_pairs(struct response *response, const struct tide_select *select,
-                                 const char *key, bool metrics, uint64_t limit)
+                                 const char *key, bool metrics, struct top *top)
 {
     struct call *call = response->call;
     struct list list = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
@@ -136,7 +143,7 @@ static enum tide_err write_pairs(struct response *response, const struct tide_se
         source_request.name = TIDE_SLICE(TIDE_LABEL_METRIC);
     err = tide__list_fetch(&list, &source_request, metrics ? take_metric : take_pair);
     if (err == TIDE_OK)
-        write_counted(response, key, &list, limit);
+        write_counted(response, key, &list, top);
     tide__list_deinit(&list);
     return err;
 }
@@ -204,6 +211,7 @@ static enum tide_err gather_tsdb(struct call *call, struct tsdb *tsdb)
 static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t limit)
 {
     const struct tide_pair_count *values = tsdb->values.items;
+    struct top top = {.limit = limit};
     uint64_t label_pairs = 0;
     struct response response;
     enum tide_err err;
@@ -213,14 +221,14 @@ static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t l
     tide__response_begin(&response, call);
     tide_json_object_begin(&response.json);
     write_head_stats(&response.json, &tsdb->stats, label_pairs);
-    err = write_pairs(&response, &tsdb->select, "seriesCountByMetricName", true, limit);
-    write_counted(&response, "labelValueCountByLabelName", &tsdb->values, limit);
-    write_counted(&response, "memoryInBytesByLabelName", &tsdb->bytes, limit);
+    err = write_pairs(&response, &tsdb->select, "seriesCountByMetricName", true, &top);
+    write_counted(&response, "labelValueCountByLabelName", &tsdb->values, &top);
+    write_counted(&response, "memoryInBytesByLabelName", &tsdb->bytes, &top);
     if (err == TIDE_OK)
-        err = write_pairs(&response, &tsdb->select, "seriesCountByLabelValuePair", false, limit);
+        err = write_pairs(&response, &tsdb->select, "seriesCountByLabelValuePair", false, &top);
     tide_json_object_end(&response.json);
     if (err == TIDE_OK)
-        tide__response_end(&response, NULL, 0, NULL, 0);
+        tide__response_end(&response, &TIDE__TRUNCATED, top.is_cut, NULL, 0);
     else
         tide_buf_deinit(&response.buf);
     return err;

@@ -180,7 +180,6 @@ static enum tide_err gather(struct call *call, struct list *metrics, int64_t *si
 static void write_metrics(struct call *call, const struct list *metrics, uint64_t limit,
                           int64_t since_ms)
 {
-    const struct tide_slice truncated = TIDE_SLICE("results truncated due to limit");
     const struct metric *items = metrics->items;
     const size_t count = limit > 0 && limit < metrics->count ? (size_t)limit : metrics->count;
     struct response response;
@@ -208,7 +207,7 @@ static void write_metrics(struct call *call, const struct list *metrics, uint64_
     }
     tide_json_array_end(json);
     tide_json_object_end(json);
-    tide__response_end(&response, &truncated, count < metrics->count ? 1 : 0, NULL, 0);
+    tide__response_end(&response, &TIDE__TRUNCATED, count < metrics->count ? 1 : 0, NULL, 0);
 }
 
 void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x)

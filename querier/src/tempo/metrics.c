@@ -75,7 +75,7 @@ static enum tide_err query(struct call *call, bool instant)
         err = tide__traces_run(call, &request, &result);
     if (err != TIDE_OK)
         return err;
-    tide__response_begin_bare(&response, call);
+    tide__tempo_response_begin(&response, call, result, COMPARE_INCOMPLETE);
     tide_json_field_array(json, "series");
     for (size_t i = 0; i < result->series_count; i++) {
         const struct tide_traces_series *series = &result->series[i];

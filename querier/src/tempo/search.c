@@ -7,6 +7,7 @@
 /* Tempo's defaults. */
 #define LIMIT 20u
 #define SPANS_PER_SET 3u
+#define SUMMARY_CUT "a trace has too many span sets, spans or attributes to list them all"
 
 /* ---- Tags, which are translated to TraceQL ---- */
 
@@ -221,7 +222,7 @@ enum tide_err tide__tempo_search(struct call *call)
     tide_buf_deinit(&translated);
     if (err != TIDE_OK)
         return err;
-    tide__response_begin_bare(&response, call);
+    tide__tempo_response_begin(&response, call, result, SUMMARY_CUT);
     tide_json_field_array(&response.json, "traces");
     for (size_t i = 0; i < result->summary_count; i++)
         write_summary(&response, &result->summaries[i]);

@@ -2,6 +2,8 @@
 #include "tempo_private.h"
 
 #define LIMIT 5000u
+#define INCOMPLETE                                                                                 \
+    "the list is incomplete: it has more entries than the limit, or some of over 2048 bytes"
 #define ALL_SCOPES ((1u << TIDE_TRACES_TAG_SCOPES) - 1)
 #define INTRINSICS (1u << TIDE_TRACES_TAGS_INTRINSIC)
 
@@ -33,7 +35,7 @@ static enum tide_err respond_texts(struct call *call, const char *key,
         }
     }
     texts = tide__list_sort_texts(&list);
-    tide__response_begin_bare(&response, call);
+    tide__tempo_response_begin(&response, call, result, INCOMPLETE);
     tide_json_field_array(&response.json, key);
     for (size_t i = 0; i < list.count; i++) {
         tide_json_string(&response.json, texts[i]);
@@ -89,7 +91,7 @@ enum tide_err tide__tempo_tags_v2(struct call *call)
 
     if (err != TIDE_OK)
         return err;
-    tide__response_begin_bare(&response, call);
+    tide__tempo_response_begin(&response, call, result, INCOMPLETE);
     tide_json_field_array(json, "scopes");
     for (size_t i = 0; i < result->tag_count;) {
         const enum tide_traces_tag_scope scope = result->tags[i].scope;
@@ -141,7 +143,7 @@ enum tide_err tide__tempo_values_v2(struct call *call)
 
     if (err != TIDE_OK)
         return err;
-    tide__response_begin_bare(&response, call);
+    tide__tempo_response_begin(&response, call, result, INCOMPLETE);
     tide_json_field_array(json, "tagValues");
     for (size_t i = 0; i < result->tag_count; i++) {
         tide_json_object_begin(json);

@@ -176,7 +176,8 @@ enum tide_err tide__traces_get(struct call *call, struct tide_traces_result **ou
 
 void tide__traces_response_end(struct response *response, const struct tide_traces_result *result)
 {
-    bool is_truncated = result->dependency_count > 0 && result->stats.truncated > 0;
+    /* A truncated trace may also be missing from a search, for the spans that it has lost. */
+    bool is_truncated = result->stats.truncated > 0;
 
     for (size_t i = 0; i < result->trace_count; i++)
         is_truncated |= result->traces[i].is_truncated;

@@ -150,6 +150,7 @@ static enum tide_err print_message(struct printer *p, struct tide_slice text,
         err =
             print_streams(p, p->follows ? json_object_get(root, "streams")
                                         : json_object_get(json_object_get(root, "data"), "result"));
+    query_print_warnings(json_object_get(root, "warnings"));
     json_decref(root);
     if (err == TIDE_ERR_INVALID)
         return tide_diag_err(diag, err, "the response is not one of Loki's API");
