@@ -82,6 +82,9 @@ async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
   return { data: body.data, warnings: body.warnings ?? [], infos: body.infos ?? [] };
 }
 
+/** The warning that the parameter `limit` has left something out. */
+export const TRUNCATED = "results truncated due to limit";
+
 const naming = (tenant?: string): HeadersInit => (tenant ? { "X-Scope-OrgID": tenant } : {});
 
 export function get<T>(path: string, params: Params = {}, signal?: AbortSignal, tenant?: string): Promise<Answer<T>> {

@@ -109,7 +109,9 @@ const useUnused = () =>
 /** Returns a column with the day of the last query for a metric. */
 function lastQuery(unused: Unused | undefined): Column<Pair> {
   const days = new Map(unused?.metrics.map((one) => [one.name, one.lastQuery ?? "never"]));
-  const day = (one: Pair) => (unused ? (days.get(one.name) ?? "lately") : "…");
+  /* A list that is cut short says nothing about the other metrics. */
+  const unlisted = days.size < UNUSED_MAX ? "lately" : "unknown";
+  const day = (one: Pair) => (unused ? (days.get(one.name) ?? unlisted) : "…");
   return { title: "last query", by: day, cell: day };
 }
 

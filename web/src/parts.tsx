@@ -321,3 +321,14 @@ function compare(a: number | string, b: number | string): number {
     return Number.isNaN(b) ? (Number.isNaN(a) ? 0 : 1) : -1; /* NaN is smaller than all numbers. */
   return a - b;
 }
+
+/** Shows why a result is incomplete. */
+export const Notes = ({ texts = [] }: { texts?: string[] }) => (
+  <>
+    {texts.map((text) => (
+      <p class="note" key={text}>
+        {text}
+      </p>
+    ))}
+  </>
+);

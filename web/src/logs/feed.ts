@@ -11,6 +11,8 @@ export interface Feed {
   /** Undefined until the server has answered. */
   entries?: Entry[];
   error?: unknown;
+  /** Why lines of a live tail may be missing. */
+  warnings?: string[];
   /** Loads the next page. It is missing while one is being loaded, and after the last. */
   more?(): void;
   done?: boolean;
@@ -61,10 +63,12 @@ export function useTail(query: string, again: unknown): Feed {
   return useFeed(
     (report, signal) => {
       let entries: Entry[] = [];
-      const take = (fresh: Entry[]) => {
+      let warnings: string[] = [];
+      const take = (fresh: Entry[], latest = warnings) => {
+        warnings = latest;
         const keys = new Set(entries.map((entry) => entry.key));
         entries = sorted([...fresh.filter((entry) => !keys.has(entry.key)), ...entries], "backward").slice(0, TAIL_MAX);
-        report({ entries });
+        report({ entries, warnings });
       };
       if (query)
         tail(query, Math.floor(Date.now() / 1000) - TAIL_BACK_SECONDS, take, signal).catch((error) =>

@@ -1,6 +1,7 @@
 /* The patterns of the lines that a query selects, the most frequent first. */
+import { TRUNCATED } from "../api";
 import { countText, percentText } from "../format";
-import { Problem, Table, useFresh, type Column } from "../parts";
+import { Notes, Problem, Table, useFresh, type Column } from "../parts";
 import type { Place } from "../place";
 import { changedHref, type Period } from "../range";
 import { chooseStep } from "../series";
@@ -59,12 +60,8 @@ export function Patterns({ place, query, period }: { place: Place; query: string
   ];
   return (
     <>
-      {body.warnings?.map((text) => (
-        <p class="note" key={text}>
-          {text}
-        </p>
-      ))}
-      {rows.length >= PATTERNS_MAX && (
+      <Notes texts={body.warnings?.filter((text) => text !== TRUNCATED)} />
+      {body.warnings?.includes(TRUNCATED) && (
         <p class="note">These are the {PATTERNS_MAX} most frequent patterns, and the shares count only their lines.</p>
       )}
       <Table label="Patterns" columns={columns} rows={rows} sort={0} max={50} />

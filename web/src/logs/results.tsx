@@ -2,7 +2,7 @@
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { download } from "../export";
 import { countText, plural } from "../format";
-import { Choice, Empty, Problem } from "../parts";
+import { Choice, Empty, Notes, Problem } from "../parts";
 import { change, type Place } from "../place";
 import { between, changedHref, rangeParams, type Period } from "../range";
 import type { PageTime } from "../time";
@@ -175,6 +175,7 @@ export function Results(props: ResultsProps) {
             </span>
           )}
         </div>
+        <Notes texts={feed.warnings} />
         {!feed.entries && (
           <p class="quiet" aria-busy="true">
             Searching …

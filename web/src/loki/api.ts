@@ -74,7 +74,7 @@ export async function nextLines(
 export async function tail(
   query: string,
   start: number,
-  take: (entries: Entry[]) => void,
+  take: (entries: Entry[], warnings?: string[]) => void,
   signal: AbortSignal,
 ): Promise<never> {
   const response = await call(BASE + "tail", { query, start }, { headers: HEADERS, signal });
@@ -85,9 +85,9 @@ export async function tail(
     const lines = (rest + part.value).split("\n");
     rest = lines.pop()!;
     for (const line of lines.filter((one) => one.trim())) {
-      const message = JSON.parse(line) as { streams: Stream[]; error?: string };
+      const message = JSON.parse(line) as { streams: Stream[]; error?: string; warnings?: string[] };
       if (message.error) throw new ApiError(message.error, "tail");
-      take(entriesOf(message.streams, "backward"));
+      take(entriesOf(message.streams, "backward"), message.warnings);
     }
   }
   throw new ApiError("The server has closed the connection.", "network");

@@ -31,8 +31,27 @@ interface SearchResult {
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
 }
 
-const json = async <T>(path: string, params: Parameters<typeof call>[1], signal?: AbortSignal): Promise<T> =>
-  (await call(path, params, { signal })).json();
+/** Receives why a result is incomplete. */
+export type Warn = (text: string) => void;
+
+/** Most of Tempo's bodies have no place for a reason, so it comes in the header Warning. */
+async function json<T>(
+  path: string,
+  params: Parameters<typeof call>[1],
+  signal?: AbortSignal,
+  warn?: Warn,
+): Promise<T> {
+  const response = await call(path, params, { signal });
+  for (const [, text] of (response.headers.get("Warning") ?? "").matchAll(/199 tidemark "([^"]*)"/g)) warn?.(text);
+  return response.json();
+}
+
+/** Runs calls, and returns their result with the reasons why it is incomplete. */
+export async function withWarnings<T>(load: (warn: Warn) => Promise<T>): Promise<{ data: T; warnings: string[] }> {
+  const warnings = new Set<string>();
+  const data = await load((text) => warnings.add(text));
+  return { data, warnings: [...warnings] };
+}
 
 function foundOf(result: SearchResult): Found {
   const stats = Object.entries(result.serviceStats ?? {});
@@ -50,11 +69,18 @@ function foundOf(result: SearchResult): Found {
 }
 
 /** Returns the newest traces that match. */
-export async function search(q: string, period: Period, limit: number, signal: AbortSignal): Promise<Found[]> {
+export async function search(
+  q: string,
+  period: Period,
+  limit: number,
+  signal: AbortSignal,
+  warn?: Warn,
+): Promise<Found[]> {
   const { traces = [] } = await json<{ traces?: SearchResult[] }>(
     "tempo/api/search",
     { q, ...period, limit, spss: 1 },
     signal,
+    warn,
   );
   return traces.map(foundOf);
 }
@@ -69,11 +95,12 @@ export async function getTrace(
 }
 
 /** Returns the names of attributes with their scope, such as span.http.method. */
-export async function attributeNames(period: Period, signal?: AbortSignal): Promise<string[]> {
+export async function attributeNames(period: Period, signal?: AbortSignal, warn?: Warn): Promise<string[]> {
   const { scopes = [] } = await json<{ scopes?: { name: string; tags?: string[] }[] }>(
     "tempo/api/v2/search/tags",
     { ...period },
     signal,
+    warn,
   );
   return scopes
     .filter(({ name }) => name !== "intrinsic")
@@ -88,21 +115,24 @@ export async function attributeValues(
   q: string,
   period: Period,
   signal?: AbortSignal,
+  warn?: Warn,
 ): Promise<{ type: string; value: string }[]> {
   const path = `tempo/api/v2/search/tag/${encodeURIComponent(name)}/values`;
   return (
-    (await json<{ tagValues?: { type: string; value: string }[] }>(path, { q, ...period }, signal)).tagValues ?? []
+    (await json<{ tagValues?: { type: string; value: string }[] }>(path, { q, ...period }, signal, warn)).tagValues ??
+    []
   );
 }
 
 const labelsOf = (labels: Attribute[]) => Object.fromEntries(labels.map(({ key, value }) => [key, valueText(value)]));
 
 /** Is like queryMetrics(), with one value for the whole period. */
-export async function queryTotals(q: string, period: Period, signal: AbortSignal): Promise<Series[]> {
+export async function queryTotals(q: string, period: Period, signal: AbortSignal, warn?: Warn): Promise<Series[]> {
   const { series = [] } = await json<{ series?: { labels?: Attribute[]; value?: number }[] }>(
     "tempo/api/metrics/query",
     { q, ...period },
     signal,
+    warn,
   );
   return series.map(({ labels = [], value = 0 }) => ({
     metric: labelsOf(labels),
@@ -111,9 +141,20 @@ export async function queryTotals(q: string, period: Period, signal: AbortSignal
 }
 
 /** Returns the result of a metrics query in the form of Prometheus. */
-export async function queryMetrics(q: string, period: Period, step: number, signal: AbortSignal): Promise<Series[]> {
+export async function queryMetrics(
+  q: string,
+  period: Period,
+  step: number,
+  signal: AbortSignal,
+  warn?: Warn,
+): Promise<Series[]> {
   type Body = { series?: { labels?: Attribute[]; samples?: { timestampMs: string; value?: number | string }[] }[] };
-  const { series = [] } = await json<Body>("tempo/api/metrics/query_range", { q, ...period, step: `${step}s` }, signal);
+  const { series = [] } = await json<Body>(
+    "tempo/api/metrics/query_range",
+    { q, ...period, step: `${step}s` },
+    signal,
+    warn,
+  );
   return series.map(({ labels = [], samples = [] }) => ({
     metric: labelsOf(labels),
     values: samples.map(({ timestampMs, value = 0 }) => [

@@ -3,10 +3,10 @@ import { useState } from "preact/hooks";
 import { numberText, percentText, plural } from "../format";
 import { Heatmap } from "../heatmap";
 import { tracesHref } from "../links";
-import { Problem, Table, useFresh, type Column } from "../parts";
+import { Notes, Problem, Table, useFresh, type Column } from "../parts";
 import type { Period } from "../range";
 import { chooseStep, gridOf } from "../series";
-import { queryMetrics, queryTotals } from "./api";
+import { queryMetrics, queryTotals, withWarnings } from "./api";
 import { differencesOf, durationHeat, slowBound, type Difference } from "./distribution";
 
 const TOP = 20;
@@ -16,12 +16,13 @@ const secondsText = (seconds: number) => numberText(Number(seconds.toPrecision(3
 
 function Comparison({ spans, period, bound }: { spans: string; period: Period; bound: number }) {
   const slow = `{ duration > ${Math.round(bound * 1e9)}ns }`;
-  const { data, error } = useFresh(
-    async (signal) => differencesOf(await queryTotals(`${spans} | compare(${slow}, ${TOP})`, period, signal), TOP),
+  const { data: answer, error } = useFresh(
+    (signal) => withWarnings((warn) => queryTotals(`${spans} | compare(${slow}, ${TOP})`, period, signal, warn)),
     [spans, bound],
     period,
   );
-  if (!data) return error ? <Problem error={error} /> : <p aria-busy="true" />;
+  if (!answer) return error ? <Problem error={error} /> : <p aria-busy="true" />;
+  const data = differencesOf(answer.data, TOP);
   const columns: Column<Difference>[] = [
     { title: "attribute", cell: (one) => <code>{one.attribute}</code> },
     { title: "value", cell: (one) => <b>{one.value}</b> },
@@ -34,6 +35,7 @@ function Comparison({ spans, period, bound }: { spans: string; period: Period; b
         <a href={tracesHref(`${spans} | ${slow}`)}>{plural(data.slowCount, "slow span")}</a> and{" "}
         {plural(data.otherCount, "other")}. {data.differences.length === 0 && "No attribute sets them apart."}
       </p>
+      <Notes texts={answer.warnings} />
       {data.differences.length > 0 && (
         <Table label="What sets the slow spans apart" columns={columns} rows={data.differences} max={10} />
       )}

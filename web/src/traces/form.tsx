@@ -1,8 +1,8 @@
 /* The search form. It has no state of its own: it shows the query, and changes it. */
 import { useEffect, useState } from "preact/hooks";
-import { Stages, useLoaded } from "../parts";
+import { Notes, Stages, useLoaded } from "../parts";
 import type { Period } from "../range";
-import { attributeNames, attributeValues } from "./api";
+import { attributeNames, attributeValues, withWarnings } from "./api";
 import { fieldValue, otherConditions, queryFrom, typedCondition, withField, type FieldName } from "./traceql";
 
 interface FormProps {
@@ -16,11 +16,18 @@ function AttributeFields({ conditions, period, onChange }: FormProps) {
   const [used, setUsed] = useState(false);
   const [name, setName] = useState("");
   const [value, setValue] = useState("");
-  const names = useLoaded(async (signal) => (used ? attributeNames(period, signal) : []), [used]).data ?? [];
+  const ofNames = useLoaded(
+    (signal) => withWarnings(async (warn) => (used ? attributeNames(period, signal, warn) : [])),
+    [used],
+  ).data;
+  const names = ofNames?.data ?? [];
   const known = names.includes(name) ? name : "";
-  const values =
-    useLoaded(async (signal) => (known ? attributeValues(known, queryFrom(conditions), period, signal) : []), [known])
-      .data ?? [];
+  const ofValues = useLoaded(
+    (signal) =>
+      withWarnings(async (warn) => (known ? attributeValues(known, queryFrom(conditions), period, signal, warn) : [])),
+    [known],
+  ).data;
+  const values = ofValues?.data ?? [];
   const add = (event: Event) => {
     event.preventDefault();
     onChange(
@@ -51,6 +58,7 @@ function AttributeFields({ conditions, period, onChange }: FormProps) {
         />
       </label>
       <button disabled={!name.trim()}>Add</button>
+      <Notes texts={(known ? ofValues : ofNames)?.warnings} />
       <datalist id="attribute-names">
         {names.map((one) => (
           <option key={one} value={one} />
@@ -97,8 +105,8 @@ export function Form(props: FormProps) {
   const set = (field: FieldName, value: string) =>
     onChange(queryFrom(withField(field === "service" ? withField(conditions, "name", "") : conditions, field, value)));
   const service = get("service");
-  const valuesOf = async (name: string, q: string, signal: AbortSignal) =>
-    (await attributeValues(name, q, period, signal)).map((one) => one.value).sort();
+  const valuesOf = (name: string, q: string, signal: AbortSignal) =>
+    withWarnings(async (warn) => (await attributeValues(name, q, period, signal, warn)).map((one) => one.value).sort());
   const services = useLoaded((signal) => valuesOf("resource.service.name", "", signal), [period]).data;
   const names = useLoaded(
     (signal) => valuesOf("name", queryFrom(withField([], "service", service)), signal),
@@ -123,13 +131,19 @@ export function Form(props: FormProps) {
   return (
     <>
       <div class="trace-form">
-        {select("Service", "service", services)}
-        {select("Operation", "name", names)}
+        {select("Service", "service", services?.data)}
+        {select("Operation", "name", names?.data)}
         {select("Status", "status", ["error", "ok", "unset"])}
         <Duration label="Min duration" hint="100ms" value={get("min")} onChange={(value) => set("min", value)} />
         <Duration label="Max duration" hint="2s" value={get("max")} onChange={(value) => set("max", value)} />
         <AttributeFields {...props} />
       </div>
+      <Notes
+        texts={[
+          ...(services?.warnings.map((text) => `Service: ${text}`) ?? []),
+          ...(names?.warnings.map((text) => `Operation: ${text}`) ?? []),
+        ]}
+      />
       <Stages stages={others} onChange={onChange} />
     </>
   );

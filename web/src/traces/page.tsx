@@ -2,13 +2,13 @@
 import { laterEditor, QueryField } from "../field";
 import { plural } from "../format";
 import { parseTraceId, traceHref, traceLogsHref } from "../links";
-import { Empty, Problem, useFresh } from "../parts";
+import { Empty, Notes, Problem, useFresh } from "../parts";
 import { change, go, type Place } from "../place";
 import { between, keepRange, latestRange, rangeIn, type Period } from "../range";
 import { GraphResult } from "../results";
 import { chooseStep, gridOf } from "../series";
 import { useTime } from "../time";
-import { queryMetrics, search, type Found } from "./api";
+import { queryMetrics, search, withWarnings, type Found } from "./api";
 import { Durations } from "./durations";
 import { Form } from "./form";
 import { Scatter } from "./scatter";
@@ -89,19 +89,24 @@ function Search({ place }: { place: Place }) {
   const query = place.params.get("query") ?? "";
   const limit = Number(place.params.get("limit")) || LIMITS[1];
   const conditions = conditionsOf(query);
-  const { data, error } = useFresh(
-    async (signal) => {
-      if (!isMetricsQuery(query)) return { period, traces: await search(query || "{}", period, limit, signal) };
-      const step = chooseStep(period.end - period.start, POINTS);
-      const [start, end] = [Math.floor(period.start / step) * step, Math.ceil(period.end / step) * step];
-      return {
-        period,
-        graph: { series: await queryMetrics(query, { start, end }, step, signal), times: gridOf(start, end, step) },
-      };
-    },
+  const { data: answer, error } = useFresh(
+    (signal) =>
+      withWarnings(async (warn) => {
+        if (!isMetricsQuery(query)) return { period, traces: await search(query || "{}", period, limit, signal, warn) };
+        const step = chooseStep(period.end - period.start, POINTS);
+        const [start, end] = [Math.floor(period.start / step) * step, Math.ceil(period.end / step) * step];
+        return {
+          period,
+          graph: {
+            series: await queryMetrics(query, { start, end }, step, signal, warn),
+            times: gridOf(start, end, step),
+          },
+        };
+      }),
     [query, limit],
     period,
   );
+  const data = answer?.data;
   const run = (typed: string) => {
     const id = parseTraceId(typed);
     if (id) return go(traceHref(id));
@@ -122,6 +127,7 @@ function Search({ place }: { place: Place }) {
         />
         {conditions && <Form conditions={conditions} period={period} onChange={run} />}
         <Problem error={error} />
+        <Notes texts={answer?.warnings} />
         {data?.graph && <GraphResult {...data.graph} style="lines" expr={query} exemplars={[]} onZoom={zoom} />}
       </section>
       {!data && !error && (
