@@ -78,10 +78,11 @@ static enum tide_err place_cache(struct tide__planner *p, struct tide__node **pl
 {
     struct tide__node *node = tide__unwrap(*place);
     struct tide_promql_sample_range needs;
-    enum tide_err err = TIDE_OK;
+    /* Each call walks all nodes below, which takes long in a query that is both deep and large. */
+    enum tide_err err = tide__eval_check(p->eval);
 
-    if (node->expr->type != TIDE_PROMQL_VECTOR)
-        return TIDE_OK;
+    if (err != TIDE_OK || node->expr->type != TIDE_PROMQL_VECTOR)
+        return err;
     if (joins_annotations(node)) {
         for (uint32_t i = 0; err == TIDE_OK && i < node->input_count; i++)
             err = place_cache(p, &node->inputs[i]);
