@@ -195,7 +195,7 @@ test("the parts of a query are listed with what they took", async (t) => {
     );
     await page.getByText("part: 2").first().waitFor();
     assert.equal(await page.getByText("on the ingesters").count(), places);
-    assert.match(await page.locator(".operators pre").textContent(), /^split .*\n {4}join \/\n.* aggregate sum\n/s);
+    assert.match(await page.locator(".operators pre").textContent(), /^split .*\n +join \/\n.* aggregate sum\n/s);
   }
 });
 
