@@ -261,10 +261,44 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
                 counts.unwrapped > seeds);
 }
 
+/* The columns have a value under the name of a key, which the parser does not find under that key.
+ */
+static void test_shortcuts__know_when_a_column_is_not_that_of_a_key(void **unused)
+{
+    static const char *const lines[] = {"{\"a\":null,\"a\":1}",
+                                        "{\"a\":[2],\"a\":1}",
+                                        "{\"a\":[1]}",
+                                        "{\"a\":{\"b\":1}}",
+                                        "{\"a.b\":1}",
+                                        "a=1 a",
+                                        "{\"a\":1,\"b\":\"x a_b=1 y\"}"};
+    static const char *const stages[] = {"|json a", "|json a_b", "|logfmt a", "|json|logfmt"};
+    struct shortcut_counts counts = {0};
+
+    (void)unused;
+    for (size_t i = 0; i < sizeof(lines) / sizeof(*lines); i++) {
+        struct tide_buf input = {0};
+
+        /* The length of a query decides its grouping, and that of all of them the format level. */
+        for (int n = 0; n < 20; n++)
+            tide_buf_printf(&input, "%s%*s\n%s|a!=`1`|a_b!=`1`\n", stages[n / 5], n % 5, "",
+                            stages[n / 5]);
+        tide_buf_str(&input, input.len % 4 == 0 ? " " : "");
+        tide_buf_byte(&input, 0);
+        tide_buf_str(&input, lines[i]);
+        tide_buf_byte(&input, 0);
+        tide_buf_str(&input, "{\"a\":3,\"a_b\":3}");
+        shortcuts_check(tide_buf_view(&input), &counts);
+        tide_buf_deinit(&input);
+    }
+    assert_true(counts.undecided > 20);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_shortcuts__give_the_results_of_a_plain_scan)};
+        cmocka_unit_test(test_shortcuts__give_the_results_of_a_plain_scan),
+        cmocka_unit_test(test_shortcuts__know_when_a_column_is_not_that_of_a_key)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
