@@ -479,6 +479,47 @@ static void test_window_edges__queries_answer_as_with_all_samples(void **state)
     tide_engine_free(engine);
 }
 
+/* Returns the sum of a series whose value is always 1, over a window that has all blocks. */
+static int sum_of_ones(const struct blocks *b)
+{
+    /* Both edges are in the slice of the samples, so no summary is used. */
+    const int64_t start_ms = 1, end_ms = 300000;
+    const struct tide_window_edges edges = {
+        .start_ms = &start_ms, .end_ms = &end_ms, .count = 1, .summary = TIDE_WINDOW_SUM};
+    struct tide_query_limits limits = {0};
+    struct tide_series_set *set = merge(b, &limits, NULL, 0);
+    struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true, .edges = &edges};
+    double sum = 0;
+
+    assert_int_equal(set->ops->read(set, 0, 1, start_ms + 1, end_ms, &batch), TIDE_OK);
+    for (size_t i = 0; i < batch.series[0].count; i++)
+        sum += batch.series[0].values[i];
+    tide_batch_end(&batch);
+    tide_arena_free(batch.arena);
+    set->ops->free(set);
+    return (int)sum;
+}
+
+/* A run that is reduced has the time of its last sample. What it overlaps may end before that. */
+static void test_window_edges__an_overlap_within_the_first_run_counts_once(void **state)
+{
+    struct blocks b = {.count = 2};
+
+    (void)state;
+    for (size_t s = 0; s < SERIES; s++) {
+        models[s].has_starts = false;
+        for (size_t i = 0; i < SAMPLES; i++) {
+            models[s].times_ms[i] = (int64_t)(i * 1000 + i % 3);
+            models[s].values[i] = 1;
+        }
+    }
+    assert_int_equal(tide_block_cache_new(1 << 24, &b.cache), TIDE_OK);
+    b.of[0] = block_of(100000, 105000, false, b.cache);
+    b.of[1] = block_of(100000, 200000, false, b.cache);
+    assert_int_equal(sum_of_ones(&b), 100);
+    blocks_end(&b);
+}
+
 /* Writes two weeks of counters. The first one rises, the others often fall. */
 static struct tide_block *weeks_of(struct tide_block_cache *cache)
 {
@@ -544,6 +585,7 @@ int main(void)
         cmocka_unit_test(test_window_edges__windows_look_as_with_all_samples),
         cmocka_unit_test(test_window_edges__samples_that_are_read_again_count_once),
         cmocka_unit_test(test_window_edges__queries_answer_as_with_all_samples),
+        cmocka_unit_test(test_window_edges__an_overlap_within_the_first_run_counts_once),
         cmocka_unit_test(test_window_edges__series_that_need_all_take_no_more_memory),
     };
 

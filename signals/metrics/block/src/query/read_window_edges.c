@@ -21,7 +21,8 @@ static bool needs_firsts(const struct tide_window_edges *edges)
 }
 
 /* Returns an upper bound for the number of needed samples: for each time within the chunk ranges
- * the one before it, and maybe the one after it, and one or both ends of each range. */
+ * the one before it, and maybe the one after it, one or both ends of each range, and the very
+ * first sample. */
 static size_t samples_max(const struct tide_window_edges *edges,
                           const struct tide__chunk_ranges *ranges)
 {
@@ -34,7 +35,7 @@ static size_t samples_max(const struct tide_window_edges *edges,
         return count;
     count += tide_search_steps(edges->start_ms, edges->count, max_ms) -
              tide_search_steps(edges->start_ms, edges->count, min_ms);
-    return needs_firsts(edges) ? 2 * count : count;
+    return needs_firsts(edges) ? 2 * count : count + 1;
 }
 
 bool tide__edges_are_cheaper(const struct tide_window_edges *edges,
@@ -169,6 +170,10 @@ static enum tide_err times_choose(const struct tide_window_edges *edges,
         const struct tide__chunk_range *range = &ranges->of[i];
         struct column c = {.of = ranges->taken[i].column, .low = range->low, .high = range->high};
 
+        /* A run has the time of its last sample. The merge must see where the samples begin, or it
+         * would miss another block that overlaps only the first run. */
+        if (i == 0 && tide_window_edges_reduce(edges))
+            choose(&c, range->low);
         if (c.of->step_ms == 0) {
             tide__column_decode(c.of, column_ms);
             c.times_ms = column_ms;
