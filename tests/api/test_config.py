@@ -320,6 +320,10 @@ class Config(unittest.TestCase):
         self.assert_refused("query: {max_source_resolution: much}", "query.max_source_resolution", "is not a duration")
         self.assertEqual(check("blocks: {retention_5m: 2y}")[0], 0)  # The retention of existing rows.
         self.assert_refused(on + "retention: 29d", "retention", "30d at least")
+        hourly = "retention: 90d\nblocks: {downsample: true, downsample_hourly_only: true, retention_5m: 2y%s}"
+        self.assertEqual(check(hourly % ", retention_1h: 2y")[0], 0)
+        for too_short in "", ", retention_1h: 1y":
+            self.assert_refused(hourly % too_short, "retention", "blocks.retention_1h must be at least as long")
         self.assert_refused(
             on + "limits: {tenants: [{name: a, retention: 3d, retention_1h: 4d}]}", "limits.tenants[0].retention", "30d"
         )

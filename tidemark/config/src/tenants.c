@@ -53,6 +53,14 @@ static enum tide_err check_retention(const struct tide_config *c,
                                      config_key_name(values->table, key));
         metrics->rows_ms[i] = 0; /* The inherited value is meant for longer retentions. */
     }
+    /* Raw samples would wait for 5-minute data that never comes, and be downsampled again whenever
+     * their hourly data has expired. */
+    if (c->blocks_downsample && c->blocks_downsample_hourly_only && metrics->time_ms > 0 &&
+        metrics->rows_ms[0] > metrics->time_ms && metrics->rows_ms[0] > metrics->rows_ms[1])
+        return tide__config_fail(values, "retention", diag,
+                                 "is shorter than that of 5-minute data, so with "
+                                 "blocks.downsample_hourly_only, %s must be at least as long as %s",
+                                 names[1], names[0]);
     if (metrics->bytes_max > 0 && !has_blocks(c))
         return tide__config_fail(values, "retention_size", diag,
                                  "limits the size of blocks, but blocks.store is none");
