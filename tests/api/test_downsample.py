@@ -357,9 +357,9 @@ class Downsample(unittest.TestCase):
         for query in ("count_over_time(h[1h])", "last_over_time(h[1h])", "histogram_avg(avg_over_time(h[3h]))"):
             self.assert_same(before[query], self.range(tide, query, **inside)[0], query, True)
 
-    def write_minutes(self, tide, name, first, hours):
+    def write_minutes(self, tide, name, first, hours, shift=7000):
         """Writes 1 every minute, in the series 0 to 7."""
-        samples = [(first + 7000 + i * STEP, 1.0) for i in range(60 * hours)]
+        samples = [(first + shift + i * STEP, 1.0) for i in range(60 * hours)]
         self.assertEqual(
             tide.write(b"".join(v1_series({"__name__": name, "i": str(i)}, samples) for i in range(8))).status, 204
         )
@@ -369,11 +369,11 @@ class Downsample(unittest.TestCase):
         answer = tide.get("/api/v1/query", query=query, time=at / 1000, **params).json()
         return next((float(s["value"][1]) for s in answer["data"]["result"]), None), answer.get("warnings", [])
 
-    def only_rows(self, config):
+    def only_rows(self, config, shift=7000):
         """Turns on downsampling in a store with an old day of "theirs", together with a retention that is shorter.
         Returns the store."""
         tide = self.start("shards: 2\n")
-        self.write_minutes(tide, "theirs", self.first, 24)
+        self.write_minutes(tide, "theirs", self.first, 24, shift)
         config = "shards: 2\nretention: 30d\nblocks: {downsample: true, %s}\n" % config
         self.again(tide, config)
         self.compact(tide)
@@ -399,11 +399,25 @@ class Downsample(unittest.TestCase):
         self.assertIn("interpolated", warning)
         self.assertEqual(len(self.instant(tide, "count(theirs)", noon)[1]), 1)
         self.assertEqual(self.instant(tide, "count(theirs)", noon, lookback_delta="1h"), (8, []))
+        # A window of the length of an interval is too short as well, if it cuts intervals.
+        for at, expected in (self.first + 20 * STEP, 8 * 20), (self.first + DAY + 50 * STEP, 8 * 10):
+            value, warnings = self.instant(tide, "sum(count_over_time(theirs[1h]))", at)
+            self.assertEqual((value, len(warnings)), (expected, 1))
+
+    def test_two_versions_of_an_interval_count_once(self):
+        """The samples of two stores have different times, and so have those that are estimated from their rows."""
+        source, target = (self.only_rows("retention_1h: 0s", shift) for shift in (7000, 37000))
+        with tempfile.TemporaryDirectory() as place:
+            run("backup", source, place)
+            run("restore", target, place)
+        for window, minutes in ("30m", 30), ("12h", 720):
+            query = "sum(count_over_time(theirs[%s]))" % window
+            self.assertEqual(self.instant(target, query, self.first + DAY // 2)[0], 8 * minutes, query)
 
     def test_the_last_interval_of_a_block_counts_whatever_the_range_of_the_query(self):
         """The window at `late` has the end of the last interval, but none of its samples."""
         tide = self.only_rows("retention_1h: 0s")
-        late, query = self.first + DAY + 3600000 - 10000, "sum(max_over_time(theirs[1h]))"
+        late, query = self.first + DAY + 10 * 3600000 - 10000, "sum(max_over_time(theirs[10h]))"
         points = self.range(tide, query, start=late - DAY, end=late)[0]
         self.assertEqual(float(points["{}", late // 1000]), 8)
         self.assertEqual(self.instant(tide, query, late), (8, []))
@@ -428,7 +442,7 @@ class Downsample(unittest.TestCase):
                         self.instant(target, query, at, max_source_resolution=resolution), (8 * value, []), query
                     )
             # The window ends inside of a row that the target also has samples of.
-            self.assertEqual(self.instant(target, "sum(sum_over_time(theirs[10m]))", noon + 32 * STEP), (8 * 10, []))
+            self.assertEqual(self.instant(target, "sum(sum_over_time(theirs[10m]))", noon + 32 * STEP)[0], 8 * 10)
             self.compact(target)
 
 

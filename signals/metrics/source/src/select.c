@@ -42,6 +42,24 @@ void tide__downsampled_select_all(struct tide_select *select)
     select->maxt_ms = INT64_MAX;
 }
 
+/* Returns the precedence of downsampled block i. Two blocks may have different versions of an
+ * interval, after an import or a restore. Their stored sums have equal timestamps, and count once.
+ * The samples that are estimated from them do not, so the earlier block overrides the later one.
+ * A reader of the samples at the edges adds nothing up, and must get what it gets without
+ * estimates. */
+static uint32_t precedence_of(const struct tide__block_list *list, size_t i,
+                              const struct tide_downsample_hints *use)
+{
+    const int64_t resolution_ms = tide_level_resolution_ms(list->blocks[i].level);
+    const uint32_t precedence = tide__resolution_precedence(use, resolution_ms);
+    const size_t rank = list->block_count - i;
+
+    if (use->need == TIDE_DOWNSAMPLE_NEEDS_ENDS ||
+        !tide_downsampled_is_interpolated(use, resolution_ms))
+        return precedence;
+    return precedence + (rank < TIDE__PRECEDENCE_RANKS ? (uint32_t)rank : TIDE__PRECEDENCE_RANKS);
+}
+
 enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
                                  const struct tide_select *select,
                                  enum tide_downsample_aggregate aggregate,
@@ -67,7 +85,7 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
         out->max_ms = tide_downsample_interval_end(entry->max_ms, resolution_ms);
         out->resolution_ms = resolution_ms;
         out->samples_max_ms = entry->max_ms;
-        out->precedence = tide__resolution_precedence(&select->downsample, resolution_ms);
+        out->precedence = precedence_of(&a->list, i, &select->downsample);
         own.mint_ms = tide_downsampled_time(
             tide_saturating_add(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
         own.maxt_ms = tide_downsampled_time(

@@ -36,7 +36,9 @@ void tide__block_list_deinit(struct tide__block_list *list);
 TIDE_CHECK_RESULT enum tide_err tide__block_list_finish(struct tide__block_list *list);
 
 /* Returns tide_merge_input.precedence for a resolution. The coarsest resolution that the reader
- * accepts comes first; after those that it accepts, the finest one. */
+ * accepts comes first; after those that it accepts, the finest one. Up to TIDE__PRECEDENCE_RANKS
+ * may be added, to rank the blocks of one resolution. */
+#define TIDE__PRECEDENCE_RANKS (UINT32_C(1) << 24)
 uint32_t tide__resolution_precedence(const struct tide_downsample_hints *use,
                                      int64_t resolution_ms);
 

@@ -26,9 +26,10 @@ static int by_origin(const void *a, const void *b)
 
 uint32_t tide__resolution_precedence(const struct tide_downsample_hints *use, int64_t resolution_ms)
 {
-    const uint32_t minutes = (uint32_t)(resolution_ms / 60000), middle = UINT32_MAX / 2;
+    const uint32_t middle = UINT32_MAX / 2;
+    const uint32_t distance = (uint32_t)(resolution_ms / 60000) * TIDE__PRECEDENCE_RANKS;
 
-    return resolution_ms <= use->resolution_max_ms ? middle + minutes : middle - minutes;
+    return resolution_ms <= use->resolution_max_ms ? middle + distance : middle - distance;
 }
 
 static bool has_downsampled(const struct tide_block_entry *entry)

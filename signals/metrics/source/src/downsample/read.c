@@ -225,7 +225,8 @@ static bool cuts_intervals(const struct tide_window_edges *windows, int64_t reso
 }
 
 /* The result of a window must not depend on the other windows, which change when a query is split
- * or cached. So the choice follows their length, unless both ways give the same samples. */
+ * or cached. So the choice follows their length, unless both ways give the same result, as they do
+ * for windows of whole intervals. */
 bool tide_downsampled_is_interpolated(const struct tide_downsample_hints *hints,
                                       int64_t resolution_ms)
 {
@@ -239,7 +240,7 @@ bool tide_downsampled_is_interpolated(const struct tide_downsample_hints *hints,
         return cuts_intervals(&hints->windows, resolution_ms);
     if (values_from(hints) == TIDE_DOWNSAMPLE_LAST)
         return intervals < INTERVALS_FOR_SAMPLES;
-    return intervals < INTERVALS_FOR_AGGREGATES && hints->window_ms % resolution_ms != 0;
+    return intervals < INTERVALS_FOR_AGGREGATES && cuts_intervals(&hints->windows, resolution_ms);
 }
 
 bool tide_downsampled_is_too_coarse(const struct tide_downsample_hints *hints,
