@@ -348,6 +348,48 @@ static void test_summaries__a_late_sample_slows_only_its_own_series(void **state
     world_end(&w);
 }
 
+/* A point has the time of its last sample, so it does not show what overlaps the others. */
+static void test_summaries__an_overlap_at_the_start_of_a_read_counts_once(void **state)
+{
+    /* The window begins before the series, in its first slice, and in a later one. */
+    static const size_t firsts[] = {0, 10, 700};
+    struct tide_engine *engine;
+
+    (void)state;
+    seed = 1;
+    model_init(&models[0], NATURAL, true);
+    assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = 1}, &engine),
+                     TIDE_OK);
+    for (size_t i = 0; i < sizeof(firsts) / sizeof(firsts[0]); i++) {
+        const size_t first = firsts[i], last = SAMPLES - 10;
+        const int64_t end_ms = models->times_ms[last];
+        struct world w = {.count = 0};
+        const struct tide_source source = {.context = &w, .select = world_select};
+        struct tide_engine_params params = {
+            .tenant = TENANT, .start_ms = end_ms, .end_ms = end_ms, .instant = true};
+        const double summarized = summarized_samples();
+        struct tide_engine_result *result;
+        double sum = 0;
+        char text[80];
+
+        block_add(&w, 1, 0, SAMPLES, 2000, BALLAST);
+        block_add(&w, 1, first, 2, 2000, 0);
+        (void)snprintf(text, sizeof(text), "sum_over_time({n=\"a\"}[%dms])",
+                       (int)(end_ms - models->times_ms[first] + 1));
+        params.expr = tide_slice_str(text);
+        assert_int_equal(
+            tide_engine_query(engine, &params, &source, NULL, &result, &(struct tide_diag){""}),
+            TIDE_OK);
+        for (size_t k = first; k <= last; k++)
+            sum += models->values[k];
+        assert_true(summarized_samples() > summarized);
+        assert_int_equal((uint64_t)result->series[0].values[0], (uint64_t)sum);
+        tide_engine_result_free(result);
+        world_end(&w);
+    }
+    tide_engine_free(engine);
+}
+
 /* The tombstones of retention selectors stay forever. */
 static void test_summaries__a_tombstone_slows_only_its_own_series(void **state)
 {
@@ -441,6 +483,7 @@ int main(void)
         cmocka_unit_test(test_summaries__queries_answer_as_with_all_samples),
         cmocka_unit_test(test_summaries__are_used_by_graphs),
         cmocka_unit_test(test_summaries__a_late_sample_slows_only_its_own_series),
+        cmocka_unit_test(test_summaries__an_overlap_at_the_start_of_a_read_counts_once),
         cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_series),
         cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_blocks),
         cmocka_unit_test(test_summaries__take_at_most_three_percent),

@@ -7,7 +7,7 @@
  *
  *   samples        a b c d e f | g h i j k | l m n      (| is an edge)
  *   for a rate     a         f | g       k | l   n
- *   for a maximum            * |         * |     *      (* has the maximum of its run)
+ *   for a maximum  a         * |         * |     *      (* has the maximum of its run)
  *
  * The result of a read is such points. Each has the time of a sample, and stands for it and for the
  * samples that were omitted before it (struct tide_series_samples).
@@ -198,24 +198,23 @@ static void sample_keep(struct tide__summary_reader *r, const struct view *v, ui
 static enum tide_err run_take(struct tide__summary_reader *r, const struct view *v, uint32_t low,
                               uint32_t high, bool keeps_all)
 {
-    const uint32_t count = high - low;
-    const enum tide_err err = reserve(r, keeps_all ? count : 2);
+    const uint32_t last = high - 1;
+    const enum tide_err err = reserve(r, keeps_all ? high - low : 2);
 
     if (err != TIDE_OK)
         return err;
-    if (keeps_all || count <= 2) {
+    if (keeps_all || high - low <= 2) {
         while (low < high)
             sample_keep(r, v, low++);
         return TIDE_OK;
     }
-    if (r->reduces) {
-        TIDE_ASSERT(v->values != NULL);
-        skip(r, count - 1, tide__summary_reduce(r->column, v->values + low, count - 1));
-    } else {
-        sample_keep(r, v, low);
-        skip(r, count - 2, 0);
-    }
-    sample_keep(r, v, high - 1);
+    /* The first point of a read shows the merge from when on other samples overlap these. */
+    if (!r->reduces || r->count == 0)
+        sample_keep(r, v, low++);
+    TIDE_ASSERT(!r->reduces || v->values != NULL);
+    skip(r, last - low,
+         r->reduces ? tide__summary_reduce(r->column, v->values + low, last - low) : 0);
+    sample_keep(r, v, last);
     return TIDE_OK;
 }
 
