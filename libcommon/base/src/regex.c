@@ -22,7 +22,9 @@
 struct tide_regex {
     void *re2;
     int group_count; /* Without group 0. */
-    bool may_split;  /* The pattern may have \B, and so match inside a character. */
+    /* Set if a search may have \B, and so match inside a character. It skips whole characters, and
+     * its group 1 is the first match behind them. */
+    struct tide_regex *aligned;
 };
 
 /* ---- From Go's syntax to RE2's ---- */
@@ -295,7 +297,6 @@ static enum tide_err compile(struct tide_slice text, struct tide_regex **out,
     switch (tide__re2_new((const char *)text.ptr, text.len, &regex->re2, reason)) {
     case TIDE__RE2_OK:
         regex->group_count = tide__re2_group_count(regex->re2);
-        regex->may_split = tide_slice_find(text, TIDE_SLICE("\\B")) != SIZE_MAX;
         *out = regex;
         return TIDE_OK;
     case TIDE__RE2_BAD_PATTERN:
@@ -354,10 +355,28 @@ enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,
     return err;
 }
 
+/* Sets regex->aligned for its valid pattern in RE2's syntax. */
+static enum tide_err compile_aligned(struct tide_regex *regex, struct tide_slice text,
+                                     struct tide_diag *diag)
+{
+    struct tide_buf wrapped = {0};
+    enum tide_err err;
+
+    tide_buf_str(&wrapped, "(?s:.*?)(");
+    tide_buf_slice(&wrapped, text);
+    tide_buf_str(&wrapped, ")");
+    err = tide_buf_ok(&wrapped);
+    if (err == TIDE_OK)
+        err = compile(tide_buf_view(&wrapped), &regex->aligned, diag);
+    tide_buf_deinit(&wrapped);
+    return err;
+}
+
 enum tide_err tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out,
                                     struct tide_diag *diag)
 {
     struct tide_buf translated = {0};
+    struct tide_regex *regex = NULL;
     bool closed;
     enum tide_err err = check_length(pattern, diag);
 
@@ -365,7 +384,13 @@ enum tide_err tide_regex_new_search(struct tide_slice pattern, struct tide_regex
     if (err == TIDE_OK)
         err = translate(pattern, &translated, &closed, diag);
     if (err == TIDE_OK)
-        err = compile(tide_buf_view(&translated), out, diag);
+        err = compile(tide_buf_view(&translated), &regex, diag);
+    if (err == TIDE_OK && tide_slice_find(pattern, TIDE_SLICE("\\B")) != SIZE_MAX)
+        err = compile_aligned(regex, tide_buf_view(&translated), diag);
+    if (err == TIDE_OK)
+        *out = regex;
+    else
+        tide_regex_free(regex);
     tide_buf_deinit(&translated);
     return err;
 }
@@ -374,6 +399,7 @@ void tide_regex_free(struct tide_regex *regex)
 {
     if (regex == NULL)
         return;
+    tide_regex_free(regex->aligned);
     tide__re2_free(regex->re2);
     tide_mem_free(regex);
 }
@@ -510,17 +536,29 @@ bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
 
 /* ---- Searching ---- */
 
-/* Finds the leftmost match from an offset on. Its groups, at least one, refer to s->text. */
+static bool begins_inside_character(const struct subject *s, struct tide__re2_text match)
+{
+    const size_t at = group_start(s, match);
+
+    return at < s->text.len && tide_utf8_is_continuation(s->text.ptr[at]);
+}
+
+/* Finds the leftmost match from the start of a character on. Its groups, at least one, refer to
+ * s->text. Searching again behind each match inside a character would take quadratic time, because
+ * each search may read all the rest. */
 static bool find(const struct tide_regex *regex, const struct subject *s, size_t at,
                  struct tide__re2_text *groups, int count)
 {
-    while (tide__re2_find(regex->re2, (const char *)s->text.ptr, s->text.len, at, groups, count)) {
-        at = group_start(s, groups[0]);
-        if (at == s->text.len || !tide_utf8_is_continuation(s->text.ptr[at]))
-            return true;
-        at++;
-    }
-    return false;
+    const char *text = (const char *)s->text.ptr;
+    struct tide__re2_text aligned[2];
+
+    if (!tide__re2_find(regex->re2, text, s->text.len, at, groups, count))
+        return false;
+    if (regex->aligned == NULL || !begins_inside_character(s, groups[0]))
+        return true;
+    return tide__re2_find(regex->aligned->re2, text, s->text.len, at, aligned, 2) &&
+           !begins_inside_character(s, aligned[1]) &&
+           tide__re2_find(regex->re2, text, s->text.len, group_start(s, aligned[1]), groups, count);
 }
 
 bool tide_regex_found(const struct tide_regex *regex, struct tide_slice text)
@@ -531,7 +569,7 @@ bool tide_regex_found(const struct tide_regex *regex, struct tide_slice text)
 
     /* RE2 is faster if it need not say where the match is. */
     found = found && tide__re2_find(regex->re2, (const char *)s.text.ptr, s.text.len, 0, NULL, 0);
-    if (found && regex->may_split)
+    if (found && regex->aligned != NULL)
         found = find(regex, &s, 0, &match, 1);
     subject_deinit(&s);
     return found;

@@ -87,6 +87,8 @@ static void test_regex__matches_as_in_go(void **state)
         {"a|[Ss]", "\u017f", "\u017f"},
         {"\\B", "s\u00e9s", "s\u00e9s"},
         {"\\B", "s\u212a", "s\u212a<>"},
+        {"\\Bt+|\\B", "s\u00e9stt", "s\u00e9s<tt>"},
+        {"(?U)(z)|\\B", "s\u00e9s\nz", "s\u00e9s\n<z>"},
         {"x.*z", "x\xffy\xc3z", "<x\xffy\xc3z>"},
         {"[^x]", "\xe9x\xa9\u00e9", "<\xe9>x<\xa9><\u00e9>"},
         {"\\x{fffd}+", "x\xff\ufffd\x80y", "x<\xff\ufffd\x80>y"},
@@ -112,6 +114,29 @@ static void test_regex__matches_as_in_go(void **state)
         tide_buf_deinit(&got);
         tide_regex_free(regex);
     }
+}
+
+/* Each search reads all the rest, and then matches inside the next character. One search for each
+ * of them would take hours, so that this test would time out. */
+static void test_regex__skips_matches_inside_characters_in_linear_time(void **state)
+{
+    struct tide_regex *regex = NULL;
+    struct tide_slice groups[2];
+    struct tide_buf text = {0};
+
+    (void)state;
+    for (size_t i = 0; i < 1000000; i++)
+        tide_buf_str(&text, "a\u00e9");
+    tide_buf_str(&text, "a");
+    assert_int_equal(tide_regex_new_search(TIDE_SLICE(".*z|\\B"), &regex, NULL), TIDE_OK);
+    assert_false(tide_regex_found(regex, tide_buf_view(&text)));
+    tide_regex_free(regex);
+
+    assert_int_equal(tide_regex_new_search(TIDE_SLICE("\\B(b?)"), &regex, NULL), TIDE_OK);
+    assert_int_equal(tide_regex_find_groups(regex, TIDE_SLICE("a\u00e9ab"), groups), TIDE_OK);
+    assert_true(tide_slice_eq(groups[1], TIDE_SLICE("b")));
+    tide_regex_free(regex);
+    tide_buf_deinit(&text);
 }
 
 static void test_regex__gives_groups_of_the_text_itself_if_it_is_not_utf8(void **state)
@@ -333,6 +358,7 @@ int main(void)
         cmocka_unit_test(test_regex__is_anchored_and_dot_matches_newline),
         cmocka_unit_test(test_regex__takes_text_that_is_not_utf8),
         cmocka_unit_test(test_regex__matches_as_in_go),
+        cmocka_unit_test(test_regex__skips_matches_inside_characters_in_linear_time),
         cmocka_unit_test(test_regex__gives_groups_of_the_text_itself_if_it_is_not_utf8),
         cmocka_unit_test(test_regex__knows_both_forms_of_named_groups),
         cmocka_unit_test(test_regex__refuses_with_a_reason),
