@@ -2,8 +2,8 @@
  * series. Series that are created together mostly end together, so a list of labels can pass over
  * those of another time without touching their records.
  *
- * The map may know nothing about a zone, and its ranges only grow. It is in no checkpoint, so it
- * knows only the zones whose first series was created since the head was restored. */
+ * The map may know nothing about a zone, and its ranges only grow. It is in no checkpoint: a
+ * head that is restored builds it from the times of its chunks. */
 #ifndef TIDE_HEAD_ZONE_MAP_PRIVATE_H
 #define TIDE_HEAD_ZONE_MAP_PRIVATE_H
 

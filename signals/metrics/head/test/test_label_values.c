@@ -1,5 +1,6 @@
 /* Lists of label values have exactly those whose series have a sample in the range. */
 #include "head_private.h"
+#include "support_model.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -216,11 +217,64 @@ static void test_zone_map__follows_each_way_of_storing_a_sample(void **state)
     tide_head_free(head);
 }
 
+/* Appends samples to a series, one in each second from from_ms on. */
+static void add_seconds(struct tide_head *head, uint32_t ref, int64_t from_ms, unsigned count)
+{
+    const uint64_t bits = tide_value_bits(1);
+    struct tide_head_rejects rejects = {0};
+
+    for (int64_t ts_ms = from_ms; ts_ms < from_ms + (int64_t)count * 1000; ts_ms += 1000)
+        assert_int_equal(tide_head_append(head, &ref, &ts_ms, &bits, NULL, 1, NULL, &rejects),
+                         TIDE_OK);
+    assert_int_equal(rejects.count, 0);
+}
+
+static void test_zone_map__is_built_again_from_each_kind_of_chunk(void **state)
+{
+    const int64_t early_ms = START_MS - (int64_t)30 * MINUTE_MS;
+    const uint32_t with_histogram = 4 * TIDE__ZONE_REFS;
+    struct model m = {.options = tide_head_options_default};
+    struct tide_head_rejects rejects = {0};
+    struct tide_buf encoded = {0};
+    struct tide_slice histogram;
+    struct tide__zone before[6];
+
+    (void)state;
+    assert_int_equal(tide_head_new(&m.options, &m.head), TIDE_OK);
+    for (unsigned pod = 0; pod < 6; pod++)
+        add_pod(m.head, pod);
+    /* Zone 1 begins in sealed chunks, 2 in a sample that was out of order, and 3 in their chunk. */
+    for (uint32_t ref = TIDE__ZONE_REFS; ref < 2 * TIDE__ZONE_REFS; ref++)
+        add_seconds(m.head, ref, START_MS + (int64_t)2 * MINUTE_MS, 500);
+    add_seconds(m.head, 2 * TIDE__ZONE_REFS, early_ms, 1);
+    add_seconds(m.head, 3 * TIDE__ZONE_REFS, early_ms, 1000);
+    tide_histogram_encode(&(struct tide_histogram){.count = 0}, &encoded);
+    histogram = tide_buf_view(&encoded);
+    assert_int_equal(tide_head_append_histograms(m.head, &with_histogram, &early_ms, &histogram,
+                                                 NULL, 1, 0, NULL, &rejects),
+                     TIDE_OK);
+    for (uint32_t pod = 1; pod < 6; pod++)
+        before[pod] = *tide__zone_of(&m.head->zones, pod * TIDE__ZONE_REFS);
+
+    model_restart(&m);
+    for (uint32_t pod = 1; pod < 6; pod++) {
+        const struct tide__zone *zone = tide__zone_of(&m.head->zones, pod * TIDE__ZONE_REFS);
+
+        assert_non_null(zone);
+        assert_int_equal(zone->min_ms, before[pod].min_ms);
+        assert_int_equal(zone->max_ms, before[pod].max_ms);
+    }
+    assert_int_equal(count_pods(m.head, early_ms), 3);
+    tide_buf_deinit(&encoded);
+    tide_head_free(m.head);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_label_values__are_those_of_series_with_samples_in_the_range),
         cmocka_unit_test(test_zone_map__follows_each_way_of_storing_a_sample),
+        cmocka_unit_test(test_zone_map__is_built_again_from_each_kind_of_chunk),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

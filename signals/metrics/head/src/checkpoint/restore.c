@@ -155,9 +155,18 @@ static enum tide_err read_chunk_head(struct input *in, struct tide_reader *r, bo
     return read_count(r, out);
 }
 
+/* Notes in the zone map that a series has samples from first_ms to last_ms. */
+static void zone_extend(struct tide_head *head, uint32_t ref, int64_t first_ms, int64_t last_ms)
+{
+    struct tide__zone *zone = tide__zone_of(&head->zones, ref);
+
+    tide__zone_extend(zone, first_ms);
+    tide__zone_extend(zone, last_ms);
+}
+
 /* Reads the stream of a sealed chunk, and makes the chunk the newest sealed one of its series. */
 static enum tide_err add_sealed(struct input *in, struct tide_reader *r, const struct chunk_head *c,
-                                struct tide__record *record)
+                                uint32_t ref, struct tide__record *record)
 {
     const struct tide_slice stream = tide_get_bytes(r);
     struct tide__sealed *chunk;
@@ -185,11 +194,12 @@ static enum tide_err add_sealed(struct input *in, struct tide_reader *r, const s
         memcpy(tide__sealed_data(chunk) + (c->timed ? sizeof(uint32_t) : 0), stream.ptr,
                stream.len);
     record->sealed = id;
+    zone_extend(in->head, ref, c->first_ms, c->last_ms);
     tide__map_slab_later(in->head, &in->head->slab_pool, &in->head->mapping.queue);
     return TIDE_OK;
 }
 
-static enum tide_err read_sealed(struct input *in, struct tide_reader *r,
+static enum tide_err read_sealed(struct input *in, struct tide_reader *r, uint32_t ref,
                                  struct tide__record *record, int64_t *last_ms)
 {
     struct chunk_head c;
@@ -200,11 +210,11 @@ static enum tide_err read_sealed(struct input *in, struct tide_reader *r,
     if (c.first_ms <= *last_ms)
         return TIDE_ERR_CORRUPT;
     *last_ms = c.last_ms;
-    return add_sealed(in, r, &c, record);
+    return add_sealed(in, r, &c, ref, record);
 }
 
-static enum tide_err read_open(struct input *in, struct tide_reader *r, struct tide__record *record,
-                               int64_t last_ms)
+static enum tide_err read_open(struct input *in, struct tide_reader *r, uint32_t ref,
+                               struct tide__record *record, int64_t last_ms)
 {
     struct tide_head *head = in->head;
     struct chunk_head c;
@@ -243,6 +253,7 @@ static enum tide_err read_open(struct input *in, struct tide_reader *r, struct t
     record->count = (uint16_t)c.count;
     record->cut = (uint16_t)cut;
     head->open_samples += c.count;
+    zone_extend(head, ref, c.first_ms, c.last_ms);
     return TIDE_OK;
 }
 
@@ -264,6 +275,9 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     if (!tide_index_contains(tide__head_index(head), ref))
         return TIDE_ERR_CORRUPT;
     err = tide__head_record_add(head, ref);
+    /* References rise, so this is the first series of a zone that is still unknown. */
+    if (err == TIDE_OK && tide__zone_of(&head->zones, ref) == NULL)
+        err = tide__zone_begin(&head->zones, ref - ref % TIDE__ZONE_REFS);
     if (err != TIDE_OK)
         return err;
     record = tide__record(&head->records, ref);
@@ -271,13 +285,13 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     in->next_ref = ref + 1;
     in->series_count++;
     for (uint32_t i = 0; i < sealed && err == TIDE_OK; i++)
-        err = read_sealed(in, r, record, &last_ms);
+        err = read_sealed(in, r, ref, record, &last_ms);
     if (err != TIDE_OK)
         return err;
     open = tide_get_kind(r, 1);
     if (r->failed || (open == 0 && sealed > 0))
         return TIDE_ERR_CORRUPT;
-    return open == 1 ? read_open(in, r, record, last_ms) : TIDE_OK;
+    return open == 1 ? read_open(in, r, ref, record, last_ms) : TIDE_OK;
 }
 
 /* ---- Sealed chunks apart from their series ---- */
@@ -346,7 +360,7 @@ static enum tide_err read_listed(struct input *in, struct tide_reader *r,
     record = tide__record(&in->head->records, section->ref);
     if (record == NULL || !is_next_sealed(in->head, record, &c))
         return TIDE_ERR_CORRUPT;
-    return add_sealed(in, r, &c, record);
+    return add_sealed(in, r, &c, section->ref, record);
 }
 
 /* Reads a whole section. */
@@ -380,6 +394,7 @@ static enum tide_err read_ooo_samples(struct input *in, struct tide_reader *r,
                    : delta <= 0 || (uint64_t)delta >= (uint64_t)newest_ms - (uint64_t)ts_ms)
             return TIDE_ERR_CORRUPT;
         ts_ms += delta;
+        zone_extend(in->head, ooo->ref, ts_ms, ts_ms);
         err = tide__ooo_insert(&in->head->ooo, ooo,
                                (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
         if (err != TIDE_OK)
@@ -406,6 +421,7 @@ static enum tide_err read_ooo_chunk(struct input *in, struct tide_reader *r, str
         (before != NULL &&
          (before->start_ms > start_ms || (before->start_ms == start_ms && before->first >= first))))
         return TIDE_ERR_CORRUPT;
+    zone_extend(in->head, ooo->ref, start_ms + first, start_ms + last);
     chunk = tide_mem_new(sizeof(*chunk) + stream.len + TIDE_CHUNK_PAD);
     if (chunk == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -487,6 +503,7 @@ static enum tide_err read_histogram_chunk(struct input *in, struct tide_reader *
         tide__partition_start(head, times[0]) != tide__partition_start(head, times[count - 1]) ||
         (series->open.count > 0 && times[0] <= series->open.last_ms))
         return TIDE_ERR_CORRUPT;
+    zone_extend(head, ref, times[0], times[count - 1]);
     if (series->open.count > 0)
         err = tide__head_seal_histograms(head, ref, series);
     for (uint32_t i = 0; i < count && err == TIDE_OK; i++)
