@@ -137,6 +137,13 @@ class Traces(WithStore):
         names = [line.split()[-1] for line in self.lines("traces", "b1")[1:]]
         self.assertEqual(sorted(names), sorted(span.name for span in chain + cycles))
 
+    def test_a_search_says_why_it_is_incomplete(self):
+        with Tidemark(config="limits: {tenants: [{name: small, max_spans_per_trace: 2}]}\n") as tide:
+            traces.store(tide, [self.span(0xD1, n, n - 1, 0) for n in range(1, 5)], tenant="small")
+            result = run("traces", "--tenant", "small", "--url", "http://127.0.0.1:%d" % tide.port)
+        self.assertEqual((result.returncode, len(result.stdout.splitlines())), (0, 1))
+        self.assertRegex(result.stderr, r"\Aspans are missing: [^\"\n]*\n\Z")
+
     def test_errors(self):
         for argument, text in ("c1", "status 404"), ("{", "status 400"):
             result = self.command("traces", argument)

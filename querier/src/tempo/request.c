@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#define WARNING_BYTES_MAX 256
+#define WARNING_BYTES_MAX 768
 
 enum tide_err tide__tempo_params(struct call *call, struct tide_traces_params *out)
 {
@@ -34,24 +34,29 @@ static bool is_incomplete(const struct call *call, const struct tide_traces_resu
     return result->is_partial || result->stats.truncated > 0 || tide__missing_any(call);
 }
 
-static void add_warning(struct call *call, const char *text)
+/* Appends to the list in a header. Some clients would show only the first of several headers. */
+static void add_warning(char header[WARNING_BYTES_MAX], const char *text)
 {
-    char header[WARNING_BYTES_MAX];
+    const size_t len = strlen(header);
 
     /* 199 is "miscellaneous warning" (RFC 7234, section 5.5). */
-    (void)snprintf(header, sizeof(header), "199 tidemark \"%s\"", text);
-    tide_http_add_header(call->x, "Warning", header);
+    (void)snprintf(header + len, WARNING_BYTES_MAX - len, "%s199 tidemark \"%s\"",
+                   len > 0 ? ", " : "", text);
 }
 
 void tide__tempo_response_begin(struct response *response, struct call *call,
                                 const struct tide_traces_result *result, const char *if_partial)
 {
+    char header[WARNING_BYTES_MAX] = "";
+
     if (result->is_partial)
-        add_warning(call, if_partial);
+        add_warning(header, if_partial);
     if (result->stats.truncated > 0)
-        add_warning(call, TIDE__TRACES_TRUNCATED);
+        add_warning(header, TIDE__TRACES_TRUNCATED);
     if (tide__missing_any(call))
-        add_warning(call, "some shards are missing");
+        add_warning(header, "some shards are missing");
+    if (header[0] != '\0')
+        tide_http_add_header(call->x, "Warning", header);
     tide__response_begin_bare(response, call);
 }
 

@@ -16,9 +16,9 @@ TIDE_CHECK_RESULT enum tide_err tide__tempo_count(struct call *call, const char 
                                                   uint32_t *count);
 /* Writes the fields that mark a response as partial. */
 void tide__tempo_write_partial(struct tide_json *json, const char *message);
-/* Begins a response, with a header Warning for each reason why the result is incomplete; if_partial
- * is that for result->is_partial. Only some of Tempo's bodies have a field for this, and its
- * clients reject fields that they do not know. */
+/* Begins a response, with all reasons why the result is incomplete in the header Warning;
+ * if_partial is that for result->is_partial. Only some of Tempo's bodies have a field for this, and
+ * its clients reject fields that they do not know. */
 void tide__tempo_response_begin(struct response *response, struct call *call,
                                 const struct tide_traces_result *result, const char *if_partial);
 /* Writes the field "metrics", ends the response and frees the result. Returns TIDE_OK. */

@@ -55,6 +55,41 @@ void query_range(const struct query_options *options, int64_t *start_ms, int64_t
         *start_ms = *end_ms;
 }
 
+/* Returns whether a code point could move the cursor, start a command or reorder the text. */
+static bool is_control(uint32_t rune)
+{
+    return (rune < ' ' && rune != '\t') || (rune >= 0x7f && rune <= 0x9f) ||
+           (rune >= 0x202a && rune <= 0x202e) || (rune >= 0x2066 && rune <= 0x2069);
+}
+
+/* The line breaks of a text are followed by an indent, so it cannot pose as two. */
+static void print_escaped(struct tide_slice line, FILE *out)
+{
+    for (size_t at = 0; at < line.len;) {
+        const size_t from = at;
+        const uint32_t rune = tide_utf8_decode(line, &at);
+
+        if (rune == '\n')
+            fputs(at < line.len ? "\n    " : "", out);
+        else if (is_control(rune))
+            fprintf(out, "\\u%04x", rune);
+        else
+            fwrite(line.ptr + from, 1, at - from, out);
+    }
+}
+
+/* Prints the quoted texts of the header Warning, which is where Tempo's API has its notices. */
+static void print_warning_header(const char *header)
+{
+    const char *start, *end;
+
+    while ((start = strchr(header, '"')) != NULL && (end = strchr(++start, '"')) != NULL) {
+        print_escaped((struct tide_slice){(const uint8_t *)start, (size_t)(end - start)}, stderr);
+        fputc('\n', stderr);
+        header = end + 1;
+    }
+}
+
 enum tide_err query_request(const struct query_options *options, const char *path,
                             const struct tide_buf *form, json_t **out, struct tide_diag *diag)
 {
@@ -71,6 +106,8 @@ enum tide_err query_request(const struct query_options *options, const char *pat
         err = form == NULL
                   ? tide_client_get(client, path, &sink, &answer, diag)
                   : tide_client_post(client, path, tide_buf_view(form), &sink, &answer, diag);
+    if (err == TIDE_OK)
+        print_warning_header(tide_client_header(client, "Warning"));
     tide_client_free(client);
     if (err == TIDE_OK && answer.status >= 300)
         err = tide_diag_err(diag, TIDE_ERR_EXECUTION, "status %ld: %s", answer.status, answer.text);
@@ -108,29 +145,6 @@ void query_add_labels(struct tide_buf *out, json_t *labels)
         separator = ", ";
     }
     tide_buf_byte(out, '}');
-}
-
-/* Returns whether a code point could move the cursor, start a command or reorder the text. */
-static bool is_control(uint32_t rune)
-{
-    return (rune < ' ' && rune != '\t') || (rune >= 0x7f && rune <= 0x9f) ||
-           (rune >= 0x202a && rune <= 0x202e) || (rune >= 0x2066 && rune <= 0x2069);
-}
-
-/* The line breaks of a text are followed by an indent, so it cannot pose as two. */
-static void print_escaped(struct tide_slice line, FILE *out)
-{
-    for (size_t at = 0; at < line.len;) {
-        const size_t from = at;
-        const uint32_t rune = tide_utf8_decode(line, &at);
-
-        if (rune == '\n')
-            fputs(at < line.len ? "\n    " : "", out);
-        else if (is_control(rune))
-            fprintf(out, "\\u%04x", rune);
-        else
-            fwrite(line.ptr + from, 1, at - from, out);
-    }
 }
 
 enum tide_err query_print_line(struct tide_buf *line)

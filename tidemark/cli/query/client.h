@@ -27,8 +27,8 @@ TIDE_CHECK_RESULT enum tide_err query_options_read(const struct tide_options *ow
 void query_range(const struct query_options *options, int64_t *start_ms, int64_t *end_ms);
 
 /* Posts a form, or sends a GET request if form is NULL. If the response is JSON, the caller gets it
- * and releases it. Errors, with diag: those of tide_client_post(); TIDE_ERR_EXECUTION for a status
- * other than 2xx; TIDE_ERR_INVALID. */
+ * and releases it. The header Warning is printed on standard error. Errors, with diag: those of
+ * tide_client_post(); TIDE_ERR_EXECUTION for a status other than 2xx; TIDE_ERR_INVALID. */
 TIDE_CHECK_RESULT enum tide_err query_request(const struct query_options *options, const char *path,
                                               const struct tide_buf *form, json_t **out,
                                               struct tide_diag *diag);
