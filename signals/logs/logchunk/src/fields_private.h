@@ -16,9 +16,8 @@
 /* The other bits say that a parser with a key as its argument finds what the columns have. Chunks
  * before format level 8 have none of them. */
 #define TIDE__LOGS_HIDES_NO_KEY 8u /* No field has the key of an earlier member that is none. */
-#define TIDE__LOGS_HAS_ONLY_FIELDS                                                                 \
-    16u                               /* It has no array, null or object, or no word by itself.    \
-                                       */
+/* It has no array, null or object, or no word by itself. */
+#define TIDE__LOGS_HAS_ONLY_FIELDS 16u
 #define TIDE__LOGS_KEYS_ARE_NAMES 32u /* It has no nested key, and none that a name changes. */
 #define TIDE__LOGS_KEY_BITS                                                                        \
     (TIDE__LOGS_HIDES_NO_KEY | TIDE__LOGS_HAS_ONLY_FIELDS | TIDE__LOGS_KEYS_ARE_NAMES)

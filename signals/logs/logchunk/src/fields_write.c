@@ -13,8 +13,6 @@
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
 
-/* The first format level whose syntaxes have TIDE__LOGS_KEY_BITS. */
-#define KEY_BITS_FORMAT_LEVEL 8u
 /* Fewer lines are parsed about as fast as their groups. */
 #define LINES_MIN 128u
 /* A column pays only if its values repeat. */
@@ -148,7 +146,7 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     const size_t end_max =
         start + (start / STORED_PART > by_lines ? start / STORED_PART : by_lines);
     struct splitter s = {.writer = writer, .line_count = lines->count, .has_all_names = true};
-    const unsigned omitted = tide_format() >= KEY_BITS_FORMAT_LEVEL ? 0 : TIDE__LOGS_KEY_BITS;
+    const unsigned omitted = tide_format() >= TIDE_FORMAT_KEY_BITS ? 0 : TIDE__LOGS_KEY_BITS;
     uint8_t *syntaxes;
 
     if (lines->count < LINES_MIN)

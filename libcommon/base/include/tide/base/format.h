@@ -23,6 +23,7 @@
 #define TIDE_FORMAT_VACUUMS 8u
 #define TIDE_FORMAT_FRAGMENTS 8u
 #define TIDE_FORMAT_COMPRESSED_PUSHES 8u
+#define TIDE_FORMAT_KEY_BITS 8u     /* The syntax of a log line also describes its JSON keys. */
 #define TIDE_FORMAT_PLAN_OPTIONS 8u /* Pushdown requests say how to plan the query. */
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */
