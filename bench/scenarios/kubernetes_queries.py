@@ -84,24 +84,31 @@ def record_rules(stores, rules, end_s):
 
 
 def measure(bench, stores, query, repeats):
-    """Returns {store: CPU ms}. Alerts that do not fire have empty answers, which must be empty in all exact stores."""
+    """Returns {store: CPU ms}, and whether the answer has series. Alerts that do not fire have empty answers, which must
+    be empty in all exact stores."""
     timings = repeat(stores, query, repeats, warmup=0)
     bodies = {store: timing.body for store, timing in timings.items()}
-    if b'"result":[]' in bodies[stores[0]]:
+    is_empty = b'"result":[]' in bodies[stores[0]]
+    if is_empty:
         bench.check(query._replace(expected=dict), {store: body for store, body in bodies.items() if store.exact})
     else:
         bench.check(query, bodies)
-    return {store: statistics.median_low(timing.cpu_ms) for store, timing in timings.items()}
+    return {store: statistics.median_low(timing.cpu_ms) for store, timing in timings.items()}, not is_empty
 
 
 def measure_group(bench, stores, group, queries, repeats, shows_each):
     used = [query for query in queries if stores[0].reader.data("/api/v1/explain", **query.parameters)["seriesMax"]]
-    times = {query.name: measure(bench, stores, query, repeats) for query in used}
+    results = {query.name: measure(bench, stores, query, repeats) for query in used}
+    times = {name: ms for name, (ms, _) in results.items()}
+    answered = [ms for ms, has_series in results.values() if has_series]
     bench.record(stores[0], group + ": measured", len(used))
     bench.record(stores[0], group + ": without series", len(queries) - len(used))
+    bench.record(stores[0], group + ": with an answer", len(answered))
     for store in stores:
         own = [ms[store] for ms in times.values()]
         bench.record(store, group + ": geometric mean, CPU ms", statistics.geometric_mean(own))
+        answered_ms = statistics.geometric_mean(ms[store] for ms in answered)
+        bench.record(store, group + ": geometric mean of those with an answer, CPU ms", answered_ms)
         bench.record(store, group + ": sum, CPU ms", sum(own))
         bench.record(
             store,
