@@ -9,6 +9,7 @@
 #include "tide/base/file_sink.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/mem_retry.h"
 #include "tide/base/memory_spill.h"
 
 #include <errno.h>
@@ -183,7 +184,7 @@ enum tide_err tide_file_map(const char *path, struct tide_file_map *out, struct 
     if (info.st_size > 0) { /* mmap() refuses a length of 0. */
         do
             mapped = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-        while (mapped == MAP_FAILED && errno == ENOMEM && tide__mem_should_retry());
+        while (mapped == MAP_FAILED && errno == ENOMEM && tide_mem_should_retry());
         if (mapped == MAP_FAILED) {
             err = tide_file_failure(diag, "map", path, errno);
             goto done;

@@ -5,6 +5,8 @@
 #include "fault_private.h"
 #include "mem_private.h"
 
+#include "tide/base/mem_retry.h"
+
 #include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
@@ -147,7 +149,7 @@ void *tide_mem_alloc(size_t bytes)
     /* malloc(0) may return NULL. */
     do
         memory = allocate(bytes > 0 ? bytes : 1, false);
-    while (memory == NULL && tide__mem_should_retry());
+    while (memory == NULL && tide_mem_should_retry());
     if (memory != NULL)
         count_live(1);
     return memory;
@@ -168,7 +170,7 @@ void *tide_mem_new_table(size_t bytes)
         return NULL;
     do
         memory = allocate_aligned(bytes);
-    while (memory == NULL && tide__mem_should_retry());
+    while (memory == NULL && tide_mem_should_retry());
     if (memory == NULL)
         return NULL;
     count_live(1);
@@ -185,7 +187,7 @@ void *tide_mem_array(size_t count, size_t bytes_each)
         return NULL;
     do
         memory = allocate(count * bytes_each, true);
-    while (memory == NULL && tide__mem_should_retry());
+    while (memory == NULL && tide_mem_should_retry());
     if (memory != NULL)
         count_live(1);
     return memory;
@@ -200,7 +202,7 @@ void *tide_mem_realloc(void *memory, size_t bytes)
         return NULL;
     do
         moved = reallocate(memory, bytes > 0 ? bytes : 1);
-    while (moved == NULL && tide__mem_should_retry());
+    while (moved == NULL && tide_mem_should_retry());
     if (moved != NULL && memory == NULL)
         count_live(1);
     return moved;

@@ -46,9 +46,6 @@ void tide__memory_spill_tick(void);
 
 /* Returns whether the calling thread is in nofail mode. */
 bool tide__mem_is_nofail(void);
-/* Returns whether to try a failed allocation again. If the calling thread is in nofail mode,
- * releases the reserve first, or waits a little if that is used up. */
-bool tide__mem_should_retry(void);
 /* Releases the reserve, or waits a little if that has been done. */
 void tide__mem_wait(void);
 

@@ -10,6 +10,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/mem_retry.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -119,7 +120,7 @@ bool tide__mem_is_nofail(void)
     return nofail;
 }
 
-bool tide__mem_should_retry(void)
+bool tide_mem_should_retry(void)
 {
     if (nofail)
         tide__mem_wait();

@@ -2,6 +2,7 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
+#include "tide/base/mem_retry.h"
 
 #include <zstd.h>
 
@@ -153,11 +154,12 @@ static bool decompress(struct tide_frame_reader *reader, struct tide_slice from,
                            tide_get_u32(&start) == ZSTD_MAGICNUMBER &&
                                ZSTD_findFrameCompressedSize(from.ptr, from.len) == from.len))
         return false;
-    if (reader->zstd == NULL)
+    while (reader->zstd == NULL) {
         reader->zstd = ZSTD_createDCtx();
-    if (reader->zstd == NULL) {
-        reader->err = TIDE_ERR_NO_MEMORY;
-        return false;
+        if (reader->zstd == NULL && !tide_mem_should_retry()) {
+            reader->err = TIDE_ERR_NO_MEMORY;
+            return false;
+        }
     }
     return tide_frame_expect(reader,
                              ZSTD_decompressDCtx(reader->zstd, to, len, from.ptr, from.len) == len);
