@@ -119,6 +119,16 @@ enum tide_err tide__fragment_read(const char *path, unsigned retries,
     return err;
 }
 
+void tide__fragment_uncache(const char *path)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+    if (fd < 0)
+        return;
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    (void)close(fd);
+}
+
 /* ---- Writing ---- */
 
 static enum tide_err write_and_sync(int fd, const char *path, struct tide_slice bytes,

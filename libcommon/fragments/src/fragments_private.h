@@ -44,6 +44,10 @@ TIDE_CHECK_RESULT enum tide_err tide__fragment_read(const char *path, unsigned r
                                                     struct tide_frame_reader *frames,
                                                     struct tide_slice *out, struct tide_diag *diag);
 
+/* Asks the system to drop a fragment from the page cache, so that the next read is from the disk.
+ */
+void tide__fragment_uncache(const char *path);
+
 /* Compresses bytes into a new fragment, which has its name only once its data is durable. The
  * caller syncs the directory. frames->out has the bytes of the file afterwards. */
 TIDE_CHECK_RESULT enum tide_err tide__fragment_write(const char *path, struct tide_slice bytes,

@@ -14,6 +14,7 @@
 #define PART_BYTES (32u << 10)
 /* A network volume can fail for a moment on all replicas at once, which is no damage. */
 #define IO_RETRIES 3u
+#define JOINED_SUFFIX "-joined"
 
 static enum tide_err mismatch(const struct tide_fragment_reader *reader, struct tide_diag *diag)
 {
@@ -53,6 +54,18 @@ static enum tide_err map(const char *path, struct tide_fragments_view *out, stru
     return err;
 }
 
+/* Removes what a process has left that was killed while it joined. It may take the very space that
+ * is needed now, and the heap may be too small. */
+static void remove_joined(const struct tide_fragment_reader *reader)
+{
+    char path[TIDE__FRAGMENT_PATH_BYTES];
+
+    (void)snprintf(path, sizeof(path), "%s" JOINED_SUFFIX, reader->path);
+    (void)unlink(path);
+    (void)snprintf(path, sizeof(path), "%s" JOINED_SUFFIX ".tmp", reader->path);
+    (void)unlink(path);
+}
+
 /* A file that cannot fit is not begun, since it would fill the disk for others before it fails. */
 static bool fits_on_disk(const struct tide_fragment_reader *reader)
 {
@@ -69,7 +82,7 @@ static enum tide_err join_on_disk(struct tide_fragment_reader *reader, uint32_t 
     struct tide_file_writer *writer = NULL;
     enum tide_err err;
 
-    (void)snprintf(path, sizeof(path), "%s-joined", reader->path);
+    (void)snprintf(path, sizeof(path), "%s" JOINED_SUFFIX, reader->path);
     err = tide_file_writer_begin(path, &writer, diag);
     if (err == TIDE_OK)
         err = verify(reader, crc, writer, diag);
@@ -117,6 +130,10 @@ static enum tide_err load_content(struct tide_fragment_reader *reader,
         err = verify(reader, load->crc, NULL, diag);
         return err == TIDE_OK ? map(reader->path, out, diag) : err;
     }
+    if (load->must_be_plain)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "%s: has a list of fragments instead of the content", reader->path);
+    remove_joined(reader);
     if (load->prefers_disk && fits_on_disk(reader)) {
         err = join_on_disk(reader, load->crc, out, &cause);
         if (err == TIDE_OK)

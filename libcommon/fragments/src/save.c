@@ -111,6 +111,8 @@ static enum tide_err find_or_create(struct saving *saving, struct tide_slice byt
         enum tide_err err;
 
         tide__fragment_path(saving->path, *id, path);
+        /* A fragment may be kept for months, and a copy in memory would hide damage on the disk. */
+        tide__fragment_uncache(path);
         err = tide__fragment_read(path, 0, &saving->decompressor, &stored, &cause);
         if (err == TIDE_ERR_NOT_FOUND)
             return create_fragment(saving, path, *id, bytes, diag);

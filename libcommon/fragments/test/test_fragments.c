@@ -11,8 +11,10 @@
 #include "tide/base/mem.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -274,6 +276,46 @@ static void test_fragments__a_damaged_or_missing_one_is_not_passed_on(void **sta
     tide_buf_deinit(&content);
 }
 
+static uint64_t bytes_read_from_disk(void)
+{
+    struct rusage usage;
+
+    assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
+    return (uint64_t)usage.ru_inblock * 512;
+}
+
+/* Returns false on file systems in memory, and on those that do not count reads. */
+static bool sees_reads_from_disk(void)
+{
+    uint64_t before;
+    uint8_t byte;
+    int fd;
+
+    assert_int_equal(tide_file_save(at("probe"), TIDE_SLICE("x"), NULL), TIDE_OK);
+    fd = open(at("probe"), O_RDONLY | O_CLOEXEC);
+    assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+    before = bytes_read_from_disk();
+    assert_int_equal(read(fd, &byte, 1), 1);
+    close(fd);
+    return bytes_read_from_disk() > before;
+}
+
+static void test_fragments__the_page_cache_hides_no_damage_of_those_that_are_kept(void **state)
+{
+    struct tide_buf content;
+    uint64_t before;
+
+    (void)state;
+    if (!sees_reads_from_disk())
+        skip();
+    content = noise(1, 20 * MEAN);
+    (void)save("old", &content);
+    before = bytes_read_from_disk();
+    assert_int_equal(save("new", &content).reused_bytes, content.len);
+    assert_true(bytes_read_from_disk() - before >= content.len);
+    tide_buf_deinit(&content);
+}
+
 /* ---- Sweeping ---- */
 
 static void test_fragments__a_sweep_leaves_exactly_those_of_the_file_and_of_readers(void **state)
@@ -382,6 +424,52 @@ static void test_fragments__loading_survives_each_failure(void **state)
     tide_buf_deinit(&content);
 }
 
+static void test_fragments__loading_first_frees_the_space_of_an_interrupted_load(void **state)
+{
+    struct tide_buf content = noise(1, 6 * MEAN);
+
+    (void)state;
+    (void)save("a", &content);
+    assert_int_equal(tide_file_save(at("a-joined"), TIDE_SLICE("x"), NULL), TIDE_OK);
+    assert_int_equal(tide_file_save(at("a-joined.tmp"), TIDE_SLICE("x"), NULL), TIDE_OK);
+    assert_int_equal(load("a", &content, false), TIDE_OK);
+    assert_int_equal(count_files("a", NULL), 1);
+    tide_buf_deinit(&content);
+}
+
+/* The linker puts this in the place of zstd's function, which does not use tide_mem_alloc(). */
+static int failing_decompressors;
+void *__real_ZSTD_createDCtx(void);
+void *__wrap_ZSTD_createDCtx(void);
+
+void *__wrap_ZSTD_createDCtx(void)
+{
+    if (failing_decompressors == 0)
+        return __real_ZSTD_createDCtx();
+    failing_decompressors--;
+    return NULL;
+}
+
+static void test_fragments__a_start_waits_for_the_memory_of_the_decompressor(void **state)
+{
+    struct tide_buf content = {0};
+    enum tide_err err;
+    bool was_nofail;
+
+    (void)state;
+    for (unsigned i = 0; i < 1000; i++)
+        tide_buf_printf(&content, "the line with the number %u\n", i);
+    (void)save("a", &content);
+    failing_decompressors = 2;
+    assert_int_equal(load("a", &content, false), TIDE_ERR_NO_MEMORY);
+    was_nofail = tide_mem_nofail(true);
+    err = load("a", &content, false);
+    tide_mem_nofail(was_nofail);
+    assert_int_equal(err, TIDE_OK);
+    assert_int_equal(failing_decompressors, 0);
+    tide_buf_deinit(&content);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -392,10 +480,13 @@ int main(void)
         TEST(the_format_stays_readable),
         TEST(a_damaged_root_is_refused_and_sweeps_nothing),
         TEST(a_damaged_or_missing_one_is_not_passed_on),
+        TEST(the_page_cache_hides_no_damage_of_those_that_are_kept),
         TEST(a_sweep_leaves_exactly_those_of_the_file_and_of_readers),
         TEST(saving_survives_each_failed_file_call),
         TEST(saving_survives_each_failed_allocation),
         TEST(loading_survives_each_failure),
+        TEST(a_start_waits_for_the_memory_of_the_decompressor),
+        TEST(loading_first_frees_the_space_of_an_interrupted_load),
     };
 
     return cmocka_run_group_tests_name("fragments", tests, NULL, NULL);

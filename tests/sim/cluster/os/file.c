@@ -274,3 +274,4 @@ static int sim_fdatasync(int fd)
 }
 REPLACE(fdatasync);
 REPLACE_WITH_NOOP(sync_file_range);
+REPLACE_WITH_NOOP(posix_fadvise);

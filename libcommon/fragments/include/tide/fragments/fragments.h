@@ -92,6 +92,7 @@ struct tide_fragments_load {
     /* Whether fragments are joined in a temporary file instead of on the heap. The heap is also
      * used if that file cannot be written. Its name is the path followed by "-joined". */
     bool prefers_disk;
+    bool must_be_plain; /* Whether a root counts as damage, as in a file from another node. */
 };
 
 /* The whole content of a file. */
