@@ -16,6 +16,7 @@
 #include "tide/fragments/fragments.h"
 
 #include <dirent.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -352,6 +353,58 @@ static void test_checkpoint__cut_or_altered_bytes_do_no_harm(void **state)
     tide_buf_deinit(&bytes);
 }
 
+struct cleaner {
+    struct tide_shard *shard;
+    atomic_bool has_begun, must_stop;
+};
+
+static void *clean_until_stopped(void *context)
+{
+    struct cleaner *cleaner = context;
+
+    while (!atomic_load(&cleaner->must_stop)) {
+        tide__checkpoint_cleanup(cleaner->shard, false);
+        atomic_store(&cleaner->has_begun, true);
+    }
+    return NULL;
+}
+
+static void test_checkpoint__a_cleanup_spares_a_fetched_file_that_is_being_restored(void **state)
+{
+    const struct timespec pause = {0, 100000};
+    struct store *store = *state;
+    struct tide_buf manifest = {0};
+    char path[512], fetched[512];
+    uint64_t index;
+    uint32_t id;
+    struct tide_buf bytes = some_checkpoint(store, &id, &index);
+
+    shard_file(store, id, "checkpoint-", path, sizeof(path));
+    manifest_write(&manifest, bytes.len, tide_crc32c(0, tide_buf_view(&bytes)));
+    for (int round = 0; round < 100; round++) {
+        struct cleaner cleaner = {0};
+        struct bench_shard b;
+        pthread_t thread;
+        enum tide_err err;
+
+        bench_shard_init(&b, store, id);
+        cleaner.shard = b.shard;
+        tide__fetched_path(b.shard, index, fetched, sizeof(fetched));
+        assert_int_equal(rename(path, fetched), 0);
+        assert_int_equal(pthread_create(&thread, NULL, clean_until_stopped, &cleaner), 0);
+        while (!atomic_load(&cleaner.has_begun))
+            nanosleep(&pause, NULL);
+        err = tide__checkpoint_restore(b.shard, index, tide_buf_view(&manifest), NULL);
+        atomic_store(&cleaner.must_stop, true);
+        assert_int_equal(pthread_join(thread, NULL), 0);
+        bench_shard_deinit(&b);
+        assert_int_equal(err, TIDE_OK);
+        assert_int_equal(access(path, F_OK), 0);
+    }
+    tide_buf_deinit(&bytes);
+    tide_buf_deinit(&manifest);
+}
+
 /* A cluster would replace the replica if the error were TIDE_ERR_CORRUPT. */
 static void test_checkpoint__one_of_a_newer_version_is_not_damaged(void **state)
 {
@@ -649,10 +702,51 @@ static void test_checkpoint__fragments_go_with_their_data(void **state)
         TIDE_OK);
     free(content);
     tide_fragment_reader_close(sent);
+
+    /* They also go if the next checkpoint fails, perhaps for lack of the space that they take. */
+    write_one(store, "a", "x", 0, 601 * 15000, 1);
     pthread_mutex_lock(&store->ingester->lock);
+    tide_test_file_fail_nth(1);
+    assert_int_equal(tide__checkpoint_take(shard, NULL), TIDE_ERR_IO);
+    assert_true(tide_test_file_fired());
     tide__checkpoint_cleanup(shard, false);
     pthread_mutex_unlock(&store->ingester->lock);
     assert_int_equal(fragment_bytes(store), 0);
+}
+
+/* A sweep would remove its fragments, because it takes a fetched file to have none. */
+static void test_checkpoint__a_root_from_another_node_is_refused(void **state)
+{
+    struct store *store = *state;
+    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    struct tide_fragment_reader *reader = NULL;
+    struct shard_state *restored = NULL;
+    struct tide_diag diag = {{0}};
+    struct bench_shard b;
+    char path[512] = "";
+    uint8_t *content;
+    uint32_t id = STORE_SHARDS;
+
+    open_with_fragments(store);
+    scrape(store, 0, 600);
+    store_close(store);
+    while (id > 0 && path[0] == '\0')
+        shard_file(store, --id, "fragment-", path, sizeof(path));
+    shard_file(store, id, "checkpoint-", path, sizeof(path));
+    assert_int_equal(tide_fragment_reader_open(path, &reader, NULL), TIDE_OK);
+    manifest.bytes = tide_fragment_reader_bytes(reader);
+    content = malloc(manifest.bytes);
+    assert_int_equal(tide_fragment_reader_read(reader, 0, content, manifest.bytes, NULL), TIDE_OK);
+    manifest.crc = tide_crc32c(0, (struct tide_slice){content, manifest.bytes});
+    free(content);
+    tide_fragment_reader_close(reader);
+
+    bench_shard_init(&b, store, id);
+    assert_int_equal(tide__checkpoint_read(b.shard, strtoull(strrchr(path, '-') + 1, NULL, 10),
+                                           &manifest, path, &restored, &diag),
+                     TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(diag.text, "a list of fragments"));
+    bench_shard_deinit(&b);
 }
 
 static void test_checkpoint__a_missing_fragment_keeps_the_store_from_opening(void **state)
@@ -712,6 +806,7 @@ int main(void)
         TEST(restores_what_was_written),
         TEST(cut_or_altered_bytes_do_no_harm),
         TEST(a_fetched_file_that_the_log_names_counts),
+        TEST(a_cleanup_spares_a_fetched_file_that_is_being_restored),
         TEST(one_of_a_newer_version_is_not_damaged),
         TEST(an_unreadable_sector_is_damage),
         TEST(a_damaged_manifest_is_refused),
@@ -719,6 +814,7 @@ int main(void)
         TEST(each_failed_file_call_loses_nothing),
         TEST(old_samples_are_not_written_again),
         TEST(fragments_go_with_their_data),
+        TEST(a_root_from_another_node_is_refused),
         TEST(a_missing_fragment_keeps_the_store_from_opening),
         TEST(a_store_is_made_after_each_failed_file_call),
     };

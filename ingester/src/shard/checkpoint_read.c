@@ -196,6 +196,17 @@ enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t ind
                                     const Store__Manifest *manifest, const char *path,
                                     struct shard_state **out, struct tide_diag *diag)
 {
+    const struct tide_fragments_load load = {
+        .bytes = manifest->bytes, .crc = manifest->crc, .must_be_plain = true};
+
+    return read_file(shard, index, path, &load, out, diag);
+}
+
+/* Reads a checkpoint under its final name, the only one under which it may have fragments. */
+static enum tide_err read_own(const struct tide_shard *shard, uint64_t index,
+                              const Store__Manifest *manifest, const char *path,
+                              struct shard_state **out, struct tide_diag *diag)
+{
     struct tide_fragments_load load = {.bytes = manifest->bytes, .crc = manifest->crc};
     struct tide_memory_consumer memory;
     enum tide_err err;
@@ -251,7 +262,7 @@ static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
               : tide__checkpoint_read(shard, index, manifest, fetched, out, &cause);
     if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT) {
         *is_fetched = false;
-        return tide__checkpoint_read(shard, index, manifest, path, out, diag);
+        return read_own(shard, index, manifest, path, out, diag);
     }
     /* After other errors it may be the right file, so the replica must not count as damaged. */
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);

@@ -342,8 +342,10 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
     checkpoint_path(shard, frozen->index, path, sizeof(path));
     err = tide_format() >= TIDE_FORMAT_FRAGMENTS ? write_fragments(frozen, path, &manifest, diag)
                                                  : write_plain(frozen, path, &manifest, diag);
-    if (err == TIDE_OK)
-        err = adopt(shard, frozen->index, &manifest);
+    /* The log has not heard of this file, so a cleanup may go on, and free space for a retry. */
+    if (err != TIDE_OK)
+        return err;
+    err = adopt(shard, frozen->index, &manifest);
     if (err != TIDE_OK) {
         pthread_mutex_lock(&shard->files_lock);
         shard->unsure = true;

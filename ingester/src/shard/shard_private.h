@@ -1039,7 +1039,7 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_check(const struct tide_shard *
 /* Writes the path of a fetched checkpoint, which it has until the log names it. */
 void tide__fetched_path(const struct tide_shard *shard, uint64_t index, char *path,
                         size_t path_bytes);
-/* Reads the checkpoint at path into a new state, if it fits the manifest. Errors with diag:
+/* Reads the plain file at path into a new state, if it fits the manifest. Errors with diag:
  * TIDE_ERR_CORRUPT, also for an unreadable sector; TIDE_ERR_NEWER, it is intact, but has an unknown
  * version or signal; TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_read(const struct tide_shard *shard,
