@@ -48,6 +48,8 @@ limits:
     - {name: team-a, max_global_series_per_user: 100000}
 ruler: {rule_files: [rules.yml], evaluation_interval: 1s}
 """
+# With this, even a small checkpoint is stored in fragments.
+FRAGMENTS_CONFIG = "storage: {checkpoint_threshold: 64KiB}\n"
 RULE_FILE = "groups: [{name: in-file, rules: [{alert: Pending, expr: vector(1), for: 100y}]}]\n"
 RULE_GROUP = "{name: managed, rules: [{record: one, expr: vector(1)}, {alert: Firing, expr: vector(2), labels: {value: '{{ $value }}'}}]}"
 DASHBOARD = {"uid": "shop", "title": "Shop", "panels": [{"type": "stat", "targets": [{"expr": "sum(load)"}]}]}
@@ -207,6 +209,14 @@ def write_long_series(tide):
         expect(tide.write(body, tenant=TENANT), 204)
 
 
+def write_sealed_chunks(tide):
+    """Writes series that fill several chunks in the second hour: two that share their timestamps, and some that do not."""
+    rng, times = random.Random(2), range(START + HOUR, START + 2 * HOUR, 10)
+    for i in range(8):
+        samples = [(t * 1000 + (rng.randrange(5000) if i > 1 else 0), float(rng.randrange(10**i + 1))) for t in times]
+        expect(tide.write(v1_series({"__name__": "dense", "n": str(i)}, samples), tenant=TENANT), 204)
+
+
 def delete_by_ids(tide, number):
     """The tombstones have hashes of lines and spans, in blocks and in heads."""
     post(tide, "/loki/api/v1/delete", query="{} | logfmt | took =~ `0.%d.*`" % number, start=0)
@@ -220,7 +230,7 @@ def requests():
     return [
         "/api/v1/query?"
         + urllib.parse.urlencode(
-            {"query": '{__name__=~"requests_total|load|noise|special|seconds|late|deltas|pair"}[4h]', "time": END}
+            {"query": '{__name__=~"requests_total|load|noise|special|seconds|late|deltas|pair|dense"}[4h]', "time": END}
         ),
         *(
             get("/api/v1/query_range", query=query, step=900)
@@ -325,7 +335,7 @@ def running(program, folder, data, env=None):
 def write(program, folder):
     """Makes the folder. Its first hour is in blocks, the second in a checkpoint, and the third only in the Raft log."""
     folder.mkdir()
-    (folder / "tidemark.yaml").write_text(CONFIG, encoding="ascii")
+    (folder / "tidemark.yaml").write_text(CONFIG + FRAGMENTS_CONFIG, encoding="ascii")
     (folder / "rules.yml").write_text(RULE_FILE, encoding="ascii")
     with running(program, folder, "data") as tide:
         post(tide, "/config/v1/rules/shop", RULE_GROUP, 202)
@@ -336,10 +346,12 @@ def write(program, folder):
         write_hour(tide, 0)
         post(tide, "/api/v1/admin/compact", wait="true")
         write_hour(tide, 1)
+        write_sealed_chunks(tide)
         delete_by_ids(tide, 1)
         wait_until(lambda: len(alerts(tide)) == 2, tide.log)
         if tide.stop() != 0:
             raise AssertionError(tide.log())
+        (folder / "tidemark.yaml").write_text(CONFIG, encoding="ascii")
         tide.start()
         write_hour(tide, 2)
         delete_by_ids(tide, 2)
