@@ -41,6 +41,10 @@ static size_t samples_max(const struct tide_window_edges *edges,
 bool tide__edges_are_cheaper(const struct tide_window_edges *edges,
                              const struct tide__chunk_ranges *ranges, size_t samples)
 {
+    /* Proving that a sum is exact takes longer than the reader needs to add each sample once. */
+    if (edges->summary == TIDE_WINDOW_SUM && edges->count > 1 &&
+        edges->start_ms[1] >= edges->end_ms[0])
+        return false;
     return samples_max(edges, ranges) <
            samples / (tide_window_edges_reduce(edges) ? REDUCED_RUN_SAMPLES_MIN : 2);
 }
