@@ -190,7 +190,7 @@ static void transfer_marks(const struct catalog *from, struct catalog *to)
 static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 5000};
-    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 4, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 2, .exists = exists};
     struct catalog marked = {.count = 0};
     const struct catalog *merged = &merge.merged.live;
     Store__Tombstone message;
@@ -216,6 +216,8 @@ static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
     assert_int_equal(foreign.marked.ended.count, marked.ended.count);
     assert_int_equal(tide__merge(&merge), TIDE_OK);
     index = merged->tombstone_count == 0 ? 0 : merged->tombstones[0]->tombstone.index;
+    if (has_unlisted_block && fate != REVERTED) /* It must stay hidden. */
+        assert_true(find(merged, "unlisted")->index < index);
     tide__catalog_deinit(&marked);
     merge_deinit(&merge, &own, &foreign);
     return index;
@@ -230,6 +232,8 @@ static void test_merge__an_older_copy_does_not_repeat_a_deletion(void **state)
     assert_int_equal(tombstone_after_merge(FORGOTTEN, false), 0);
     /* The other copy has not erased the data of a block that it does not list. */
     assert_int_equal(tombstone_after_merge(APPLIED, true), 6);
+    assert_int_equal(tombstone_after_merge(FORGOTTEN, true), 6);
+    assert_int_equal(tombstone_after_merge(UNKNOWN, true), 5006);
     assert_int_equal(tombstone_after_merge(REVERTED, true), 0);
 }
 

@@ -3,6 +3,7 @@ import contextlib
 import os
 import pathlib
 import shutil
+import signal
 import tempfile
 import time
 import unittest
@@ -166,9 +167,13 @@ class History(unittest.TestCase):
         tide = self.start(text)
         write(tide, OLD_MS)
         flush(tide)
+        self.await_manifest(tide)
         folder = manifests(self.store)[0].parent
+        tide.process.send_signal(signal.SIGSTOP)  # It must not create the folder again in between.
+        os.waitid(os.P_PID, tide.process.pid, os.WSTOPPED | os.WNOWAIT)
         aside = folder.rename(self.folder() + "/manifests")
         folder.symlink_to(folder)  # Its listing fails, so the next manifest is not even logged.
+        tide.process.send_signal(signal.SIGCONT)
         admin(tide, "tsdb/delete_series?match[]=m")
         tide.kill()
         copy = shutil.copytree(tide.data_dir, self.folder() + "/data")

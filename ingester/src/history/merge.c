@@ -257,16 +257,29 @@ static bool is_reverted(const struct merge *merge, const struct tombstone *stone
     return ended != NULL && ended->is_reverted;
 }
 
-/* Returns whether the other copy has had a tombstone that it lacks now. The last manifest of this
- * copy does not tell: a volume may have been copied between a deletion and its manifest. In doubt
- * the answer is yes, because to repeat a deletion can lose data. */
+/* Returns whether the other copy has, or has had, a tombstone. In doubt the answer is yes, because
+ * to repeat a deletion can lose data. */
 static bool was_known(const struct merge *merge, const struct tombstone *stone)
 {
     const struct ended_tombstones *ended = &merge->foreign->marked.ended;
     const uint64_t index = stone->tombstone.index;
 
-    return index <= merge->published_index || tide__ended_find(ended, index, stone->id) != NULL ||
+    return has_tombstone(merge->foreign, stone) ||
+           tide__ended_find(ended, index, stone->id) != NULL ||
            tide__ended_may_have_forgotten(ended, index);
+}
+
+/* A volume may have been copied between a deletion and its manifest. A tombstone that both copies
+ * know shows that they have the same past up to its index. Nothing of that past gets an offset, so
+ * the tombstone hides the same blocks as before, and no later ones. */
+static void find_common_past(struct merge *merge)
+{
+    for (size_t i = 0; i < merge->own->live.tombstone_count; i++) {
+        const struct tombstone *stone = merge->own->live.tombstones[i];
+
+        if (stone->tombstone.index > merge->published_index && was_known(merge, stone))
+            merge->published_index = stone->tombstone.index;
+    }
 }
 
 /* Keeps a tombstone for marked blocks, and also makes it live if a live block needs it. */
@@ -289,7 +302,7 @@ static enum tide_err keep_tombstone(struct merge *merge, const struct tombstone 
 
     if (has_tombstone(merged, stone) || is_reverted(merge, stone))
         return TIDE_OK;
-    if (was_known(merge, stone))
+    if (index <= merge->published_index) /* The other copy has applied it. */
         return hides_unlisted(merge, stone) ? tide__tombstones_copy(&merged->live, stone, index)
                                             : TIDE_OK;
     /* A new index gives it a new id. The same volume may be restored once more, with the old one.
@@ -325,6 +338,7 @@ enum tide_err tide__merge(struct merge *merge)
     const uint64_t own_last = merge->own->live.last, foreign_last = merge->foreign->live.last;
     enum tide_err err;
 
+    find_common_past(merge);
     merge->merged.live.last = own_last > foreign_last ? own_last : foreign_last;
     merge->merged.live.uptime_ms = merge->foreign->live.uptime_ms;
     err = merge_blocks(merge);
