@@ -2,7 +2,6 @@
 
 The costs are counts of the server's own metrics, so they do not depend on the machine. Run with CORPUS_REPORT=1 to see
 them all."""
-import collections
 import json
 import os
 import unittest
@@ -16,7 +15,8 @@ import traces
 from tidemark import Tidemark
 
 # With several shards, chance would decide which series share a block, and so which have room for summaries.
-CONFIG = "self_scrape: {interval: 0s}\nshards: 1\n"
+# With several threads, it would decide how far a search reads beyond its limit.
+CONFIG = "self_scrape: {interval: 0s}\nshards: 1\nquery: {threads: 1}\n"
 LOOKBACK_MS = 300000
 # A query may read a quarter more than it needs, because data is read in chunks.
 SLACK = 1.25
@@ -44,6 +44,12 @@ def has_result(body):
 
 
 class Corpus(unittest.TestCase):
+    def setUp(self):
+        self.totals = {}
+
+    def tearDown(self):
+        self.assertNotIn(0, self.totals.values(), "a metric counts nothing")
+
     def start(self, send, requests):
         self.tide = self.enterContext(Tidemark(config=CONFIG))
         for body in requests:
@@ -57,11 +63,12 @@ class Corpus(unittest.TestCase):
         reply = self.tide.request("GET", query.path + "?" + urllib.parse.urlencode({**query.parameters, "nocache": 1}))
         self.assertEqual(reply.status, 200, reply)
         self.assertTrue(has_result(reply.json()), reply)
-        return collections.Counter({name: value - before.get(name, 0) for name, value in self.tide.metrics().items()})
+        return {name: value - before.get(name, 0) for name, value in self.tide.metrics().items()}
 
     def check(self, query, unit, read, needed):
         if os.environ.get("CORPUS_REPORT"):
             print("%10d of %10d %-8s%s: %s" % (read, needed, unit, query.client, query.text))
+        self.totals[unit] = self.totals.get(unit, 0) + read
         self.assertLessEqual(read, needed * SLACK, unit + " read, and those needed")
 
     def needed_samples(self, query):

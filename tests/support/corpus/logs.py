@@ -10,8 +10,8 @@ from logs import S, protobuf_body
 from tidemark import snappy
 
 SERVICES, LINES, REQUESTS = 12, 180000, 12
-# Labels and sizes come from indexes. For a rare line or the newest ones, up to two chunks of 10,000 are read whole.
-NOTHING, FEW, SERVICE, NAMESPACE, EVERYTHING = 0, 20000 / LINES, 1 / SERVICES, 4 / SERVICES, 1
+# Labels and sizes come from indexes. For a rare line or the newest ones, whole chunks are read: one of a service, or two.
+NOTHING, CHUNK, FEW, SERVICE, NAMESPACE, EVERYTHING = 0, 7500 / LINES, 15000 / LINES, 1 / SERVICES, 4 / SERVICES, 1
 TRACE_ID, USER = "7d3f09c2b1e54a68a4c0e91f5b27d6e3", "u9999999"
 MESSAGES = "request served", "cache miss", "session renewed", "payment authorized", "item reserved"
 
@@ -86,7 +86,7 @@ QUERIES = [
     listing("Grafana", "labels", NOTHING),
     listing("Grafana", "label/service_name/values", NOTHING, "* | uniq by (service_name)"),
     listing("Grafana", "index/stats", NOTHING, "* | stats count()", query=PROD),
-    search("Grafana", JSON, SERVICE, JSON),
+    search("Grafana", JSON, CHUNK, JSON),
     search("Grafana", PROD + " |= `deadline exceeded`", FEW, '"deadline exceeded"'),
     search("Grafana", PROD + " |~ `(?i)Deadline`", FEW, "i(deadline*)"),
     search(
@@ -141,13 +141,13 @@ QUERIES = [
         query='{service_name=~".+"}',
     ),
     listing("Logs Drilldown", "detected_labels", NOTHING, query=JSON),
-    listing("Logs Drilldown", "detected_fields", FEW, query=JSON),
+    listing("Logs Drilldown", "detected_fields", CHUNK, query=JSON),
     search("Logs Drilldown", JSON + ' | detected_level="error" ' + MIXED, SERVICE, JSON + " level:=error"),
     search("Logs Drilldown", PROD + " %s | user=`%s`" % (MIXED, USER), FEW, 'user:=%s or "user=%s"' % (USER, USER)),
     search(
         "Logs Drilldown",
         LOGFMT + ' |> "<_> msg=\\"deadline exceeded\\" <_>" | logfmt',
-        FEW,
+        CHUNK,
         LOGFMT + ' "deadline exceeded"',
     ),
     graph(
