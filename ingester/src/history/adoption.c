@@ -65,37 +65,29 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
 
 /* ---- Rules and dashboards ---- */
 
-/* Writes a KV entry, or removes it if `entry` is NULL. */
+/* Writes a KV entry, or removes it if `entry` is NULL. Unless it `overwrites`, an own entry stays
+ * that is newer than the shard's last manifest. That is decided for the version which the put
+ * replaces, because clients go on writing during an adoption. */
 static enum tide_err propose_put(const struct adoption *adoption, struct tide_slice key,
-                                 const struct kv_entry *entry)
+                                 const struct kv_entry *entry, bool overwrites)
 {
+    struct shard_state *state = adoption->state;
     Store__Put put = STORE__PUT__INIT;
     const struct kv_entry *present;
+    bool is_newer;
 
-    pthread_rwlock_rdlock(&adoption->state->lock);
-    present = tide__kv_find(&adoption->state->kv, key);
+    pthread_rwlock_rdlock(&state->lock);
+    present = tide__kv_find(&state->kv, key);
     put.seen = present == NULL ? 0 : present->version;
-    pthread_rwlock_unlock(&adoption->state->lock);
+    is_newer = present != NULL && present->version >= state->manifests[adoption->tier].log_index;
+    pthread_rwlock_unlock(&state->lock);
+    if ((is_newer && !overwrites) || (present == NULL && entry == NULL))
+        return TIDE_OK;
     put.key = tide_proto_bytes(key);
     put.remove = entry == NULL;
     if (entry != NULL)
         put.value = tide_proto_bytes(entry->value);
     return tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_PUT, &put);
-}
-
-/* Returns whether the shard's last manifest had a KV entry. If the other copy lacks it now, that
- * one has removed it. */
-static bool was_published(const struct adoption *adoption, struct tide_slice key)
-{
-    struct shard_state *state = adoption->state;
-    const struct kv_entry *entry;
-    bool was;
-
-    pthread_rwlock_rdlock(&state->lock);
-    entry = tide__kv_find(&state->kv, key);
-    was = entry != NULL && entry->version < state->manifests[adoption->tier].log_index;
-    pthread_rwlock_unlock(&state->lock);
-    return was;
 }
 
 /* Each entry is an item of its own, because together they may be too large for one. */
@@ -109,14 +101,13 @@ static enum tide_err adopt_kv(const struct adoption *adoption, const struct kv *
     for (size_t i = 0; err == TIDE_OK && i < foreign->count; i++) {
         const struct kv_entry *entry = foreign->list[i], *present = tide__kv_find(own, entry->key);
 
-        if (present == NULL || (!tide_slice_eq(present->value, entry->value) &&
-                                (overwrites || was_published(adoption, entry->key))))
-            err = propose_put(adoption, entry->key, entry);
+        if (present == NULL || !tide_slice_eq(present->value, entry->value))
+            err = propose_put(adoption, entry->key, entry, overwrites);
     }
+    /* If the shard's last manifest had an entry that the other copy lacks, that has removed it. */
     for (size_t i = 0; err == TIDE_OK && i < own->count; i++)
-        if (tide__kv_find(foreign, own->list[i]->key) == NULL &&
-            (is_read_only || was_published(adoption, own->list[i]->key)))
-            err = propose_put(adoption, own->list[i]->key, NULL);
+        if (tide__kv_find(foreign, own->list[i]->key) == NULL)
+            err = propose_put(adoption, own->list[i]->key, NULL, is_read_only);
     return err;
 }
 
