@@ -49,6 +49,7 @@ static void prune_locked(struct flushed *flushed, const struct tide_push_head *h
     for (size_t i = 0; i < flushed->count; i++) {
         const struct flushed_record item = flushed->records[i];
 
+        TIDE_ASSERT(item.head != NULL);
         if (item.head != head &&
             (kept > 0 || (item.record->received_ms >= oldest_ms && flushed->bytes <= BYTES_MAX))) {
             flushed->records[kept++] = item;

@@ -20,7 +20,7 @@
 #define WINDOWS_PER_PARTITION 16u
 /* The last chunks of a partition are sealed after its end, so it has more generations than windows.
  * The last one has all later chunks. */
-#define GENERATIONS_PER_PARTITION (2 * WINDOWS_PER_PARTITION)
+#define GENERATIONS_PER_PARTITION ((size_t)2 * WINDOWS_PER_PARTITION)
 
 struct frozen_slab {
     uint8_t *memory; /* Read only. */

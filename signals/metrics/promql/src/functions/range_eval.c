@@ -7,7 +7,7 @@
 #define SLIDE_WINDOW_MIN 64u
 #define SLIDE_OVERLAP_MIN 4u
 /* Of many windows, only each of this many is looked at for that decision. */
-#define SLIDE_STRIDE 16u
+#define SLIDE_STRIDE ((size_t)16)
 
 const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,
                                            size_t count, struct tide__call_steps *room)

@@ -8,7 +8,7 @@
 
 /* With 64 words in a block, the windows of some weeks have about as many blocks. */
 #define BLOCK_WORDS 64u
-#define BLOCK_RANKS (BLOCK_WORDS * 64u)
+#define BLOCK_RANKS ((size_t)BLOCK_WORDS * 64)
 
 /* Returns a number that has the order of the value. */
 static uint64_t order_of(double value)

@@ -39,7 +39,7 @@
 /* Shorter windows are added up faster than their values are split. */
 #define WINDOW_MIN 160u
 /* Independent sums in a loop over values, so that it is vectorized. */
-#define LANES 4u
+#define LANES ((size_t)4)
 /* Windows whose plain sums are computed together. They fill eight registers of AVX2. */
 #define GROUP 32u
 
