@@ -257,8 +257,8 @@ static bool is_reverted(const struct merge *merge, const struct tombstone *stone
     return ended != NULL && ended->is_reverted;
 }
 
-/* Returns whether the other copy has, or has had, a tombstone. In doubt the answer is yes, because
- * to repeat a deletion can lose data. */
+/* Returns whether the other copy has, or has had, a tombstone. If its list may have dropped the
+ * entry, the answer is yes, because to repeat a deletion can lose data. */
 static bool was_known(const struct merge *merge, const struct tombstone *stone)
 {
     const struct ended_tombstones *ended = &merge->foreign->marked.ended;
@@ -305,8 +305,7 @@ static enum tide_err keep_tombstone(struct merge *merge, const struct tombstone 
     if (index <= merge->published_index) /* The other copy has applied it. */
         return hides_unlisted(merge, stone) ? tide__tombstones_copy(&merged->live, stone, index)
                                             : TIDE_OK;
-    /* A new index gives it a new id. The same volume may be restored once more, with the old one.
-     */
+    /* A new index gives it a new id, but the same volume may be restored again. */
     err = tide__tombstone_note_end(&merged->marked, stone, false);
     return err != TIDE_OK ? err
                           : tide__tombstones_copy(&merged->live, stone, shifted(merge, index));

@@ -52,8 +52,8 @@ struct tide__logs_field_column {
     uint16_t *codes;
 };
 
-/* Decodes the column of a field anew, so the caller may change it. Returns false if the field has
- * no column, or if the reader has failed. */
+/* Decodes a new copy of the column of a field, which the caller may change. Returns false if the
+ * field has no column, or if the reader has failed. */
 bool tide__logs_field_read(struct tide__logs_input *input, struct tide_slice name,
                            struct tide__logs_field_column *out);
 /* Gets what parsers make of a value of a column. Returns false if only they know that. */

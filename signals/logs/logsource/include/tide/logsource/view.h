@@ -56,7 +56,7 @@ void tide_logs_view_add_tombstone(struct tide_logs_view *view,
 TIDE_CHECK_RESULT enum tide_err tide_logs_view_scan(struct tide_logs_view *view,
                                                     struct tide_logs_scan *out,
                                                     struct tide_diag *diag);
-/* Both decode only the runs that the indexes leave in doubt. */
+/* Both decode only the runs for which the indexes do not suffice. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_view_streams(struct tide_logs_view *view,
                                                        tide_logs_stream_sink sink, void *context,
                                                        struct tide_diag *diag);
