@@ -389,7 +389,7 @@ OPERATIONS = {
         Operation(
             "/api/v1/status/routes",
             "The routes of the process",
-            data(array(record(methods=STRING, path=STRING, permission=STRING))),
+            data(array(record(methods=STRING, path=STRING, permission=STRING, restricted=STRING))),
         ),
         Operation(
             "/api/v1/status/cluster", "Nodes and shards; null in a single process", data({"type": ["object", "null"]})

@@ -273,13 +273,13 @@ size_t tide_dashboards_routes(struct tide_dashboards *dashboards,
     /* Changes do not use the pool for queries, so that pages of other sites cannot make them. */
     const struct tide_http_route table[TIDE_DASHBOARDS_ROUTES_MAX] = {
         {"GET", "/api/v1/dashboards", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_list,
-         dashboards},
+         dashboards, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/dashboards/*", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get,
-         dashboards},
+         dashboards, TIDE_HTTP_SHARED},
         {"POST", "/api/v1/dashboards", TIDE_HTTP_DASHBOARDS, TIDE_HTTP_POOL_WRITE,
-         TIDE_DASHBOARD_BYTES_MAX, handle_upload, dashboards},
+         TIDE_DASHBOARD_BYTES_MAX, handle_upload, dashboards, TIDE_HTTP_REFUSES},
         {"DELETE", "/api/v1/dashboards/*", TIDE_HTTP_DASHBOARDS, TIDE_HTTP_POOL_WRITE, 0,
-         handle_delete, dashboards},
+         handle_delete, dashboards, TIDE_HTTP_REFUSES},
     };
 
     memcpy(routes, table, sizeof(table));

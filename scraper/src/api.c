@@ -269,13 +269,13 @@ size_t tide_scraper_routes(struct tide_scraper *s, struct tide_http_route *route
 {
     const struct tide_http_route all[TIDE_SCRAPER_ROUTES_MAX] = {
         {"GET", "/api/v1/targets", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES_MAX,
-         handle_targets, s},
+         handle_targets, s, TIDE_HTTP_FILTERS},
         {"GET", "/api/v1/targets/metadata", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES_MAX,
-         handle_metadata, s},
+         handle_metadata, s, TIDE_HTTP_REFUSES},
         {"GET,POST", "/api/v1/targets/relabel_steps", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY,
-         BODY_BYTES_MAX, handle_steps, s},
+         BODY_BYTES_MAX, handle_steps, s, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/scrape_pools", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES_MAX,
-         handle_pools, s},
+         handle_pools, s, TIDE_HTTP_REFUSES},
     };
 
     memcpy(routes, all, sizeof(all));

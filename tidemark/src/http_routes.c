@@ -289,29 +289,29 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
 {
     const struct tide_http_route admin[] = {
         {"GET,HEAD", "/-/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
-         handle_healthy, NULL},
+         handle_healthy, NULL, TIDE_HTTP_SHARED},
         {"GET,HEAD", "/-/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
-         handle_ready, process},
+         handle_ready, process, TIDE_HTTP_SHARED},
         /* The path of Loki and Mimir. */
         {"GET,HEAD", "/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
-         handle_ready, process},
+         handle_ready, process, TIDE_HTTP_SHARED},
         {"POST,PUT", "/-/reload", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         handle_reload, process},
+         handle_reload, process, TIDE_HTTP_REFUSES},
         {"GET", "/metrics", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         handle_metrics, NULL},
+         handle_metrics, NULL, TIDE_HTTP_REFUSES},
         /* These wait for other nodes, so they do not share threads with the health checks. */
         {"GET", "/api/v1/status/cluster", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_QUERY,
-         IGNORED_BYTES_MAX, handle_cluster, process},
+         IGNORED_BYTES_MAX, handle_cluster, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/routes", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
-         IGNORED_BYTES_MAX, handle_routes, NULL},
+         IGNORED_BYTES_MAX, handle_routes, NULL, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/status/blocks", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
-         handle_blocks, process},
+         handle_blocks, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
-         handle_limits, process},
+         handle_limits, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/senders", TIDE_HTTP_READ, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         process_handle_ha_status, process},
+         process_handle_ha_status, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/admin/blocks", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         IGNORED_BYTES_MAX, handle_blocks_of_all, process},
+         IGNORED_BYTES_MAX, handle_blocks_of_all, process, TIDE_HTTP_REFUSES},
     };
     const size_t count = sizeof(admin) / sizeof(admin[0]);
 
@@ -323,11 +323,11 @@ static size_t add_pages(struct process *process, struct tide_http_route *routes)
 {
     const struct tide_http_route graph[] = {
         {"GET,HEAD", "/graph", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
-         handle_graph, process},
+         handle_graph, process, TIDE_HTTP_SHARED},
         {"GET,HEAD", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
-         handle_graph, process},
+         handle_graph, process, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/status/flags", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
-         IGNORED_BYTES_MAX, handle_flags, process},
+         IGNORED_BYTES_MAX, handle_flags, process, TIDE_HTTP_SHARED},
     };
     /* The last one is there only if it is configured. */
     size_t count = sizeof(graph) / sizeof(graph[0]) - !process->config->http_status_flags;
@@ -336,7 +336,7 @@ static size_t add_pages(struct process *process, struct tide_http_route *routes)
     for (const struct tide_web_file *file = tide_web_files; file->path != NULL; file++)
         routes[count++] = (struct tide_http_route){
             "GET,HEAD",        file->path, TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
-            IGNORED_BYTES_MAX, handle_web, (void *)(uintptr_t)file};
+            IGNORED_BYTES_MAX, handle_web, (void *)(uintptr_t)file, TIDE_HTTP_SHARED};
     return count;
 }
 
@@ -344,11 +344,11 @@ static size_t add_influx_routes(struct process *process, struct tide_http_route 
 {
     const struct tide_http_route influx[] = {
         {"GET", "/ping", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
-         handle_influx_ping, NULL},
+         handle_influx_ping, NULL, TIDE_HTTP_SHARED},
         {"GET", "/health", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
-         handle_influx_health, process},
+         handle_influx_health, process, TIDE_HTTP_SHARED},
         {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
-         handle_influx_query, process},
+         handle_influx_query, process, TIDE_HTTP_REFUSES},
     };
     const size_t count = sizeof(influx) / sizeof(influx[0]);
 

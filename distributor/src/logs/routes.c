@@ -146,8 +146,8 @@ size_t tide_distributor_log_routes(struct tide_distributor *distributor, size_t 
 
     TIDE_ASSERT(count <= TIDE_DISTRIBUTOR_LOG_ROUTES_MAX);
     for (size_t i = 0; i < count; i++)
-        routes[i] = (struct tide_http_route){table[i].methods,    table[i].path,  TIDE_HTTP_WRITE,
-                                             TIDE_HTTP_POOL_LOGS, body_bytes_max, table[i].handler,
-                                             distributor};
+        routes[i] = (struct tide_http_route){
+            table[i].methods, table[i].path,    TIDE_HTTP_WRITE, TIDE_HTTP_POOL_LOGS,
+            body_bytes_max,   table[i].handler, distributor,     TIDE_HTTP_REFUSES};
     return count;
 }

@@ -29,6 +29,6 @@ size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size
     for (size_t i = 0; i < count; i++)
         routes[i] = (struct tide_http_route){
             ROUTES[i].methods, ROUTES[i].path,    TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE,
-            body_bytes_max,    ROUTES[i].handler, distributor};
+            body_bytes_max,    ROUTES[i].handler, distributor,     TIDE_HTTP_REFUSES};
     return count;
 }

@@ -64,7 +64,7 @@ size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_
         "/v1/traces", "/otlp/v1/traces", "/api/v1/otlp/v1/traces"};
     struct tide_http_route route = {
         "POST",         NULL,        TIDE_HTTP_WRITE, TIDE_HTTP_POOL_LOGS,
-        body_bytes_max, handle_http, distributor};
+        body_bytes_max, handle_http, distributor,     TIDE_HTTP_REFUSES};
     size_t count;
 
     for (count = 0; count < sizeof(paths) / sizeof(paths[0]); count++) {

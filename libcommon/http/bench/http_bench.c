@@ -153,8 +153,9 @@ static void measure_idle(void)
 
 int main(void)
 {
-    const struct tide_http_route routes[] = {
-        {"POST", "/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, 1 << 20, no_content, NULL}};
+    const struct tide_http_route routes[] = {{"POST", "/write", TIDE_HTTP_WRITE,
+                                              TIDE_HTTP_POOL_WRITE, 1 << 20, no_content, NULL,
+                                              TIDE_HTTP_REFUSES}};
     const struct tide_http_options options = {.listen = "127.0.0.1:0",
                                               .loop_threads = 1,
                                               .pool_threads = {2, 1, 1, 1},

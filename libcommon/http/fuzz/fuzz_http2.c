@@ -39,8 +39,8 @@ static void echo(void *context, struct tide_http_exchange *x)
 static void start(void)
 {
     static const struct tide_http_route route = {
-        TIDE_HTTP_GRPC, "/a/b", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, MESSAGE_BYTES_MAX,
-        echo,           NULL};
+        TIDE_HTTP_GRPC, "/a/b", TIDE_HTTP_WRITE,  TIDE_HTTP_POOL_WRITE, MESSAGE_BYTES_MAX,
+        echo,           NULL,   TIDE_HTTP_REFUSES};
     const struct tide_http_options options = {.pool_threads = {1, 1, 1, 1},
                                               .pool_queue_max = {4, 1, 1, 1},
                                               .connections_max = 8,

@@ -34,7 +34,8 @@ enum tide_err tide__http_routes_init(struct tide_http_server *server,
         const struct tide_http_route *route = &options->routes[i];
 
         if (route->path[0] != '/' || route->handler == NULL ||
-            (unsigned)route->pool >= TIDE_HTTP_POOL_COUNT)
+            (unsigned)route->pool >= TIDE_HTTP_POOL_COUNT ||
+            (unsigned)route->restricted > TIDE_HTTP_SHARED)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "route \"%s\" is not usable", route->path);
         if (route->needs <= TIDE_HTTP_UNDECLARED || route->needs >= TIDE_HTTP_PERMISSION_COUNT)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -84,6 +85,9 @@ void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json
     static const char *const needs[TIDE_HTTP_PERMISSION_COUNT] = {
         "",      "nothing", "user",       "read",  "read of all tenants",
         "write", "rules",   "dashboards", "admin", "admin of all tenants"};
+    static const char *const restricted[] = {[TIDE_HTTP_REFUSES] = "refuses",
+                                             [TIDE_HTTP_FILTERS] = "filters",
+                                             [TIDE_HTTP_SHARED] = "shared"};
 
     tide_json_array_begin(json);
     for (size_t i = 0; i < server->options.route_count; i++) {
@@ -93,6 +97,7 @@ void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json
         tide_json_field_str(json, "methods", route->methods);
         tide_json_field_str(json, "path", route->path);
         tide_json_field_str(json, "permission", needs[route->needs]);
+        tide_json_field_str(json, "restricted", restricted[route->restricted]);
         tide_json_object_end(json);
     }
     tide_json_array_end(json);

@@ -56,10 +56,12 @@ static void reply_billed_tenant(void *context, struct tide_http_exchange *x)
 static int setup(void **state)
 {
     static const struct tide_http_route routes[] = {
-        {"GET,POST", "/tell", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES, tell, NULL},
+        {"GET,POST", "/tell", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES, tell, NULL,
+         TIDE_HTTP_REFUSES},
         {"GET", "/format", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, 0, reply_billed_tenant,
-         NULL},
-        {"GET", "/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, 0, reply_billed_tenant, NULL}};
+         NULL, TIDE_HTTP_REFUSES},
+        {"GET", "/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, 0, reply_billed_tenant, NULL,
+         TIDE_HTTP_REFUSES}};
     struct tide_http_options options = {.listen = "127.0.0.1:0",
                                         .pool_threads = {1, 1, 1, 1},
                                         .pool_queue_max = {64, 64, 64, 64},

@@ -26,9 +26,11 @@ static void ok(void *context, struct tide_http_exchange *x)
 static void start(enum tide_http_admin admin)
 {
     static const struct tide_http_route routes[] = {
-        {"GET,POST", "/admin/delete", TIDE_HTTP_ADMIN, TIDE_HTTP_POOL_QUERY, 100, ok, NULL},
-        {"GET,POST", "/query", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 100, ok, NULL},
-        {"POST", "/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, 100, ok, NULL},
+        {"GET,POST", "/admin/delete", TIDE_HTTP_ADMIN, TIDE_HTTP_POOL_QUERY, 100, ok, NULL,
+         TIDE_HTTP_REFUSES},
+        {"GET,POST", "/query", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 100, ok, NULL,
+         TIDE_HTTP_REFUSES},
+        {"POST", "/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, 100, ok, NULL, TIDE_HTTP_REFUSES},
     };
     const struct tide_http_options options = {
         .listen = "127.0.0.1:0",

@@ -51,10 +51,11 @@ static void begin_with(uint32_t timeout_s, uint64_t bodies_bytes_max)
 {
     static const struct tide_http_route routes[] = {
         {TIDE_HTTP_GRPC, "/t/Echo", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, MESSAGE_BYTES_MAX, echo,
-         NULL},
+         NULL, TIDE_HTTP_REFUSES},
         {TIDE_HTTP_GRPC, "/t/Held", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, MESSAGE_BYTES_MAX, held,
-         NULL},
-        {"GET,POST", "/plain", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 100, server_no_content, NULL}};
+         NULL, TIDE_HTTP_REFUSES},
+        {"GET,POST", "/plain", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 100, server_no_content, NULL,
+         TIDE_HTTP_REFUSES}};
     struct tide_http_options options = server_options();
 
     options.grpc_listen = "127.0.0.1:0";

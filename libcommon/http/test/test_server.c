@@ -488,7 +488,8 @@ static void test_server__start_tells_what_is_wrong(void **state)
 static void test_server__refuses_routes_that_do_not_declare_their_needs(void **state)
 {
     const struct tide_http_route forgotten = {
-        "GET", "/new", TIDE_HTTP_UNDECLARED, TIDE_HTTP_POOL_QUERY, 0, server_no_content, NULL};
+        "GET", "/new",           TIDE_HTTP_UNDECLARED, TIDE_HTTP_POOL_QUERY, 0, server_no_content,
+        NULL,  TIDE_HTTP_REFUSES};
     struct tide_http_options options = server_options();
     struct tide_diag diag = {""};
 

@@ -105,7 +105,7 @@ static void tell(void *context, struct tide_http_exchange *x)
 static struct tide_http_server *start(struct tide_auth **auth)
 {
     static const struct tide_http_route routes[] = {
-        {"GET", "/tell", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tell, NULL}};
+        {"GET", "/tell", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tell, NULL, TIDE_HTTP_REFUSES}};
     struct tide_http_options options = {.listen = "127.0.0.1:0",
                                         .loop_threads = 1,
                                         .pool_threads = {1, 1, 1, 1},

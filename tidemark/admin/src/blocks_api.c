@@ -408,17 +408,17 @@ size_t tide_blocks_api_routes(struct tide_blocks_api *api,
 {
     const struct tide_http_route all[TIDE_BLOCKS_API_ROUTES_MAX] = {
         {"GET", "/api/v1/admin/blocks/lost", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         FORM_BYTES_MAX, handle_lost, api},
+         FORM_BYTES_MAX, handle_lost, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/forget", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         FORM_BYTES_MAX, handle_forget, api},
+         FORM_BYTES_MAX, handle_forget, api, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/admin/blocks/unreferenced", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         FORM_BYTES_MAX, handle_unreferenced, api},
+         FORM_BYTES_MAX, handle_unreferenced, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/remove?block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         FORM_BYTES_MAX, handle_remove, api},
+         FORM_BYTES_MAX, handle_remove, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/undelete?cause&within&tenant&dry_run", TIDE_HTTP_ADMIN_ALL,
-         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api},
+         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/purge?tenant&force", TIDE_HTTP_ADMIN_ALL,
-         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_purge, api},
+         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_purge, api, TIDE_HTTP_REFUSES},
     };
 
     memcpy(routes, all, sizeof(all));

@@ -50,6 +50,15 @@ enum tide_http_permission {
     TIDE_HTTP_PERMISSION_COUNT
 };
 
+/* How a route treats a restricted user: one who may see only the series, streams and spans that
+ * match some selectors (docs/design/label-access.md). */
+enum tide_http_restricted {
+    TIDE_HTTP_REFUSES, /* With 403. This is the default, and right for all that changes something.
+                        */
+    TIDE_HTTP_FILTERS, /* The response depends only on the data that the user may see. */
+    TIDE_HTTP_SHARED   /* The response depends on no series, stream or span. */
+};
+
 /* The `methods` of a route that is a unary gRPC method, with a path such as
  * "/package.Service/Method". It is served only on the port for gRPC. The body of its request is the
  * message without its prefix. Its handler responds with tide_http_respond(): with 200 and a
@@ -78,6 +87,7 @@ struct tide_http_route {
      * immediately or later, from any thread. */
     void (*handler)(void *context, struct tide_http_exchange *x);
     void *context;
+    enum tide_http_restricted restricted;
 };
 
 /* A request that the server rejects before it reaches a handler. */
@@ -249,7 +259,7 @@ bool tide_http_is_running(struct tide_http_server *server, enum tide_http_pool p
                           int64_t within_ms);
 
 /* Writes an array with the methods, the path and the required permission of each route of the
- * server. */
+ * server, and with how it treats restricted users. */
 void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json *json);
 
 /* ---- The response: either tide_http_respond(), or tide_http_begin() … tide_http_end() ---- */
