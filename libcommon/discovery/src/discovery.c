@@ -25,6 +25,8 @@
 #define PROVIDERS_MAX 2048u
 #define REFRESH_MS_MIN 1000
 #define RETRY_MS_MAX 15000
+/* A server cannot keep its client away for longer with Retry-After. */
+#define RETRY_AFTER_MS_MAX 60000
 #define CONNECT_TIMEOUT_MS 10000
 #define REQUEST_TIMEOUT_MS 60000
 #define QUOTED_BYTES_MAX 300
@@ -88,7 +90,11 @@ static const struct spec_member {
     MEMBER(location, true),
     MEMBER(query, true),
     MEMBER(type, true),
+    MEMBER(api, true),
+    MEMBER(plural, true),
     MEMBER(namespace, true),
+    MEMBER(label_selector, true),
+    MEMBER(field_selector, true),
     MEMBER(host_networking_host, true),
     MEMBER(port, false),
     MEMBER(own_namespace, false),
@@ -231,19 +237,27 @@ enum tide_err tide__provider_check(void *provider, bool has_progressed)
     return atomic_load(&p->is_stopping) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
+static enum tide_err send_request(struct tide__provider *p,
+                                  const struct tide_http_client_request *request,
+                                  struct tide_diag *diag)
+{
+    const struct tide_discovery *d = p->discovery;
+
+    if (d->offline_responder != NULL)
+        return d->offline_responder(d->options.context, request, &p->response, diag);
+    if (p->client == NULL && tide_http_client_new(&p->client) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    return tide_http_client_do(p->client, request, &p->response, diag);
+}
+
 enum tide_err tide__provider_get(struct tide__provider *p, struct tide_http_client_request request,
                                  struct tide_diag *diag)
 {
-    const struct tide_discovery *d = p->discovery;
-    struct tide_http_client_response response;
     enum tide_err err;
 
     TIDE_ASSERT((request.into != NULL) != (request.on_body != NULL));
+    p->response = (struct tide_http_client_response){0};
     if (request.url == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    if (d->offline_responder != NULL)
-        return d->offline_responder(d->options.context, &request, diag);
-    if (p->client == NULL && tide_http_client_new(&p->client) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     if (request.check == NULL) {
         request.check = tide__provider_check;
@@ -253,12 +267,13 @@ enum tide_err tide__provider_get(struct tide__provider *p, struct tide_http_clie
     request.timeout_ms = request.timeout_ms > 0 ? request.timeout_ms : REQUEST_TIMEOUT_MS;
     request.connect_timeout_ms = CONNECT_TIMEOUT_MS;
     request.into_bytes_max = TIDE__INPUT_BYTES_MAX;
-    err = tide_http_client_do(p->client, &request, &response, diag);
-    if (err != TIDE_OK || response.status == 200)
+    err = send_request(p, &request, diag);
+    if (err != TIDE_OK || p->response.status == 200)
         return err;
+    p->pause_ms_min = tide_min_i64(p->response.retry_after_ms, RETRY_AFTER_MS_MAX);
     return tide_diag_err(
-        diag, TIDE_ERR_UNAVAILABLE, "HTTP status %d: %.*s", response.status,
-        TIDE_SLICE_ARGS(tide_slice_cut_utf8(response.error_body, QUOTED_BYTES_MAX)));
+        diag, TIDE_ERR_UNAVAILABLE, "HTTP status %d: %.*s", p->response.status,
+        TIDE_SLICE_ARGS(tide_slice_cut_utf8(p->response.error_body, QUOTED_BYTES_MAX)));
 }
 
 void tide__provider_report(struct tide__provider *p, enum tide_err err,
@@ -266,13 +281,15 @@ void tide__provider_report(struct tide__provider *p, enum tide_err err,
 {
     struct tide_discovery *d = p->discovery;
     struct tide_diag error = {""}, place = {""};
-    const bool is_change = p->status.is_pending || (err == TIDE_OK) != (p->failure_count == 0);
+    const bool was_failing = p->status.error.text[0] != '\0';
+    const bool is_change = p->status.is_pending || (err != TIDE_OK) != was_failing;
 
     TIDE_ASSERT(err != TIDE_END);
     p->failure_count = err == TIDE_OK ? 0 : p->failure_count + 1;
     if (err != TIDE_OK) {
-        tide_diag_set(&place, "%.*s",
-                      TIDE_SLICE_ARGS(p->spec.location.len > 0 ? p->spec.location : p->spec.type));
+        tide_diag_set(
+            &place, "%.*s",
+            TIDE_SLICE_ARGS(p->spec.location.len > 0 ? p->spec.location : p->spec.plural));
         place.text[strcspn(place.text, "?")] = '\0'; /* Parameters may be secret. */
         tide_diag_set(&error, "%s: %s", tide_log_url(place.text),
                       diag->text[0] != '\0' ? diag->text : tide_err_text(err));
@@ -294,10 +311,12 @@ int64_t tide__discovery_refresh(void *provider)
 {
     struct tide__provider *p = provider;
     struct tide_diag diag = {""};
+    int64_t pause_ms = tide_max_i64(p->spec.refresh_ms, REFRESH_MS_MIN);
     enum tide_err err;
 
     TIDE_ASSERT(p->group.len == 0);
     TIDE_ASSERT(!p->labels.failed);
+    p->pause_ms_min = 0;
     TIDE_MAP_EACH (struct tide__group, group, &p->groups)
         group->is_listed = false;
     err = p->spec.refresh(p, &diag);
@@ -309,11 +328,10 @@ int64_t tide__discovery_refresh(void *provider)
     if (atomic_load(&p->is_stopping))
         return TIDE_WORKER_IDLE;
     tide__provider_report(p, err, &diag);
-    if (err == TIDE_OK)
-        return tide_max_i64(p->spec.refresh_ms, REFRESH_MS_MIN);
-    return tide_backoff_ms(
-        p->failure_count - 1, REFRESH_MS_MIN,
-        p->spec.refresh_ms == 0 ? RETRY_MS_MAX : tide_max_i64(p->spec.refresh_ms, REFRESH_MS_MIN));
+    if (err != TIDE_OK)
+        pause_ms = tide_backoff_ms(p->failure_count - 1, REFRESH_MS_MIN,
+                                   p->spec.refresh_ms == 0 ? RETRY_MS_MAX : pause_ms);
+    return tide_max_i64(pause_ms, p->pause_ms_min);
 }
 
 /* ---- Providers ---- */
@@ -323,6 +341,7 @@ static void provider_free(struct tide__provider *p)
     tide_worker_free(p->worker);
     TIDE_ASSERT(p->group.ptr == NULL); /* Each refresh frees it. */
     tide_http_client_free(p->client);
+    tide_buf_deinit(&p->resource_version);
     tide_map_clear(&p->groups, group_free);
     tide_arena_free(p->labels.arena);
     tide_arena_free(p->spec_arena);
@@ -478,6 +497,23 @@ struct tide_discovery_status tide_discovery_status(struct tide_discovery *d,
         }
     pthread_mutex_unlock(&d->lock);
     return status;
+}
+
+enum tide_err tide__provider_groups(struct tide_discovery *d,
+                                    const struct tide__provider_spec *spec,
+                                    tide__raw_group_visitor *visit, void *context)
+{
+    const struct tide__provider *p;
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&d->lock);
+    p = find_locked(d, spec);
+    if (p != NULL && p->has_succeeded)
+        TIDE_MAP_EACH (const struct tide__group, group, &p->groups)
+            if (err == TIDE_OK)
+                err = visit(context, group);
+    pthread_mutex_unlock(&d->lock);
+    return err;
 }
 
 bool tide__group_next(struct tide_reader *group, struct tide_label_builder *b)

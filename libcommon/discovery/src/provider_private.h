@@ -24,8 +24,9 @@ struct tide__provider_spec {
     int64_t refresh_ms;
     struct tide_slice location; /* A file pattern, a DNS name or a URL. */
     struct tide_slice query;    /* Parameters for the URL, each after an ampersand. */
-    struct tide_slice type;     /* DNS: of the records. Kubernetes: the role. */
-    struct tide_slice namespace;
+    /* DNS: of the records. Kubernetes: the role, or empty if the objects are kept as JSON. */
+    struct tide_slice type;
+    struct tide_slice api, plural, namespace, label_selector, field_selector; /* Kubernetes. */
     struct tide_slice host_networking_host;
     uint32_t port;
     bool own_namespace, match_first_network;
@@ -78,7 +79,11 @@ struct tide__provider {
 
     /* For its thread. */
     struct tide_http_client *client;
+    struct tide_http_client_response response; /* To its last request. */
     uint32_t failure_count;
+    int64_t pause_ms_min; /* A refresh may set this to delay the next one. */
+    /* Kubernetes: the resourceVersion that the groups have reached. Empty: a list is needed. */
+    struct tide_buf resource_version;
     struct tide_label_builder labels; /* The next label set of `group`. */
     struct tide_buf group;            /* The group that is being built. */
 };
@@ -97,11 +102,19 @@ void tide__provider_report(struct tide__provider *p, enum tide_err err,
                            const struct tide_diag *diag);
 /* Implements tide_http_client_request.check for a provider. */
 enum tide_err tide__provider_check(void *provider, bool has_progressed);
-/* Sends a request. What it leaves out is taken from the provider. Errors with diag: those of
- * tide_http_client_do(); TIDE_ERR_UNAVAILABLE, the status is not 200. */
+/* Sends a request, and sets p->response. What the request leaves out is taken from the provider.
+ * Errors with diag: those of tide_http_client_do(); TIDE_ERR_UNAVAILABLE, the status is not 200. */
 TIDE_CHECK_RESULT enum tide_err tide__provider_get(struct tide__provider *p,
                                                    struct tide_http_client_request request,
                                                    struct tide_diag *diag);
+
+/* Receives a group, under the lock of the discovery. */
+typedef enum tide_err tide__raw_group_visitor(void *context, const struct tide__group *group);
+/* Visits the groups of a spec's provider, once that has succeeded. Errors: those of visit. */
+TIDE_CHECK_RESULT enum tide_err tide__provider_groups(struct tide_discovery *discovery,
+                                                      const struct tide__provider_spec *spec,
+                                                      tide__raw_group_visitor *visit,
+                                                      void *context);
 
 /* Adds the next label set of a group to b, without replacing any label. Returns false at its end,
  * and if there is no memory, which sets b->failed. */
@@ -113,9 +126,10 @@ TIDE_CHECK_RESULT enum tide_err tide__visit_target(const struct tide__visit *v,
 
 /* ---- For tests, which run providers without threads and sockets ---- */
 
-/* Delivers the body of a response as the request says. Errors: those of tide__provider_get(). */
+/* Stands in for tide_http_client_do(). */
 typedef enum tide_err tide__http_responder(void *context,
                                            const struct tide_http_client_request *request,
+                                           struct tide_http_client_response *out,
                                            struct tide_diag *diag);
 /* Makes a new discovery offline. Its providers get no threads, and their HTTP requests go to
  * `respond`, with the context of its options. */

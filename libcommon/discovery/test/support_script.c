@@ -28,19 +28,11 @@ static struct tide_slice take_until(struct tide_slice *text, struct tide_slice s
 
 /* ---- Inputs ---- */
 
-/* Implements tide__http_responder. */
-static enum tide_err respond(void *context, const struct tide_http_client_request *request,
+static enum tide_err deliver(const struct tide_http_client_request *request, struct tide_slice body,
                              struct tide_diag *diag)
 {
-    struct script *script = context;
-    struct tide_slice body;
     enum tide_err err;
 
-    if (script->input.len == 0 && request->on_body != NULL)
-        return TIDE_END; /* This ends the watch as if its version had expired. */
-    if (script->input.len == 0)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the script has no response");
-    body = take_until(&script->input, RESPONSE_END);
     if (request->on_body == NULL) {
         tide_buf_slice(request->into, body);
         return tide_buf_ok(request->into);
@@ -51,6 +43,43 @@ static enum tide_err respond(void *context, const struct tide_http_client_reques
         err = request->on_body(request->context, tide_slice_from(body, body.len / 2), diag);
     if (err == TIDE_OK)
         err = request->on_body(request->context, TIDE_SLICE("\n"), diag);
+    return err;
+}
+
+/* Returns the status that a response such as "HTTP 429" names, or else 200. */
+static int status_of(struct tide_slice response)
+{
+    int status = 0;
+
+    if (response.len != strlen("HTTP 429") || !tide_slice_starts(response, TIDE_SLICE("HTTP ")))
+        return 200;
+    for (size_t i = strlen("HTTP "); i < response.len; i++)
+        status = status * 10 + (response.ptr[i] & 0xf);
+    return status;
+}
+
+/* Implements tide__http_responder. */
+static enum tide_err respond(void *context, const struct tide_http_client_request *request,
+                             struct tide_http_client_response *out, struct tide_diag *diag)
+{
+    struct script *script = context;
+    const size_t logged = strlen(script->urls);
+    struct tide_slice body;
+    enum tide_err err = TIDE_OK;
+
+    snprintf(script->urls + logged, sizeof(script->urls) - logged, "%s\n", request->url);
+    if (script->input.len == 0 && request->on_body != NULL)
+        return TIDE_END; /* This ends the watch as if its version had expired. */
+    if (script->input.len == 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the script has no response");
+    body = take_until(&script->input, RESPONSE_END);
+    out->is_transport_error = tide_slice_eq(body, TIDE_SLICE("CUT"));
+    if (out->is_transport_error)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the connection was cut");
+    if (status_of(body) == 200)
+        err = deliver(request, body, diag);
+    if (err == TIDE_OK)
+        out->status = status_of(body);
     return err;
 }
 
@@ -138,6 +167,9 @@ enum tide_err script_run(struct script *script)
         tide_discovery_prune(script->discovery);
     if (tide__discovery_provider(script->discovery, 0) == NULL)
         return err;
+    /* A script begins with lists, also when it runs for the second time. */
+    for (size_t i = 0; tide__discovery_provider(script->discovery, i) != NULL; i++)
+        tide_buf_reset(&tide__discovery_provider(script->discovery, i)->resource_version);
     for (size_t turn = 0; rest.len > 0; turn++) {
         struct tide__provider *p;
 

@@ -2,7 +2,8 @@
  *
  * A script has sections, between which there is a line "====". The first is the YAML of a job's
  * discovery. Each further one is the input of one refresh, for the providers in turn. It is a file,
- * a DNS response, or the bodies of HTTP responses, between which there is a line "----". */
+ * a DNS response, or the bodies of HTTP responses, between which there is a line "----". A
+ * response such as "HTTP 429" has that status, and "CUT" is a connection that fails. */
 #ifndef TIDE_DISCOVERY_SUPPORT_SCRIPT_H
 #define TIDE_DISCOVERY_SUPPORT_SCRIPT_H
 
@@ -16,6 +17,7 @@ struct script {
     struct tide_slice refreshes; /* The sections after the first. */
     struct tide_slice input;     /* What the current refresh has not read yet. */
     struct tide_diag failure;    /* Of the first refresh that has failed in the last run. */
+    char urls[2048];             /* Of the first requests, each on a line. */
 };
 
 /* Reads the configuration. Borrows the text. Errors: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */

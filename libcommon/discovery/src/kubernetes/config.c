@@ -61,8 +61,7 @@ static enum tide_err read_selector(struct tide_yaml *yaml, const struct yaml_nod
     };
     struct tide_sd_config *config = out;
     struct tide__provider_spec *spec = NULL;
-    struct tide_buf query = {0};
-    enum tide_err err = TIDE_YAML_KEYS(yaml, node, keys, &from);
+    const enum tide_err err = TIDE_YAML_KEYS(yaml, node, keys, &from);
 
     if (err != TIDE_OK)
         return err;
@@ -74,18 +73,13 @@ static enum tide_err read_selector(struct tide_yaml *yaml, const struct yaml_nod
     if (spec == NULL && tide_slice_eq(from.role, TIDE_SLICE("node")) &&
         tide_slice_eq(config->specs[TIDE__TARGETS].type, TIDE_SLICE("pod")))
         return TIDE_OK;
-    if (spec == NULL || spec->query.len > 0)
+    if (spec == NULL || tide__has_selectors(spec))
         return tide_yaml_fail(yaml, node, "selectors: the role \"%.*s\" %s",
                               TIDE_SLICE_ARGS(from.role),
                               spec == NULL ? "is not read by this configuration" : "occurs twice");
-    tide_buf_str(&query, "&labelSelector=");
-    tide_buf_query_escaped(&query, from.label);
-    tide_buf_str(&query, "&fieldSelector=");
-    tide_buf_query_escaped(&query, from.field);
-    spec->query = tide_arena_copy(yaml->arena, tide_buf_view(&query));
-    err = spec->query.ptr == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&query);
-    tide_buf_deinit(&query);
-    return err;
+    spec->label_selector = from.label;
+    spec->field_selector = from.field;
+    return TIDE_OK;
 }
 
 static enum tide_err add_namespace(struct tide_yaml *yaml, const struct fields *from,
@@ -104,12 +98,16 @@ static enum tide_err add_namespace(struct tide_yaml *yaml, const struct fields *
 
     for (size_t i = 0; i < TIDE__PROVIDERS; i++) {
         struct tide__provider_spec *spec = &config.specs[i];
+        const struct tide__resource *watched;
 
         if (roles[i] == NULL)
             continue;
         *spec = from->spec;
         spec->type = tide_slice_str(roles[i]);
-        if (tide__resource_of(spec->type)->is_namespaced) {
+        watched = tide__resource_of(spec->type);
+        spec->api = tide_slice_str(watched->api);
+        spec->plural = tide_slice_str(watched->plural);
+        if (watched->is_namespaced) {
             spec->namespace = namespace;
             spec->own_namespace = is_own;
         }

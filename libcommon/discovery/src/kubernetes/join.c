@@ -140,7 +140,7 @@ enum tide_err tide__kubernetes_visit(const struct tide__visit *v, struct tide_sl
     attach(&j, TIDE__SERVICES, label(&j.common, j.resource->service_label), &j.common);
     /* A selector of nodes also selects their pods. */
     if (node.len > 0 && attach(&j, TIDE__NODES, node, &j.common).failed && nodes != NULL &&
-        nodes->spec.query.len > 0)
+        tide__has_selectors(&nodes->spec))
         return j.common.failed ? TIDE_ERR_NO_MEMORY : err;
     mark = tide_arena_mark(v->arena);
     while (err == TIDE_OK && group.rest.len > 0) {

@@ -1,6 +1,6 @@
 /* Kubernetes: a provider lists and watches one resource (watch.c), and keeps each object as a
  * target group (resources.c). Labels of related objects are added when the targets are read
- * (join.c). */
+ * (join.c). A provider without a role keeps its objects as JSON instead (objects.c). */
 #ifndef TIDE_DISCOVERY_KUBERNETES_PRIVATE_H
 #define TIDE_DISCOVERY_KUBERNETES_PRIVATE_H
 
@@ -20,10 +20,14 @@ struct tide__resource {
 
 /* Returns the resource of a role. Its `role` is NULL if there is none. */
 const struct tide__resource *tide__resource_of(struct tide_slice role);
-/* Stores an object as the group NAMESPACE/NAME, or removes that. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err
-tide__object_put(struct tide__provider *p, const struct tide_json_value *object, bool is_deleted);
-/* Implements tide__provider_spec.refresh. Returns when the resource must be listed again. */
+static inline bool tide__has_selectors(const struct tide__provider_spec *spec)
+{
+    return spec->label_selector.len > 0 || spec->field_selector.len > 0;
+}
+/* These two write an object to p->group: as the target group of p's role, and as JSON. */
+void tide__object_write_targets(struct tide__provider *p, const struct tide_json_value *object);
+void tide__object_write_json(struct tide__provider *p, const struct tide_json_value *object);
+/* Implements tide__provider_spec.refresh. Returns when the watch has failed or expired. */
 enum tide_err tide__kubernetes_refresh(struct tide__provider *p, struct tide_diag *diag);
 tide__group_visitor tide__kubernetes_visit;
 

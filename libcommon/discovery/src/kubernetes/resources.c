@@ -282,35 +282,25 @@ const struct tide__resource *tide__resource_of(struct tide_slice role)
     return resource;
 }
 
-enum tide_err tide__object_put(struct tide__provider *p, const struct tide_json_value *object,
-                               bool is_deleted)
+void tide__object_write_targets(struct tide__provider *p, const struct tide_json_value *object)
 {
     const struct tide__resource *resource = tide__resource_of(p->spec.type);
-    const struct tide_slice name = TEXT(object, "metadata.name"),
-                            namespace = TEXT(object, "metadata.namespace");
     struct tide_label_builder *b = &p->labels;
     const char *role = resource->role;
 
-    TIDE_ASSERT(role != NULL); /* The configuration has been checked. */
-    /* Nothing is left of the object before. */
-    TIDE_ASSERT(b->count == 0);
-    TIDE_ASSERT(p->group.len == 0);
-    if (!is_deleted) {
-        SET("namespace", namespace);
-        tide_label_builder_set(b, TIDE_LABEL_PRINTF(b, META "%s_name", role), name);
-        tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_label_", role), object,
-                              "metadata.labels", NULL);
-        tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_labelpresent_", role), object,
-                              "metadata.labels", "true");
-        tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_annotation_", role), object,
-                              "metadata.annotations", NULL);
-        tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_annotationpresent_", role), object,
-                              "metadata.annotations", "true");
-        resource->convert(p, object);
-        /* An empty group would delete the object, and labels that are not ended would be lost. */
-        TIDE_ASSERT(p->group.len > 0 || p->group.failed);
-        TIDE_ASSERT(b->count == 0);
-    }
-    return tide__provider_put(
-        p, TIDE_LABEL_PRINTF(b, "%.*s/%.*s", TIDE_SLICE_ARGS(namespace), TIDE_SLICE_ARGS(name)));
+    TIDE_ASSERT(role != NULL);  /* The configuration has been checked. */
+    TIDE_ASSERT(b->count == 0); /* Nothing is left of the object before. */
+    COPY("namespace", object, "metadata.namespace");
+    tide_label_builder_set(b, TIDE_LABEL_PRINTF(b, META "%s_name", role),
+                           TEXT(object, "metadata.name"));
+    tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_label_", role), object,
+                          "metadata.labels", NULL);
+    tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_labelpresent_", role), object,
+                          "metadata.labels", "true");
+    tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_annotation_", role), object,
+                          "metadata.annotations", NULL);
+    tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_annotationpresent_", role), object,
+                          "metadata.annotations", "true");
+    resource->convert(p, object);
+    TIDE_ASSERT(b->count == 0); /* Labels that are not ended would be lost. */
 }

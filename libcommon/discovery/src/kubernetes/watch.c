@@ -3,10 +3,13 @@
  * A list gives all objects as of one resourceVersion. A watch from that version is a long response
  * with a line for each later change, which has a version again. The server ends a watch after a
  * while, and the next one continues from the last version that was seen, so no change is missed.
- * Bookmarks are events that only advance the version. If the server no longer has the changes since
- * our version, it responds with 410. Then, and after any error, the refresh returns, and the next
- * one begins with a list. Objects that were deleted in between are missing from that list, and the
- * sweep after it removes them.
+ * Bookmarks are events that only advance the version.
+ *
+ * The provider keeps that version from one refresh to the next. So after a lost connection or a
+ * server that is overloaded, the watch resumes, and the server need not send all objects again. A
+ * list is needed only if resuming cannot help: the server no longer has the changes since our
+ * version (410), it refuses the watch, or it sends an event that we cannot read. Objects that were
+ * deleted in between are missing from that list, and the sweep after it removes them.
  *
  * Source: Kubernetes documentation, "API Concepts", "Efficient detection of changes". */
 #include "kubernetes_private.h"
@@ -21,6 +24,12 @@
 /* The server ends each watch after this time. One that lasts longer has lost its connection. */
 #define WATCH_S 60
 #define WATCH_TIMEOUT_MS ((WATCH_S + 15) * INT64_C(1000))
+/* After a failure, the first watch is this short. In a quiet cluster, only the regular end of a
+ * watch shows that watching works again. */
+#define PROBE_S 1
+#define PROBE_TIMEOUT_MS ((PROBE_S + 15) * INT64_C(1000))
+/* How often a resource is asked for that the server does not define. */
+#define UNDEFINED_PAUSE_MS 5000
 /* For a proxy that ends each watch at once. */
 #define WATCH_PAUSE_MS 200
 #define NAMESPACE_BYTES_MAX 256u
@@ -30,15 +39,25 @@ struct watch {
     struct tide_http_client_config http;
     struct tide_json_reader *reader;
     struct tide_buf url;
-    size_t base_len;         /* The part of url that is the same for all requests. */
-    struct tide_buf version; /* The last resourceVersion that was seen. */
-    struct tide_buf body;    /* A page, or the beginning of an event. */
+    size_t base_len;      /* The part of url that is the same for all requests. */
+    struct tide_buf body; /* A page, or the beginning of an event. */
+    bool is_probing;      /* The last watch has failed, and none has worked since. */
 };
+
+/* ---- Requests ---- */
+
+static void add_parameter(struct watch *w, const char *name, struct tide_slice value)
+{
+    if (value.len == 0)
+        return;
+    tide_buf_printf(&w->url, "%s=", name);
+    tide_buf_query_escaped(&w->url, value);
+    tide_buf_byte(&w->url, '&');
+}
 
 static enum tide_err write_base_url(struct watch *w, struct tide_diag *diag)
 {
     const struct tide__provider_spec *spec = &w->p->spec;
-    const struct tide__resource *resource = tide__resource_of(spec->type);
     const char *host = getenv("KUBERNETES_SERVICE_HOST"), *port = getenv("KUBERNETES_SERVICE_PORT");
     struct tide_slice namespace = spec->namespace;
     enum tide_err err = TIDE_OK;
@@ -58,91 +77,157 @@ static enum tide_err write_base_url(struct watch *w, struct tide_diag *diag)
         err = tide_file_read(ACCOUNT "namespace", NAMESPACE_BYTES_MAX, &w->body, diag);
         namespace = tide_buf_view(&w->body);
     }
-    tide_buf_printf(&w->url, "%s%s", resource->api, namespace.len > 0 ? "/namespaces/" : "");
+    tide_buf_printf(&w->url, "%.*s%s", TIDE_SLICE_ARGS(spec->api),
+                    namespace.len > 0 ? "/namespaces/" : "");
     tide_buf_query_escaped(&w->url, tide_slice_split(&namespace, '\n'));
-    tide_buf_printf(&w->url, "/%s?timeoutSeconds=%d%.*s", resource->plural, WATCH_S,
-                    TIDE_SLICE_ARGS(spec->query));
+    tide_buf_printf(&w->url, "/%.*s?", TIDE_SLICE_ARGS(spec->plural));
+    add_parameter(w, "labelSelector", spec->label_selector);
+    add_parameter(w, "fieldSelector", spec->field_selector);
     w->base_len = w->url.len;
     return err;
 }
 
-/* Sends a request to w->url, whose last parameter gets the value. */
-static enum tide_err get(struct watch *w, struct tide_slice value,
-                         struct tide_http_client_request request, struct tide_diag *diag)
+/* Sends a request to w->url, and cuts that back to its base. */
+static enum tide_err get(struct watch *w, struct tide_http_client_request request,
+                         struct tide_diag *diag)
 {
-    TIDE_ASSERT(w->url.len > w->base_len || w->url.failed); /* The parameter has its name. */
-    tide_buf_query_escaped(&w->url, value);
     tide_buf_byte(&w->url, '\0');
     w->url.len = w->base_len;
     tide_buf_deinit(&w->body);
     /* A reader keeps buffers for its largest text, and events are much smaller than pages. */
     tide_json_reader_free(w->reader);
     w->reader = tide_json_reader_new();
-    if (w->reader == NULL || w->url.failed || w->version.failed)
-        return TIDE_ERR_NO_MEMORY;
-    request.url = (const char *)w->url.ptr;
+    request.url = w->reader == NULL || w->url.failed ? NULL : (const char *)w->url.ptr;
     request.config = &w->http;
     return tide__provider_get(w->p, request, diag);
 }
 
-static void keep_version(struct watch *w, const struct tide_json_value *object)
+/* ---- Objects ---- */
+
+/* Stores an object as the group NAMESPACE/NAME, or removes that. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err put_object(struct tide__provider *p, const struct tide_json_value *object,
+                                bool is_deleted)
 {
-    w->version.len = 0;
-    tide_buf_slice(&w->version, tide__json_text(&w->p->labels, object, "metadata.resourceVersion"));
+    const struct tide_slice name = tide__json_text(&p->labels, object, "metadata.name");
+    const struct tide_slice namespace = tide__json_text(&p->labels, object, "metadata.namespace");
+
+    TIDE_ASSERT(p->group.len == 0);
+    if (!is_deleted) {
+        if (p->spec.type.len > 0)
+            tide__object_write_targets(p, object);
+        else
+            tide__object_write_json(p, object);
+        TIDE_ASSERT(p->group.len > 0 || p->group.failed); /* An empty group would delete it. */
+    }
+    return tide__provider_put(p,
+                              TIDE_LABEL_PRINTF(&p->labels, "%.*s/%.*s", TIDE_SLICE_ARGS(namespace),
+                                                TIDE_SLICE_ARGS(name)));
+}
+
+/* Notes that the groups have reached the version of a list or of an object. If that has none, or if
+ * there is no memory, the version is empty, and so the next step is a list. */
+static void keep_version(struct tide__provider *p, const struct tide_json_value *object)
+{
+    const struct tide_json_value *version =
+        tide__json_at(object, "metadata.resourceVersion", TIDE_JSON_STRING);
+
+    tide_buf_reset(&p->resource_version);
+    if (version->type == TIDE_JSON_STRING)
+        tide_buf_slice(&p->resource_version, version->as.text);
+}
+
+/* ---- Lists ---- */
+
+/* Gets the page for a continue token, and stores its objects. The page is valid until the next
+ * request. */
+static enum tide_err list_page(struct watch *w, struct tide_slice token,
+                               const struct tide_json_value **page, struct tide_diag *diag)
+{
+    const struct tide_json_value *items;
+    enum tide_err err;
+
+    add_parameter(w, "continue", token);
+    tide_buf_printf(&w->url, "timeoutSeconds=%d&limit=%d", WATCH_S, PAGE_OBJECTS);
+    err = get(w, (struct tide_http_client_request){.into = &w->body}, diag);
+    if (err == TIDE_OK)
+        err = tide_json_read(w->reader, tide_buf_view(&w->body), page, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (tide__json_at(*page, "metadata.resourceVersion", TIDE_JSON_STRING)->type !=
+        TIDE_JSON_STRING)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the response is not a list of Kubernetes");
+    items = tide__json_at(*page, "items", TIDE_JSON_ARRAY);
+    TIDE_JSON_EACH_ITEM (item, items)
+        if (err == TIDE_OK)
+            err = put_object(w->p, item, false);
+    return err;
 }
 
 static enum tide_err list(struct watch *w, struct tide_diag *diag)
 {
-    struct tide_slice next = {0};
-    enum tide_err err;
+    struct tide__provider *p = w->p;
+    const struct tide_json_value *page = NULL;
+    struct tide_slice token = {0};
 
+    TIDE_ASSERT(p->resource_version.len == 0); /* A list that fails halfway is not resumed. */
     do {
-        const struct tide_json_value *page = NULL, *items;
+        const enum tide_err err = list_page(w, token, &page, diag);
 
-        tide_buf_printf(&w->url, "&limit=%d&continue=", PAGE_OBJECTS);
-        err = get(w, next, (struct tide_http_client_request){.into = &w->body}, diag);
-        if (err == TIDE_OK)
-            err = tide_json_read(w->reader, tide_buf_view(&w->body), &page, diag);
         if (err != TIDE_OK)
             return err;
-        keep_version(w, page);
-        if (w->version.failed)
-            return TIDE_ERR_NO_MEMORY;
-        if (w->version.len == 0)
-            return tide_diag_err(diag, TIDE_ERR_INVALID,
-                                 "the response is not a list of Kubernetes");
-        items = tide__json_at(page, "items", TIDE_JSON_ARRAY);
-        TIDE_JSON_EACH_ITEM (item, items)
-            if (err == TIDE_OK)
-                err = tide__object_put(w->p, item, false);
-        next = tide__json_text(&w->p->labels, page, "metadata.continue");
-    } while (err == TIDE_OK && next.len > 0);
-    /* Without the token for the next page, the list would seem complete. */
-    return err == TIDE_OK && w->p->labels.failed ? TIDE_ERR_NO_MEMORY : err;
+        token = tide__json_text(&p->labels, page, "metadata.continue");
+    } while (token.len > 0);
+    if (p->labels.failed) /* Without the token for the next page, the list would seem complete. */
+        return TIDE_ERR_NO_MEMORY;
+    keep_version(p, page);
+    tide__provider_sweep(p);
+    tide__provider_report(p, TIDE_OK, diag);
+    return tide_buf_ok(&p->resource_version);
 }
 
-/* Returns TIDE_END if the server no longer has the changes since our version. */
+/* ---- Watches ---- */
+
+static void end_probe(struct watch *w)
+{
+    if (w->is_probing)
+        tide__provider_report(w->p, TIDE_OK, &(struct tide_diag){""});
+    w->is_probing = false;
+}
+
+/* Handles an event of the type ERROR. Returns TIDE_END if our version has expired. */
+static enum tide_err fail_by_event(struct watch *w, const struct tide_json_value *status,
+                                   struct tide_diag *diag)
+{
+    struct tide_label_builder *b = &w->p->labels;
+    const struct tide_slice code = tide__json_text(b, status, "code");
+
+    if (tide_slice_eq(code, TIDE_SLICE("410")))
+        return TIDE_END;
+    return tide_diag_err(
+        diag, tide_slice_eq(code, TIDE_SLICE("429")) ? TIDE_ERR_LIMIT : TIDE_ERR_INVALID,
+        "the watch has failed: %.*s", TIDE_SLICE_ARGS(tide__json_text(b, status, "message")));
+}
+
 static enum tide_err apply_event(struct watch *w, struct tide_diag *diag)
 {
-    const struct tide_json_value *event, *object;
-    struct tide_label_builder *b = &w->p->labels;
+    const struct tide_json_value *event = NULL, *object;
     struct tide_slice type;
-    const enum tide_err err = tide_json_read(w->reader, tide_buf_view(&w->body), &event, diag);
+    enum tide_err err = tide_json_read(w->reader, tide_buf_view(&w->body), &event, diag);
 
     if (err != TIDE_OK)
         return err;
     w->body.len = 0;
-    type = tide__json_text(b, event, "type");
+    type = tide__json_text(&w->p->labels, event, "type");
     object = tide__json_at(event, "object", TIDE_JSON_OBJECT);
     if (tide_slice_eq(type, TIDE_SLICE("ERROR")))
-        return tide_slice_eq(tide__json_text(b, object, "code"), TIDE_SLICE("410"))
-                   ? TIDE_END
-                   : tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the watch has failed: %.*s",
-                                   TIDE_SLICE_ARGS(tide__json_text(b, object, "message")));
-    keep_version(w, object);
-    if (tide_slice_eq(type, TIDE_SLICE("BOOKMARK")))
-        return TIDE_OK;
-    return tide__object_put(w->p, object, tide_slice_eq(type, TIDE_SLICE("DELETED")));
+        return fail_by_event(w, object, diag);
+    if (!tide_slice_eq(type, TIDE_SLICE("BOOKMARK")))
+        err = put_object(w->p, object, tide_slice_eq(type, TIDE_SLICE("DELETED")));
+    if (err != TIDE_OK) /* The version stays, so that the next watch has this event again. */
+        return err;
+    keep_version(w->p, object);
+    end_probe(w);
+    return TIDE_OK;
 }
 
 /* Each event is a line. */
@@ -170,32 +255,81 @@ static enum tide_err check(void *context, bool has_progressed)
     return tide__provider_check(w->p, has_progressed);
 }
 
-enum tide_err tide__kubernetes_refresh(struct tide__provider *p, struct tide_diag *diag)
+/* Runs one watch until the server ends it. Returns TIDE_END if our version has expired. */
+static enum tide_err watch_once(struct watch *w, struct tide_diag *diag)
 {
-    struct watch w = {.p = p, .http = p->spec.http};
-    const struct tide_http_client_request events = {
-        .timeout_ms = WATCH_TIMEOUT_MS, .on_body = on_events, .check = check, .context = &w};
-    const uint32_t failure_count = p->failure_count;
-    uint64_t watch_count = 0;
-    enum tide_err err = write_base_url(&w, diag);
+    const struct tide_http_client_request request = {.timeout_ms = w->is_probing ? PROBE_TIMEOUT_MS
+                                                                                 : WATCH_TIMEOUT_MS,
+                                                     .on_body = on_events,
+                                                     .check = check,
+                                                     .context = w};
+    enum tide_err err;
 
+    add_parameter(w, "resourceVersion", tide_buf_view(&w->p->resource_version));
+    tide_buf_printf(&w->url, "watch=1&allowWatchBookmarks=true&timeoutSeconds=%d",
+                    w->is_probing ? PROBE_S : WATCH_S);
+    err = get(w, request, diag);
     if (err == TIDE_OK)
-        err = list(&w, diag);
-    if (err == TIDE_OK) {
-        tide__provider_sweep(p);
-        tide__provider_report(p, TIDE_OK, diag);
-    }
-    for (; err == TIDE_OK; watch_count++) {
-        tide_buf_str(&w.url, "&watch=1&allowWatchBookmarks=true&resourceVersion=");
-        err = get(&w, tide_buf_view(&w.version), events, diag);
+        end_probe(w);
+    return w->p->response.status == 410 ? TIDE_END : err;
+}
+
+/* Returns whether a watch that has failed with this error can be continued from its version. */
+static bool can_resume(const struct tide__provider *p, enum tide_err err)
+{
+    if (p->response.status != 0) /* After 401, the file has probably got a new token. */
+        return p->response.status == 401 || tide_http_status_is_retryable(p->response.status);
+    return err != TIDE_END && err != TIDE_ERR_INVALID && err != TIDE_ERR_TOO_LARGE;
+}
+
+/* Runs one watch after the other. Returns TIDE_OK if only a list is needed. */
+static enum tide_err watch_all(struct watch *w, uint32_t earlier_failures, struct tide_diag *diag)
+{
+    struct tide__provider *p = w->p;
+
+    while (p->resource_version.len > 0) {
+        struct tide_diag why = {""};
+        const enum tide_err err = watch_once(w, &why);
+
+        if (err == TIDE_OK) {
+            earlier_failures = 0;
+        } else if (p->response.is_transport_error && !w->is_probing) {
+            w->is_probing = true; /* Proxies cut long responses. That alone is no failure. */
+        } else if (can_resume(p, err)) {
+            return tide_diag_err(diag, err, "%s", why.text);
+        } else {
+            p->resource_version.len = 0;
+            if (err == TIDE_END)
+                return TIDE_OK;
+            /* If only lists succeed, they must back off like failures. */
+            p->failure_count = earlier_failures;
+            return tide_diag_err(diag, err, "%s", why.text);
+        }
         if (p->worker != NULL)
             tide_worker_sleep(p->worker, WATCH_PAUSE_MS);
     }
-    if (watch_count == 1 && err != TIDE_END) /* Lists must back off if only they are allowed. */
-        p->failure_count = failure_count;
+    return tide_buf_ok(&p->resource_version);
+}
+
+enum tide_err tide__kubernetes_refresh(struct tide__provider *p, struct tide_diag *diag)
+{
+    struct watch w = {.p = p, .http = p->spec.http, .is_probing = p->resource_version.len > 0};
+    const uint32_t earlier_failures = p->failure_count;
+    enum tide_err err = write_base_url(&w, diag);
+
+    if (err == TIDE_OK && p->resource_version.len == 0) {
+        err = list(&w, diag);
+        /* The definition of a custom resource may be installed later. */
+        if (p->response.status == 404 && p->spec.type.len == 0) {
+            tide__provider_sweep(p);
+            p->pause_ms_min = UNDEFINED_PAUSE_MS;
+            err = TIDE_OK;
+        }
+    }
+    if (err == TIDE_OK)
+        err = watch_all(&w, earlier_failures, diag);
     tide_json_reader_free(w.reader);
     tide_buf_deinit(&w.url);
-    tide_buf_deinit(&w.version);
     tide_buf_deinit(&w.body);
-    return err == TIDE_END ? TIDE_OK : err;
+    return err;
 }
