@@ -1,5 +1,6 @@
 #include "config_private.h"
 
+#include "tide/base/arena.h"
 #include "tide/base/ascii.h"
 #include "tide/base/file.h"
 #include "tide/base/integer.h"
@@ -377,8 +378,9 @@ static enum tide_err read_storage(struct tide_yaml *yaml, const struct yaml_node
                                 advice(TIDE_SLICE("retention")));
 }
 
-static enum tide_err read_file(const char *path, bool is_main, struct file *file,
-                               struct tide_diag *diag)
+/* path is that of the text, or NULL. */
+static enum tide_err read_text(struct tide_slice text, const char *path, bool is_main,
+                               struct file *file, struct tide_diag *diag)
 {
     static const struct tide_yaml_key keys[] = {
         {"scrape_configs", tide_yaml_node, offsetof(struct file, jobs)},
@@ -389,19 +391,15 @@ static enum tide_err read_file(const char *path, bool is_main, struct file *file
         {"rule_files", skip, 0}, /* These two are the ruler's. */
         {"alerting", skip, 0},
     };
-    struct tide_diag why = {""};
     struct tide_yaml yaml = {.arena = file->defaults.job.config->arena,
                              .path = path,
                              .skips_null = true,
                              .advice = advice,
-                             .diag = &why};
+                             .diag = diag};
     const struct yaml_node_s *root = NULL;
-    struct tide_buf text = {0};
-    enum tide_err err = tide_file_read(path, FILE_BYTES_MAX, &text, diag);
+    enum tide_err err = tide_yaml_open(&yaml, text, &root);
 
     file->jobs = NULL;
-    if (err == TIDE_OK)
-        err = tide_yaml_open(&yaml, tide_buf_view(&text), &root);
     if (err == TIDE_OK)
         err = tide_yaml_keys(&yaml, root, keys, is_main ? sizeof(keys) / sizeof(keys[0]) : 1, file);
     if (err == TIDE_OK && is_main)
@@ -409,6 +407,18 @@ static enum tide_err read_file(const char *path, bool is_main, struct file *file
     if (err == TIDE_OK)
         err = tide_yaml_each(&yaml, file->jobs, read_job, &file->defaults);
     tide_yaml_close(&yaml);
+    return err;
+}
+
+static enum tide_err read_file(const char *path, bool is_main, struct file *file,
+                               struct tide_diag *diag)
+{
+    struct tide_diag why = {""};
+    struct tide_buf text = {0};
+    enum tide_err err = tide_file_read(path, FILE_BYTES_MAX, &text, diag);
+
+    if (err == TIDE_OK)
+        err = read_text(tide_buf_view(&text), path, is_main, file, &why);
     tide_buf_deinit(&text);
     return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
 }
@@ -429,30 +439,61 @@ static enum tide_err read_includes(struct tide_slice text, struct file *file,
     return err;
 }
 
+/* Makes a configuration without jobs, and the defaults for reading them. Returns NULL if there is
+ * no memory. */
+static struct tide_scrape_config *config_new(struct file *file)
+{
+    struct tide_scrape_config *config = tide_mem_new(sizeof(*config));
+
+    if (config == NULL)
+        return NULL;
+    atomic_init(&config->refs, 1);
+    config->arena = tide_arena_new_small(); /* There may be one for each of thousands of jobs. */
+    if (config->arena == NULL) {
+        tide_mem_free(config);
+        return NULL;
+    }
+    file->defaults.job = (struct tide__job){.config = config,
+                                            .scheme = TIDE_SLICE("http"),
+                                            .path = TIDE_SLICE("/metrics"),
+                                            .http = tide_http_yaml_defaults,
+                                            .settings.interval_ms = INTERVAL_MS_DEFAULT,
+                                            .honor_timestamps = true,
+                                            .enable_compression = true,
+                                            .dropped_targets_max = DROPPED_TARGETS_DEFAULT,
+                                            .schema_max = TIDE_HISTOGRAM_SCHEMA_MAX};
+    return config;
+}
+
 enum tide_err tide_scrape_config_load(const char *path, bool store_external_labels,
                                       struct tide_scrape_config **out, struct tide_diag *diag)
 {
-    struct tide_scrape_config *config = tide_mem_new(sizeof(*config));
-    struct file file = {.store_external_labels = store_external_labels,
-                        .defaults.job = {.config = config,
-                                         .scheme = TIDE_SLICE("http"),
-                                         .path = TIDE_SLICE("/metrics"),
-                                         .http = tide_http_yaml_defaults,
-                                         .settings.interval_ms = INTERVAL_MS_DEFAULT,
-                                         .honor_timestamps = true,
-                                         .enable_compression = true,
-                                         .dropped_targets_max = DROPPED_TARGETS_DEFAULT,
-                                         .schema_max = TIDE_HISTOGRAM_SCHEMA_MAX}};
-    enum tide_err err = TIDE_OK;
+    struct file file = {.store_external_labels = store_external_labels};
+    struct tide_scrape_config *config = config_new(&file);
+    enum tide_err err = config == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    if (config == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    atomic_init(&config->refs, 1);
-    config->arena = tide_arena_new(0);
-    if (path != NULL)
-        err = config->arena == NULL ? TIDE_ERR_NO_MEMORY : read_file(path, true, &file, diag);
+    if (err == TIDE_OK && path != NULL)
+        err = read_file(path, true, &file, diag);
     for (size_t i = 0; i < file.includes.count && err == TIDE_OK; i++)
         err = read_includes(file.includes.list[i], &file, diag);
+    if (err == TIDE_OK)
+        *out = config;
+    else
+        tide_scrape_config_unref(config);
+    return err;
+}
+
+enum tide_err tide_scrape_config_parse(struct tide_slice text, struct tide_scrape_config **out,
+                                       struct tide_diag *diag)
+{
+    struct file file = {.store_external_labels = false};
+    struct tide_scrape_config *config = config_new(&file);
+    enum tide_err err = config == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = read_text(text, NULL, true, &file, diag);
+    if (err == TIDE_OK && file.includes.count > 0)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "only a file can have scrape_config_files");
     if (err == TIDE_OK)
         *out = config;
     else

@@ -56,18 +56,23 @@ static enum tide_err start(struct tide_scraper *s)
     return err;
 }
 
-enum tide_err tide_scraper_apply(struct tide_scraper *s, struct tide_scrape_config *config)
+enum tide_err tide_scraper_apply(struct tide_scraper *s, struct tide_scrape_config *const *configs,
+                                 size_t count)
 {
+    size_t job_count = 0;
     enum tide_err err;
 
-    if (s->is_stopped || (s->syncer == NULL && config->jobs.count == 0))
+    for (size_t i = 0; i < count; i++)
+        job_count += configs[i]->jobs.count;
+    if (s->is_stopped || (s->syncer == NULL && job_count == 0))
         return TIDE_OK;
     err = start(s);
     if (err != TIDE_OK)
         return err;
-    TIDE_MAP_EACH (const struct tide__job, job, &config->jobs)
-        (void)!tide_discovery_require(s->discovery, &job->discovery); /* The job reports it. */
-    err = tide__pools_set(s, config);
+    for (size_t i = 0; i < count; i++)
+        TIDE_MAP_EACH (const struct tide__job, job, &configs[i]->jobs)
+            (void)!tide_discovery_require(s->discovery, &job->discovery); /* The job reports it. */
+    err = tide__pools_set(s, configs, count);
     tide_worker_wake(s->syncer);
     tide_discovery_prune(s->discovery);
     return err;
@@ -117,7 +122,7 @@ void tide_scraper_free(struct tide_scraper *s)
     tide_worker_free(s->heartbeat);
     tide_worker_free(s->fetcher);
     tide_worker_free(s->parsers);
-    (void)!tide__pools_set(s, NULL);
+    (void)!tide__pools_set(s, NULL, 0);
     TIDE_MAP_EACH (struct tide__target, t, &s->targets)
         tide__target_free_locked(s, t);
     tide_map_clear(&s->pools, NULL);

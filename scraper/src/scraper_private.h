@@ -25,6 +25,7 @@ struct tide__claim {
 struct tide__pool {
     struct tide_map_node node; /* By the name of the job. */
     const struct tide__job *job;
+    bool is_configured; /* For tide__pools_set(): the new configurations have the job. */
     struct tide__claim claim;
     struct tide_discovery_status status; /* At the last sync. */
     uint64_t sync;                       /* The number of its last sync. 0: the job has had none. */
@@ -124,9 +125,9 @@ struct tide_scraper {
 /* ---- target_sync.c ---- */
 
 int64_t tide__sync_targets(void *scraper); /* A tide_worker_fn. */
-/* Replaces the pools by those of a configuration; NULL: by none. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__pools_set(struct tide_scraper *s,
-                                                const struct tide_scrape_config *config);
+/* Replaces the pools by those of these configurations. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide__pools_set(struct tide_scraper *s, struct tide_scrape_config *const *configs, size_t count);
 /* The target must not be in the schedule. */
 void tide__target_free_locked(struct tide_scraper *s, struct tide__target *t);
 

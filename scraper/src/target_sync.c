@@ -197,6 +197,11 @@ static enum tide_err add_pool_locked(struct tide_scraper *s, const struct tide__
         pool = tide_map_add(&s->pools, job->name, sizeof(*pool));
     if (pool == NULL)
         return TIDE_ERR_NO_MEMORY;
+    if (pool->is_configured) /* An earlier configuration has a job with this name. */
+        return TIDE_OK;
+    pool->is_configured = true;
+    if (pool->job == job)
+        return TIDE_OK;
     tide__job_unref(pool->job);
     pool->job = tide__job_ref(job);
     pool->sync = 0;
@@ -205,17 +210,20 @@ static enum tide_err add_pool_locked(struct tide_scraper *s, const struct tide__
     return TIDE_OK;
 }
 
-enum tide_err tide__pools_set(struct tide_scraper *s, const struct tide_scrape_config *config)
+enum tide_err tide__pools_set(struct tide_scraper *s, struct tide_scrape_config *const *configs,
+                              size_t count)
 {
     bool ok = true;
 
     pthread_mutex_lock(&s->sync_lock);
     pthread_mutex_lock(&s->lock);
-    if (config != NULL)
-        TIDE_MAP_EACH (const struct tide__job, job, &config->jobs)
+    TIDE_MAP_EACH (struct tide__pool, pool, &s->pools)
+        pool->is_configured = false;
+    for (size_t i = 0; i < count; i++)
+        TIDE_MAP_EACH (const struct tide__job, job, &configs[i]->jobs)
             ok &= add_pool_locked(s, job) == TIDE_OK;
     TIDE_MAP_EACH (struct tide__pool, pool, &s->pools)
-        if (pool->job->config != config) {
+        if (!pool->is_configured) {
             tide_map_remove(&s->pools, &pool->node);
             tide__job_unref(pool->job);
             tide_buf_deinit(&pool->dropped);

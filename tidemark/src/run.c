@@ -269,7 +269,7 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
     if (err == TIDE_OK)
         err = process_start_backups(&process);
     if (err == TIDE_OK && process.scraper != NULL)
-        err = tide_scraper_apply(process.scraper, jobs);
+        err = tide_scraper_apply(process.scraper, &jobs, 1);
     tide_scrape_config_unref(jobs);
     process_reload_metrics_register();
     if (err == TIDE_OK) /* Last, so that no request meets a process that is partly started. */

@@ -19,6 +19,11 @@ TIDE_CHECK_RESULT enum tide_err tide_scrape_config_load(const char *path,
                                                         bool store_external_labels,
                                                         struct tide_scrape_config **out,
                                                         struct tide_diag *diag);
+/* Reads the text of such a file. It cannot include others. Errors with diag, which has line and
+ * column: TIDE_ERR_INVALID. Without: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_scrape_config_parse(struct tide_slice text,
+                                                         struct tide_scrape_config **out,
+                                                         struct tide_diag *diag);
 void tide_scrape_config_unref(struct tide_scrape_config *config); /* NULL is allowed. */
 size_t tide_scrape_config_job_count(const struct tide_scrape_config *config);
 
@@ -46,10 +51,13 @@ struct tide_scraper_options {
  */
 TIDE_CHECK_RESULT enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
                                                  struct tide_scraper **out);
-/* Continues with a configuration, of which it takes a reference. Targets that stay keep their
- * schedule and their series. Errors: TIDE_ERR_NO_MEMORY. Threads: one at a time, also with stop. */
+/* Continues with the jobs of these configurations, of which it takes references. Of two jobs with
+ * the same name, the first one counts. Targets that stay keep their schedule and their series, and
+ * a configuration that was applied before costs no work for its targets.
+ * Errors: TIDE_ERR_NO_MEMORY. Threads: one at a time, also with stop. */
 TIDE_CHECK_RESULT enum tide_err tide_scraper_apply(struct tide_scraper *scraper,
-                                                   struct tide_scrape_config *config);
+                                                   struct tide_scrape_config *const *configs,
+                                                   size_t count);
 /* Hands the targets over to other scrapers, and writes what is queued. Takes some seconds at most,
  * and writes no stale markers. NULL is allowed. */
 void tide_scraper_stop(struct tide_scraper *scraper);
