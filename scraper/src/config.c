@@ -4,6 +4,7 @@
 #include "tide/base/ascii.h"
 #include "tide/base/file.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
@@ -53,21 +54,85 @@ static const char *advice(struct tide_slice key)
          "Tidemark does not forward samples, so remove it. If it wrote to Tidemark, keep the "
          "labels of the series with --set scraper.store_external_labels=true"},
         {"remote_read", "copy the data with `tidemark import`"},
-        {"retention", "use --retention, and --set retention_size=SIZE"},
         {"otlp", "move the section to Tidemark's configuration file"},
-        {"tracing", "use --set tracing.endpoint=URL"},
-        {"query_log_file",
-         "slow queries are in Tidemark's log, and costly ones in its web application"},
         {"query_max_series", "use --set query.max_fetched_series_per_query=N"},
         {"query_max_samples_read", "use --query.max-samples"},
         {"query_max_duration", "use --query.timeout"},
-        {"scrape_failure_log_file", "failed scrapes are logged with --log.level=debug"},
     };
 
     for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++)
         if (is(key, unsupported[i][0]))
             return unsupported[i][1];
     return tide_sd_advice(key);
+}
+
+/* ---- Warnings ----
+ *
+ * A key that changes neither samples nor the results of queries is accepted with a warning. Any
+ * other key is applied or refused. */
+
+static void warn(const struct tide_yaml *yaml, const struct yaml_node_s *node, const char *message,
+                 const char *hint)
+{
+    size_t line = 0, column = 0;
+
+    if (yaml->path == NULL) /* Nobody could look the place up. */
+        return;
+    tide_yaml_position(node, &line, &column);
+    tide_log(TIDE_LOG_WARN, "scraper", message, "file=%s:%zu:%zu advice=%s", yaml->path, line,
+             column, hint);
+}
+
+static enum tide_err ignore_runtime(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
+{
+    (void)out;
+    warn(yaml, node, "runtime has no effect", "it tunes the garbage collector of Go, so remove it");
+    return TIDE_OK;
+}
+
+static enum tide_err ignore_tracing(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
+{
+    (void)out;
+    warn(yaml, node, "tracing has no effect", "use --set tracing.endpoint=URL");
+    return TIDE_OK;
+}
+
+static enum tide_err ignore_query_log(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                      void *out)
+{
+    (void)out;
+    warn(yaml, node, "query_log_file has no effect",
+         "slow queries are in Tidemark's log, and costly ones in its web application");
+    return TIDE_OK;
+}
+
+static enum tide_err ignore_failure_log(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                        void *out)
+{
+    (void)out;
+    warn(yaml, node, "scrape_failure_log_file has no effect",
+         "failed scrapes are logged with --log.level=debug");
+    return TIDE_OK;
+}
+
+/* The retention is not applied, because it would delete data. It is that of a Prometheus' own disk,
+ * and the Prometheus Operator writes 24h into every file. */
+static enum tide_err ignore_storage(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
+{
+    const struct yaml_node_s *retention =
+        tide_yaml_member(yaml, tide_yaml_member(yaml, node, "tsdb"), "retention");
+
+    (void)out;
+    if (tide_yaml_is_null(retention))
+        warn(yaml, node, "storage has no effect",
+             "Tidemark always stores exemplars and out-of-order samples, so remove it");
+    else
+        warn(yaml, retention, "storage has no effect, and neither has its tsdb.retention",
+             "use --retention, and --set retention_size=SIZE");
+    return TIDE_OK;
 }
 
 /* ---- Values ---- */
@@ -218,6 +283,7 @@ static enum tide_err read_params(struct tide_yaml *yaml, const struct yaml_node_
     {"label_limit", read_limit, AT(labels_max)}, \
     {"label_name_length_limit", read_limit, AT(label_name_bytes_max)}, \
     {"label_value_length_limit", read_limit, AT(label_value_bytes_max)}, \
+    {"scrape_failure_log_file", ignore_failure_log, 0}, \
     {"keep_dropped_targets", read_limit, AT(dropped_targets_max)}, \
     {"metric_name_validation_scheme", read_validation, AT(has_legacy_names)}, \
     {"metric_name_escaping_scheme", tide_yaml_string, offsetof(struct fields, escaping)}
@@ -265,6 +331,10 @@ static enum tide_err make_accept(struct tide_yaml *yaml, const struct yaml_node_
 static enum tide_err check_address(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                    struct tide_slice address)
 {
+    if (tide_comma_list_has(TIDE_SLICE("localhost:9090,127.0.0.1:9090,0.0.0.0:9090,[::1]:9090"),
+                            address))
+        warn(yaml, node, "this target is probably Prometheus itself, and is down without it",
+             "remove the job; Tidemark stores its own metrics without one");
     if (tide_slice_find(address, TIDE_SLICE("/")) == SIZE_MAX)
         return TIDE_OK;
     return tide_yaml_fail(yaml, node,
@@ -352,6 +422,7 @@ static enum tide_err read_global(struct tide_yaml *yaml, struct file *file)
         {"external_labels", tide_yaml_external_labels, AT(external_labels)},
         {"evaluation_interval", skip, 0}, /* These two are the ruler's. */
         {"rule_query_offset", skip, 0},
+        {"query_log_file", ignore_query_log, 0},
         INHERITED_KEYS,
     };
     struct tide__job *job = &file->defaults.job;
@@ -365,19 +436,6 @@ static enum tide_err read_global(struct tide_yaml *yaml, struct file *file)
                           : err;
 }
 
-/* Tidemark always stores exemplars and out-of-order samples, so only the retention would matter. */
-static enum tide_err read_storage(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
-{
-    const struct yaml_node_s *retention =
-        tide_yaml_member(yaml, tide_yaml_member(yaml, node, "tsdb"), "retention");
-
-    (void)out;
-    return tide_yaml_is_null(retention)
-               ? TIDE_OK
-               : tide_yaml_fail(yaml, retention, "storage.tsdb.retention is not supported: %s",
-                                advice(TIDE_SLICE("retention")));
-}
-
 /* path is that of the text, or NULL. */
 static enum tide_err read_text(struct tide_slice text, const char *path, bool is_main,
                                struct file *file, struct tide_diag *diag)
@@ -386,8 +444,9 @@ static enum tide_err read_text(struct tide_slice text, const char *path, bool is
         {"scrape_configs", tide_yaml_node, offsetof(struct file, jobs)},
         {"global", tide_yaml_node, offsetof(struct file, global)},
         {"scrape_config_files", tide_yaml_globs, offsetof(struct file, includes)},
-        {"storage", read_storage, 0},
-        {"runtime", skip, 0},    /* It tunes the garbage collector of Go. */
+        {"storage", ignore_storage, 0},
+        {"runtime", ignore_runtime, 0},
+        {"tracing", ignore_tracing, 0},
         {"rule_files", skip, 0}, /* These two are the ruler's. */
         {"alerting", skip, 0},
     };
@@ -433,6 +492,9 @@ static enum tide_err read_includes(struct tide_slice text, struct file *file,
 
     if (pattern == NULL || glob(pattern, 0, NULL, &paths) == GLOB_NOSPACE)
         return TIDE_ERR_NO_MEMORY;
+    if (paths.gl_pathc == 0)
+        tide_log(TIDE_LOG_WARN, "scraper", "a pattern matches no file",
+                 "key=scrape_config_files pattern=%s", pattern);
     for (size_t i = 0; i < paths.gl_pathc && err == TIDE_OK; i++)
         err = read_file(paths.gl_pathv[i], false, file, diag);
     globfree(&paths);
