@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFile, execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after } from "node:test";
 import { parseAllDocuments } from "yaml";
 import { startKubernetes } from "./kubernetes.mjs";
@@ -63,6 +63,17 @@ export async function renderUpgrade(values, running) {
 export const configFile = (objects) =>
   objects.find((o) => o.kind === "StatefulSet").spec.template.metadata.annotations["tidemark/config"];
 
+/** Returns the files of the chart's Secret with prometheus.yml, by their paths in its volume. */
+export function prometheusFiles(objects) {
+  const secret = objects.find((o) => o.kind === "Secret" && o.metadata.name.endsWith("-prometheus"));
+  if (!secret) return {};
+  const volume = objects.flatMap((o) => o.spec?.template?.spec.volumes ?? []).find((v) => v.name === "prometheus");
+  assert.equal(volume.secret.secretName, secret.metadata.name);
+  return Object.fromEntries(
+    volume.secret.items.map(({ key, path }) => [path, Buffer.from(secret.data[key], "base64").toString()]),
+  );
+}
+
 /** Writes the configuration and the rules to `dir`, where pods have /etc/tidemark. */
 export function writeFiles(objects) {
   const dataOf = (suffix) =>
@@ -70,14 +81,16 @@ export function writeFiles(objects) {
   const files = {
     config: { "tidemark.yaml": configFile(objects) },
     rules: dataOf("-rules"),
-    prometheus: dataOf("-prometheus"),
+    prometheus: prometheusFiles(objects),
   };
   for (const [volume, data] of Object.entries(files)) {
     const folder = join(dir, volume);
     rmSync(folder, { recursive: true, force: true });
     mkdirSync(folder);
-    for (const [name, text] of Object.entries(data))
+    for (const [name, text] of Object.entries(data)) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true });
       writeFileSync(join(folder, name), text.replaceAll("/etc/tidemark/", `${dir}/`));
+    }
   }
 }
 

@@ -2,7 +2,17 @@
 import assert from "node:assert/strict";
 import test, { before } from "node:test";
 import { parseAllDocuments } from "yaml";
-import { configFile, dir, helm, render, renderUpgrade, run, writeFiles, writeSecrets } from "./chart.mjs";
+import {
+  configFile,
+  dir,
+  helm,
+  prometheusFiles,
+  render,
+  renderUpgrade,
+  run,
+  writeFiles,
+  writeSecrets,
+} from "./chart.mjs";
 import { addressErrors, podOf, referenceErrors, schemaErrors, securityErrors } from "./objects.mjs";
 
 before(writeSecrets);
@@ -184,6 +194,39 @@ test("config is merged into what the chart sets", async () => {
   assert.equal(config.cluster.seeds.length, 3);
   assert.equal(config.cluster.tls.server_name, "other");
   assert.equal(config.cluster.tls.ca_file, "/etc/tidemark/tls/ca.crt");
+});
+
+test("scrapers and rulers have files where prometheus.yml expects them, and no ConfigMap has them", async () => {
+  const files = { "prometheus.yml": "password: hunter2\n", "rules/a.yml": "{}\n", "rules_a.yml": "" };
+  const mounts = [
+    { path: "/etc/secrets/etcd", secret: "etcd" },
+    { path: "/etc/rules", configMap: "rules" },
+  ];
+  /** Returns what a role has outside /etc/tidemark, as {path: name of the Secret or ConfigMap}. */
+  const mounted = (objects, role) => {
+    const { containers, volumes } = podOf(objects.find((o) => o.spec?.template && o.metadata.name.endsWith(role))).spec;
+    const source = ({ secret, configMap }) => secret?.secretName ?? configMap.name;
+    return Object.fromEntries(
+      containers[0].volumeMounts
+        .filter(({ mountPath }) => !mountPath.includes("/tidemark"))
+        .map(({ name, mountPath }) => [mountPath, source(volumes.find((v) => v.name === name))]),
+    );
+  };
+  const objects = await render({ prometheus: { files, mounts, directory: "/etc/config" } });
+  assert.deepEqual(objects.flatMap(schemaErrors), []);
+  assert.deepEqual(prometheusFiles(objects), files);
+  assert.doesNotMatch(JSON.stringify(objects), /hunter2|nodes\/proxy/);
+  assert.match(JSON.stringify(objects), /--prometheus.config=\/etc\/config\/prometheus.yml/);
+  const expected = { "/etc/config": "metrics-tidemark-prometheus", "/etc/secrets/etcd": "etcd", "/etc/rules": "rules" };
+  assert.deepEqual(
+    ["scraper", "ruler", "querier"].map((role) => mounted(objects, role)),
+    [expected, expected, {}],
+  );
+
+  const own = await render({ prometheus: { secret: "mine", directory: "/etc/config", nodesProxy: true } });
+  assert.deepEqual([mounted(own, "scraper"), prometheusFiles(own)], [{ "/etc/config": "mine" }, {}]);
+  assert.match(JSON.stringify(own), /nodes\/proxy/);
+  await assert.rejects(render({ prometheus: { files, secret: "mine" } }), /either/);
 });
 
 test("pods use the role of the service account", async () => {

@@ -20,6 +20,10 @@ rules: {}
 
 prometheus:
   files: {}                  # prometheus.yml and the files that it names, each as YAML or as text. With them, there are scrapers.
+  secret: ""                 # in place of `files`: the name of a Secret with them
+  directory: /etc/tidemark/prometheus  # where they are mounted
+  mounts: []                 # other files that they name: [{path: /etc/passwords, secret: NAME}, {path: /etc/rules, configMap: NAME}]
+  nodesProxy: false          # grants nodes/proxy, which also allows commands in all pods (helm/README.md)
   rbac: true                 # lets the service account discover targets in all namespaces
 
 # The name of a ConfigMap with dashboards in Grafana's JSON, one in each key that ends in .json. The web application shows them to the

@@ -43,8 +43,8 @@ join: {secret: {secretName: {{ . }}}}
 {{- /* Other roles do without the rules, so that they are not restarted for new ones. */ -}}
 {{- $hasRules := and .root.Values.rules (has .role (list "ruler" "single")) -}}
 {{- if $hasRules }}{{ $_ := set $files "rules" (dict "configMap" (dict "name" (printf "%s-rules" $name))) }}{{ end -}}
-{{- $hasPrometheus := and (.root.Values.prometheus).files (has .role (list "scraper" "ruler" "single")) -}}
-{{- if $hasPrometheus }}{{ $_ := set $files "prometheus" (dict "configMap" (dict "name" (printf "%s-prometheus" $name))) }}{{ end -}}
+{{- $hasPrometheus := and (include "tidemark.hasPrometheusFiles" .root) (has .role (list "scraper" "ruler" "single")) -}}
+{{- $prometheusVolumes := ternary (include "tidemark.prometheusVolumes" .root | fromJsonArray) list (has .role (list "scraper" "ruler" "single")) -}}
 {{- $hasDashboards := and .root.Values.dashboards.configMap (has .role (list "querier" "single")) -}}
 {{- if $hasDashboards }}{{ $_ := set $files "dashboards" (dict "configMap" (dict "name" .root.Values.dashboards.configMap)) }}{{ end -}}
 metadata:
@@ -103,7 +103,7 @@ spec:
         - --zone=$(ZONE)
         {{- end }}
         {{- if $hasPrometheus }}
-        - --prometheus.config=/etc/tidemark/prometheus/prometheus.yml
+        - --prometheus.config={{ include "tidemark.prometheusDirectory" $root }}/prometheus.yml
         {{- end }}
         {{- if $hasDashboards }}
         - --set=dashboards.directory=/etc/tidemark/dashboards
@@ -148,11 +148,17 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /var/lib/tidemark}
         {{- include "tidemark.mounts" $files | trim | nindent 8 }}
+        {{- range $prometheusVolumes }}
+        - {name: {{ .name }}, mountPath: {{ quote .path }}, readOnly: true}
+        {{- end }}
         {{- with $root.Values.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
   volumes:
     {{- if not $keepsData }}
     - {name: data, emptyDir: {}}
     {{- end }}
     {{- include "tidemark.volumes" $files | trim | nindent 4 }}
+    {{- range $prometheusVolumes }}
+    - {{ merge (dict "name" .name) .volume | toJson }}
+    {{- end }}
     {{- with $root.Values.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if eq .Values.mode "cluster" }}
 {{- $roles := list "ingester" "distributor" "querier" "ruler" }}
-{{- if (.Values.prometheus).files }}{{ $roles = append $roles "scraper" }}{{ end }}
+{{- if include "tidemark.hasPrometheusFiles" . }}{{ $roles = append $roles "scraper" }}{{ end }}
 {{- range $role := $roles }}
 ---
 apiVersion: policy/v1

@@ -1,15 +1,19 @@
-{{- with (.Values.prometheus).files }}
+{{- if include "tidemark.hasPrometheusFiles" . }}
 {{- $name := include "tidemark.fullname" $ }}
+{{- with .Values.prometheus.files }}
+{{- if $.Values.prometheus.secret }}{{ fail "set either prometheus.files or prometheus.secret" }}{{ end }}
 {{- if not (hasKey . "prometheus.yml") }}{{ fail "prometheus.files needs the key prometheus.yml" }}{{ end }}
+# This is a Secret, because such files often have passwords.
 apiVersion: v1
-kind: ConfigMap
+kind: Secret
 metadata:
   name: {{ $name }}-prometheus
   labels: {{- include "tidemark.labels" $ | nindent 4 }}
 data:
   {{- range $file, $content := . }}
-  {{ $file }}: {{ ternary $content (toYaml $content) (kindIs "string" $content) | toJson }}
+  {{ include "tidemark.fileKey" $file | quote }}: {{ ternary $content (toYaml $content) (kindIs "string" $content) | b64enc | quote }}
   {{- end }}
+{{- end }}
 {{- if $.Values.prometheus.rbac }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -23,6 +27,9 @@ rules:
   - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [list, watch]}
   # For the metrics of kubelets and of the API server.
   - {apiGroups: [""], resources: [nodes/metrics], verbs: [get]}
+  {{- if $.Values.prometheus.nodesProxy }}
+  - {apiGroups: [""], resources: [nodes/proxy], verbs: [get]}
+  {{- end }}
   - {nonResourceURLs: [/metrics], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
