@@ -3,6 +3,7 @@
 #include "slo/slo_private.h"
 
 #include "tide/base/file.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
@@ -269,6 +270,7 @@ struct file_kind {
     bool is_logql;
     struct tide_slice tenant; /* Empty: that of the settings. */
     struct tide_buf *known;   /* As for read_rules(). */
+    bool may_be_missing;      /* A path without wildcards need not exist. */
 };
 
 /* Appends a file to the message. */
@@ -317,7 +319,7 @@ static bool has_wildcard(struct tide_slice pattern)
     return false;
 }
 
-/* Appends all files that a pattern matches. Only one with wildcards may match none. */
+/* Appends all files that a pattern matches. */
 static enum tide_err add_files(struct tide_slice text, const struct file_kind *kind,
                                struct tide_arena *arena, Ruler__Files *out, struct tide_diag *diag)
 {
@@ -328,7 +330,7 @@ static enum tide_err add_files(struct tide_slice text, const struct file_kind *k
     if (pattern == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (glob(pattern, 0, NULL, &paths) != 0)
-        return has_wildcard(text)
+        return has_wildcard(text) || kind->may_be_missing
                    ? TIDE_OK
                    : tide_diag_err(diag, TIDE_ERR_INVALID, "%s: cannot find the file \"%s\"",
                                    kind->key, pattern);
@@ -347,7 +349,8 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
     const struct file_kind logql = {.key = "logql_rule_files", .is_logql = true};
     const struct file_kind promql = {.key = "rule_files"};
     const struct file_kind slo = {.key = "slo_files", .known = &known};
-    struct file_kind prometheus = promql;
+    /* Prometheus runs without such a file, and the default of its Helm chart names four. */
+    struct file_kind prometheus = {.key = "rule_files", .may_be_missing = true};
     enum tide_err err = TIDE_OK;
 
     /* Until 0.2.0, this tenant had to be set for the alerts about Tidemark. It was never meant for
@@ -371,6 +374,30 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
     return err;
 }
 
+static void warn_unmatched(const char *key, struct tide_yaml_strings patterns)
+{
+    for (size_t i = 0; i < patterns.count; i++) {
+        struct tide_buf pattern = {0};
+        glob_t paths = {0};
+
+        tide_buf_slice(&pattern, patterns.list[i]);
+        tide_buf_byte(&pattern, '\0');
+        if (!pattern.failed && glob((const char *)pattern.ptr, 0, NULL, &paths) == GLOB_NOMATCH)
+            tide_log(TIDE_LOG_WARN, "ruler", "a pattern matches no file", "key=%s pattern=%s", key,
+                     (const char *)pattern.ptr);
+        globfree(&paths);
+        tide_buf_deinit(&pattern);
+    }
+}
+
+void tide__rule_files_warn_unmatched(const struct tide_ruler_settings *settings)
+{
+    warn_unmatched("rule_files", settings->prometheus_files);
+    warn_unmatched("ruler.rule_files", settings->rule_files);
+    warn_unmatched("ruler.logql_rule_files", settings->logql_files);
+    warn_unmatched("ruler.slo_files", settings->slo_files);
+}
+
 enum tide_err tide__rules_load(const struct tide_ruler_settings *settings,
                                struct tide__rule_set *out, struct tide_diag *diag)
 {
@@ -391,6 +418,8 @@ enum tide_err tide_ruler_check(const struct tide_ruler_settings *settings, size_
     struct tide__rule_set set = {.files = NULL};
     enum tide_err err = tide__rules_load(settings, &set, diag);
 
+    if (err == TIDE_OK)
+        tide__rule_files_warn_unmatched(settings);
     *rule_count = 0;
     for (size_t i = 0; i < set.group_count; i++)
         *rule_count += set.groups[i]->rule_count;

@@ -41,6 +41,8 @@ struct tide_ruler_settings *tide__settings_ref(struct tide_ruler_settings *setti
 TIDE_CHECK_RESULT enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings,
                                                         struct tide_arena *arena, Ruler__Files *out,
                                                         struct tide_diag *diag);
+/* Logs a warning for each pattern of rule files that matches none. */
+void tide__rule_files_warn_unmatched(const struct tide_ruler_settings *settings);
 /* Reads all files that the settings name. *out has been zeroed, and is freed in the same way. */
 TIDE_CHECK_RESULT enum tide_err tide__rules_load(const struct tide_ruler_settings *settings,
                                                  struct tide__rule_set *out,

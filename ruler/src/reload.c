@@ -379,6 +379,8 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
                                 settings, diag);
     if (err == TIDE_OK && ruler->sharding != NULL)
         tide__sharding_publish(ruler->sharding, is_follower ? NULL : &files);
+    if (err == TIDE_OK && ruler->options.evaluates)
+        tide__rule_files_warn_unmatched(settings);
     if (err == TIDE_OK && tide_slice_eq(settings->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
         tide_log(TIDE_LOG_WARN, "ruler",
                  "ruler.tenant is " TIDE_TENANT_INTERNAL

@@ -271,6 +271,11 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
         tide__moved_alerts_keep(ruler, &group, parsed.groups);
         err = store(ruler, &group, diag);
     }
+    if (err == TIDE_OK && diag != NULL) /* A write that was retried may have left a message. */
+        diag->text[0] = '\0';
+    if (err == TIDE_OK && parsed.ignored_keys.len > 0)
+        tide_diag_set(diag, "these keys have no effect: %.*s",
+                      TIDE_SLICE_ARGS(parsed.ignored_keys));
     tide__rule_file_deinit(&parsed);
     return err;
 }

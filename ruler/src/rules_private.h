@@ -59,7 +59,10 @@ struct tide__group {
     bool reads_logs; /* One of its rules does. */
     int64_t interval_ms;
     int64_t offset_ms; /* The data is read this long before its evaluation time. */
-    uint32_t limit;    /* Maximum number of results of a rule; 0: none. */
+    /* If is_aligned, its evaluation times are phase_ms after the multiples of its interval. */
+    bool is_aligned;
+    int64_t phase_ms;
+    uint32_t limit; /* Maximum number of results of a rule; 0: none. */
     enum tide__partial_strategy partial_strategy;
     struct tide__rule *rules;
     size_t rule_count;
@@ -76,7 +79,8 @@ struct tide__rule_file {
     /* Approximate memory that a ruler needs for the groups, without alerts and results. For a
      * managed group, it also accounts for the time to parse it. */
     size_t memory_bytes;
-    bool names_tenant; /* It has the key `tenant`. */
+    struct tide_slice new_key;      /* One of its keys that 0.2.0 rejects. Empty: there is none. */
+    struct tide_slice ignored_keys; /* Its keys that have no effect, as a list such as "a,b". */
 };
 
 struct tide__rule_defaults {
@@ -111,7 +115,8 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_file_check_format(const struct tide__
                                                              struct tide_diag *diag);
 
 /* Returns the last evaluation time of the group up to now_ns. Prometheus spreads its groups over
- * the interval in the same way, so both record at the same milliseconds. */
+ * the interval in the same way, so both record at the same milliseconds. Aligned groups are not
+ * spread. */
 int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns);
 
 /* Returns the time whose data an evaluation reads, and that its results get. */

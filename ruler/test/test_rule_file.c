@@ -97,6 +97,11 @@ static void test_names_mistakes(void **state)
     static const struct {
         const char *text, *message;
     } cases[] = {
+        {"groups: [{name: g, params: {extra_label: [a=b]}}]", "1:20: params is not supported: "},
+        {"groups: [{name: g, tenant: a}]", "1:20: tenant is not supported: "},
+        {"groups: [{name: g, type: graphite}]", "1:26: type must be prometheus"},
+        {"groups: [{name: g, interval: 1m, eval_offset: 2m}]", "1:10: eval_offset is longer"},
+        {"apiVersion: v1", "1:1: apiVersion is not supported: this is a Kubernetes resource"},
         {"groups: [{name: g, rule: []}]", "1:20: unknown key \"rule\""},
         {"groups: [{name: ''}]", "groupname must not be empty"},
         {"groups: [{name: g}, {name: g}]", "\"g\" is repeated in the same file"},
@@ -262,6 +267,40 @@ static void test_eval_times_match_prometheus(void **state)
     assert_int_equal(tide__rule_group_eval_time(&group, seen_ns - 1), seen_ns - 1000000000);
 }
 
+static void test_applies_or_names_the_keys_of_other_programs(void **state)
+{
+    const int64_t hour_ns = INT64_C(3600) * 1000000000, now_ns = 500000 * hour_ns + hour_ns / 2;
+    struct tide__rule_file file;
+    struct tide_diag diag;
+
+    (void)state;
+    assert_int_equal(
+        read_text(
+            "namespace: n\n"
+            "groups:\n"
+            "- {name: a, interval: 1h, align_evaluation_time_on_interval: true, debug: true}\n"
+            "- {name: b, interval: 1h, eval_offset: 45m, concurrency: 2, params: {}}\n"
+            "- {name: c, eval_delay: 2m, type: prometheus, eval_alignment: false, rules: "
+            "[{alert: A, expr: up, debug: true, update_entries_limit: 5}]}\n",
+            &file, &diag),
+        TIDE_OK);
+    assert_int_equal(tide__rule_group_eval_time(&file.groups[0], now_ns), now_ns - hour_ns / 2);
+    assert_int_equal(tide__rule_group_eval_time(&file.groups[1], now_ns), now_ns - hour_ns / 4 * 3);
+    assert_false(file.groups[2].is_aligned);
+    assert_int_equal(file.groups[2].offset_ms, 120000);
+    assert_true(tide_slice_eq(file.ignored_keys,
+                              TIDE_SLICE("namespace,debug,concurrency,update_entries_limit")));
+    tide__rule_file_deinit(&file);
+
+    /* 0.2.0 rejects a key even if its value is empty. */
+    assert_int_equal(read_text("groups: [{name: a, headers: []}]", &file, &diag), TIDE_OK);
+    assert_true(tide_slice_eq(file.new_key, TIDE_SLICE("headers")));
+    tide__rule_file_deinit(&file);
+    assert_int_equal(read_text(RULE("alert: a, expr: up, for: 1m"), &file, &diag), TIDE_OK);
+    assert_int_equal(file.new_key.len + file.ignored_keys.len, 0);
+    tide__rule_file_deinit(&file);
+}
+
 static void test_survives_each_failed_allocation(void **state)
 {
     (void)state;
@@ -397,6 +436,7 @@ int main(void)
         cmocka_unit_test(test_managed_groups_are_bounded),
         cmocka_unit_test(test_labels_of_a_group_are_parsed_once),
         cmocka_unit_test(test_eval_times_match_prometheus),
+        cmocka_unit_test(test_applies_or_names_the_keys_of_other_programs),
         cmocka_unit_test(test_survives_each_failed_allocation),
         cmocka_unit_test(test_logql_becomes_a_call_that_reads_no_samples),
         cmocka_unit_test(test_names_mistakes_in_logql),

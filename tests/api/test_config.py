@@ -153,10 +153,9 @@ class Config(unittest.TestCase):
                 "groups: [{name: g, rules: [{record: a, expr: b}, {alert: A, expr: b}]}]"
             )
             pathlib.Path(folder, "web.yml").write_text("unknown: 1")
-            self.assertEqual(
-                check_in_folder("ruler: {rule_files: [good.yml, 'none/*.yml']}"),
-                (0, "/tidemark.yaml is valid: 2 rules found\n"),
-            )
+            code, output = check_in_folder("ruler: {rule_files: [good.yml, 'none/*.yml']}")
+            self.assertEqual(code, 0)
+            self.assertRegex(output, r"^/tidemark.yaml is valid: 2 rules found\n.*matches no file.*none/\*.yml.?\n$")
             for text, says in (
                 ("ruler: {rule_files: [missing.yml]}", "rule_files: cannot find the file"),
                 ("ruler: {slo_files: [missing.yml]}", "missing.yml"),

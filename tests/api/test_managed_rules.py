@@ -50,6 +50,14 @@ class ManagedRules(Client):
         self.tide = Tidemark(config="storage: {memory_limit: 8GiB}").start()  # The limits of a tenant follow from this.
         self.addCleanup(self.tide.close)
 
+    def test_keys_of_other_programs_are_applied_or_named(self):
+        group = {"name": "g", "interval": "1s", "rules": [{"record": "one", "expr": "vector(1)"}]}
+        self.refused(json.dumps(dict(group, params={"extra_label": ["a=b"]})), b"params is not supported")
+        reply = self.call("POST", "/x", json.dumps(dict(group, concurrency=2, eval_offset="250ms")))
+        self.assertEqual((reply.status, reply.json()["warnings"]), (202, ["these keys have no effect: concurrency"]))
+        self.until(lambda: self.tide.query("one", time.time(), tenant="a"))
+        self.assertEqual(self.tide.query("timestamp(one) % 1", time.time(), tenant="a")[0]["value"][1], "0.25")
+
     def test_groups_belong_to_a_tenant_and_stay(self):
         self.assertEqual(
             self.tide.get("/api/v1/status/buildinfo").json()["data"]["features"]["ruler_config_api"], "true"

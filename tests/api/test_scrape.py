@@ -51,11 +51,31 @@ class Configuration(Test):
             job + "static_configs: [{targets: ['http://a']}]": "3:20: a target must be HOST:PORT",
             job + "\n- job_name: a": '4:3: the job "a" occurs twice',
             "alerting: {alertmanagers: [{scheme: ftp}]}": "p.yml: 1:28: the scheme must be",
-            "storage: {tsdb: {retention: {time: 1y}}}": "use --retention",
+            "otlp: {promote_all_resource_attributes: true}": "1:1: otlp is not supported: move the section",
         }.items():
             code, output = self.check(text)
             self.assertEqual(code, 1, text)
             self.assertIn(says, output)
+
+    def test_what_has_no_effect_gives_a_warning(self):
+        (self.folder / "r.yml").write_text("groups: [{name: g, concurrency: 2}]")
+        job = "scrape_configs:\n- job_name: a\n  "
+        for text, says in {
+            "storage: {tsdb: {retention: {time: 24h}}}": r"tsdb.retention.*p.yml:1:29 .*use --retention",
+            "storage: {exemplars: {max_exemplars: 5}}": "storage has no effect",
+            "runtime: {gogc: 50}": "runtime has no effect",
+            "tracing: {endpoint: 'a:1'}": "tracing has no effect",
+            "global: {query_log_file: q.log}": "query_log_file has no effect",
+            job + "scrape_failure_log_file: f.log": "scrape_failure_log_file has no effect",
+            job + "static_configs: [{targets: ['localhost:9090']}]": "probably Prometheus itself.*p.yml:3:20",
+            "scrape_config_files: ['jobs/*.yml']": r"matches no file.*jobs/\*.yml",
+            "rule_files: ['rules/*.yml']": r"matches no file.*rules/\*.yml",
+            "rule_files: [/etc/config/recording_rules.yml]": "matches no file.*/etc/config/recording_rules.yml",
+            "rule_files: [r.yml]": "have no effect.*r.yml keys=concurrency",
+        }.items():
+            code, output = self.check(text)
+            self.assertEqual((code, output.count("level=warn")), (0, 1), output)
+            self.assertRegex(output, says)
 
     def test_pods_take_a_selector_of_nodes(self):
         text = "scrape_configs: [{job_name: a, kubernetes_sd_configs: [{role: %s, selectors: [{role: node}]}]}]"

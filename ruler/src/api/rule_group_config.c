@@ -74,7 +74,9 @@ void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
     tide_http_respond(x, status, TEXT_TYPE, &body);
 }
 
-static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, struct names *names)
+/* warning may be empty. It has only the names of known keys, so it needs no escaping. */
+static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, struct names *names,
+                              const char *warning)
 {
     struct tide_buf body = {0};
 
@@ -82,7 +84,10 @@ static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, s
         tide_diag_set(&names->diag, names->of.name.len > 0 ? "group does not exist"
                                                            : "group namespace does not exist");
     if (err == TIDE_OK) {
-        tide_buf_str(&body, "{\"status\":\"success\"}");
+        tide_buf_str(&body, "{\"status\":\"success\"");
+        if (warning[0] != '\0')
+            tide_buf_printf(&body, ",\"warnings\":[\"%s\"]", warning);
+        tide_buf_str(&body, "}");
         tide_http_respond(x, 202, "application/json", &body);
     } else {
         tide__respond_text_error(x, err, &names->diag);
@@ -161,7 +166,7 @@ void tide__handle_group_post(void *context, struct tide_http_exchange *x)
 
     if (err == TIDE_OK)
         err = tide__managed_put(ruler, &names.of, tide_http_body(x), &names.diag);
-    respond_to_change(x, err, &names);
+    respond_to_change(x, err, &names, names.diag.text);
 }
 
 void tide__handle_groups_delete(void *context, struct tide_http_exchange *x)
@@ -172,5 +177,5 @@ void tide__handle_groups_delete(void *context, struct tide_http_exchange *x)
 
     if (err == TIDE_OK)
         err = tide__managed_remove(ruler, &names.of, &names.diag);
-    respond_to_change(x, err, &names);
+    respond_to_change(x, err, &names, "");
 }

@@ -9,6 +9,7 @@
 #include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"
+#include "tide/base/text.h"
 #include "tide/promql/parse.h"
 #include "tide/tenant/tenant.h"
 
@@ -16,9 +17,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The first format level with the keys tenant and partial_response_strategy. A ruler of 0.2.0
- * rejects them, and would not evaluate its share of the groups. */
+/* The first format level with other keys than these. A ruler of 0.2.0 rejects them, and would not
+ * evaluate its share of the groups. */
 #define NEW_KEYS_FORMAT 8u
+#define OLD_FILE_KEYS "groups"
+#define OLD_LOGQL_FILE_KEYS "groups,namespace"
+#define OLD_GROUP_KEYS "name,interval,query_offset,evaluation_delay,limit,labels,rules"
+#define OLD_RULE_KEYS "record,alert,expr,for,keep_firing_for,labels,annotations"
+/* These keys of vmalert, mimirtool and lokitool change no result, and give a warning. */
+#define IGNORED_KEYS "concurrency,debug,update_entries_limit,namespace"
 /* Limits of a managed group: its rules, the labels and the annotations of each, its YAML with all
  * aliases written out, and its memory. */
 #define MANAGED_RULES_MAX 2000u
@@ -36,6 +43,7 @@
 struct reader {
     struct tide_yaml yaml;
     const struct tide__rule_defaults *defaults;
+    struct tide__rule_file *out;
     struct tide_slice tenant, file; /* Copies that live as long as the groups. */
     size_t rule_count;              /* In the whole file. */
     size_t rule_number;             /* In its group, from 1. */
@@ -55,6 +63,76 @@ static enum tide_err check_memory(struct reader *r, const struct yaml_node_s *no
     return tide_arena_bytes(r->yaml.arena) + r->other_bytes > r->memory_bytes_max
                ? fail_memory(r, node)
                : TIDE_OK;
+}
+
+/* ---- The keys of other programs ----
+ *
+ * A key that would change results is applied or refused. Any other one gives a warning.
+ * Sources: Mimir's documentation, "Grafana Mimir ruler"; VictoriaMetrics', "vmalert". */
+
+/* Returns what to do instead of a key that is refused, or NULL for one that nobody has. */
+static const char *advice(struct tide_slice key)
+{
+    static const char *const refused[][2] = {
+        {"params,extra_filter_labels",
+         "rules send no HTTP requests, so put filters into their expressions"},
+        {"headers,tenant,destination_tenant",
+         "name the tenant beside `groups` in a file, or by X-Scope-OrgID in the API"},
+        {"notifier_headers", "set http_headers in the configuration of the Alertmanagers"},
+        {"remote_write", "Tidemark stores the results, and does not forward them"},
+        {"apiVersion,kind,metadata,spec",
+         "this is a Kubernetes resource, and a rule file is only the content of its `spec`"},
+    };
+
+    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++)
+        if (tide_comma_list_has(tide_slice_str(refused[i][0]), key))
+            return refused[i][1];
+    return NULL;
+}
+
+static enum tide_err ignore(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+{
+    (void)yaml, (void)node, (void)out;
+    return TIDE_OK;
+}
+
+static enum tide_err note_key(struct reader *r, struct tide_slice key)
+{
+    struct tide_slice *ignored = &r->out->ignored_keys;
+    const char *list;
+
+    if (r->out->new_key.len == 0)
+        r->out->new_key = tide_arena_copy(r->yaml.arena, key);
+    if (r->out->new_key.len == 0)
+        return TIDE_ERR_NO_MEMORY;
+    if (!tide_comma_list_has(TIDE_SLICE(IGNORED_KEYS), key) || tide_comma_list_has(*ignored, key))
+        return TIDE_OK;
+    list = ignored->len == 0 ? tide_arena_printf(r->yaml.arena, "%.*s", TIDE_SLICE_ARGS(key))
+                             : tide_arena_printf(r->yaml.arena, "%.*s,%.*s",
+                                                 TIDE_SLICE_ARGS(*ignored), TIDE_SLICE_ARGS(key));
+    if (list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *ignored = tide_slice_str(list);
+    return TIDE_OK;
+}
+
+/* Records the keys of a valid mapping that 0.2.0 does not know, and those without an effect. */
+static enum tide_err note_keys(struct reader *r, const struct yaml_node_s *node,
+                               const char *old_keys)
+{
+    size_t count = 0;
+    enum tide_err err = tide_yaml_pairs(&r->yaml, node, &count);
+
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        const struct yaml_node_s *name = NULL;
+        struct tide_slice key = {0};
+
+        (void)tide_yaml_pair(&r->yaml, node, i, &name);
+        err = tide_yaml_key_name(&r->yaml, name, &key);
+        if (err == TIDE_OK && !tide_comma_list_has(tide_slice_str(old_keys), key))
+            err = note_key(r, key);
+    }
+    return err;
 }
 
 /* ---- Rules ---- */
@@ -241,6 +319,8 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
         {"keep_firing_for", tide_yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
         {"labels", tide__yaml_named_texts, offsetof(struct rule_node, labels)},
         {"annotations", tide__yaml_named_texts, offsetof(struct rule_node, annotations)},
+        {"debug", ignore, 0},
+        {"update_entries_limit", ignore, 0},
     };
     struct rule_node from = {.record = {0}};
     enum tide_err err = tide_yaml_keys(&r->yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
@@ -249,6 +329,8 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
     (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
                    "group \"%.*s\", rule %zu, \"%.*s\": ", TIDE_SLICE_ARGS(r->group),
                    r->rule_number, TIDE_SLICE_ARGS(out->name));
+    if (err == TIDE_OK)
+        err = note_keys(r, node, OLD_RULE_KEYS);
     if (err == TIDE_OK)
         err = check_rule(r, node, &from);
     if (err == TIDE_OK)
@@ -283,6 +365,8 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
 struct group_node {
     struct tide_slice name;
     int64_t interval_ms, offset_ms;
+    int64_t phase_ms; /* -1: it is not given. */
+    bool is_aligned;
     uint32_t limit;
     enum tide__partial_strategy partial_strategy;
     struct tide__named_texts labels;
@@ -322,6 +406,18 @@ static enum tide_err read_partial_strategy(struct tide_yaml *yaml, const struct 
     return TIDE_OK;
 }
 
+/* In vmalert, the type selects the query language. */
+static enum tide_err read_type(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+{
+    struct tide_slice text = {0};
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
+
+    (void)out;
+    if (err != TIDE_OK || text.len == 0 || tide_slice_eq(text, TIDE_SLICE("prometheus")))
+        return err;
+    return tide_yaml_fail(yaml, node, "type must be prometheus: rewrite the rules in PromQL");
+}
+
 static bool is_omitted(const struct reader *r, const struct tide__rule *rule)
 {
     struct tide_reader names = tide_reader(r->defaults->omitted_names);
@@ -345,14 +441,26 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
          offsetof(struct group_node, partial_strategy)},
         {"labels", tide__yaml_named_texts, offsetof(struct group_node, labels)},
         {"rules", tide_yaml_node, offsetof(struct group_node, rules)},
+        {"align_evaluation_time_on_interval", tide_yaml_bool,
+         offsetof(struct group_node, is_aligned)},
+        {"eval_alignment", tide_yaml_bool, offsetof(struct group_node, is_aligned)},
+        {"eval_offset", tide_yaml_duration, offsetof(struct group_node, phase_ms)},
+        {"eval_delay", tide_yaml_duration, offsetof(struct group_node, offset_ms)},
+        {"type", read_type, 0},
+        {"concurrency", ignore, 0},
+        {"debug", ignore, 0},
     };
-    struct group_node from = {.offset_ms = r->defaults->offset_ms};
+    struct group_node from = {.offset_ms = r->defaults->offset_ms, .phase_ms = -1};
     size_t count = 0;
     enum tide_err err = tide_yaml_keys(&r->yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
 
     r->group = from.name;
     if (err == TIDE_OK && from.name.len == 0)
         return tide_yaml_fail(&r->yaml, node, "groupname must not be empty");
+    if (err == TIDE_OK && from.interval_ms > 0 && from.phase_ms > from.interval_ms)
+        return tide_yaml_fail(&r->yaml, node, "eval_offset is longer than the interval");
+    if (err == TIDE_OK)
+        err = note_keys(r, node, OLD_GROUP_KEYS);
     if (err == TIDE_OK)
         err = tide_yaml_items(&r->yaml, from.rules, &count);
     if (err == TIDE_OK && (r->rule_count += count) > TIDE__RULES_MAX)
@@ -367,6 +475,8 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         .is_logql = r->defaults->is_logql,
         .interval_ms = from.interval_ms > 0 ? from.interval_ms : r->defaults->interval_ms,
         .offset_ms = from.offset_ms,
+        .is_aligned = from.is_aligned || from.phase_ms >= 0,
+        .phase_ms = from.phase_ms >= 0 ? from.phase_ms : 0,
         .limit = from.limit,
         .partial_strategy = from.partial_strategy,
         .rules = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->rules)),
@@ -417,7 +527,7 @@ static enum tide_err check_names(struct reader *r, const struct yaml_node_s *nod
 }
 
 struct file_node {
-    const struct yaml_node_s *groups, *tenant, *namespace;
+    const struct yaml_node_s *groups, *tenant;
 };
 
 /* Reads the tenant that a file names for its groups. node may be NULL. */
@@ -442,11 +552,10 @@ static enum tide_err read_tenant(struct reader *r, const struct yaml_node_s *nod
 static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *root,
                                  struct tide__rule_file *out)
 {
-    /* Files for lokitool may name a namespace. It is ignored, since the path identifies a file. */
     static const struct tide_yaml_key keys[] = {
         {"groups", tide_yaml_node, offsetof(struct file_node, groups)},
         {"tenant", tide_yaml_node, offsetof(struct file_node, tenant)},
-        {"namespace", tide_yaml_node, offsetof(struct file_node, namespace)},
+        {"namespace", ignore, 0}, /* The path identifies a file. */
     };
     struct file_node from = {.groups = NULL};
     size_t count = 0;
@@ -454,8 +563,9 @@ static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *roo
 
     if (root == NULL) /* An empty file. */
         return TIDE_OK;
-    err = tide_yaml_keys(&r->yaml, root, keys, r->defaults->is_logql ? 3 : 2, &from);
-    out->names_tenant = from.tenant != NULL;
+    err = TIDE_YAML_KEYS(&r->yaml, root, keys, &from);
+    if (err == TIDE_OK)
+        err = note_keys(r, root, r->defaults->is_logql ? OLD_LOGQL_FILE_KEYS : OLD_FILE_KEYS);
     if (err == TIDE_OK)
         err = read_tenant(r, from.tenant);
     if (err == TIDE_OK)
@@ -495,7 +605,9 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
                                    const struct tide__rule_defaults *defaults,
                                    struct tide__rule_file *out, struct tide_diag *diag)
 {
-    struct reader r = {.defaults = defaults, .yaml = {.diag = diag, .arena = tide_arena_new(0)}};
+    struct reader r = {.defaults = defaults,
+                       .out = out,
+                       .yaml = {.diag = diag, .advice = advice, .arena = tide_arena_new(0)}};
     const uint64_t text_hash = tide_hash64(text, 0);
     const struct yaml_node_s *root = NULL;
     enum tide_err err;
@@ -531,17 +643,12 @@ void tide__rule_file_deinit(struct tide__rule_file *file)
 enum tide_err tide__rule_file_check_format(const struct tide__rule_file *file,
                                            struct tide_diag *diag)
 {
-    const char *key = file->names_tenant ? "tenant" : NULL;
-
-    for (size_t i = 0; i < file->group_count; i++)
-        if (file->groups[i].partial_strategy != TIDE__PARTIAL_UNSET && !file->groups[i].is_builtin)
-            key = "partial_response_strategy";
-    if (key == NULL || tide_format() >= NEW_KEYS_FORMAT)
+    if (file->new_key.len == 0 || tide_format() >= NEW_KEYS_FORMAT)
         return TIDE_OK;
     return tide_diag_err(
         diag, TIDE_ERR_INVALID,
-        "in rules, the key %s needs format level %u, which begins after the upgrade", key,
-        NEW_KEYS_FORMAT);
+        "in rules, the key %.*s needs format level %u, which begins after the upgrade",
+        TIDE_SLICE_ARGS(file->new_key), NEW_KEYS_FORMAT);
 }
 
 /* ---- Evaluation times ---- */
@@ -559,18 +666,27 @@ static void add_sized(struct tide_buf *to, struct tide_slice text)
     tide_buf_slice(to, text);
 }
 
-int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns)
+/* Returns the hash by which Prometheus spreads its groups over their interval. */
+static uint64_t spread_hash(const struct tide__group *group)
 {
-    const int64_t interval_ns = group->interval_ms * 1000000;
     struct tide_buf key = {0};
-    int64_t offset_ns, since_ns;
+    uint64_t hash;
 
     add_sized(&key, TIDE_SLICE("file"));
     add_sized(&key, group->file);
     add_sized(&key, TIDE_SLICE("name"));
     add_sized(&key, group->name);
-    offset_ns = (int64_t)(tide_hash_xxh64(tide_buf_view(&key)) % (uint64_t)interval_ns);
+    hash = tide_hash_xxh64(tide_buf_view(&key));
     tide_buf_deinit(&key);
-    since_ns = now_ns - offset_ns;
+    return hash;
+}
+
+int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns)
+{
+    const int64_t interval_ns = group->interval_ms * 1000000;
+    const uint64_t shift_ns =
+        group->is_aligned ? (uint64_t)group->phase_ms * 1000000 : spread_hash(group);
+    const int64_t since_ns = now_ns - (int64_t)(shift_ns % (uint64_t)interval_ns);
+
     return now_ns - since_ns % interval_ns;
 }

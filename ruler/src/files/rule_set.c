@@ -97,6 +97,11 @@ static enum tide_err add_text(struct tide__rule_set *set, const struct tide__rul
     file->is_managed = defaults->is_managed;
     err = tide__rule_file_read(text, defaults, &file->file, &why);
     if (err == TIDE_OK) {
+        /* The client of a managed group has got this warning in its response. */
+        if (file->file.ignored_keys.len > 0 && !defaults->is_managed)
+            tide_log(TIDE_LOG_WARN, "ruler", "keys of a rule file have no effect",
+                     "file=%.*s keys=%.*s", TIDE_SLICE_ARGS(defaults->file),
+                     TIDE_SLICE_ARGS(file->file.ignored_keys));
         add_used(set, file);
         return TIDE_OK;
     }
