@@ -145,6 +145,15 @@ static bool note_matcher(struct tide_metric_usage *usage, const struct asking *a
     return noted;
 }
 
+/* Grafana's Metrics Drilldown draws every metric, and adds __ignore_usage__="" to say so. */
+static bool is_browsing(const struct tide_selector *selector)
+{
+    for (size_t i = 0; i < selector->matcher_count; i++)
+        if (tide_slice_eq(selector->matchers[i].name, TIDE_SLICE("__ignore_usage__")))
+            return true;
+    return false;
+}
+
 void tide_metric_usage_record(void *context, struct tide_slice tenants,
                               const struct tide_selector *selector)
 {
@@ -152,6 +161,8 @@ void tide_metric_usage_record(void *context, struct tide_slice tenants,
     /* If there are several, it is not known which of them have the series that were read. */
     struct asking asking = {.has_data = memchr(tenants.ptr, '|', tenants.len) == NULL};
 
+    if (is_browsing(selector))
+        return;
     while (tide_tenant_next(&tenants, &asking.tenant))
         for (size_t i = 0; i < selector->matcher_count; i++) {
             const struct tide_matcher *m = &selector->matchers[i];

@@ -100,7 +100,8 @@ struct call {
     size_t about_path;
 
     struct tide_trace_span span;
-    bool failed; /* The response is an error. */
+    bool failed;      /* The response is an error. */
+    bool is_browsing; /* The query has the parameter `browse`. */
 };
 
 /* Begins a call: finds the tenant, makes the arena, sets the deadline from the parameter timeout,

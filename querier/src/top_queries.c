@@ -17,6 +17,7 @@ struct cost {
     int64_t ns_max;
     int64_t last_wall_ms;
     size_t path_len; /* The key is the path of the call, and after it the query. */
+    bool is_asked;   /* It has come at least once without the parameter `browse`. */
 };
 
 enum tide_err tide__top_queries_init(struct tide_querier *querier)
@@ -71,6 +72,7 @@ void tide__top_queries_add(const struct call *call)
             cost->ns_max = ns;
         if (peak > cost->memory_peak_bytes)
             cost->memory_peak_bytes = peak;
+        cost->is_asked = cost->is_asked || !call->is_browsing;
         cost->last_wall_ms = call->begun_wall_ms;
         cost->path_len = call->about_path - call->about_tenant;
     }
@@ -90,6 +92,8 @@ static void write_cost(const struct tide_querier *querier, struct tide_json *jso
     tide_json_field_number(json, "maxSeconds", (double)cost->ns_max / 1e9);
     tide_json_field_u64(json, "samples", cost->samples);
     tide_json_field_u64(json, "memoryPeakBytes", cost->memory_peak_bytes);
+    if (!cost->is_asked)
+        tide_json_field_bool(json, "browse", true);
     tide_json_key_str(json, "last");
     tide_json_timestamp(json, cost->last_wall_ms);
     tide_json_object_end(json);

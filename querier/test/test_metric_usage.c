@@ -112,6 +112,7 @@ static void test_metric_usage__notes_names_and_patterns(void **state)
     ask(usage, "{__name__=~\"node_.*\"}");
     ask(usage, "{__name__=~\".+\"}");
     ask(usage, "{__name__!=\"x\",job=\"a\"}");
+    ask(usage, "browsed{__ignore_usage__=\"\"}");
     expect(usage, "");
     tide__metric_usage_write(usage);
     expect(usage, "=a =b =up ~node_.* ");

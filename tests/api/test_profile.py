@@ -112,6 +112,8 @@ class Profile(unittest.TestCase):
             tide.write(series("young", lambda n: n, TIMES[-5:], **{"a.b": "c"}), tenant="secret-b")
             text = self.profile(tide, "--tenant=secret-a")
             self.check(text)
+            asked = tide.get("/api/v1/status/top_queries", tenant="secret-a").json()["data"]
+            self.assertEqual({one.get("browse") for one in asked if one["endpoint"] == "/api/v1/query"}, {True})
             both = self.profile(tide, "--tenant=secret-a", "--tenant=secret-b", "--rules=/etc/*.yml")
             self.assertEqual((both.count("tenant: 1"), both.count("secret"), both.count('- "/etc/*.yml"')), (1, 0, 1))
             young = self.plan(self.profile(tide, "--tenant=secret-b"))

@@ -3,7 +3,7 @@ import time
 import unittest
 
 from tidemark import Tidemark, v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 
 class Lists(unittest.TestCase):
@@ -26,6 +26,15 @@ class Lists(unittest.TestCase):
         (query,) = queries
         self.assertEqual((query["endpoint"], query["query"], query["count"]), ("/api/v1/query", "vector(1)", 3))
         self.assertGreater(query["totalSeconds"], query["maxSeconds"])
+
+    def test_browsing_is_marked_until_somebody_asks_the_same(self):
+        def marks():
+            return [(one["count"], one.get("browse")) for one in self.data("top_queries", "browser")]
+
+        self.tide.get("/api/v1/query", query="vector(1)", browse="1", tenant="browser")
+        wait_until(lambda: marks() == [(1, True)])
+        self.tide.get("/api/v1/query", query="vector(1)", tenant="browser")
+        wait_until(lambda: marks() == [(2, None)])
 
     def test_slow_queries_are_logged(self):
         with Tidemark(config="query: {log_queries_longer_than: 1ms}") as tide:

@@ -253,7 +253,8 @@ static enum tide_err common_params(struct call *call, struct run *run)
     if (err == TIDE_OK)
         err = tide_http_api_param_bool(call->x, "nocache", &params->no_cache, &call->diag);
     if (err == TIDE_OK)
-        err = tide_http_api_param_bool(call->x, "browse", &params->is_exploratory, &call->diag);
+        err = tide_http_api_param_bool(call->x, "browse", &call->is_browsing, &call->diag);
+    params->is_exploratory = call->is_browsing;
     if (err == TIDE_OK)
         err = disabled_passes(call, &params->disabled_passes);
     if (params->lookback_ms <= 0)

@@ -86,6 +86,8 @@ enum tide_err tide_api_query(struct tide_api *api, const char *query,
         tide_buf_printf(&api->request, "&time=%.3f", range->end_s);
     if (fresh)
         tide_buf_str(&api->request, "&nocache=1");
+    if (api->is_browsing)
+        tide_buf_str(&api->request, "&browse=1");
     err = tide_buf_ok(&api->request);
     if (err == TIDE_OK)
         err =

@@ -200,6 +200,7 @@ static enum tide_err add_tenant(const struct arguments *a, struct profiler *prof
     (void)snprintf(path, sizeof(path), "%s/api/v1/label/job/values?start=%.0f&end=%.0f",
                    a->store.query_prefix, profiler->at_s - PROFILER_ACTIVE_S, ceil(profiler->at_s));
     err = tide_api_open(&client, a->store.query_prefix, api, profiler->diag);
+    api->is_browsing = true;
     if (err == TIDE_OK)
         err = tide_api_get(api, path, profiler->diag);
     if (err == TIDE_OK)

@@ -10,6 +10,7 @@ struct tide_api {
     const char *prefix; /* Prefix of the paths of the query API: "" or "/prometheus". */
     struct tide_buf request;
     struct tide_buf answer; /* Ends with a NUL that does not count. */
+    bool is_browsing;       /* Tidemark does not count the queries as a use of their metrics. */
 };
 
 /* options, prefix: borrowed. Errors: those of tide_client_new(). */
