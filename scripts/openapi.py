@@ -381,7 +381,16 @@ OPERATIONS = {
             as_json(BUILD_INFO),
         ),
         Operation("/api/v1/status/buildinfo", "Version and commit", data(BUILD_INFO)),
-        Operation("/api/v1/status/runtimeinfo", "When the process started", data(record(startTime=STRING))),
+        Operation(
+            "/api/v1/status/runtimeinfo",
+            "The start, the last reload and the retention, in the fields of Prometheus",
+            data(record(startTime=STRING, reloadConfigSuccess=BOOLEAN, lastConfigTime=STRING, storageRetention=STRING)),
+        ),
+        Operation(
+            "/api/v1/status/request_metrics",
+            "The setting services.request_metrics, for the web UI",
+            data(array(record(requests=STRING, statusLabel=STRING, failureRegex=STRING))),
+        ),
         Operation(
             "/api/v1/status/flags", "Some of Prometheus' flags; only with http.status_flags", data(mapping(STRING))
         ),

@@ -16,7 +16,6 @@ enum tide_err tide_querier_new(const struct tide_querier_options *options,
     querier->source = tide_tenant_federation_source(options->source);
     querier->options.source = &querier->source;
     querier->bounds = options->bounds;
-    querier->started_ms = tide_clock_wall_ms();
     querier->budget.memory_bytes_max = options->total_memory_bytes_max;
     pthread_mutex_init(&querier->share_lock, NULL);
     tide__active_init(querier);
@@ -116,8 +115,6 @@ size_t tide_querier_routes(struct tide_querier *querier,
          TIDE_HTTP_SHARED},
         {"GET", "/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_buildinfo, TIDE_HTTP_SHARED},
-        {"GET", "/api/v1/status/runtimeinfo", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
-         tide__handle_runtimeinfo, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/active_queries", TIDE_HTTP_READ, TIDE_HTTP_POOL_PROBE,
          tide__handle_active_queries, TIDE_HTTP_REFUSES},
         {"DELETE,POST", "/api/v1/status/active_queries/*", TIDE_HTTP_READ, TIDE_HTTP_POOL_PROBE,

@@ -42,7 +42,6 @@ struct tide_querier {
     struct tide_querier_options options;
     struct tide_source source; /* The source of the options, for several tenants at once. */
     struct query_route query_routes[TIDE_QUERIER_ROUTES_MAX];
-    int64_t started_ms;
     struct tide_query_budget budget; /* For all calls together. */
     pthread_mutex_t active_lock;     /* Guards the next two fields, and the links of the list. */
     struct call *active;
@@ -432,7 +431,6 @@ void tide__handle_format(void *context, struct tide_http_exchange *x);
 void tide__handle_parse(void *context, struct tide_http_exchange *x);
 void tide__handle_buildinfo(void *context, struct tide_http_exchange *x);
 void tide__handle_version(void *context, struct tide_http_exchange *x);
-void tide__handle_runtimeinfo(void *context, struct tide_http_exchange *x);
 void tide__handle_active_queries(void *context, struct tide_http_exchange *x);
 void tide__handle_top_queries(void *context, struct tide_http_exchange *x);
 void tide__handle_cancel(void *context, struct tide_http_exchange *x);

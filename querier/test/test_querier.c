@@ -372,7 +372,6 @@ static void test_status__tells_what_clients_ask_for(void **state)
                         "\"version\":\"1.2.3\",\"revision\":\"abc\"");
     service_expect_part(s, "/api/v1/status/buildinfo", 200,
                         "\"buildDate\":\"2026-01-31T12:00:00Z\"");
-    service_expect_part(s, "/api/v1/status/runtimeinfo", 200, "\"startTime\":\"20");
     service_expect(s, "/api/v1/status/config", 200,
                    "{\"status\":\"success\",\"data\":{\"yaml\":\"\"}}");
     service_expect(s, "/api/v1/status/walreplay", 200,

@@ -1,6 +1,8 @@
 """SIGHUP and POST /-/reload read the configuration again. An invalid file changes nothing."""
+import os
 import shutil
 import signal
+import socket
 import time
 import unittest
 
@@ -45,6 +47,39 @@ class Reload(unittest.TestCase):
         self.configure(GOOD % (8, 100))
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
+
+    def test_runtime_information_follows_reloads(self):
+        def info(tenant=None):
+            return self.tide.get("/api/v1/status/runtimeinfo", tenant=tenant).json()["data"]
+
+        first = info()
+        self.assertEqual((first["reloadConfigSuccess"], first["storageRetention"]), (True, ""))
+        self.assertEqual(first["hostname"], socket.gethostname())
+        self.assertEqual(first["CWD"], os.readlink("/proc/%d/cwd" % self.tide.process.pid))
+        self.assertLessEqual(first["startTime"], first["lastConfigTime"])
+        wait_until(lambda: info()["serverTime"] > first["lastConfigTime"])
+
+        self.configure("no_such_key: 1\n")
+        self.assertNotEqual(self.tide.request("POST", "/-/reload").status, 200)
+        self.assertEqual((info()["reloadConfigSuccess"], info()["lastConfigTime"]), (False, first["lastConfigTime"]))
+
+        self.configure("retention: 30d\nlimits: {tenants: [{name: small, retention: 2d, retention_size: 1GiB}]}\n")
+        self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
+        self.assertEqual((info()["reloadConfigSuccess"], info()["storageRetention"]), (True, "30d"))
+        self.assertEqual(info("small")["storageRetention"], "2d or 1073741824B")
+        self.assertGreater(info()["lastConfigTime"], first["lastConfigTime"])
+
+    def test_request_metrics_are_validated(self):
+        for keys, message in (
+            ("requests: '{job=\"a\"}'", "the name of a metric must come first"),
+            ("requests: 'rate(calls_total[5m])'", "requests"),
+            ("requests: calls_total, duration: 'seconds{'", "duration"),
+            ("requests: calls_total, failure_regex: '('", "failure_regex"),
+        ):
+            self.configure("services: {request_metrics: [{status_label: code, %s}]}\n" % keys)
+            reply = self.tide.request("POST", "/-/reload")
+            self.assertNotEqual(reply.status, 200, keys)
+            self.assertIn(message, reply.body.decode())
 
     def test_retention_and_limits_are_applied(self):
         old = v1_series({"__name__": "old"}, [(self.at - 5 * 3600 * 1000, 1.0)])

@@ -461,6 +461,19 @@ uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tena
     return bytes_max;
 }
 
+struct tide_signal_retention cluster_settings_retention(struct cluster_settings *cluster_settings,
+                                                        struct tide_slice tenant)
+{
+    const struct tide_config *now = &cluster_settings->now;
+    struct tide_signal_retention retention;
+
+    pthread_mutex_lock(&cluster_settings->lock);
+    retention = tide_retention_of(now->tenants, now->tenant_count, &now->retention, tenant)
+                    ->of[TIDE_SIGNAL_METRICS];
+    pthread_mutex_unlock(&cluster_settings->lock);
+    return retention;
+}
+
 struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
                                                        enum tide_signal_id signal)
 {

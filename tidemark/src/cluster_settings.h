@@ -49,6 +49,9 @@ bool cluster_settings_downsamples_hourly_only(void *context);
 int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant);
 /* Implements tide_storage_options.oldest_exemplar. Unlike the above, it has no grace period. */
 int64_t cluster_settings_oldest_visible_exemplar(void *context, struct tide_slice tenant);
+/* Returns the retention of a tenant's metrics. An empty name stands for those without their own. */
+struct tide_signal_retention cluster_settings_retention(struct cluster_settings *cluster_settings,
+                                                        struct tide_slice tenant);
 /* Implements tide_distributor_options.window. */
 struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
                                                        enum tide_signal_id signal);

@@ -21,6 +21,13 @@ void process_reload_metrics_register(void)
     tide_metric_set(&restart_keys, 0);
 }
 
+struct process_reload_status process_reload_status(void)
+{
+    return (struct process_reload_status){.success_ms = 1000 * atomic_load(&reload_time.value),
+                                          .is_successful =
+                                              atomic_load(&reload_successful.value) != 0};
+}
+
 /* Applies the keys that are marked CONFIG_RELOADS. */
 static void apply(struct process *process, const struct tide_config *config)
 {

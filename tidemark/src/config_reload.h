@@ -9,6 +9,12 @@
  * changes nothing. The outcome is logged. Threads: any; one reload at a time. Errors with diag:
  * those of tide_config_load(). */
 TIDE_CHECK_RESULT enum tide_err process_reload(struct process *process, struct tide_diag *diag);
+/* The outcome of the reloads so far. Reading the file at the start counts as the first. */
+struct process_reload_status {
+    int64_t success_ms; /* The wall time of the last one that succeeded, to the second. */
+    bool is_successful; /* The last one succeeded. */
+};
+struct process_reload_status process_reload_status(void); /* Threads: any. */
 /* Exposes whether the last reload worked. */
 void process_reload_metrics_register(void);
 

@@ -4,13 +4,16 @@
 #include "config_reload.h"
 #include "tide/admin/admin.h"
 #include "tide/admin/cluster_status.h"
+#include "tide/base/clock.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
+#include "tide/base/rfc3339.h"
 #include "tide/codec/json.h"
 #include "tide/distributor/influxql.h"
 #include "tide/shardrpc/client.h"
 #include "tide/web/web.h"
 
+#include <limits.h>
 #include <unistd.h>
 
 #define ROUTES_MAX                                                                                 \
@@ -241,6 +244,78 @@ static void handle_flags(void *context, struct tide_http_exchange *x)
     respond_json(x, tide_buf_ok(&body), &diag, &body);
 }
 
+/* Writes a retention in the form of Prometheus, such as "15d or 1024B". No limit is "". */
+static void write_retention(struct tide_json *json, struct tide_signal_retention retention)
+{
+    char time[65] = "";
+    char text[100];
+
+    if (retention.time_ms > 0)
+        time[tide_duration_format(retention.time_ms, time)] = '\0';
+    if (retention.bytes_max > 0)
+        (void)snprintf(text, sizeof(text), "%s%s%lluB", time, retention.time_ms > 0 ? " or " : "",
+                       (unsigned long long)retention.bytes_max);
+    tide_json_field_str(json, "storageRetention", retention.bytes_max > 0 ? text : time);
+}
+
+static void write_time(struct tide_json *json, const char *key, int64_t ms)
+{
+    char text[TIDE_RFC3339_TEXT_MAX];
+
+    tide_json_field_str(json, key, tide_rfc3339_write(ms, 1000, 0, text));
+}
+
+/* Serves /api/v1/status/runtimeinfo. Clients that require Prometheus' fields about Go, and about
+ * repairs of its write-ahead log, get them with the values that say "none". */
+static void handle_runtimeinfo(void *context, struct tide_http_exchange *x)
+{
+    const struct process *process = context;
+    const struct process_reload_status reload = process_reload_status();
+    /* The route needs no right for the tenant, so only its readers get its own retention. */
+    const struct tide_slice tenant =
+        tide_http_has_right(x, TIDE_RIGHT_READ) ? tide_http_tenant(x) : TIDE_SLICE("");
+    const struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    struct tide_json json = tide_json(&body);
+    char directory[PATH_MAX];
+    char host[256] = "";
+
+    if (getcwd(directory, sizeof(directory)) == NULL)
+        directory[0] = '\0';
+    if (gethostname(host, sizeof(host) - 1) != 0)
+        host[0] = '\0';
+    tide_json_object_begin(&json);
+    tide_json_field_str(&json, "status", "success");
+    tide_json_field_object(&json, "data");
+    write_time(&json, "startTime", process->started_ms);
+    tide_json_field_str(&json, "CWD", directory);
+    tide_json_field_str(&json, "hostname", host);
+    write_time(&json, "serverTime", tide_clock_wall_ms());
+    tide_json_field_bool(&json, "reloadConfigSuccess", reload.is_successful);
+    write_time(&json, "lastConfigTime", reload.success_ms);
+    write_retention(&json, cluster_settings_retention(process->cluster_settings, tenant));
+    tide_json_field_u64(&json, "corruptionCount", 0);
+    tide_json_field_u64(&json, "goroutineCount", 0);
+    tide_json_field_u64(&json, "GOMAXPROCS", 0);
+    tide_json_field_u64(&json, "GOMEMLIMIT", 0);
+    tide_json_field_str(&json, "GOGC", "");
+    tide_json_field_str(&json, "GODEBUG", "");
+    tide_json_object_end(&json);
+    tide_json_object_end(&json);
+    respond_json(x, tide_buf_ok(&body), &diag, &body);
+}
+
+static void handle_request_metrics(void *context, struct tide_http_exchange *x)
+{
+    const struct process *process = context;
+    const struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+
+    tide_buf_printf(&body, "{\"status\":\"success\",\"data\":%.*s}",
+                    TIDE_SLICE_ARGS(process->config->request_metrics_json));
+    respond_json(x, tide_buf_ok(&body), &diag, &body);
+}
+
 /* Links of alerts and of Grafana lead to Prometheus' page: ours reads the same parameters. */
 static void handle_graph(void *context, struct tide_http_exchange *x)
 {
@@ -304,6 +379,10 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
          IGNORED_BYTES_MAX, handle_cluster, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/routes", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          IGNORED_BYTES_MAX, handle_routes, NULL, TIDE_HTTP_SHARED},
+        {"GET", "/api/v1/status/runtimeinfo", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+         IGNORED_BYTES_MAX, handle_runtimeinfo, process, TIDE_HTTP_REFUSES},
+        {"GET", "/api/v1/status/request_metrics", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+         IGNORED_BYTES_MAX, handle_request_metrics, process, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/status/blocks", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_blocks, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,

@@ -235,6 +235,7 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
     struct process process = {.config = config,
                               .flags = flags,
                               .reload_lock = PTHREAD_MUTEX_INITIALIZER,
+                              .started_ms = tide_clock_wall_ms(),
                               .stop = &signals.stop,
                               .lock = -1};
     struct tide_scrape_config *jobs = NULL;

@@ -1,7 +1,5 @@
-/* The status endpoints: TSDB statistics, build and runtime information, and the version. */
+/* The status endpoints: TSDB statistics, build information, and the version. */
 #include "querier_private.h"
-
-#include "tide/base/rfc3339.h"
 
 /* ---- status/tsdb ---- */
 
@@ -304,16 +302,4 @@ void tide__handle_version(void *context, struct tide_http_exchange *x)
     write_buildinfo(context, &json);
     tide_json_object_end(&json);
     tide_http_respond(x, 200, "application/json", &body);
-}
-
-static void write_runtimeinfo(const struct tide_querier *querier, struct tide_json *json)
-{
-    char text[TIDE_RFC3339_TEXT_MAX];
-
-    tide_json_field_str(json, "startTime", tide_rfc3339_write(querier->started_ms, 1000, 0, text));
-}
-
-void tide__handle_runtimeinfo(void *context, struct tide_http_exchange *x)
-{
-    tide__respond_object(context, x, write_runtimeinfo);
 }

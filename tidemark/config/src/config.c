@@ -162,6 +162,8 @@ static enum tide_err resolve(struct tide_config *c, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = tide__config_resolve_relabeling(c, diag);
     if (err == TIDE_OK)
+        err = tide__config_resolve_request_metrics(c, diag);
+    if (err == TIDE_OK)
         err = tide__config_settings_write(c->values, false, &c->cluster_settings_given);
     if (err == TIDE_OK)
         err = tide__config_settings_write(c->values, true, &c->cluster_settings);

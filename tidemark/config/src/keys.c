@@ -68,6 +68,28 @@ static const struct config_key relabel_keys[] = {
      .max = MIB, .default_help = "`replace`"},
 };
 
+static const struct config_key request_metric_keys[] = {
+    {"requests", CONFIG_STRING, IN(config_request_metric_item, requests), NULL, CONFIG_REQUIRED,
+     .help = "A counter of requests, or the `_count` of a histogram. Matchers may follow it, as in "
+             "`thrift_calls_total{side=\"server\"}`."},
+    {"status_label", CONFIG_STRING, IN(config_request_metric_item, status_label), NULL,
+     CONFIG_REQUIRED,
+     .help = "The label of that counter that says whether a request has failed."},
+    {"failure_regex", CONFIG_STRING, IN(config_request_metric_item, failure_regex), "5..", 0,
+     .help = "The values of this label that mean a failure: an RE2 expression, anchored at both "
+             "ends."},
+    {"duration", CONFIG_STRING, IN(config_request_metric_item, duration), NULL, 0,
+     .help = "A classic or native histogram of the durations, without `_bucket`. Matchers may "
+             "follow it."},
+    {"duration_unit", CONFIG_ENUM, IN(config_request_metric_item, duration_unit), "seconds", 0,
+     .help = "The unit of that histogram.",
+     .choices = CHOICES("seconds", "milliseconds")},
+    {"service_label", CONFIG_STRING, IN(config_request_metric_item, service_label), NULL, 0,
+     .help = "The label that names the service. Without it, the usual labels do, such as `app` "
+             "and `job`."},
+};
+
+static const struct config_table request_metrics = {request_metric_keys, COUNT(request_metric_keys), false};
 static const struct config_table selectors = {selector_keys, COUNT(selector_keys), false};
 static const struct config_table blocked_queries = {blocked_keys, COUNT(blocked_keys), false};
 static const struct config_table relabel_rules = {relabel_keys, COUNT(relabel_keys), false};
@@ -777,6 +799,13 @@ static const struct config_key keys[] = {
      .help = "A directory with dashboards in Grafana's JSON, one in each `*.json` file. Queriers show changes at once."},
     {"dashboards.tenant", CONFIG_STRING, AT(dashboards_tenant), "anonymous", 0,
      .help = "The tenant that sees the dashboards of this directory."},
+
+    /* ---- services ---- */
+
+    {"services.request_metrics", CONFIG_LIST, LIST(request_metrics), NULL, 0,
+     .help = "Further metrics from which the web UI takes the rate, errors and latency of services. "
+             "They take precedence over the built-in ones.",
+     .items = &request_metrics, .max = 16},
 
     /* ---- cluster ---- */
 

@@ -80,6 +80,11 @@ struct config_blocked_item {
     const char *pattern;
     bool regex;
 };
+enum config_duration_unit { CONFIG_UNIT_SECONDS, CONFIG_UNIT_MILLISECONDS };
+struct config_request_metric_item {
+    const char *requests, *duration, *service_label, *status_label, *failure_regex;
+    int duration_unit; /* An enum config_duration_unit. */
+};
 struct config_relabel_item {
     struct tide_config_strings source_labels;
     struct tide_relabel_rule rule; /* Without its source labels. */

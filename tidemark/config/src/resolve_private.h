@@ -33,6 +33,10 @@ TIDE_CHECK_RESULT enum tide_err tide__config_resolve_tenants(struct tide_config 
 TIDE_CHECK_RESULT enum tide_err tide__config_resolve_relabeling(struct tide_config *c,
                                                                 struct tide_diag *diag);
 
+/* request_metrics.c: services.request_metrics. */
+TIDE_CHECK_RESULT enum tide_err tide__config_resolve_request_metrics(struct tide_config *c,
+                                                                     struct tide_diag *diag);
+
 /* selectors.c: compiles the list `key` of owner, which is the root or a tenant. If some
  * series are kept longer than retention says, retention is raised to the longest time, and *out
  * gets selectors that limit all other series to the original time. */

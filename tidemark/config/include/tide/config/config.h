@@ -161,7 +161,9 @@ struct tide_config {
      * shards and cluster.replication_factor; and all that belong in a map, with defaults. */
     struct tide_buf cluster_settings_given, cluster_settings;
     const char *dashboards_directory, *dashboards_tenant;
-    struct tide_ruler_config_source ruler; /* The ruler reads its section by itself. */
+    const struct tide_config_value *request_metrics;
+    struct tide_slice request_metrics_json; /* The same list, as docs/api.md describes it. */
+    struct tide_ruler_config_source ruler;  /* The ruler reads its section by itself. */
 
     struct tide_arena *arena;                      /* Owns all strings and lists. */
     const struct tide_config_values *values;       /* The keys that were given. */
