@@ -23,6 +23,15 @@ RULES = """groups:
   - {alert: Always, expr: "vector(3) > 2", annotations: {summary: "The value is {{ $value }}"}}
   - {record: "pages:one", expr: "vector(1)"}
 """
+REQUEST_METRICS = """services:
+  request_metrics:
+    - requests: thrift_calls_total{side="server",}
+      status_label: result
+      failure_regex: error|timeout
+      duration: thrift_call_milliseconds
+      duration_unit: milliseconds
+      service_label: handler
+"""
 
 
 class Pages(unittest.TestCase):
@@ -53,10 +62,12 @@ class Pages(unittest.TestCase):
                 Scraper(JOB) as scraper,
                 Tidemark() as signals,
                 Tidemark() as dashboards,
+                Tidemark(config=REQUEST_METRICS) as senders,
             ):
                 run_in_browser(
                     "pages.test.mjs",
                     "signals.test.mjs",
+                    "senders.test.mjs",
                     "dashboards.test.mjs",
                     ALONE=alone,
                     RULER=ruler,
@@ -65,6 +76,7 @@ class Pages(unittest.TestCase):
                     CLUSTER=cluster.nodes["a1"],
                     DISTRIBUTOR=cluster.nodes["d1"],
                     SIGNALS=signals,
+                    SENDERS=senders,
                     SERVER=dashboards,
                 )
 

@@ -45,6 +45,8 @@ interface Past {
   samples: number;
   memoryPeakBytes: number;
   last: number;
+  /** Only these pages have asked it, or other tools that browse. */
+  browse?: boolean;
 }
 export interface Sender {
   address: string;
@@ -235,6 +237,7 @@ export function ActivityPage() {
   const past = useLoaded(list<Past>("status/top_queries"), [], 5 * POLL_MS);
   const senders = useLoaded(list<Sender>("status/senders"), [], 5 * POLL_MS);
   const [failure, setFailure] = useState<unknown>(null);
+  const [withBrowsing, setWithBrowsing] = useState(false);
   const cancel = async (id: string) => {
     setFailure(null);
     const response = await send(`api/v1/status/active_queries/${id}`, { method: "DELETE" }).catch(() => null);
@@ -259,7 +262,7 @@ export function ActivityPage() {
     },
   ];
   const queries = together(
-    past.data?.data ?? [],
+    past.data?.data.filter((one) => withBrowsing || !one.browse) ?? [],
     (one) => `${one.endpoint} ${one.query}`,
     ["count", "totalSeconds", "samples"],
     ["maxSeconds", "memoryPeakBytes"],
@@ -295,6 +298,12 @@ export function ActivityPage() {
         <section class="card">
           <h2>Top queries by duration</h2>
           <Warnings of={past.data} />
+          <div class="tools">
+            <label>
+              <input type="checkbox" checked={withBrowsing} onChange={() => setWithBrowsing(!withBrowsing)} /> With the
+              queries that these pages ask by themselves
+            </label>
+          </div>
           {queries.length === 0 ? (
             <p>No queries since the process started.</p>
           ) : (

@@ -104,6 +104,17 @@ export function post<T>(path: string, params: Params, signal?: AbortSignal, tena
   );
 }
 
+/** Evaluates a query that a page asks by itself, at a time or else now. It does not count as a use of its metrics. */
+export const browse = async (query: string, time?: number, signal?: AbortSignal, tenant?: string): Promise<Series[]> =>
+  (await post<{ result: Series[] }>("query", { query, time, browse: 1 }, signal, tenant)).data.result;
+
+/** Returns null in the place of what the user may not see, such as a list that cannot be restricted to their selectors. */
+export const unlessForbidden = <T>(request: Promise<T>): Promise<T | null> =>
+  request.catch((error) => {
+    if (error instanceof ApiError && error.status === 403) return null;
+    throw error;
+  });
+
 /** Calls a path of Loki's, Tempo's or Jaeger's API, whose errors are plain text or JSON of several forms. A POST without a body has the
  * parameters in a form. */
 export async function call(path: string, params: Params, init: RequestInit): Promise<Response> {

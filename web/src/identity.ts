@@ -9,7 +9,8 @@ export interface Identity {
 }
 
 /* Of each list, the first label that a series has counts. */
-export const NAMESPACE_LABELS = ["service_namespace", "namespace"];
+export const SERVICE_LABELS = ["service", "service_name", "sloth_service", "app", "app_kubernetes_io_name"];
+export const NAMESPACE_LABELS = ["service_namespace", "namespace", "kubernetes_namespace"];
 export const ENVIRONMENT_LABELS = ["deployment_environment_name", "deployment_environment", "environment", "env"];
 
 export const firstOf = (labels: Labels, names: string[]): string =>
@@ -18,7 +19,7 @@ export const firstOf = (labels: Labels, names: string[]): string =>
 /** Returns the service that an alert, an SLO or a series is about. OpenTelemetry's job is "namespace/name". */
 export function identityOf(labels: Labels): Identity {
   const [, namespace = "", job] = /^(?:(.*)\/)?(.*)$/s.exec(labels.job ?? "")!;
-  const name = firstOf(labels, ["service", "service_name", "sloth_service", "app"]);
+  const name = firstOf(labels, SERVICE_LABELS);
   return {
     name: name || job,
     namespace: firstOf(labels, NAMESPACE_LABELS) || (name ? "" : namespace),

@@ -1,7 +1,7 @@
 /* Whether data arrives. Senders say so for samples, because rules and span metrics keep writing series when all clients have stopped. */
 import type { Sender } from "./activity";
 import type { Verdict } from "./alerts/notifications";
-import { ApiError, get, post, type Series } from "./api";
+import { ApiError, browse, get, unlessForbidden } from "./api";
 import { loki } from "./loki/api";
 import { present } from "./place";
 import { search } from "./traces/api";
@@ -18,12 +18,12 @@ export interface Ingestion {
 
 export async function loadIngestion(signal: AbortSignal): Promise<Ingestion> {
   const end = present();
-  const senders = (await get<Sender[]>("status/senders", {}, signal)).data;
+  const senders = (await unlessForbidden(get<Sender[]>("status/senders", {}, signal)))?.data;
   const hasMetrics = async (start?: number) =>
     (await get<string[]>("labels", { start, limit: 1 }, signal)).data.length > 0;
-  const isScraping = async () =>
-    (await post<{ result: Series[] }>("query", { query: "count(up == 1)" }, signal)).data.result.length > 0;
+  const isScraping = async () => (await browse("count(up == 1)", undefined, signal)).length > 0;
   const hasSamples = async (start: number) => {
+    if (!senders) return hasMetrics(start);
     const isSent = senders.some((one) => one.samplesStored > 0 && one.last >= start);
     /* Senders are forgotten at a restart. */
     return start < end - RECENT
@@ -50,7 +50,7 @@ export async function loadIngestion(signal: AbortSignal): Promise<Ingestion> {
       .filter((_, n) => states[n] === state)
       .join(", "),
   );
-  const rejected = senders.find((one) => (one.lastErrorTime ?? 0) >= end - RECENT);
+  const rejected = senders?.find((one) => (one.lastErrorTime ?? 0) >= end - RECENT);
   const rejection = rejected && `A write from ${rejected.address} was rejected: ${rejected.lastError?.slice(0, 200)}`;
   const text = [
     `In the last 5 minutes: ${arriving || "nothing"}.`,

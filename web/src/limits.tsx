@@ -1,5 +1,5 @@
 /* The limits of tenants, and how near they are. */
-import { list, OWN_TENANT, post, type Result, type Series } from "./api";
+import { browse, list, OWN_TENANT, type Series } from "./api";
 import { countText, timeText } from "./format";
 import { Table, useLoaded, type Column } from "./parts";
 
@@ -92,13 +92,7 @@ export function Limits() {
   const all =
     useLoaded(
       async (signal) =>
-        limitsOf(
-          await Promise.all(
-            QUERIES.map(
-              async (query) => (await post<Result>("query", { query }, signal, OWN_TENANT)).data.result as Series[],
-            ),
-          ),
-        ),
+        limitsOf(await Promise.all(QUERIES.map((query) => browse(query, undefined, signal, OWN_TENANT)))),
       [],
       POLL_MS,
     ).data ?? [];

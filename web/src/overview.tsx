@@ -1,18 +1,17 @@
 /* The first page: what is wrong now. A part that cannot be loaded says so, and never counts as good. */
 import type { ComponentChildren } from "preact";
-import { groupAlerts, severityOf, type Alert, type AlertGroup } from "./alerts/groups";
+import { isProblem, loadAlerts, type Alerts } from "./alerts/active";
+import { activeText, groupAlerts, severityOf, type Alert, type AlertGroup } from "./alerts/groups";
 import { loadNotifications, probeNotifications, type Verdict } from "./alerts/notifications";
-import type { Rule } from "./alerts/page";
 import { isSilenced, useSilences } from "./alerts/silences";
-import { get } from "./api";
-import { plural, spanText } from "./format";
+import { plural } from "./format";
 import { loadIngestion } from "./ingestion";
 import { Problem, Table, useLoaded, type Column } from "./parts";
 import { keepRange, latestPeriod, pageHref } from "./range";
-import { loadFleet } from "./services/api";
+import { loadFleet, type LoadedFleet } from "./services/api";
 import { isUnwell, type Service } from "./services/fleet";
 import { identityOf, keyOf } from "./identity";
-import { DatabaseTable, redColumns, ServiceLink, State } from "./services/parts";
+import { DatabaseTable, JobTable, redColumns, ServiceLink, State } from "./services/parts";
 import { Welcome } from "./start";
 
 const POLL_MS = 10000;
@@ -84,34 +83,65 @@ function FiringAlerts({ alerts }: { alerts: Alert[] }) {
     {
       title: "active for",
       number: true,
-      cell: ({ alerts }) => spanText(Math.max(1, Math.round((Date.now() - Date.parse(alerts[0].activeAt)) / 1000))),
+      cell: ({ alerts }) => activeText(alerts[0]),
     },
   ];
   return <Table label="Firing alerts" columns={columns} rows={groupAlerts(alerts, "alert")} max={ROWS} />;
 }
 
-function alertsVerdict(rules: Rule[], firing: number): Verdict {
-  const failing = rules.filter((rule) => rule.health === "err").length;
-  if (!rules.some((rule) => rule.type === "alerting")) return ["warn", "There are no alerting rules."];
+const sentences = (...texts: (string | false | undefined)[]) => texts.filter(Boolean).join(" ");
+const alertingRules = ({ groups }: Alerts) =>
+  groups?.flatMap(({ rules }) => rules).filter(({ type }) => type === "alerting");
+
+function alertsVerdict(alerts: Alerts): Verdict {
+  const firing = alerts.active.filter(isProblem).length;
+  const failing = alerts.groups?.flatMap(({ rules }) => rules).filter((rule) => rule.health === "err").length ?? 0;
+  /* A sender writes nothing about rules that are quiet, so it may as well have none. */
+  if (!alertingRules(alerts)?.length && alerts.active.length === 0 && !alerts.problem && failing === 0)
+    return [
+      "partial",
+      alerts.groups ? "Tidemark has no alerting rules, and no sender reports an alert." : "No alert is reported.",
+    ];
   return [
-    firing > 0 ? "bad" : failing > 0 ? "warn" : "good",
-    `${plural(firing, "alert")} firing.${failing > 0 ? ` ${plural(failing, "rule")} cannot be evaluated.` : ""}`,
+    firing > 0 ? "bad" : failing > 0 || alerts.problem ? "warn" : "good",
+    sentences(
+      `${plural(firing, "alert")} firing.`,
+      failing > 0 && `${plural(failing, "rule")} cannot be evaluated.`,
+      alerts.problem,
+    ),
   ];
 }
 
-function servicesVerdict(services: Service[], isComplete: boolean): Verdict {
+/** Is good only if the state of everything that is scraped or sends data is known. */
+function servicesVerdict({ services, jobs, problems }: LoadedFleet): Verdict {
   const unwell = services.filter(isUnwell).map(({ health }) => health);
   const counts = [...new Set(unwell)].map((health) => `${unwell.filter((one) => one === health).length} ${health}`);
+  const healthy = services.filter(({ health }) => health === "healthy").length;
+  const unknown = new Set([...services, ...jobs].filter(({ health }) => health === "unknown")).size;
+  const down = jobs.filter((job) => isUnwell(job) && !services.includes(job)).length;
+  const rest = sentences(
+    down > 0 && `${plural(down, "other job has", "other jobs have")} targets down.`,
+    unknown > 0 && `${plural(unknown, "job or service has", "jobs or services have")} no known requests.`,
+  );
   if (unwell.length > 0)
     return [
-      /failing|silent/.test(unwell[0]) ? "bad" : "warn",
-      `${counts.join(", ")} of ${plural(services.length, "service")}.`,
+      /down|failing|silent/.test(unwell[0]) ? "bad" : "warn",
+      sentences(`${counts.join(", ")} of ${plural(services.length, "service")}.`, rest),
     ];
-  if (!isComplete) return ["warn", "Their state is not known."];
-  const healthy = services.filter(({ health }) => health === "healthy").length;
-  return healthy > 0
-    ? ["good", `${plural(healthy, "service")} with requests, all healthy.`]
-    : ["warn", "No service has spans or request metrics."];
+  if (problems.length > 0) return ["warn", sentences("Their state is not known for certain.", rest)];
+  if (healthy === 0) return ["warn", sentences("No service has spans or request metrics.", rest)];
+  return [
+    down > 0 ? "warn" : unknown > 0 ? "partial" : "good",
+    sentences(`${plural(healthy, "service is", "services are")} healthy.`, rest),
+  ];
+}
+
+/** Tidemark needs no Alertmanager while the senders evaluate all alerting rules. */
+function deliveryVerdict(delivery?: Verdict, alerts?: Alerts): Verdict | undefined {
+  const areSent = alerts && alertingRules(alerts)?.length === 0;
+  return delivery && areSent && delivery[0] !== "bad"
+    ? ["partial", "Tidemark has no alerting rules. Senders notify by themselves."]
+    : delivery;
 }
 
 const SERVICE_COLUMNS: Column<Service>[] = [
@@ -122,19 +152,14 @@ const SERVICE_COLUMNS: Column<Service>[] = [
 
 export function OverviewPage() {
   keepRange({ range: 3600, end: null }); /* So that its links lead to the same numbers. */
-  const rules = useLoaded(
-    async (signal) =>
-      (await get<{ groups: { rules: Rule[] }[] }>("rules", {}, signal)).data.groups.flatMap((group) => group.rules),
-    [],
-    POLL_MS,
-  );
-  const firing = rules.data?.flatMap((rule) => rule.alerts ?? []).filter(({ state }) => state === "firing") ?? [];
-  const loadDelivery = firing.length > 0 ? loadNotifications : probeNotifications;
+  const alerts = useLoaded(loadAlerts, [], POLL_MS);
+  const firing = alerts.data?.active.filter(isProblem) ?? [];
+  const loadDelivery = firing.some((alert) => alert.rule) ? loadNotifications : probeNotifications;
   const delivery = useLoaded(loadDelivery, [loadDelivery], POLL_MS).data;
   const ingestion = useLoaded(loadIngestion, [], QUERIES_POLL_MS);
   const isEmpty = ingestion.data?.isEmpty ?? false;
   const fleet = useLoaded((signal) => loadFleet(latestPeriod(), signal), [isEmpty], QUERIES_POLL_MS).data;
-  if (ingestion.error && rules.error) return <Problem error={rules.error} />;
+  if (ingestion.error && alerts.error) return <Problem error={alerts.error} />;
 
   if (isEmpty && firing.length === 0)
     return (
@@ -148,6 +173,7 @@ export function OverviewPage() {
   const services = fleet?.services.filter(isUnwell) ?? [];
   /* Many failing services must not push the only silent one out of sight. */
   const shown = services.filter((one, n) => services[n - ROWS / 2]?.health !== one.health);
+  const jobs = fleet?.jobs.filter((job) => isUnwell(job) && !services.includes(job)) ?? [];
   const databases = fleet?.databases.filter(isUnwell) ?? [];
   return (
     <>
@@ -155,15 +181,11 @@ export function OverviewPage() {
         <Check
           title="Firing alerts"
           href="#alerts"
-          verdict={unknown(rules.error) ?? (rules.data && alertsVerdict(rules.data, firing.length))}
+          verdict={unknown(alerts.error) ?? (alerts.data && alertsVerdict(alerts.data))}
         />
-        <Check
-          title="Service health"
-          href={pageHref("services")}
-          verdict={fleet && servicesVerdict(fleet.services, fleet.problems.length === 0)}
-        />
+        <Check title="Service health" href={pageHref("services")} verdict={fleet && servicesVerdict(fleet)} />
         <Check title="Incoming data" href="#activity" verdict={unknown(ingestion.error) ?? ingestion.data?.verdict} />
-        <Check title="Notifications" href="#alerts" verdict={delivery} />
+        <Check title="Notifications" href="#alerts" verdict={deliveryVerdict(delivery, alerts.data)} />
       </ul>
       {fleet?.problems.map((text) => (
         <Problem key={text} error={text} />
@@ -176,6 +198,11 @@ export function OverviewPage() {
               <a href={pageHref("services", { only: "problems" })}>Show all {services.length}</a>
             </p>
           )}
+        </Card>
+      )}
+      {jobs.length > 0 && (
+        <Card title="Other jobs with targets down">
+          <JobTable label="Other jobs with targets down" jobs={jobs} />
         </Card>
       )}
       {databases.length > 0 && (

@@ -11,7 +11,7 @@ export async function ownMetrics(
 ): Promise<{ tenant?: string; span: number } | null> {
   const end = present();
   const step = range / STEPS;
-  const params = { query: "count(tide_build_info)", start: end - range, end, step };
+  const params = { query: "count(tide_build_info)", start: end - range, end, step, browse: 1 };
   for (const tenant of [OWN_TENANT, undefined]) {
     const answer = await post<Result>("query_range", params, signal, tenant).catch(
       () => null,

@@ -19,7 +19,7 @@ export function QuickGraph({ expr, range = 3600, tenant }: { expr: string; range
       const end = present();
       const { data: result } = await post<Result>(
         "query_range",
-        { query: expr, start: end - range, end, step },
+        { query: expr, start: end - range, end, step, browse: 1 },
         signal,
         tenant,
       );

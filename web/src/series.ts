@@ -24,16 +24,28 @@ export function chooseStep(range: number, points: number): number {
 }
 
 /** Returns the colour of the n-th line. Neighbours differ as much as possible, and n decides alone, so colours stay when values change. */
-export function colourOf(n: number, dark: boolean): string {
+export function colourOf(n: number, dark: boolean, chroma = 0.15): string {
   const hue = (235 + n * 137.508) % 360;
   const light = (dark ? 0.74 : 0.54) + (Math.floor(n / 9) % 3) * (dark ? 0.07 : -0.07);
-  return `oklch(${light.toFixed(2)} 0.15 ${hue.toFixed(0)})`;
+  return `oklch(${light.toFixed(2)} ${chroma} ${hue.toFixed(0)})`;
+}
+
+/** So many of the first colours are easy to tell apart. */
+const DISTINCT_COLOURS = 8;
+
+/** Returns the colours of lines with these highest values. If there are more lines than distinct colours, the highest get them, because
+ * these are the lines that a reader looks up in the legend. The others are paler, so that none of them looks like one of the highest. */
+export function lineColours(peaks: number[], dark: boolean): string[] {
+  if (peaks.length <= DISTINCT_COLOURS) return peaks.map((_, n) => colourOf(n, dark));
+  const size = (n: number) => (Number.isFinite(peaks[n]) ? Math.abs(peaks[n]) : -1);
+  const highest = [...peaks.keys()].sort((a, b) => size(b) - size(a)).slice(0, DISTINCT_COLOURS);
+  return peaks.map((_, n) => (highest.includes(n) ? colourOf(highest.indexOf(n), dark) : colourOf(n, dark, 0.06)));
 }
 
 export function linesOf(series: Series[], times: number[], dark: boolean): Line[] {
   const start = times[0]!;
   const step = times.length > 1 ? times[1]! - start : 1;
-  return series.map((one, n) => {
+  const lines = series.map((one) => {
     const values = new Array<number | null>(times.length).fill(null);
     let last = NaN,
       sum = 0,
@@ -55,9 +67,10 @@ export function linesOf(series: Series[], times: number[], dark: boolean): Line[
       last,
       mean: sum / count,
       max: count > 0 ? max : NaN,
-      colour: colourOf(n, dark),
     };
   });
+  const peaks = lines.map((line) => line.max);
+  return lineColours(peaks, dark).map((colour, n) => ({ ...lines[n], colour }));
 }
 
 /** A run of consecutive samples of a series. */

@@ -1,5 +1,5 @@
 /* SLOs with a row for each result of their queries, such as one for each service. Nothing here uses the document. */
-import { get, post, type Labels, type Result, type Series } from "./api";
+import { browse, get, type Labels, type Series } from "./api";
 
 /** A value is null if nothing was recorded, or if there were no events. */
 export interface Objective {
@@ -84,7 +84,7 @@ export function resultsOf(objectives: Objective[], series: Series[]): SloResult[
 export async function loadSlos(signal: AbortSignal): Promise<SloResult[]> {
   const [objectives, series] = await Promise.all([
     get<{ slos: Objective[] }>("slos", {}, signal),
-    post<Result>("query", { query: QUERY }, signal),
+    browse(QUERY, undefined, signal),
   ]);
-  return resultsOf(objectives.data.slos, series.data.result as Series[]);
+  return resultsOf(objectives.data.slos, series);
 }

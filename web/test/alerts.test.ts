@@ -1,6 +1,7 @@
 /* The order of alerts and SLOs, and their links. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sentAlerts } from "../src/alerts/active";
 import { groupAlerts, isLogQL, type Alert } from "../src/alerts/groups";
 import { numberText, tickTexts } from "../src/format";
 import { notificationVerdict, probeNotifications } from "../src/alerts/notifications";
@@ -39,6 +40,32 @@ test("firing alerts come first, then the more severe and the older ones", () => 
     "firing a: Note",
     "pending a: Errors",
   ]);
+});
+
+test("an alert in ALERTS counts once for a pair, and not at all if it is Tidemark's own", () => {
+  const series = (__name__: string, labels: object, value = 1) => ({
+    metric: { __name__, alertname: "Down", ...labels },
+    value: [0, String(value)] as [number, string],
+  });
+  const found = sentAlerts(
+    [
+      series("ALERTS", { job: "a", alertstate: "firing", prometheus_replica: "0" }),
+      series("ALERTS", { job: "a", alertstate: "pending", prometheus_replica: "1" }),
+      series("ALERTS_FOR_STATE", { job: "a", prometheus_replica: "0" }, 60),
+      series("ALERTS_FOR_STATE", { job: "a", prometheus_replica: "1" }, 90),
+      series("ALERTS", { job: "b", alertstate: "pending" }),
+      series("ALERTS", { job: "own", alertstate: "firing" }),
+      series("ALERTS", { job: "own", alertstate: "firing", cluster: "eu" }),
+    ],
+    [{ labels: { alertname: "Down", job: "own" } }],
+  );
+  assert.deepEqual(
+    found.map(({ labels, state, activeAt }) => [labels, state, activeAt]),
+    [
+      [{ alertname: "Down", job: "a" }, "firing", "1970-01-01T00:01:00.000Z"],
+      [{ alertname: "Down", job: "b" }, "pending", ""],
+    ],
+  );
 });
 
 test("matchers are read as they are written, and match whole values", () => {

@@ -30,6 +30,8 @@ const NOTHING: Sources = {
   databaseLatencies: [],
   calls: [],
   failedCalls: [],
+  targets: [],
+  reporters: [],
   alerts: [],
   slos: [],
   names: [],
@@ -97,11 +99,10 @@ test("request metrics count for the services without spans", () => {
     rates: [...rate("both", 9, 0), ...rate("untraced", 0, 0)],
     calls: [call("both", "db", 1)],
     requestRates: [
-      requests("both", { status: "500" }),
-      requests("untraced", { code: "404" }),
-      requests("otel", { http_response_status_code: "503" }),
-      requests("otel", { http_response_status_code: "200" }),
-      requests("no-status", {}),
+      requests("both", { request_outcome: "failure" }),
+      requests("untraced", { request_outcome: "success" }),
+      requests("otel", { request_outcome: "failure" }),
+      requests("otel", { request_outcome: "success" }),
     ],
   });
   assert.deepEqual(
@@ -144,6 +145,27 @@ test("neither staging nor background work hides that a service is silent", () =>
   assert.deepEqual(
     services.map((one) => `${one.name}/${one.environment} ${one.health}`),
     ["a/ silent", "b/ silent", "a/staging healthy"],
+  );
+});
+
+test("targets belong to the service of their namespace, and spans outweigh a failed scrape", () => {
+  const series = (metric: Series["metric"], value: number): Series => ({ metric, value: [0, `${value}`] });
+  const { services, jobs } = fleetOf({
+    ...NOTHING,
+    rates: rate("traced", 9, 0),
+    requestRates: ["a", "b"].map((namespace) => series({ service: "api", namespace, request_outcome: "success" }, 9)),
+    targets: [
+      series({ job: "pods", instance: "1", app: "api", namespace: "a" }, 0),
+      series({ job: "pods", instance: "2", app: "api", namespace: "b" }, 1),
+      series({ job: "pods", instance: "3", app: "api", namespace: "c" }, 0),
+      series({ job: "pods", instance: "4", app: "traced", namespace: "a" }, 0),
+    ],
+    /* The address of the second pod was that of a pod of another service. */
+    reporters: [series({ job: "pods", instance: "2", service: "api", namespace: "a" }, 1)],
+  });
+  assert.deepEqual(
+    [services, jobs].map((list) => list.map((one) => `${one.name}/${one.namespace} ${one.health}`)),
+    [["api/a down", "traced/ degraded", "api/b healthy"], ["api/c down"]],
   );
 });
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { csvOf } from "../src/export";
 import { durationText, numberText, parseDuration, seriesText, spanText, unitOf } from "../src/format";
-import { chooseStep, gridOf, heatOf, linesOf, splitLabels, stacked } from "../src/series";
+import { chooseStep, gridOf, heatOf, lineColours, linesOf, splitLabels, stacked } from "../src/series";
 import { suggest, typeOf } from "../src/suggest";
 import { together } from "../src/together";
 
@@ -42,6 +42,16 @@ test("a series is written as a selector, whatever its names are", () => {
   assert.equal(seriesText({ __name__: "up", b: 'x"', a: "1" }), 'up{a="1", b="x\\""}');
   assert.equal(seriesText({ __name__: "a.b", "c.d": "1" }), '{"a.b", "c.d"="1"}');
   assert.equal(seriesText({}), "{}");
+});
+
+test("the highest of many lines differ in hue, and few lines keep their colours", () => {
+  /* By their positions, these three would have nearly the same hue. */
+  const highest = [5, 26, 60];
+  const peaks = Array.from({ length: 66 }, (_, n) => (highest.includes(n) ? 100 + n : n % 2 ? 1 : NaN));
+  const colours = lineColours(peaks, true);
+  const hues = highest.map((n) => Number(/(\d+)\)$/.exec(colours[n])![1])).sort((a, b) => a - b);
+  assert.ok(Math.min(hues[1] - hues[0], hues[2] - hues[1], 360 + hues[0] - hues[2]) > 80, String(hues));
+  assert.deepEqual(lineColours([1, 2, 3], true), lineColours([3, 1, 2], true));
 });
 
 test("lines keep to the grid, and have gaps where samples are missing", () => {

@@ -1,5 +1,6 @@
 /* Active alerts in groups, the most urgent first. Nothing here uses the document. */
 import type { Labels } from "../api";
+import { spanText } from "../format";
 import { serviceOf } from "../links";
 
 export interface Alert {
@@ -28,6 +29,10 @@ const SEVERITIES = [
 ];
 
 export const severityOf = ({ labels }: Alert): string | undefined => labels.severity ?? labels.sloth_severity;
+
+/** Says for how long an alert has been active. */
+export const activeText = ({ activeAt }: Alert): string =>
+  activeAt ? spanText(Math.max(1, Math.round((Date.now() - Date.parse(activeAt)) / 1000))) : "–";
 
 /** Returns 0 for the highest severity. */
 function rankOf(alert: Alert): number {

@@ -30,7 +30,7 @@ export function Firings({ query, isLogQL, hold, verb }: FiringsProps) {
         ...params,
         series: isLogQL
           ? await querySeries("query_range", params, signal)
-          : (await post<{ result: Series[] }>("query_range", params, signal)).data.result,
+          : (await post<{ result: Series[] }>("query_range", { ...params, browse: 1 }, signal)).data.result,
       };
     },
     [query, range],

@@ -3,7 +3,8 @@ import { ApiError, get } from "../api";
 import { plural } from "../format";
 
 export type Notifications = Record<"rulers" | "alertmanagers" | "failing" | "dropping", number>;
-export type Verdict = [kind: "good" | "warn" | "bad", text: string];
+/** A verdict is "partial" if nothing is wrong in the part that is known. */
+export type Verdict = [kind: "good" | "partial" | "warn" | "bad", text: string];
 
 export function notificationVerdict({ rulers, alertmanagers, failing, dropping }: Notifications): Verdict {
   const reason = "The ruler's log has the reason.";
@@ -22,7 +23,10 @@ export function notificationVerdict({ rulers, alertmanagers, failing, dropping }
 export const loadNotifications = (signal: AbortSignal): Promise<Verdict> =>
   get<Notifications>("status/notifications", {}, signal).then(
     ({ data }) => notificationVerdict(data),
-    (error) => ["warn", `It is not known whether alerts are sent: ${error.message}`],
+    (error) =>
+      error instanceof ApiError && error.status === 403
+        ? ["partial", "Only users who see all data of the tenant can check them."]
+        : ["warn", `It is not known whether alerts are sent: ${error.message}`],
   );
 
 /** Also asks Alertmanager for its silences. While no alert fires, no other request would show that it is down. */

@@ -1,7 +1,9 @@
 /* Alerts that are firing or pending, and the groups of rules. */
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { isProblem, loadAlerts, type Active, type Group, type Rule } from "./active";
 import {
+  activeText,
   groupAlerts,
   isLogQL,
   severityOf,
@@ -11,7 +13,7 @@ import {
   type AlertGroup,
   type Grouping,
 } from "./groups";
-import { call, get, type Labels } from "../api";
+import { call, type Labels } from "../api";
 import { durationText, numberText, plural, seriesText, spanText } from "../format";
 import { logsHref, serviceHref, serviceOf } from "../links";
 import { AlertHistory } from "./history";
@@ -29,30 +31,6 @@ const POLL_MS = 5000;
 const OPEN_GROUPS = 3,
   ROWS = 5;
 const LAST_HOUR = { range: 3600, end: null };
-
-export interface Rule {
-  type: "alerting" | "recording";
-  name: string;
-  query: string;
-  health: "ok" | "err" | "unknown";
-  lastError?: string;
-  evaluationTime: number;
-  lastEvaluation: string;
-  labels?: Labels;
-  /** Only alerting rules have these. */
-  state?: "inactive" | "pending" | "firing";
-  duration?: number;
-  alerts?: Alert[];
-}
-interface Group {
-  name: string;
-  file: string;
-  interval: number;
-  evaluationTime: number;
-  lastEvaluation: string;
-  rules: Rule[];
-}
-type Active = Alert & { rule: Rule };
 
 const GROUPINGS = [
   ["alert", "By alert"],
@@ -89,11 +67,7 @@ const State = ({ state, count }: { state: string; count?: number }) => (
 );
 
 export function AlertsPage({ place }: { place: Place }) {
-  const { data: groups, error } = useLoaded(
-    async (signal) => (await get<{ groups: Group[] }>("rules", {}, signal)).data.groups,
-    [],
-    POLL_MS,
-  );
+  const { data, error } = useLoaded(loadAlerts, [], POLL_MS);
   const delivery = useLoaded(loadNotifications, [], POLL_MS).data;
   const silences = useSilences();
   const [silencing, setSilencing] = useState<Labels>();
@@ -101,10 +75,15 @@ export function AlertsPage({ place }: { place: Place }) {
   const [search, setSearch] = useParam(place, "search");
   const by = place.params.get("by") === "service" ? "service" : "alert";
   const filter = place.params.get("rules") ?? "all";
-  if (!groups) return <Problem error={error} what="Cannot get the rules." />;
-  if (groups.length === 0)
+  if (!data) return <Problem error={error} what="Cannot get the rules." />;
+  const { active, problem } = data;
+  const groups = data.groups ?? [];
+  if (data.groups?.length === 0 && active.length === 0 && !problem)
     return (
       <Empty title="There are no rules.">
+        <p>
+          No sender reports an alert in the series <code>ALERTS</code>, either.
+        </p>
         <p>
           Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it. Or run{" "}
           <a href="#query">a query</a>, and choose “Create alert”.
@@ -113,7 +92,7 @@ export function AlertsPage({ place }: { place: Place }) {
     );
 
   const rules = groups.flatMap((group) => group.rules);
-  const active = rules.flatMap((rule) => rule.alerts?.map((alert) => ({ ...alert, rule })) ?? []);
+  const sent = active.filter((alert) => !alert.rule).length;
   const firing = active.filter((alert) => alert.state === "firing").length;
   const failing = rules.filter((rule) => rule.health === "err").length;
   const has = (...texts: string[]) => texts.join(" ").toLowerCase().includes(search.toLowerCase());
@@ -131,16 +110,28 @@ export function AlertsPage({ place }: { place: Place }) {
   return (
     <>
       <Problem error={error} what="Cannot get the rules." />
+      <Problem error={problem} />
       <p
-        class={firing > 0 ? "verdict bad" : active.length > 0 || failing > 0 ? "verdict warn" : "verdict good"}
+        class={
+          active.some(isProblem)
+            ? "verdict bad"
+            : active.length > firing || failing > 0 || problem
+              ? "verdict warn"
+              : "verdict good"
+        }
         role="status"
       >
         {active.length === 0
           ? "No alert is pending or firing."
           : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
         {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
+        {sent > 0 &&
+          data.groups &&
+          ` Senders have evaluated ${sent === active.length ? "them" : `${sent} of them`}, and notify by themselves.`}
       </p>
-      {delivery && delivery[0] !== "good" && <p class={`verdict ${delivery[0]}`}>{delivery[1]}</p>}
+      {rules.length > 0 && delivery && ["warn", "bad"].includes(delivery[0]) && (
+        <p class={`verdict ${delivery[0]}`}>{delivery[1]}</p>
+      )}
       {silencing && <SilenceDialog labels={silencing} silences={silences} onClose={() => setSilencing(undefined)} />}
       {history && (
         <Dialog title={`History of ${history.alertname}`} onClose={() => setHistory(undefined)}>
@@ -182,21 +173,23 @@ export function AlertsPage({ place }: { place: Place }) {
         </section>
       )}
       <SilenceList silences={silences} onNew={() => setSilencing({})} />
-      <section class="card">
-        <h2>Rules</h2>
-        <div class="tools">
-          <Choice<string>
-            label="Rules"
-            value={filter}
-            options={FILTERS}
-            onChange={(value) => change(place, { rules: value })}
-          />
-        </div>
-        {shown.length === 0 && <p>No rule matches.</p>}
-        {shown.map(({ group, rules: some }) => (
-          <Rules key={group.file + "\n" + group.name} group={group} rules={some} open={areFew} />
-        ))}
-      </section>
+      {groups.length > 0 && (
+        <section class="card">
+          <h2>Rules</h2>
+          <div class="tools">
+            <Choice<string>
+              label="Rules"
+              value={filter}
+              options={FILTERS}
+              onChange={(value) => change(place, { rules: value })}
+            />
+          </div>
+          {shown.length === 0 && <p>No rule matches.</p>}
+          {shown.map(({ group, rules: some }) => (
+            <Rules key={group.file + "\n" + group.name} group={group} rules={some} open={areFew} />
+          ))}
+        </section>
+      )}
     </>
   );
 }
@@ -277,9 +270,10 @@ function About({ alert: { labels, annotations }, shared, by }: { alert: Alert; s
   );
 }
 
-/** The graph of an alert shows the time before it began, too. */
-function graphHref({ rule, activeAt }: Active): string {
-  const range = 3600 * Math.min(7 * 24, Math.ceil(secondsSince(activeAt) / 2400));
+/** The graph of an alert shows the time before it began, too. Without the rule, it can only show when the alert was active. */
+function graphHref({ rule, labels, activeAt }: Active): string {
+  const range = 3600 * Math.min(7 * 24, Math.ceil(secondsSince(activeAt) / 2400) || 1);
+  if (!rule) return exprHref(seriesText({ ...labels, __name__: "ALERTS" }), {}, range);
   return isLogQL(rule.query) ? logsHref(rule.query, { range, end: null }) : exprHref(rule.query, {}, range);
 }
 
@@ -313,13 +307,13 @@ function Alerts({
       title: "value",
       number: true,
       by: (one) => Number(one.value),
-      cell: (one) => <span title={one.value}>{numberText(Number(one.value))}</span>,
+      cell: (one) => <span title={one.value}>{one.value ? numberText(Number(one.value)) : "–"}</span>,
     },
     {
       title: "active for",
       number: true,
       by: (one) => -Date.parse(one.activeAt),
-      cell: (one) => <span title={one.activeAt}>{spanText(secondsSince(one.activeAt))}</span>,
+      cell: (one) => <span title={one.activeAt}>{activeText(one)}</span>,
     },
     {
       title: "open",
@@ -331,7 +325,7 @@ function Alerts({
           {isSilenced(one.labels, silences) ? (
             <State state="silenced" />
           ) : (
-            silences && <Action onClick={() => onSilence(one.labels)}>Silence</Action>
+            silences && one.rule && <Action onClick={() => onSilence(one.labels)}>Silence</Action>
           )}
         </span>
       ),
@@ -351,7 +345,9 @@ function Alerts({
   const aside =
     by === "service"
       ? serviceOf(first.labels) && <a href={serviceHref(name, LAST_HOUR)}>Open service</a>
-      : alerts.length > 1 && silences && <Action onClick={() => onSilence(shared)}>Silence all</Action>;
+      : alerts.length > 1 &&
+        alerts.every((one) => one.rule) &&
+        silences && <Action onClick={() => onSilence(shared)}>Silence all</Action>;
   return (
     <Fold open={open} heading={heading} aside={aside}>
       <Table label={`${name}, ${state}`} columns={columns} rows={alerts} max={ROWS} />

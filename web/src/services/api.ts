@@ -1,11 +1,14 @@
 /* Loads what the pages of services show. */
-import { ApiError, call, get, post, type Series } from "../api";
+import { loadAlertSeries, sentAlerts } from "../alerts/active";
+import { ApiError, browse, call, get, post, unlessForbidden, type Series } from "../api";
 import { labelValues } from "../loki/api";
 import type { Period } from "../range";
+import { loadConventions, metricsOf } from "../request-metrics";
 import { chooseStep, gridOf } from "../series";
 import { loadSlos } from "../slo-results";
 import { fleetOf, type Alert, type Fleet, type Sources } from "./fleet";
-import { callsQuery, DATABASES, overflowQuery, REQUESTS, slowdownQuery, SPANS } from "./promql";
+import { callsQuery, DATABASES, overflowQuery, PAIRS_QUERY, slowdownQuery, SPANS, TARGETS_QUERY } from "./promql";
+import { requestQueries, type RequestQueries } from "./requests";
 
 const WINDOW_MIN = SPANS.windowMin;
 /** A mean over a longer time would hide an outage that has just begun, and show one that is over. */
@@ -24,17 +27,34 @@ export function stepsOf({ start, end }: Period, points: number, windowMin = WIND
 /** Span metrics are up to 27 s behind, which would make a rate at the present too low by a changing part. */
 const lastComplete = () => 15 * Math.floor(Date.now() / 15000) - 15;
 
+/** An empty query has no result. */
 export const instant = async (query: string, { end }: Period, signal: AbortSignal): Promise<Series[]> =>
-  (await post<{ result: Series[] }>("query", { query, time: Math.min(end, lastComplete()) }, signal)).data.result;
+  query ? browse(query, Math.min(end, lastComplete()), signal) : [];
 
 export const ranged = async (
   query: string,
   { params }: ReturnType<typeof stepsOf>,
   signal: AbortSignal,
-): Promise<Series[]> => (await post<{ result: Series[] }>("query_range", { query, ...params }, signal)).data.result;
+): Promise<Series[]> =>
+  query ? (await post<{ result: Series[] }>("query_range", { query, ...params, browse: 1 }, signal)).data.result : [];
 
-/** A source that fails is named in `problems`, and the others are shown. One that this process does not have is no problem. */
-export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fleet & { problems: string[] }> {
+/** Returns the queries on those request metrics that have samples in a period, or in the window before it. */
+async function loadRequestQueries({ start, end }: Period, signal: AbortSignal): Promise<RequestQueries> {
+  const conventions = await loadConventions(signal);
+  const selector = `{__name__=~"${[...new Set(conventions.flatMap(metricsOf))].join("|")}"}`;
+  const params = { "match[]": selector, start: start - WINDOW_MAX, end };
+  return requestQueries(conventions, new Set((await get<string[]>("label/__name__/values", params, signal)).data));
+}
+
+export interface LoadedFleet extends Fleet {
+  requests: RequestQueries;
+  /** What is missing or wrong in it. */
+  problems: string[];
+}
+
+/** A source that fails is named in `problems`, and the others are shown. One that this process does not have is no problem, and neither is
+ * a list that the user may not see. */
+export async function loadFleet(period: Period, signal: AbortSignal): Promise<LoadedFleet> {
   const problems = new Set<string>();
   const optional = <T>(what: string, list: Promise<T[]>) =>
     list.catch((error): T[] => {
@@ -42,6 +62,15 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
         problems.add(`Cannot get the ${what}: ${error.message}`);
       return [];
     });
+  const allowed = <T>(what: string, list: Promise<T[]>) =>
+    optional(
+      what,
+      unlessForbidden(list).then((items) => items ?? []),
+    );
+  const queries = await loadRequestQueries(period, signal).catch((error) => {
+    problems.add(`Cannot get the request metrics: ${error.message}`);
+    return requestQueries([], new Set());
+  });
   const window = windowOf(period);
   const metrics = (query: string) => optional("span metrics", instant(query, period, signal));
   const requests = (query: string) => optional("request metrics", instant(query, period, signal));
@@ -58,37 +87,49 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
   const [rates, usualRates] = presentAndUsual("span metrics", (seconds) =>
     SPANS.rate(seconds, undefined, ["span_kind"]),
   );
-  const [requestRates, usualRequestRates] = presentAndUsual("request metrics", REQUESTS.rate);
+  const [requestRates, usualRequestRates] = presentAndUsual("request metrics", queries.rate);
+  const alerts = Promise.all([
+    allowed(
+      "alerts",
+      get<{ alerts: Alert[] }>("alerts", {}, signal).then(({ data }) => data.alerts),
+    ),
+    optional("alerts of senders", loadAlertSeries(signal)),
+  ]).then(([own, series]) => [...own, ...sentAlerts(series, own)]);
   const pending: { [K in keyof Sources]: Sources[K] | Promise<Sources[K]> } = {
     window,
     rates,
     latencies: metrics(SPANS.latency(0.95, window)),
     usualRates,
     requestRates,
-    requestLatencies: requests(REQUESTS.latency(0.95, window)),
+    requestLatencies: requests(queries.latency(0.95, window)),
     usualRequestRates,
     slowdowns: joined(
-      ...[REQUESTS, SPANS, DATABASES].map((kind) =>
+      ...[queries, SPANS, DATABASES].map((kind) =>
         optional("usual latencies", instant(slowdownQuery(kind, window, whole), period, signal)),
       ),
     ),
     calls: metrics(callsQuery(false, window)),
     failedCalls: metrics(callsQuery(true, window)),
     databaseLatencies: metrics(DATABASES.latency(0.95, window)),
-    alerts: optional(
-      "alerts",
-      get<{ alerts: Alert[] }>("alerts", {}, signal).then(({ data }) => data.alerts),
-    ),
-    slos: optional("SLOs", loadSlos(signal)),
+    targets: optional("targets", instant(TARGETS_QUERY, period, signal)),
+    reporters: requests(queries.reporters(whole)),
+    alerts,
+    slos: allowed("SLOs", loadSlos(signal)),
     names: joined(
-      optional("services with logs", labelValues("service_name", { ...period }, signal)),
-      optional("services with spans", traced),
+      allowed("services with logs", labelValues("service_name", { ...period }, signal)),
+      allowed("services with spans", traced),
     ),
   };
   const sources = await Promise.all(Object.entries(pending).map(async ([name, list]) => [name, await list]));
-  if ((await metrics(overflowQuery(window))).length > 0)
+  const [overflow, pairs] = await Promise.all([
+    metrics(overflowQuery(window)),
+    optional("targets", instant(PAIRS_QUERY, period, signal)),
+  ]);
+  if (pairs.length > 0)
+    problems.add("Both replicas of a Prometheus pair are stored, so rates count twice. Set ha.replica_label.");
+  if (overflow.length > 0)
     problems.add(
       "Span metrics exceed span_metrics.max_label_sets or its limit for a service, so some requests lack their environment or service.",
     );
-  return { ...fleetOf(Object.fromEntries(sources)), problems: [...problems] };
+  return { ...fleetOf(Object.fromEntries(sources)), requests: queries, problems: [...problems] };
 }

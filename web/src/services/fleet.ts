@@ -1,10 +1,10 @@
-/* What metrics, alerts, SLOs and logs say about each service. Nothing here uses the document. */
+/* What metrics, targets, alerts, SLOs and logs say about each service. Nothing here uses the document. */
+import { isProblem } from "../alerts/active";
 import type { Labels, Series } from "../api";
-
 import { linesOf } from "../series";
 import type { Objective } from "../slo-results";
-import { identityOf, keyOf, meantBy, overlaps, type Identity } from "../identity";
-import { INBOUND, STATUS_LABELS } from "./promql";
+import { firstOf, identityOf, keyOf, meantBy, overlaps, type Identity } from "../identity";
+import { INBOUND, POD_LABELS } from "./promql";
 
 /* Shares of failed requests. */
 const ERRORS_BAD = 0.05;
@@ -14,7 +14,7 @@ const MISSING_REQUESTS_MIN = 10;
 /** With fewer requests, a single one can multiply the mean duration. */
 const SLOW_REQUESTS_MIN = 30;
 
-export const HEALTHS = ["failing", "silent", "slow", "degraded", "healthy", "unknown"] as const;
+export const HEALTHS = ["down", "failing", "silent", "slow", "degraded", "healthy", "unknown"] as const;
 export type Health = (typeof HEALTHS)[number];
 
 export interface Alert {
@@ -40,6 +40,16 @@ export interface Database extends Pick<Service, "health" | "traffic" | "latency"
   server: string;
 }
 
+/** What `up` says about a scrape target. */
+export interface Target {
+  job: string;
+  instance: string;
+  /** Those of Kubernetes, or empty. */
+  namespace: string;
+  pod: string;
+  isUp: boolean;
+}
+
 export interface Service extends Identity {
   health: Health;
   /** Its numbers are those of spans, and not of request metrics. */
@@ -52,6 +62,7 @@ export interface Service extends Identity {
   traffic?: Traffic;
   /** The 95th percentile in seconds. */
   latency?: number;
+  targets: Target[];
   /** Those that are firing. */
   alerts: Alert[];
   /** The share of each error budget that remains, the lowest first. */
@@ -63,6 +74,8 @@ export interface Service extends Identity {
 export interface Fleet {
   /** The worst first. */
   services: Service[];
+  /** What is scraped, but has neither spans nor known request metrics, the worst first. One with logs or alerts is a service, too. */
+  jobs: Service[];
   calls: Call[];
   databases: Database[];
 }
@@ -84,6 +97,9 @@ export interface Sources {
   databaseLatencies: Series[];
   calls: Series[];
   failedCalls: Series[];
+  /** The value of `up` for each target, and the services whose requests a target has reported in the range. */
+  targets: Series[];
+  reporters: Series[];
   alerts: Alert[];
   slos: Pick<Objective, "service" | "name" | "labels" | "budgetRemaining">[];
   /** Services that have logs or spans. */
@@ -92,7 +108,7 @@ export interface Sources {
 
 const numberOf = (series: Series) => Number(series.value?.[1]);
 const isError = ({ metric }: Series) =>
-  STATUS_LABELS.some((label) => /^(5..|(STATUS_CODE_)?ERROR)$/i.test(metric[label]));
+  /^(STATUS_CODE_)?ERROR$/i.test(metric.status_code) || metric.request_outcome === "failure";
 
 export const serviceKey = (labels: Labels): string => keyOf(identityOf(labels));
 const callKey = ({ client, server }: Labels) => JSON.stringify([client, server]);
@@ -107,8 +123,7 @@ function indexBy<T>(items: T[], key: (item: T) => string): (key: string) => T[] 
   return (name) => found.get(name) ?? [];
 }
 
-/** Returns the rates of span metrics, and those of request metrics for the services that have no spans. Request metrics without a status
- * are left out, because they would make a failing service look healthy. */
+/** Returns the rates of span metrics, and those of request metrics for the services that have no spans. */
 export function eitherRates(spans: Series[], requests: Series[]): Series[] {
   const isActive = ({ value, values }: Series) =>
     (value ? [value] : (values ?? [])).some(([, text]) => Number(text) > 0);
@@ -117,10 +132,7 @@ export function eitherRates(spans: Series[], requests: Series[]): Series[] {
     (one) => one.name,
   );
   const isTraced = (one: Identity) => traced(one.name).some((other) => overlaps(one, other));
-  return [
-    ...spans,
-    ...requests.filter(({ metric }) => !isTraced(identityOf(metric)) && STATUS_LABELS.some((label) => metric[label])),
-  ];
+  return [...spans, ...requests.filter(({ metric }) => !isTraced(identityOf(metric)))];
 }
 
 export const errorShare = (traffic?: Traffic): number => (traffic?.rate ? traffic.errors / traffic.rate : 0);
@@ -130,7 +142,7 @@ export function healthOf(traffic?: Traffic): Health {
   return share >= ERRORS_BAD ? "failing" : share >= ERRORS_WARN ? "degraded" : traffic?.rate ? "healthy" : "unknown";
 }
 
-/** Adds up the result of an instant query by status_code for each key. */
+/** Adds up the result of an instant query by status for each key. */
 export function trafficBy(key: (labels: Labels) => string, rates: Series[]): Map<string, Traffic> {
   const found = new Map<string, Traffic>();
   for (const series of rates.filter(({ metric }) => metric.service)) {
@@ -151,7 +163,7 @@ export const valuesBy = (key: (labels: Labels) => string, result: Series[]): Map
       .map((series) => [key(series.metric), numberOf(series)]),
   );
 
-/** Returns for each service of a range query by status_code its traffic at each time, or null where it has none. */
+/** Returns for each service of a range query by status its traffic at each time, or null where it has none. */
 export function historyOf(rates: Series[], times: number[]): Map<string, (Traffic | null)[]> {
   const found = new Map<string, (Traffic | null)[]>();
   linesOf(rates, times, false).forEach(({ metric, values }, n) => {
@@ -206,6 +218,7 @@ export const unmeasured = (identity: Identity): Service => ({
   health: "unknown",
   isTraced: false,
   usualRate: 0,
+  targets: [],
   alerts: [],
   budgets: [],
   isOrigin: false,
@@ -253,6 +266,51 @@ function measuredServices(sources: Sources): Service[] {
   return all.filter((one) => one.name && (one.traffic?.rate || !hasMoved(one)));
 }
 
+export const downCount = ({ targets = [] }: Partial<Service>): number => targets.filter((one) => !one.isUp).length;
+
+/** A rate still has the requests from before an outage, so `up` decides first. But spans show that a service works, whatever is wrong with
+ * the port of its metrics. */
+function healthWithTargets(service: Service): Health {
+  const down = downCount(service);
+  const isServing = service.isTraced && Boolean(service.traffic?.rate);
+  if (down > 0 && down === service.targets.length && !isServing) return "down";
+  return down > 0 && !isUnwell(service) ? "degraded" : service.health;
+}
+
+/** Gives each target to its services, and returns the jobs of the targets that belong to no service with requests. */
+function assignTargets(sources: Sources, named: (name: string) => Service[]): Service[] {
+  const targetKey = ({ job, instance }: Labels) => JSON.stringify([job, instance]);
+  const reportsOf = indexBy(sources.reporters, ({ metric }) => targetKey(metric));
+  /* Spans have OpenTelemetry's namespace, which need not be that of Kubernetes. */
+  const matching = (identity: Identity) =>
+    named(identity.name).filter((one) => overlaps(one, one.isTraced ? { ...identity, namespace: "" } : identity));
+  const isMeasured = (one: Service) => Boolean(one.traffic) || one.usualRate > 0;
+  const jobs = new Map<string, Service>();
+  for (const series of sources.targets) {
+    const { metric } = series;
+    const identity = identityOf(metric);
+    /* The labels of the target come first, because its address may have been that of another service earlier in the range. */
+    let owners = matching(identity).filter(isMeasured);
+    if (owners.length === 0)
+      owners = reportsOf(targetKey(metric))
+        .flatMap((report) => matching(identityOf(report.metric)))
+        .filter(isMeasured);
+    if (owners.length === 0 && identity.name) {
+      owners = [jobs.get(keyOf(identity)) ?? matching(identity)[0] ?? unmeasured(identity)];
+      jobs.set(keyOf(identity), owners[0]);
+    }
+    const target: Target = {
+      job: metric.job ?? "",
+      instance: metric.instance ?? "",
+      namespace: firstOf(metric, ["namespace", "kubernetes_namespace"]),
+      pod: firstOf(metric, POD_LABELS),
+      isUp: numberOf(series) > 0,
+    };
+    for (const owner of new Set(owners)) owner.targets.push(target);
+  }
+  return [...new Set(jobs.values())];
+}
+
 export function fleetOf(sources: Sources): Fleet {
   const byName = new Map<string, Service[]>();
   const add = (service: Service) => (byName.set(service.name, [...(byName.get(service.name) ?? []), service]), service);
@@ -266,12 +324,13 @@ export function fleetOf(sources: Sources): Fleet {
     for (const one of about(identityOf(labels).name ? labels : { ...labels, service }))
       if (remaining !== null) one.budgets.push({ name, remaining });
   for (const service of sources.names) about({ service });
-  for (const alert of sources.alerts.filter(({ state }) => state === "firing")) {
+  for (const alert of sources.alerts.filter(isProblem)) {
     /* A scrape job such as kubernetes-pods is no service. */
     const isService = byName.has(identityOf(alert.labels).name) || identityOf({ ...alert.labels, job: "" }).name;
     for (const one of isService ? about(alert.labels) : []) one.alerts.push(alert);
   }
 
+  const jobs = assignTargets(sources, (name) => byName.get(name) ?? []);
   const calls = callsOf(sources);
   const callsFrom = indexBy(calls, (call) => call.client);
   /* Calls have no environment, so they are compared with the errors in all. */
@@ -289,6 +348,8 @@ export function fleetOf(sources: Sources): Fleet {
     one.isOrigin =
       calls.length > 0 && one.isTraced && errorShare(one.traffic) >= ERRORS_WARN && passedOn < errorsOf(one.name) / 2;
   }
+  for (const one of new Set([...services, ...jobs])) one.health = healthWithTargets(one);
+  jobs.sort((a, b) => byHealth(a, b) || b.targets.length - a.targets.length || a.name.localeCompare(b.name));
   services.sort(
     (a, b) =>
       byHealth(a, b) ||
@@ -298,7 +359,7 @@ export function fleetOf(sources: Sources): Fleet {
       a.name.localeCompare(b.name) ||
       a.environment.localeCompare(b.environment),
   );
-  return { services, calls, databases: databasesOf(sources, calls) };
+  return { services, jobs, calls, databases: databasesOf(sources, calls) };
 }
 
 /** Returns the origins of failures that a service reaches through calls with errors. */

@@ -13,7 +13,8 @@ import type { PageTime } from "../time";
 import { ranged, stepsOf } from "./api";
 import { errorShare, historyOf, serviceKey, type Service } from "./fleet";
 import { keyOf } from "../identity";
-import { exemplarQuery, REQUESTS, SPANS } from "./promql";
+import { exemplarQuery, SPANS } from "./promql";
+import type { RequestQueries } from "./requests";
 import { loadReleases } from "./signals";
 
 const POINTS = 120;
@@ -46,8 +47,8 @@ const lineOf = (name: string, colour: string, values: Line["values"]): Line => (
   max: NaN,
 });
 
-async function load(service: Service, period: Period, signal: AbortSignal) {
-  const queries = service.isTraced ? SPANS : REQUESTS;
+async function load(service: Service, requests: RequestQueries, period: Period, signal: AbortSignal) {
+  const queries = service.isTraced ? SPANS : requests;
   const steps = stepsOf(period, POINTS, queries.windowMin);
   const { times, window } = steps;
   const isOwn = (labels: Labels) => serviceKey(labels) === keyOf(service);
@@ -92,10 +93,18 @@ async function load(service: Service, period: Period, signal: AbortSignal) {
   );
 }
 
-export function Graphs({ service, time: { period, zoom } }: { service: Service; time: PageTime }) {
+interface GraphsProps {
+  service: Service;
+  requests: RequestQueries;
+  time: PageTime;
+}
+
+export function Graphs({ service, requests, time: { period, zoom } }: GraphsProps) {
   const { traces } = useSettings();
-  const { data, error } = useLoaded((signal) => load(service, period, signal), [period]);
-  const releases = useLoaded((signal) => loadReleases(service, period, signal), [period]);
+  /* Another range may have other metrics, which are known a moment later. */
+  const keys = [period, requests.rate(requests.windowMin)];
+  const { data, error } = useLoaded((signal) => load(service, requests, period, signal), keys);
+  const releases = useLoaded((signal) => loadReleases(service, requests, period, signal), keys);
   const marks = useMemo(() => data?.exemplars.map(markOf) ?? [], [data, traces]);
   if (!data) return <Problem error={error} what="Cannot get the metrics of the service." />;
   const href = (expr: string, exemplars = false) =>

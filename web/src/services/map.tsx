@@ -51,6 +51,9 @@ function pathOf(from: Box, to: Box): string {
 const trafficText = (traffic: Call | Service["traffic"]) =>
   `${rateText(traffic)}, ${percentText(errorShare(traffic))} errors`;
 
+/** Such a call is drawn in front of the services. Behind them, it would seem to end at the first one in its way. */
+const hasErrors = (call: Call) => healthOf(call) !== "healthy";
+
 interface MapProps {
   /** The worst first. A box has the state of the first with its name. */
   services: Service[];
@@ -78,6 +81,16 @@ export function ServiceMap({ services, databases, calls, marked }: MapProps) {
   const near = new Set(drawn.filter(touches).flatMap(({ client, server }) => [client, server]));
   const busiest = Math.max(...drawn.map((call) => call.rate));
   const focused = byName.get(focus ?? "");
+  const lineOf = (call: Call) => (
+    <path
+      key={JSON.stringify([call.client, call.server])}
+      d={pathOf(map.boxes.get(call.client)!, map.boxes.get(call.server)!)}
+      class={`${healthOf(call)}${touches(call) ? " near" : ""}`}
+      stroke-width={(hasErrors(call) ? 1.5 : 0.7) + Math.sqrt(call.rate / busiest)}
+    >
+      <title>{`${call.client} → ${call.server}: ${trafficText(call)}`}</title>
+    </path>
+  );
   return (
     <>
       {calls.length > CALLS_MAX && (
@@ -92,16 +105,7 @@ export function ServiceMap({ services, databases, calls, marked }: MapProps) {
           class={focus ? "focused" : ""}
           style={{ maxWidth: map.width * 1.1, minWidth: map.width * SHRINK_MAX }}
         >
-          {drawn.map((call) => (
-            <path
-              key={JSON.stringify([call.client, call.server])}
-              d={pathOf(map.boxes.get(call.client)!, map.boxes.get(call.server)!)}
-              class={`${healthOf(call)}${touches(call) ? " near" : ""}`}
-              stroke-width={(healthOf(call) === "healthy" ? 0.7 : 1.5) + Math.sqrt(call.rate / busiest)}
-            >
-              <title>{`${call.client} → ${call.server}: ${trafficText(call)}`}</title>
-            </path>
-          ))}
+          {drawn.filter((call) => !hasErrors(call)).map(lineOf)}
           {[...map.boxes.values()].map(({ name, x, y, width }) => {
             const service = byName.get(name);
             const database = databases.find(({ server }) => server === name);
@@ -119,7 +123,7 @@ export function ServiceMap({ services, databases, calls, marked }: MapProps) {
                 onBlur={leave}
               >
                 <rect x={x} y={y - BOX_HEIGHT / 2} width={width} height={BOX_HEIGHT} rx={database ? 0 : 6} />
-                {health === "failing" || health === "silent" ? (
+                {["down", "failing", "silent"].includes(health) ? (
                   <text class="sign" x={x + 8} y={y}>
                     !
                   </text>
@@ -132,6 +136,7 @@ export function ServiceMap({ services, databases, calls, marked }: MapProps) {
               </a>
             );
           })}
+          {drawn.filter(hasErrors).map(lineOf)}
         </svg>
       </div>
       <p class="quiet service-caption">

@@ -5,12 +5,13 @@ import { Choice, Empty, Problem, Table, useLoaded, type Column } from "../parts"
 import { change, useParam, type Place } from "../place";
 import type { Period } from "../range";
 import { useTime } from "../time";
-import { loadFleet, ranged, stepsOf } from "./api";
-import { eitherRates, historyOf, isUnwell, unmeasured, type Fleet, type Service, type Traffic } from "./fleet";
+import { loadFleet, ranged, stepsOf, type LoadedFleet } from "./api";
+import { eitherRates, historyOf, isUnwell, unmeasured, type Service, type Traffic } from "./fleet";
 import { keyOf, meantBy } from "../identity";
 import { ServiceMap } from "./map";
-import { Budget, redColumns, ServiceLink, State, Window } from "./parts";
-import { REQUESTS, SPANS } from "./promql";
+import { Budget, JobTable, redColumns, ServiceLink, State, Window } from "./parts";
+import { SPANS } from "./promql";
+import type { RequestQueries } from "./requests";
 import { ServicePage } from "./service";
 
 const VIEWS = [
@@ -35,16 +36,22 @@ function Sparkline({ history = [] }: { history?: (Traffic | null)[] }) {
   );
 }
 
-function List({ services, period }: { services: Service[]; period: Period }) {
+function List({ services, queries, period }: { services: Service[]; queries: RequestQueries; period: Period }) {
   const histories = useLoaded(
     async (signal) => {
       const steps = stepsOf(period, POINTS);
       const [spans, requests] = await Promise.all(
-        [SPANS, REQUESTS].map(({ rate, windowMin }) => ranged(rate(Math.max(windowMin, steps.window)), steps, signal)),
+        [SPANS, queries].map(({ rate, windowMin }) => ranged(rate(Math.max(windowMin, steps.window)), steps, signal)),
       );
-      return historyOf(eitherRates(spans, requests), steps.times);
+      /* In a young store, the time before the first sample would leave only a few pixels for the rest. */
+      const rates = eitherRates(spans, requests);
+      const first = rates.reduce((time, { values }) => Math.min(time, values?.[0][0] ?? time), period.end);
+      return historyOf(
+        rates,
+        steps.times.filter((time) => time >= first),
+      );
     },
-    [period],
+    [period, queries.rate(queries.windowMin)],
   ).data;
   const columns: Column<Service>[] = [
     {
@@ -73,80 +80,106 @@ function List({ services, period }: { services: Service[]; period: Period }) {
   return <Table label="Services" columns={columns} rows={services} />;
 }
 
-function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period: Period }) {
+const Jobs = ({ jobs }: { jobs: Service[] }) => (
+  <section class="card service-overview">
+    <h2>Jobs without known request metrics</h2>
+    <p class="quiet">
+      Only their scrapes are known, and not whether their requests fail. If one of them counts requests, name its metric
+      in the setting <code>services.request_metrics</code>. <code>docs/web.md</code> has an example.
+    </p>
+    <JobTable label="Jobs without known request metrics" jobs={jobs} />
+  </section>
+);
+
+function Overview({ place, fleet, period }: { place: Place; fleet: LoadedFleet; period: Period }) {
   const [search, setSearch] = useParam(place, "search");
   const view = place.params.get("view") === "map" ? "map" : "list";
   const only = place.params.has("only");
   const matches = (name: string) => name.toLowerCase().includes(search.toLowerCase());
+  const isInScope = (one: Service) => SCOPES.every((part) => [null, one[part]].includes(place.params.get(part)));
+  const isWanted = (one: Service) => matches(one.name) && (!only || isUnwell(one));
   const scoped = useMemo(
-    () => fleet.services.filter((one) => SCOPES.every((part) => [null, one[part]].includes(place.params.get(part)))),
+    () => fleet.services.filter(isInScope),
     [fleet, ...SCOPES.map((part) => place.params.get(part))],
   );
-  const shown = useMemo(
-    () => scoped.filter((one) => matches(one.name) && (!only || isUnwell(one))),
-    [scoped, search, only],
-  );
+  const shown = useMemo(() => scoped.filter(isWanted), [scoped, search, only]);
   /* The map keeps the neighbours of the chosen services. */
   const calls = useMemo(() => {
     const names = new Set(shown.map((one) => one.name));
     return fleet.calls.filter(({ client, server }) => names.has(client) || names.has(server));
   }, [shown]);
   const count = (health: string) => scoped.filter((one) => one.health === health).length;
+  const unknown = fleet.jobs.filter(isInScope).filter(isWanted);
+  const jobs = unknown.length > 0 && <Jobs jobs={unknown} />;
   if (fleet.services.length === 0) {
     return (
-      <Empty title="There are no services yet.">
-        <p>
-          A service appears when it sends spans, logs or request metrics, or has an SLO or a firing alert.{" "}
-          <code>docs/traces/sending.md</code> has examples.
-        </p>
-      </Empty>
+      <>
+        <Empty title="There are no services yet.">
+          <p>
+            A service appears when it sends spans, logs or request metrics, or has an SLO or a firing alert.{" "}
+            <code>docs/traces/sending.md</code> has examples.
+          </p>
+        </Empty>
+        {jobs}
+      </>
     );
   }
   return (
-    <section class="card service-overview">
-      <div class="tools">
-        <Choice label="View" value={view} options={VIEWS} onChange={(chosen) => change(place, { view: chosen })} />
-        <input
-          type="search"
-          aria-label="Search services"
-          placeholder="Search"
-          value={search}
-          onInput={(event) => setSearch(event.currentTarget.value)}
-        />
-        {SCOPES.map((part) => {
-          const chosen = place.params.get(part) ?? "";
-          const values = [...new Set([chosen, ...fleet.services.map((one) => one[part])])].filter(Boolean).sort();
-          return (
-            values.length > 0 && (
-              <select
-                aria-label={part}
-                value={chosen}
-                onChange={(event) => change(place, { [part]: event.currentTarget.value })}
-              >
-                <option value="">All {part}s</option>
-                {values.map((value) => (
-                  <option key={value}>{value}</option>
-                ))}
-              </select>
-            )
-          );
-        })}
-        <label>
-          <input type="checkbox" checked={only} onChange={() => change(place, { only: only ? null : "problems" })} />{" "}
-          Only with problems
-        </label>
-        <span class="state" role="status">
-          {plural(scoped.length, "service")}: {count("failing")} failing, {count("silent")} silent, {count("slow")}{" "}
-          slow, {count("degraded")} degraded
-        </span>
-        <Window period={period} />
-      </div>
-      {view === "map" ? (
-        <ServiceMap services={scoped} databases={fleet.databases} calls={calls} marked={search ? matches : undefined} />
-      ) : (
-        <List services={shown} period={period} />
-      )}
-    </section>
+    <>
+      <section class="card service-overview">
+        <div class="tools">
+          <Choice label="View" value={view} options={VIEWS} onChange={(chosen) => change(place, { view: chosen })} />
+          <input
+            type="search"
+            aria-label="Search services"
+            placeholder="Search"
+            value={search}
+            onInput={(event) => setSearch(event.currentTarget.value)}
+          />
+          {SCOPES.map((part) => {
+            const chosen = place.params.get(part) ?? "";
+            const values = [...new Set([chosen, ...[...fleet.services, ...fleet.jobs].map((one) => one[part])])]
+              .filter(Boolean)
+              .sort();
+            return (
+              values.length > 0 && (
+                <select
+                  aria-label={part}
+                  value={chosen}
+                  onChange={(event) => change(place, { [part]: event.currentTarget.value })}
+                >
+                  <option value="">All {part}s</option>
+                  {values.map((value) => (
+                    <option key={value}>{value}</option>
+                  ))}
+                </select>
+              )
+            );
+          })}
+          <label>
+            <input type="checkbox" checked={only} onChange={() => change(place, { only: only ? null : "problems" })} />{" "}
+            Only with problems
+          </label>
+          <span class="state" role="status">
+            {plural(scoped.length, "service")}: {count("down") > 0 && `${count("down")} down, `}
+            {count("failing")} failing, {count("silent")} silent, {count("slow")} slow, {count("degraded")} degraded
+            {jobs && `; below, ${plural(unknown.length, "job")} without known requests`}
+          </span>
+          <Window period={period} />
+        </div>
+        {view === "map" ? (
+          <ServiceMap
+            services={scoped}
+            databases={fleet.databases}
+            calls={calls}
+            marked={search ? matches : undefined}
+          />
+        ) : (
+          <List services={shown} queries={fleet.requests} period={period} />
+        )}
+      </section>
+      {jobs}
+    </>
   );
 }
 
@@ -157,7 +190,8 @@ export function ServicesPage({ place }: { place: Place }) {
   const [namespace, environment] = SCOPES.map((part) => place.params.get(part) ?? "");
   const wanted = { name: name ?? "", namespace, environment };
   const meant = meantBy(fleet?.services ?? [], wanted);
-  const service = meant.find((one) => keyOf(one) === keyOf(wanted)) ?? meant[0] ?? unmeasured(wanted);
+  const service =
+    [...meant, ...(fleet?.jobs ?? [])].find((one) => keyOf(one) === keyOf(wanted)) ?? meant[0] ?? unmeasured(wanted);
   return (
     <>
       {time.bar}

@@ -1,14 +1,15 @@
 /* What the list of services, the map and the page of a service show alike. */
-import { numberText, percentText, spanText } from "../format";
+import { numberText, percentText, plural, seriesText, spanText } from "../format";
 import { serviceHref, tracesHref } from "../links";
 import { Table, type Column } from "../parts";
 import type { Period } from "../range";
 import { windowOf } from "./api";
-import { errorShare, healthOf, type Database, type Service, type Traffic } from "./fleet";
+import { downCount, errorShare, healthOf, type Database, type Service, type Traffic } from "./fleet";
 import { scopeText, type Identity } from "../identity";
 import "./page.css";
 
 const STATES = {
+  down: "firing",
   failing: "firing",
   silent: "firing",
   slow: "pending",
@@ -39,13 +40,19 @@ export const ServiceLink = ({ service }: { service: Identity }) => (
 );
 
 export const State = ({
-  service: { health, isOrigin, slowdown, usualRate = 0 },
+  service: { health, isOrigin, slowdown, usualRate = 0, targets },
 }: {
   service: Pick<Service, "health"> & Partial<Service>;
 }) => (
   <>
     <span class={`state-${STATES[health]}`}>{health === "unknown" ? "no requests" : health}</span>
     {health === "silent" && <span class="quiet"> mean of the range: {rateText({ rate: usualRate })}</span>}
+    {downCount({ targets }) > 0 && (
+      <span class="quiet">
+        {" "}
+        {downCount({ targets })} of {plural(targets!.length, "target")} down
+      </span>
+    )}
     {slowdown && <span class="quiet"> {Math.round(slowdown)}× slower than usual</span>}
     {isOrigin && (
       <>
@@ -73,6 +80,29 @@ export const redColumns = <T extends Pick<Service, "traffic" | "latency">>(): Co
   },
   { title: "p95 latency", number: true, by: (one) => one.latency ?? NaN, cell: (one) => latencyText(one.latency) },
 ];
+
+export function JobTable({ label, jobs }: { label: string; jobs: Service[] }) {
+  const namesOf = ({ targets }: Service) => [...new Set(targets.map(({ job }) => job))].join(", ");
+  const columns: Column<Service>[] = [
+    { title: "name", by: (one) => one.name, cell: (one) => <ServiceLink service={one} /> },
+    { title: "job", by: namesOf, cell: namesOf },
+    { title: "targets", number: true, by: (one) => one.targets.length, cell: (one) => one.targets.length },
+    {
+      title: "down",
+      number: true,
+      by: downCount,
+      cell: (one) => <span class={downCount(one) > 0 ? "errors-failing" : ""}>{downCount(one)}</span>,
+    },
+    {
+      title: "metrics",
+      number: true,
+      cell: ({ targets: [{ job, instance }] }) => (
+        <a href={`#cardinality?${new URLSearchParams({ match: seriesText({ job, instance }) })}`}>Show metrics</a>
+      ),
+    },
+  ];
+  return <Table label={label} columns={columns} rows={jobs} max={10} />;
+}
 
 /** The attributes that can name a database, as in docs/traces/span-metrics.md. */
 const PEER_KEYS = [

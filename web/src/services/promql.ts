@@ -1,6 +1,5 @@
-/* The queries on span metrics, the service graph (docs/traces/span-metrics.md) and request metrics. `window` is in seconds. */
-import { escapeRegex } from "../format";
-import { ENVIRONMENT_LABELS, NAMESPACE_LABELS } from "../identity";
+/* The queries on span metrics, the service graph (docs/traces/span-metrics.md) and scrape targets. `window` is in seconds. */
+import { ENVIRONMENT_LABELS, NAMESPACE_LABELS, SERVICE_LABELS } from "../identity";
 
 /** Queries about one kind of requests: of all services, or of those with a name. `by` has further labels of the results. */
 export interface Queries {
@@ -32,6 +31,7 @@ const durations = (windowMin: number, rates: Rates): Omit<Queries, "rate"> => ({
  * of the range, which holds until an incident fills three quarters of it. */
 export function slowdownQuery({ mean, windowMin }: Omit<Queries, "rate">, window: number, range: number): string {
   const step = Math.max(windowMin, Math.round(range / 60));
+  if (!mean(window)) return "";
   return `(${mean(window)} >= 0.1) / quantile_over_time(0.25, (${mean(step)})[${range}s:${step}s]) >= 3`;
 }
 
@@ -71,78 +71,13 @@ export const DATABASES = durations(
     `(rate(traces_service_graph_request_client_seconds${suffix}{connection_type="database"}[${window}s]))`,
 );
 
-/* ---- Request metrics: those of OpenTelemetry, Micrometer and Prometheus' clients for HTTP servers ---- */
+/* ---- Scrape targets ---- */
 
-const OTEL = "http_server_request_duration_seconds";
-const DURATIONS = [OTEL, "http_server_requests_seconds", "http_request_duration_seconds"];
-const COUNTERS = ["http_requests_total", ...DURATIONS.map((name) => name + "_count")];
-/** The first of these that a series has names its service. */
-const NAME_LABELS = ["service", "service_name", "app", "job"];
-export const STATUS_LABELS = ["status_code", "status", "code", "http_response_status_code"];
-export const VERSION_LABELS = ["service_version", "app_kubernetes_io_version", "version"];
+export const POD_LABELS = ["pod", "kubernetes_pod_name", "pod_name"];
 
-/** Returns matchers for each label that can name a service. OpenTelemetry's job is "namespace/name". */
-const matchersOf = (service: string) =>
-  NAME_LABELS.map((label, n) =>
-    list(
-      ...NAME_LABELS.slice(0, n).map((earlier) => `${earlier}=""`),
-      label === "job" ? `job=~${quote("(.*/)?" + escapeRegex(service))}` : `${label}=${quote(service)}`,
-    ),
-  );
+/** 1 for each target that is up, also if only one replica of a pair reaches it, and 0 for the others. */
+export const TARGETS_QUERY = `max by (${list("job", "instance", ...SERVICE_LABELS, ...NAMESPACE_LABELS, ...ENVIRONMENT_LABELS, ...POD_LABELS)}) (up)`;
 
-/** Sets a label to a part of the values of others, which have semicolons between them: by default to the first. */
-const derived = (expr: string, label: string, from: string[], pattern = ";*([^;]+).*") =>
-  `label_replace(label_join(${expr}, "joined", ";", ${list(...from.map(quote))}), "${label}", "$1", "joined", "${pattern}")`;
-
-/** OTLP leaves the environment on target_info, unless it is promoted. */
-function withTargetInfo(rates: string, window: number): string {
-  const info = derived(`last_over_time(target_info[${window + 300}s])`, "env", ENVIRONMENT_LABELS);
-  return `${rates} * on (job, instance) group_left (env) topk by (job, instance) (1, ${info} unless on (env) vector(1)) or on (job, instance) ${rates}`;
-}
-
-/** Only the first metric that a service has counts, because they count the same requests. */
-function requestRates(metrics: string[], by: string[], window: number, service?: string): string {
-  const names = list(...NAME_LABELS, ...NAMESPACE_LABELS, ...ENVIRONMENT_LABELS);
-  const sum = (metric: string) => {
-    const rates = (service === undefined ? [""] : matchersOf(service))
-      .map((one) => `rate(${metric}{${one}}[${window}s])`)
-      .join(" or ");
-    return `sum by (${list(names, ...by)}) (${metric.startsWith(OTEL) ? withTargetInfo(`(${rates})`, window) : rates})`;
-  };
-  let expr = metrics
-    .flatMap((metric) => {
-      /* A native histogram has no series for its count and sum. */
-      const [, histogram, part] = /^(.*)_(count|sum)$/.exec(metric) ?? [];
-      return part ? [sum(metric), `histogram_${part}(${sum(histogram)})`] : sum(metric);
-    })
-    .join(` or on (${names}) `);
-  /* Series that differ only in which label has a value would otherwise become duplicates. */
-  expr = `label_join(${expr}, "original", ";", ${list(...names.split(", ").map(quote))})`;
-  expr = derived(expr, "job_namespace", NAME_LABELS, ";;;(.*)/.*");
-  expr = derived(expr, "namespace", [...NAMESPACE_LABELS, "job_namespace"]);
-  expr = derived(expr, "environment", ENVIRONMENT_LABELS);
-  expr = derived(expr, "service", NAME_LABELS, "(?:;;;.*/|;*)([^;]+).*");
-  return `sum by (${list("service", "namespace", "environment", ...by)}) (${expr})`;
-}
-
-export const REQUESTS: Queries = {
-  rate: (window, service, by = []) => requestRates(COUNTERS, [...by, ...STATUS_LABELS], window, service),
-  /* By default, Prometheus scrapes and OpenTelemetry exports once a minute. */
-  ...durations(180, (suffix, ...rest) =>
-    requestRates(
-      DURATIONS.map((name) => name + suffix),
-      ...rest,
-    ),
-  ),
-};
-
-/** Has a series for each version of a service without spans, while it runs. */
-export const versionsQuery = (service: string, window: number): string =>
-  matchersOf(service)
-    .flatMap((matchers) =>
-      ["target_info", ...COUNTERS].map(
-        (metric) =>
-          `group by (${list(...NAME_LABELS, ...NAMESPACE_LABELS, ...ENVIRONMENT_LABELS, ...VERSION_LABELS)}) (last_over_time(${metric}{${matchers}}[${window}s]))`,
-      ),
-    )
-    .join(" or ");
+/** Has a result if both replicas of a pair are stored. */
+export const PAIRS_QUERY =
+  'count(count without (prometheus_replica, __replica__) (up{prometheus_replica!=""} or up{__replica__!=""}) > 1)';

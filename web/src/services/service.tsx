@@ -10,12 +10,23 @@ import { pageHref, type Period } from "../range";
 import type { PageTime } from "../time";
 import { search } from "../traces/api";
 import { TraceTable } from "../traces/table";
-import { instant, windowOf } from "./api";
-import { errorShare, originsBehind, serviceKey, trafficBy, valuesBy, type Fleet, type Service } from "./fleet";
+import { instant, windowOf, type LoadedFleet } from "./api";
+import {
+  downCount,
+  errorShare,
+  originsBehind,
+  serviceKey,
+  trafficBy,
+  valuesBy,
+  type Alert,
+  type Fleet,
+  type Service,
+} from "./fleet";
 import { Graphs } from "./graphs";
 import { keyOf, overlaps, scopeText } from "../identity";
 import { ServiceMap } from "./map";
 import { Budget, DatabaseTable, Errors, latencyText, rateText, redColumns, ServiceLink, State, Window } from "./parts";
+import { Pods } from "./pods";
 import { SPANS } from "./promql";
 import { spansOf, streamsOf } from "./signals";
 
@@ -104,6 +115,11 @@ function Operations({ service, period }: { service: Service; period: Period }) {
   );
 }
 
+/** The alerts of senders have no summary, so those of several pods would all look alike. */
+const distinct = (alerts: Alert[]) => [
+  ...new Map(alerts.map((one) => [`${one.labels.alertname} ${one.annotations.summary}`, one])).values(),
+];
+
 function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
   const origins = originsBehind(fleet, service.name).filter((one) =>
     overlaps(one, { ...one, environment: service.environment }),
@@ -126,7 +142,7 @@ function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
       )}
       {service.alerts.length > 0 && (
         <p class="verdict bad service-alerts">
-          {service.alerts.map(({ labels, annotations }, n) => (
+          {distinct(service.alerts).map(({ labels, annotations }, n) => (
             <span key={n}>
               <a href={pageHref("alerts", { search: labels.alertname })}>
                 <b>{labels.alertname}</b>
@@ -148,7 +164,7 @@ export function ServicePage({
 }: {
   place: Place;
   service: Service;
-  fleet: Fleet;
+  fleet: LoadedFleet;
   time: PageTime;
 }) {
   const { period } = time;
@@ -207,7 +223,10 @@ export function ServicePage({
         </p>
       )}
       <Summary service={service} fleet={fleet} />
-      <Graphs service={service} time={time} />
+      <Graphs service={service} requests={fleet.requests} time={time} />
+      {service.targets.length > 0 && (!service.isTraced || downCount(service) > 0) && (
+        <Pods targets={service.targets} time={time} />
+      )}
       {databases.length > 0 && (
         <section class="card">
           <h3>

@@ -8,7 +8,7 @@ import { queryFrom } from "../traces/traceql";
 import { ranged, stepsOf } from "./api";
 import type { Service } from "./fleet";
 import { ENVIRONMENT_LABELS, firstOf, identityOf, overlaps, type Identity } from "../identity";
-import { VERSION_LABELS, versionsQuery } from "./promql";
+import { VERSION_LABELS, type RequestQueries } from "./requests";
 
 const quote = (text: string) => JSON.stringify(text);
 
@@ -59,12 +59,17 @@ export function releasesOf(series: Series[]): Annotation[] {
 }
 
 /** The version is no label of span metrics, because each release would double their series. */
-export async function loadReleases(service: Service, period: Period, signal: AbortSignal): Promise<Annotation[]> {
+export async function loadReleases(
+  service: Service,
+  requests: RequestQueries,
+  period: Period,
+  signal: AbortSignal,
+): Promise<Annotation[]> {
   const steps = stepsOf(period, 120);
   const { step } = steps.params;
   const series = service.isTraced
     ? await queryMetrics(`${spansOf(service)} | count_over_time() by (resource.service.version)`, period, step, signal)
-    : (await ranged(versionsQuery(service.name, steps.window), steps, signal)).filter(({ metric }) =>
+    : (await ranged(requests.versions(service.name, steps.window), steps, signal)).filter(({ metric }) =>
         overlaps(identityOf(metric), service),
       );
   /* A sample counts the step before it. */

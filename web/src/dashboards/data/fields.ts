@@ -1,6 +1,6 @@
 /* How the values of a field are shown: overrides, units, value mappings, thresholds and colours. */
 import { timeText } from "../../format";
-import { colourOf } from "../../series";
+import { colourOf, lineColours } from "../../series";
 import { cssColour, schemeColour } from "./colours";
 import { calculate, isNumber, least, most, nameOf, type Field, type Frame, type Value } from "./frames";
 import { lookUp, numberOf, patternOf, type FieldConfig, type Json, type Panel } from "./model";
@@ -71,6 +71,8 @@ function extentOf(fields: Field[]): [number, number] {
 /** Gives each field its configuration. */
 export function styled(frames: Frame[], panel: Panel, scope: Scope, dark: boolean): StyledField[][] {
   const common = extentOf(frames.flat());
+  const peaks = frames.flat().flatMap((field) => (field.type === "number" ? [extentOf([field])[1]] : []));
+  const colours = lineColours(peaks, dark);
   let count = 0;
   return frames.map((frame) =>
     frame.map((field) => {
@@ -83,7 +85,7 @@ export function styled(frames: Frame[], panel: Panel, scope: Scope, dark: boolea
         title: config.displayName ? interpolate(config.displayName, fieldScope(field, scope), "text") : nameOf(field),
         min: numberOf(config.min) ?? low,
         max: numberOf(config.max) ?? (full || high),
-        colour: colourOf(field.type === "number" ? count++ : 0, dark),
+        colour: field.type === "number" ? colours[count++] : colourOf(0, dark),
       };
     }),
   );

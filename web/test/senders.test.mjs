@@ -1,0 +1,145 @@
+/* The pages behind a pair of Prometheus that keeps scraping and alerting. test_web.py starts the empty process SENDERS, whose configuration
+ * names the request metric thrift_calls_total. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { checkAccess, eventually, loaded, open, row, write } from "./browser.mjs";
+
+const { SENDERS } = process.env;
+
+const now = () => Math.floor(Date.now() / 1000);
+const STEP = 30;
+const BEGUN = now() - 1800;
+const ALERT_BEGUN = now() - 7200;
+
+const pod = (app, n = 1) => `job="pods",namespace="shop",app="${app}",instance="${app}:${n}",pod="${app}-${n}"`;
+const istio = (job, reporter, more) =>
+  `job="${job}",instance="${job}:1",namespace="shop",reporter="${reporter}",destination_canonical_service="payment",destination_workload_namespace="shop",${more}`;
+const linkerd = (more) => `job="linkerd-proxy",instance="emoji:4191",namespace="shop",deployment="emoji",${more}`;
+const envoy = (prefix, more) => `${pod("edge")},envoy_http_conn_manager_prefix="${prefix}",${more}`;
+
+/** All requests take less than `bound`, so the 95th percentile is 0.95 of it. */
+const buckets = (name, labels, bound) => [
+  [`${name}_bucket{${labels},le="${bound}"}`, 1],
+  [`${name}_bucket{${labels},le="+Inf"}`, 1],
+];
+
+/** Each with its increase per second. */
+const COUNTERS = [
+  [`http_requests_total{${pod("cart")},code="200"}`, 20],
+  [`process_cpu_seconds_total{${pod("cart")}}`, 0.5],
+  [`http_requests_total{${pod("email")},code="200"}`, 80],
+  ['container_cpu_usage_seconds_total{namespace="shop",pod="email-1",container="app"}', 0.25],
+  ['container_cpu_usage_seconds_total{namespace="shop",pod="email-1"}', 0.25],
+  /* Its requests in HTTP and gRPC add up. NotFound is no failure, and a metric without a status hides no other. */
+  [`http_requests_total{${pod("ledger")}}`, 1000],
+  [`http_server_requests_seconds_count{${pod("ledger")},status="200"}`, 2],
+  [`grpc_server_handled_total{${pod("ledger")},grpc_code="NotFound"}`, 4],
+  [`grpc_server_handled_total{${pod("ledger")},grpc_code="Internal"}`, 4],
+  ...buckets("grpc_server_handling_seconds", pod("ledger"), 2),
+  /* The service, its sidecar in two jobs, and the sidecar of its caller count the same requests. */
+  [`http_requests_total{${pod("payment")},code="200"}`, 7],
+  ...["envoy-stats", "merged"].flatMap((job) => [
+    [`istio_requests_total{${istio(job, "destination", 'response_code="200",grpc_response_status="0"')}}`, 4],
+    [`istio_requests_total{${istio(job, "destination", 'response_code="200",grpc_response_status="14"')}}`, 3],
+    [`istio_requests_total{${istio(job, "destination", 'response_code="503"')}}`, 1],
+    ...buckets("istio_request_duration_milliseconds", istio(job, "destination", 'response_code="200"'), 100),
+  ]),
+  [`istio_requests_total{${istio("envoy-stats", "source", 'response_code="200"')}}`, 8],
+  [`response_total{${linkerd('direction="inbound",classification="success"')}}`, 9],
+  [`response_total{${linkerd('direction="inbound",classification="failure"')}}`, 3],
+  [`response_total{${linkerd('direction="inbound",classification="success",target_port="4191"')}}`, 100],
+  [`response_total{${linkerd('direction="outbound",classification="success"')}}`, 100],
+  ...buckets("response_latency_ms", linkerd('direction="inbound"'), 200),
+  [`envoy_http_downstream_rq_xx{${envoy("ingress_http", 'envoy_response_code_class="2"')}}`, 49],
+  [`envoy_http_downstream_rq_xx{${envoy("ingress_http", 'envoy_response_code_class="5"')}}`, 1],
+  [`envoy_http_downstream_rq_xx{${envoy("admin", 'envoy_response_code_class="2"')}}`, 100],
+  ['thrift_calls_total{job="legacy",side="server",handler="search",result="ok"}', 2],
+  ['thrift_calls_total{job="legacy",side="server",handler="search",result="timeout"}', 3],
+  ['thrift_calls_total{job="legacy",side="client",handler="search",result="ok"}', 100],
+  ...buckets("thrift_call_milliseconds", 'job="legacy",handler="search"', 400),
+];
+
+const GAUGES = [
+  ...["cart", "ledger", "payment", "edge", "worker"].map((app) => [`up{${pod(app)}}`, 1]),
+  [`up{${pod("cart", 2)}}`, 0],
+  [`up{${pod("email")}}`, 0],
+  ['up{job="envoy-stats",instance="envoy-stats:1",namespace="shop"}', 1],
+  ['up{job="linkerd-proxy",instance="emoji:4191",namespace="shop",deployment="emoji"}', 1],
+  ['up{job="node",instance="a"}', 0],
+  [`process_resident_memory_bytes{${pod("cart")}}`, 2 ** 20],
+  ['container_memory_working_set_bytes{namespace="shop",pod="email-1",container="app"}', 2 ** 30],
+  ['ALERTS{alertname="Watchdog",alertstate="firing",severity="none"}', 1],
+  ...["a", "b"].flatMap((replica) => [
+    [`ALERTS{alertname="TargetDown",alertstate="firing",${pod("email")},prometheus_replica="${replica}"}`, 1],
+    [`ALERTS_FOR_STATE{alertname="TargetDown",${pod("email")},prometheus_replica="${replica}"}`, ALERT_BEGUN],
+  ]),
+];
+const RESTARTS = 'kube_pod_container_status_restarts_total{namespace="shop",pod="email-1",container="app"}';
+
+/* The samples reach some minutes ahead, so the rates are the same however long a test takes. */
+let next = BEGUN;
+async function visit(t, address) {
+  let text = "";
+  for (; next < now() + 300; next += STEP) {
+    const counted = COUNTERS.map(([series, rate]) => [series, rate * (next - BEGUN)]);
+    for (const [series, value] of [...counted, ...GAUGES, [RESTARTS, next < BEGUN + 900 ? 1 : 4]])
+      text += `${series} ${value} ${1000 * next}\n`;
+  }
+  if (text) await write(SENDERS, text);
+  return open(t, `${SENDERS}/#${address}`);
+}
+
+const rowsOf = async (page, label) =>
+  (await page.getByRole("region", { name: label, exact: true }).locator("tbody tr").allInnerTexts()).map((text) =>
+    text.replace(/\s+/g, " ").trim(),
+  );
+const checkRows = (page, label, expected) =>
+  eventually(async () => assert.deepEqual(await rowsOf(page, label), expected));
+
+test("the requests of gRPC, meshes and configured metrics count once, and other jobs are listed", async (t) => {
+  const page = await visit(t, "services");
+  await checkRows(page, "Services", [
+    "email shop down 1 of 1 target down 80/s 0 % – TargetDown",
+    "search failing 5/s 60 % 380 ms",
+    "payment shop failing 8/s 50 % 95 ms",
+    "ledger shop failing 10/s 40 % 1.9 s",
+    "emoji shop failing 12/s 25 % 190 ms",
+    "edge shop degraded 50/s 2 % –",
+    "cart shop degraded 1 of 2 targets down 20/s 0 % –",
+  ]);
+  await checkRows(page, "Jobs without known request metrics", [
+    "node node 1 1 Show metrics",
+    "worker shop pods 1 0 Show metrics",
+  ]);
+  await checkAccess(page, "services of a sender");
+  await page.getByRole("link", { name: "payment shop" }).click();
+  await page.getByRole("img", { name: "Graph of the rate" }).waitFor();
+  await loaded(page);
+  assert.deepEqual(await page.locator(".problem").allTextContents(), []);
+});
+
+test("the alert of a pair is shown once, and leads to the pods of its service", async (t) => {
+  const page = await visit(t, "overview");
+  await page.getByText("1 alert firing.").waitFor();
+  await page.getByText("1 other job has targets down. 1 job or service has no known requests.").waitFor();
+  await page.getByRole("link", { name: "TargetDown" }).click();
+  await page.getByText("2 alerts firing, 0 pending. Senders have evaluated them").waitFor();
+  await row(page, /email.*2h/);
+  await page.getByRole("link", { name: "email", exact: true }).click();
+  await checkRows(page, "Pods", ["email-1 down 3 0.25 1 GiB"]);
+  await page.getByRole("img", { name: "Graph: Memory" }).waitFor();
+  await checkAccess(page, "pods");
+
+  await page.goto(`${SENDERS}/#services?service=cart`);
+  await checkRows(page, "Pods", ["cart-2 down – – –", "cart-1 up – 0.5 1 MiB"]);
+});
+
+test("the pages ask nothing that counts as a use of a metric", async () => {
+  const { data } = await (await fetch(SENDERS + "/api/v1/status/top_queries")).json();
+  const queries = data.filter(({ endpoint }) => /^\/api\/v1\/query(_range)?$/.test(endpoint));
+  assert.ok(queries.length > 0);
+  assert.deepEqual(
+    queries.filter(({ browse }) => !browse),
+    [],
+  );
+});
