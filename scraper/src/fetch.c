@@ -76,7 +76,7 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
         tide__target_reset_locked(s, t);
         t->was_foreign = true;
     }
-    if (t->sync == 0 && !is_end)
+    if (tide__target_is_removed(t) && !is_end)
         t->ended_ms = t->slot_ms;
     else if (is_own)
         scrape = tide_mem_new(sizeof(*scrape));
@@ -98,11 +98,11 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
     if (is_end)
         return scrape;
     tide_metric_observe(&delay, (double)(tide_clock_mono_ms() - t->due_ms) / 1000);
-    if (pool != NULL && t->job->targets_max > 0 && pool->target_count > t->job->targets_max)
+    if (pool != NULL && t->job->targets_max > 0 && pool->counts.active > t->job->targets_max)
         scrape->err =
             tide_diag_err(&scrape->diag, TIDE_ERR_LIMIT,
                           "target_limit exceeded: the job has %zu targets, and the limit is %u",
-                          pool->target_count, t->job->targets_max);
+                          pool->counts.active, t->job->targets_max);
     return scrape;
 }
 

@@ -242,7 +242,7 @@ static void finish(struct parser *p)
         writes_metadata = metadata_set_locked(s, t, metadata, metadata_hash);
     if (ok && !scrape->is_end)
         record_locked(scrape);
-    if (ok && scrape->is_end && t->sync == 0)
+    if (ok && scrape->is_end && tide__target_is_removed(t))
         tide__target_free_locked(s, t);
     else
         tide__target_schedule_locked(s, t);

@@ -116,16 +116,17 @@ void tide_scraper_free(struct tide_scraper *s)
     if (s == NULL)
         return;
     tide_scraper_stop(s);
+    (void)!tide__pools_set(s, NULL, 0); /* It closes the feeds. */
     tide_discovery_free(s->discovery);
     tide__write_queue_free(s->queue);
     tide_worker_free(s->syncer);
     tide_worker_free(s->heartbeat);
     tide_worker_free(s->fetcher);
     tide_worker_free(s->parsers);
-    (void)!tide__pools_set(s, NULL, 0);
     TIDE_MAP_EACH (struct tide__target, t, &s->targets)
         tide__target_free_locked(s, t);
     tide_map_clear(&s->pools, NULL);
+    tide_map_clear(&s->feeds, NULL);
     tide_map_clear(&s->targets, NULL);
     tide_map_clear(&s->metadata_sets, NULL);
     tide_map_clear(&s->peers, tide_mem_free);

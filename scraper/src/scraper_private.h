@@ -21,16 +21,28 @@ struct tide__claim {
     int64_t healthy_from_ms, healthy_until_ms; /* Wall clock. Both 0: it has never worked. */
 };
 
+struct tide__target_counts {
+    size_t active, dropped;
+    size_t invalid; /* These count as dropped, too. */
+};
+
 /* A job of the present configuration. */
 struct tide__pool {
     struct tide_map_node node; /* By the name of the job. */
     const struct tide__job *job;
     bool is_configured; /* For tide__pools_set(): the new configurations have the job. */
     struct tide__claim claim;
-    struct tide_discovery_status status; /* At the last sync. */
-    uint64_t sync;                       /* The number of its last sync. 0: the job has had none. */
-    size_t target_count, dropped_count;
-    struct tide_buf dropped; /* For some of them: packed labels, and an error with its length. */
+    struct tide_discovery_status status; /* At the last sync, like the next field. */
+    struct tide__target_counts counts;
+
+    /* For target_sync.c, under the sync_lock. */
+    struct tide__feed *feed; /* NULL until the next sync. */
+    struct tide_list_node in_feed;
+    bool is_following;         /* It has seen all targets of the feed, and needs only changes. */
+    struct tide_map findings;  /* struct tide__finding, by the id in the feed. */
+    struct tide_list outdated; /* Findings from before it last started over. */
+    struct tide__target_counts next_counts;
+    size_t discovered_bytes; /* Of all its findings. */
 };
 
 /* The metadata of a response, which many targets share. */
@@ -51,13 +63,12 @@ struct tide__target {
 
     /* Guarded by the scraper's lock. */
     const struct tide__job *job;
-    struct tide_buf discovered; /* Packed labels. */
-    uint64_t sync;              /* The last one that has found it. 0: it was removed. */
-    int64_t slot_ms;            /* The time of its next scrape, by the wall clock. */
-    int64_t due_ms;             /* The same by the monotonic clock. */
-    int64_t ended_ms;           /* The first slot after its removal, or 0. */
-    bool was_foreign;           /* Another scraper had its last slot. */
-    int64_t last_ms;            /* The timestamp of the last scrape here, or 0. */
+    struct tide_list findings; /* What discovery has found that becomes this target. */
+    int64_t slot_ms;           /* The time of its next scrape, by the wall clock. */
+    int64_t due_ms;            /* The same by the monotonic clock. */
+    int64_t ended_ms;          /* The first slot after its removal, or 0. */
+    bool was_foreign;          /* Another scraper had its last slot. */
+    int64_t last_ms;           /* The timestamp of the last scrape here, or 0. */
     double last_duration_s;
     char *last_error; /* NULL: none. */
     struct tide__metadata_set *metadata;
@@ -65,6 +76,13 @@ struct tide__target {
     struct tide__scrape_state state; /* For the thread that has its scrape. */
 };
 
+/* A removed target stays until its stale markers are written. */
+static inline bool tide__target_is_removed(const struct tide__target *t)
+{
+    return t->findings.first == NULL;
+}
+/* Returns the packed labels of a target before relabeling. It must not be removed. */
+struct tide_slice tide__target_discovered(const struct tide__target *t);
 static inline const char *tide__target_url(const struct tide__target *t)
 {
     return (const char *)t->node.key.ptr;
@@ -106,7 +124,7 @@ struct tide_scraper {
     _Atomic int64_t read_after_ms; /* The store is not read before, because that has failed. */
 
     pthread_mutex_t sync_lock; /* Held with `lock` to change pools, and enough to read them. */
-    uint64_t sync_count;
+    struct tide_map feeds;     /* Guarded by sync_lock alone. */
 
     pthread_mutex_t lock; /* Guards the rest. */
     pthread_cond_t has_fetched;

@@ -1,4 +1,5 @@
 #include "status_private.h"
+#include "target_labels_private.h"
 
 #include "tide/base/arena.h"
 #include "tide/base/number.h"
@@ -18,6 +19,7 @@ struct writer {
     struct tide_promql selector;     /* Of match_target. */
     struct tide_label_builder input; /* For the relabeling steps. */
     uint64_t metadata_count;
+    struct tide_list dropped_lists; /* struct dropped_list, in the arena. */
     struct tide_buf key, value, *out;
     struct tide_json json; /* Writes `value`. */
     bool is_truncated;
@@ -62,18 +64,13 @@ static void write_labels(struct tide_json *json, const char *key, struct tide_la
 /* ---- Targets ---- */
 
 static void begin_target(struct writer *w, const struct tide__job *job,
-                         struct tide_reader *discovered)
+                         struct tide_labels discovered)
 {
-    const void *mark = tide_arena_mark(w->arena);
-    struct tide_labels labels = {0};
-
-    w->out->failed |= tide_labels_unpack(discovered, w->arena, &labels) != TIDE_OK;
     tide_buf_slice(&w->key, job->name);
     tide_buf_byte(&w->key, 0);
     tide_json_object_begin(&w->json);
-    write_labels(&w->json, "discoveredLabels", labels);
+    write_labels(&w->json, "discoveredLabels", discovered);
     tide_json_field_string(&w->json, "scrapePool", job->name);
-    tide_arena_rewind(w->arena, mark);
 }
 
 static void write_duration(struct tide_json *json, const char *key, int64_t ms)
@@ -86,11 +83,13 @@ static void write_duration(struct tide_json *json, const char *key, int64_t ms)
 
 static void write_active(struct writer *w, const struct tide__target *t, struct tide_labels labels)
 {
-    struct tide_reader discovered = tide_reader(tide_buf_view(&t->discovered));
+    struct tide_reader packed = tide_reader(tide__target_discovered(t));
+    struct tide_labels discovered = {0};
     struct tide_json *json = &w->json;
     char time[TIDE_RFC3339_TEXT_MAX];
 
-    begin_target(w, t->job, &discovered);
+    w->out->failed |= tide_labels_unpack(&packed, w->arena, &discovered) != TIDE_OK;
+    begin_target(w, t->job, discovered);
     tide_buf_slice(&w->key, t->node.key);
     write_labels(json, "labels", labels);
     tide_json_field_str(json, "scrapeUrl", tide__target_url(t));
@@ -158,7 +157,7 @@ static void write_target_locked(struct writer *w, const struct tide__target *t)
     const void *mark = tide_arena_mark(w->arena);
     struct tide_labels labels = {0};
 
-    if (t->sync == 0 || !matches(w->pool, t->job->name) ||
+    if (tide__target_is_removed(t) || !matches(w->pool, t->job->name) ||
         (t->last_ms == 0 && !tide__owns_locked(w->s, t->job, t->hash, t->slot_ms)))
         return;
     w->out->failed |= tide__target_labels(t, w->arena, &labels) != TIDE_OK;
@@ -169,25 +168,75 @@ static void write_target_locked(struct writer *w, const struct tide__target *t)
     tide_arena_rewind(w->arena, mark);
 }
 
-/* ---- Pools ---- */
+/* ---- Dropped targets ----
+ *
+ * They are not stored, because most jobs drop most of what they discover. So the labels of a job's
+ * targets are relabeled again here, until the list is complete. */
 
-static void write_dropped(struct writer *w, const struct tide__pool *pool)
+struct dropped_list {
+    struct tide_list_node node;
+    struct writer *w;
+    const struct tide__job *job; /* A reference. */
+    struct tide__target_counts expected, seen;
+};
+
+/* Notes a pool whose dropped targets are to be listed once the lock is released. */
+static void defer_dropped_locked(struct writer *w, const struct tide__pool *pool)
 {
-    struct tide_reader r = tide_reader(tide_buf_view(&pool->dropped));
+    struct dropped_list *list = tide_arena_alloc(w->arena, sizeof(*list));
 
-    for (unsigned i = 0; r.rest.len > 0 && !w->out->failed && wants(w, SCRAPER__SECTION__DROPPED);
-         i++) {
-        struct tide_slice error;
+    w->out->failed |= list == NULL;
+    if (list == NULL)
+        return;
+    *list =
+        (struct dropped_list){.w = w, .job = tide__job_ref(pool->job), .expected = pool->counts};
+    tide_list_push_back(&w->dropped_lists, &list->node);
+}
 
-        begin_target(w, pool->job, &r);
-        tide_buf_printf(&w->key, "%08x", i);
-        error = tide_get_bytes(&r);
-        if (error.len > 0)
-            tide_json_field_string(&w->json, "error", error);
-        tide_json_object_end(&w->json);
-        end_item(w, SCRAPER__SECTION__DROPPED);
+/* Implements tide_target_visitor. Returns TIDE_END if no later target would be listed. */
+static enum tide_err write_if_dropped(void *context, struct tide_labels found,
+                                      struct tide_arena *arena)
+{
+    struct dropped_list *list = context;
+    struct writer *w = list->w;
+    const bool is_full = list->seen.dropped >= list->job->dropped_targets_max;
+    struct tide__target_spec spec;
+    struct tide_diag why = {""};
+    enum tide_err err;
+
+    /* Invalid targets are mistakes, so they are listed beyond the limit, too. */
+    if (list->seen.dropped == list->expected.dropped ||
+        (is_full && list->seen.invalid >= list->expected.invalid) ||
+        !wants(w, SCRAPER__SECTION__DROPPED))
+        return TIDE_END;
+    err = tide__target_relabel(list->job, found, arena, &spec, &why);
+    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
+        return err;
+    list->seen.dropped++;
+    list->seen.invalid += err != TIDE_END;
+    if (is_full && err == TIDE_END)
+        return TIDE_OK;
+    begin_target(w, list->job, spec.discovered);
+    tide_buf_printf(&w->key, "%08zx", list->seen.dropped - 1);
+    if (err != TIDE_END)
+        tide_json_field_str(&w->json, "error", why.text);
+    tide_json_object_end(&w->json);
+    end_item(w, SCRAPER__SECTION__DROPPED);
+    return TIDE_OK;
+}
+
+static void write_dropped(struct writer *w)
+{
+    for (struct tide_list_node *node = w->dropped_lists.first; node != NULL; node = node->next) {
+        struct dropped_list *list = TIDE_CONTAINER_OF(node, struct dropped_list, node);
+
+        w->out->failed |= tide_discovery_targets(w->s->discovery, &list->job->discovery,
+                                                 write_if_dropped, list) == TIDE_ERR_NO_MEMORY;
+        tide__job_unref(list->job);
     }
 }
+
+/* ---- Pools ---- */
 
 static void write_pool_locked(struct writer *w, const struct tide__pool *pool)
 {
@@ -200,7 +249,7 @@ static void write_pool_locked(struct writer *w, const struct tide__pool *pool)
     }
     if (wants(w, SCRAPER__SECTION__DROPPED_COUNTS)) {
         tide_buf_slice(&w->key, job->name);
-        tide_json_u64(&w->json, pool->dropped_count);
+        tide_json_u64(&w->json, pool->counts.dropped);
         end_item(w, SCRAPER__SECTION__DROPPED_COUNTS);
     }
     if (!matches(w->pool, job->name))
@@ -210,9 +259,10 @@ static void write_pool_locked(struct writer *w, const struct tide__pool *pool)
                         TIDE_SLICE_ARGS(job->name), pool->status.error.text);
         end_warning(w);
     }
-    if (tide__owns_locked(w->s, job, job->fingerprint,
-                          tide_clock_wall_ms())) /* All have the same. */
-        write_dropped(w, pool);
+    /* All scrapers have the same dropped targets, so only one lists them. */
+    if (pool->counts.dropped > 0 && wants(w, SCRAPER__SECTION__DROPPED) &&
+        tide__owns_locked(w->s, job, job->fingerprint, tide_clock_wall_ms()))
+        defer_dropped_locked(w, pool);
 }
 
 /* ---- Relabeling steps ---- */
@@ -303,6 +353,7 @@ static void write_all(struct writer *w)
             named = tide__job_ref(pool->job);
     }
     pthread_mutex_unlock(&s->lock);
+    write_dropped(w);
     if (named != NULL)
         write_steps(w, named);
     tide__job_unref(named);

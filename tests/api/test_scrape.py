@@ -257,6 +257,36 @@ class Discovery(Test):
         expect(3, 4)
         self.assertEqual(self.tide.stop(), 0)
 
+    def test_jobs_with_one_discovery_follow_its_changes(self):
+        def job(name, keep):
+            rules = [{"action": "keep", "source_labels": ["__meta_for"], "regex": keep}]
+            return {"job_name": name, "http_sd_configs": [config], "relabel_configs": rules, "keep_dropped_targets": 1}
+
+        def discover(*targets):
+            groups = [{"targets": [address], "labels": {"__meta_for": who}} for address, who in targets]
+            self.scripts["sd"] = json.dumps(groups)
+
+        def state():
+            data = self.tide.get("/api/v1/targets").json()["data"]
+            active = [one["scrapePool"] + " " + one["discoveredLabels"]["__meta_for"] for one in data["activeTargets"]]
+            dropped = [one["scrapePool"] + "!" * ("error" in one) for one in data["droppedTargets"]]
+            return sorted(active), sorted(dropped), data["droppedTargetCounts"]
+
+        config = {"url": "http://%s/sd" % self.server.address, "refresh_interval": "1s"}
+        one, two = self.server.address, "127.0.0.2:1"
+        discover((one, "a1"), (one, "a2"), (two, "b"), (two, "b"), ("not/valid", "a3"))
+        self.start(job("a", "a."))
+        self.expect(state, (["a a1"], ["a", "a!"], {"a": 3}))
+        self.tide.configure(job("a", "a."), job("b", "b"))
+        self.expect(state, (["a a1", "b b"], ["a", "a!", "b"], {"a": 3, "b": 3}))
+        discover((one, "a2"), (two, "b"))  # Each target stays as long as anything leads to it.
+        self.expect(state, (["a a2", "b b"], ["a", "b"], {"a": 1, "b": 1}))
+        self.tide.configure(job("b", "a."))
+        self.expect(state, (["b a2"], ["b"], {"b": 1}))
+        discover()
+        self.expect(state, ([], [], {"b": 0}))
+        self.assertEqual(self.tide.stop(), 0)
+
     def test_docker(self):
         def container(name, mode, networks, *ports):
             endpoints = {network: {"NetworkID": network, "IPAddress": ip} for network, ip in networks.items()}

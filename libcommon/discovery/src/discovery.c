@@ -19,8 +19,6 @@
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
 
-#include <pthread.h>
-
 /* Each provider has a thread. */
 #define PROVIDERS_MAX 2048u
 #define REFRESH_MS_MIN 1000
@@ -30,13 +28,6 @@
 #define CONNECT_TIMEOUT_MS 10000
 #define REQUEST_TIMEOUT_MS 60000
 #define QUOTED_BYTES_MAX 300
-
-struct tide_discovery {
-    struct tide_discovery_options options;
-    pthread_mutex_t lock; /* Guards the providers with their groups and statuses. */
-    struct tide_map providers;
-    tide__http_responder *offline_responder; /* NULL, except in tests. */
-};
 
 /* ---- Configurations ---- */
 
@@ -125,6 +116,28 @@ static uint64_t spec_hash(const struct tide__provider_spec *spec)
     return hash;
 }
 
+struct tide__provider_keys tide__provider_keys(const struct tide_sd_config *config)
+{
+    struct tide__provider_keys keys = {{0}};
+
+    for (size_t i = 0; i < TIDE__PROVIDERS; i++)
+        if (config->specs[i].refresh != NULL)
+            keys.of[i] = spec_hash(&config->specs[i]);
+    return keys;
+}
+
+uint64_t tide_sd_configs_hash(const struct tide_sd_configs *configs)
+{
+    uint64_t hash = 0;
+
+    for (const struct tide_sd_config *c = configs->first; c != NULL; c = c->next) {
+        const struct tide__provider_keys keys = tide__provider_keys(c);
+
+        hash = tide_hash64(c->static_group, tide_hash64(TIDE_MAP_KEY(keys), hash));
+    }
+    return hash;
+}
+
 /* Copies a spec, and puts its texts into arena. Errors: TIDE_ERR_NO_MEMORY. */
 static enum tide_err spec_copy(const struct tide__provider_spec *spec, struct tide_arena *arena,
                                struct tide__provider_spec *out)
@@ -206,6 +219,7 @@ enum tide_err tide__provider_put(struct tide__provider *p, struct tide_slice key
         (group == NULL ? p->group.len > 0
                        : !tide_slice_eq(group->packed, tide_buf_view(&p->group)))) {
         pthread_mutex_lock(&d->lock);
+        tide__feeds_mark_locked(p, key); /* The key may belong to a group that is removed next. */
         err = replace_locked(p, group, key);
         p->status.version++;
         pthread_mutex_unlock(&d->lock);
@@ -282,7 +296,8 @@ void tide__provider_report(struct tide__provider *p, enum tide_err err,
     struct tide_discovery *d = p->discovery;
     struct tide_diag error = {""}, place = {""};
     const bool was_failing = p->status.error.text[0] != '\0';
-    const bool is_change = p->status.is_pending || (err != TIDE_OK) != was_failing;
+    const bool is_change = p->status.is_pending || (err != TIDE_OK) != was_failing ||
+                           p->status.is_undefined != p->is_undefined;
 
     TIDE_ASSERT(err != TIDE_END);
     p->failure_count = err == TIDE_OK ? 0 : p->failure_count + 1;
@@ -299,8 +314,8 @@ void tide__provider_report(struct tide__provider *p, enum tide_err err,
         tide_log(TIDE_LOG_WARN, d->options.component,
                  "service discovery has failed; keeping the known targets", "error=%s", error.text);
     pthread_mutex_lock(&d->lock);
-    p->status =
-        (struct tide_discovery_status){.version = p->status.version + is_change, .error = error};
+    p->status = (struct tide_discovery_status){
+        .version = p->status.version + is_change, .is_undefined = p->is_undefined, .error = error};
     p->has_succeeded |= err == TIDE_OK;
     pthread_mutex_unlock(&d->lock);
     if (is_change)
@@ -447,6 +462,7 @@ void tide_discovery_free(struct tide_discovery *d)
 {
     if (d == NULL)
         return;
+    TIDE_ASSERT(d->feeds.first == NULL);
     while (d->providers.count > 0)
         tide_discovery_prune(d);
     tide_map_clear(&d->providers, NULL);
@@ -493,6 +509,7 @@ struct tide_discovery_status tide_discovery_status(struct tide_discovery *d,
             }
             status.version += p->status.version;
             status.is_pending |= p->status.is_pending;
+            status.is_undefined |= p->status.is_undefined;
             tide_diag_set(&status.error, "%s", p->status.error.text);
         }
     pthread_mutex_unlock(&d->lock);
@@ -559,29 +576,48 @@ static enum tide_err visit_group(const struct tide__visit *v, struct tide_slice 
     return err;
 }
 
+bool tide__visit_prepare_locked(const struct tide_discovery *d,
+                                const struct tide__provider_keys *keys, struct tide__visit *v)
+{
+    for (size_t i = 0; i < TIDE__PROVIDERS; i++) {
+        v->providers[i] = NULL;
+        if (keys->of[i] == 0)
+            continue;
+        v->providers[i] = tide_map_get(&d->providers, TIDE_MAP_KEY(keys->of[i]));
+        if (v->providers[i] == NULL)
+            return false;
+        /* Targets that lack the labels of their pods would make other series for a while. */
+        if (i != TIDE__TARGETS && !v->providers[i]->has_succeeded)
+            return false;
+    }
+    return true;
+}
+
+enum tide_err tide__visit_group_locked(const struct tide__visit *v,
+                                       const struct tide_sd_config *config,
+                                       struct tide_slice packed)
+{
+    TIDE_ASSERT(packed.len > 0); /* Empty groups are removed. */
+    tide_arena_reset(v->arena);
+    return (config->visit != NULL ? config->visit : visit_group)(v, packed);
+}
+
 static enum tide_err visit_config_locked(const struct tide_discovery *d,
                                          const struct tide_sd_config *c, struct tide__visit *v)
 {
-    enum tide_err err = TIDE_OK;
+    const struct tide__provider_keys keys = tide__provider_keys(c);
 
-    if (c->specs[TIDE__TARGETS].refresh == NULL)
-        return visit_group(v, c->static_group);
-    for (size_t i = 0; i < TIDE__PROVIDERS; i++) {
-        v->providers[i] = find_locked(d, &c->specs[i]);
-        /* Targets that lack the labels of their pods would make other series for a while. */
-        if (i != TIDE__TARGETS && c->specs[i].refresh != NULL &&
-            (v->providers[i] == NULL || !v->providers[i]->has_succeeded))
-            return TIDE_OK;
-    }
-    if (v->providers[TIDE__TARGETS] == NULL)
+    if (!tide__visit_prepare_locked(d, &keys, v))
         return TIDE_OK;
+    if (v->providers[TIDE__TARGETS] == NULL)
+        return tide__visit_group_locked(v, c, c->static_group);
     TIDE_MAP_EACH (const struct tide__group, group, &v->providers[TIDE__TARGETS]->groups) {
-        TIDE_ASSERT(group->packed.len > 0); /* Empty groups are removed. */
-        tide_arena_reset(v->arena);
-        if (err == TIDE_OK)
-            err = (c->visit != NULL ? c->visit : visit_group)(v, group->packed);
+        const enum tide_err err = tide__visit_group_locked(v, c, group->packed);
+
+        if (err != TIDE_OK)
+            return err;
     }
-    return err;
+    return TIDE_OK;
 }
 
 enum tide_err tide_discovery_targets(struct tide_discovery *d,

@@ -11,6 +11,8 @@
 #include "tide/http/client.h"
 #include "tide/labels/builder.h"
 
+#include <pthread.h>
+
 /* Limit for a file, a response, or an event of a watch. */
 #define TIDE__INPUT_BYTES_MAX ((size_t)64 << 20)
 
@@ -41,6 +43,9 @@ struct tide__visit {
     const struct tide__provider *providers[TIDE__PROVIDERS]; /* NULL: not used. */
     struct tide_arena *arena;
     tide_target_visitor visit;
+    /* Is told each group of another provider that the targets depend on, also if that group does
+     * not exist. Returns false if there is no memory. May be NULL. */
+    bool (*depend)(void *context, size_t provider, struct tide_slice key);
     void *context;
 };
 /* Visits the targets of a group. Errors: those of tide_discovery_targets(). */
@@ -84,8 +89,23 @@ struct tide__provider {
     int64_t pause_ms_min; /* A refresh may set this to delay the next one. */
     /* Kubernetes: the resourceVersion that the groups have reached. Empty: a list is needed. */
     struct tide_buf resource_version;
+    bool is_undefined;                /* Becomes that of the status with the next report. */
     struct tide_label_builder labels; /* The next label set of `group`. */
     struct tide_buf group;            /* The group that is being built. */
+};
+
+/* Stands in for tide_http_client_do(). */
+typedef enum tide_err tide__http_responder(void *context,
+                                           const struct tide_http_client_request *request,
+                                           struct tide_http_client_response *out,
+                                           struct tide_diag *diag);
+
+struct tide_discovery {
+    struct tide_discovery_options options;
+    pthread_mutex_t lock; /* Guards the providers with their groups and statuses, and the feeds. */
+    struct tide_map providers;
+    struct tide_list feeds;
+    tide__http_responder *offline_responder; /* NULL, except in tests. */
 };
 
 /* ---- discovery.c. Errors: TIDE_ERR_NO_MEMORY. ---- */
@@ -116,6 +136,19 @@ TIDE_CHECK_RESULT enum tide_err tide__provider_groups(struct tide_discovery *dis
                                                       tide__raw_group_visitor *visit,
                                                       void *context);
 
+/* The keys of a configuration's providers in tide_discovery.providers. 0: it is not used. */
+struct tide__provider_keys {
+    uint64_t of[TIDE__PROVIDERS];
+};
+struct tide__provider_keys tide__provider_keys(const struct tide_sd_config *config);
+/* Sets v->providers. Returns false if the configuration has no targets yet, because one of them is
+ * missing or incomplete. */
+bool tide__visit_prepare_locked(const struct tide_discovery *discovery,
+                                const struct tide__provider_keys *keys, struct tide__visit *v);
+/* Visits the targets of one group of a configuration. Resets v->arena first. */
+TIDE_CHECK_RESULT enum tide_err tide__visit_group_locked(const struct tide__visit *v,
+                                                         const struct tide_sd_config *config,
+                                                         struct tide_slice packed);
 /* Adds the next label set of a group to b, without replacing any label. Returns false at its end,
  * and if there is no memory, which sets b->failed. */
 bool tide__group_next(struct tide_reader *group, struct tide_label_builder *b);
@@ -124,13 +157,13 @@ TIDE_CHECK_RESULT enum tide_err tide__visit_target(const struct tide__visit *v,
                                                    struct tide_label_builder *target,
                                                    const struct tide_label_builder *defaults);
 
+/* ---- feed.c ---- */
+
+/* Tells the feeds that a group of a provider is added, changed or removed. */
+void tide__feeds_mark_locked(const struct tide__provider *p, struct tide_slice key);
+
 /* ---- For tests, which run providers without threads and sockets ---- */
 
-/* Stands in for tide_http_client_do(). */
-typedef enum tide_err tide__http_responder(void *context,
-                                           const struct tide_http_client_request *request,
-                                           struct tide_http_client_response *out,
-                                           struct tide_diag *diag);
 /* Makes a new discovery offline. Its providers get no threads, and their HTTP requests go to
  * `respond`, with the context of its options. */
 void tide__discovery_set_offline(struct tide_discovery *discovery, tide__http_responder *respond);

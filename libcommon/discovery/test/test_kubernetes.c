@@ -100,6 +100,7 @@ static uint64_t check_objects(struct script *script, const struct tide_kubernete
     tide_buf_deinit(&text);
     status = tide_kubernetes_status(script->discovery, watch);
     assert_false(status.is_pending);
+    assert_int_equal(status.is_undefined, strcmp(responses, "HTTP 404") == 0);
     assert_string_equal(status.error.text, "");
     return status.version;
 }

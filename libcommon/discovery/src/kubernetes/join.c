@@ -3,7 +3,8 @@
  * Each kind of object has its own provider, which stores only that object's own labels, under the
  * key NAMESPACE/NAME. A target names its related objects in some of its labels, and this file looks
  * them up each time that the targets are read. So the labels of a pod are stored once, and a change
- * of the pod needs no update of the endpoints that refer to it.
+ * of the pod needs no update of the endpoints that refer to it. A feed (feed.c) is told about each
+ * lookup, and so knows which targets to read again.
  *
  * Endpoints take two passes. The first visits each endpoint, and notes which ports of which pods
  * are in use. The second visits the other ports of these pods, as Prometheus does. */
@@ -44,17 +45,20 @@ static struct tide_reader attach(const struct join *j, size_t provider, struct t
 {
     const struct tide__provider *p = j->v->providers[provider];
     const struct tide_slice namespace = provider < TIDE__NODES ? j->namespace : TIDE_SLICE("");
-    const struct tide__group *group =
-        p == NULL
-            ? NULL
-            : tide_map_get(&p->groups, TIDE_LABEL_PRINTF(b, "%.*s/%.*s", TIDE_SLICE_ARGS(namespace),
-                                                         TIDE_SLICE_ARGS(name)));
-    struct tide_reader targets = {.failed = group == NULL};
+    struct tide_reader targets = {.failed = true};
+    const struct tide__group *group;
+    struct tide_slice key;
 
     TIDE_ASSERT(provider != TIDE__TARGETS);
-    TIDE_ASSERT(p == NULL || p->has_succeeded); /* Otherwise labels would be missing. */
+    if (p == NULL)
+        return targets;
+    TIDE_ASSERT(p->has_succeeded); /* Otherwise labels would be missing. */
+    key = TIDE_LABEL_PRINTF(b, "%.*s/%.*s", TIDE_SLICE_ARGS(namespace), TIDE_SLICE_ARGS(name));
+    if (j->v->depend != NULL && !j->v->depend(j->v->context, provider, key))
+        b->failed = true;
+    group = tide_map_get(&p->groups, key);
     if (group != NULL)
-        targets.rest = group->packed;
+        targets = tide_reader(group->packed);
     tide__group_next(&targets, b);
     return targets;
 }

@@ -180,6 +180,7 @@ static enum tide_err list(struct watch *w, struct tide_diag *diag)
     if (p->labels.failed) /* Without the token for the next page, the list would seem complete. */
         return TIDE_ERR_NO_MEMORY;
     keep_version(p, page);
+    p->is_undefined = false;
     tide__provider_sweep(p);
     tide__provider_report(p, TIDE_OK, diag);
     return tide_buf_ok(&p->resource_version);
@@ -321,6 +322,8 @@ enum tide_err tide__kubernetes_refresh(struct tide__provider *p, struct tide_dia
         err = list(&w, diag);
         /* The definition of a custom resource may be installed later. */
         if (p->response.status == 404 && p->spec.type.len == 0) {
+            p->is_undefined = true;
+            tide__provider_report(p, TIDE_OK, diag); /* Readers learn why the objects vanish. */
             tide__provider_sweep(p);
             p->pause_ms_min = UNDEFINED_PAUSE_MS;
             err = TIDE_OK;

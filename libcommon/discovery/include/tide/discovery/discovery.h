@@ -33,6 +33,9 @@ tide_yaml_reader tide_sd_yaml_static, tide_sd_yaml_file, tide_sd_yaml_http, tide
 /* Implements tide_yaml.advice for the keys of Prometheus' discovery and HTTP clients. */
 const char *tide_sd_advice(struct tide_slice key);
 
+/* Returns a hash that is equal for configurations that find the same targets. */
+uint64_t tide_sd_configs_hash(const struct tide_sd_configs *configs);
+
 /* ---- Discovery ---- */
 
 /* Runs a provider, with its own thread, for each file pattern, name, URL and Kubernetes resource.
@@ -63,6 +66,7 @@ void tide_discovery_prune(struct tide_discovery *discovery);
 struct tide_discovery_status {
     uint64_t version;       /* Rises when the targets may have changed. */
     bool is_pending;        /* A provider has not finished its first attempt. */
+    bool is_undefined;      /* Only for kubernetes.h: the server does not know the resource. */
     struct tide_diag error; /* Why a provider's last attempt has failed; "": none has. */
 };
 struct tide_discovery_status tide_discovery_status(struct tide_discovery *discovery,

@@ -30,7 +30,8 @@ TIDE_CHECK_RESULT enum tide_err tide_kubernetes_require(struct tide_discovery *d
                                                         const struct tide_kubernetes_watch *watch);
 
 /* Returns the status of a watch. A watch that fails keeps its last objects. A resource that the
- * server does not define (404) has no objects and no error, and is asked for again and again. */
+ * server does not define (404) has no objects and no error, but is_undefined. It is asked for every
+ * few seconds. */
 struct tide_discovery_status tide_kubernetes_status(struct tide_discovery *discovery,
                                                     const struct tide_kubernetes_watch *watch);
 
