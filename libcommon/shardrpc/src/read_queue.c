@@ -2,6 +2,7 @@
 
 #include "tide/base/hash.h"
 #include "tide/codec/protobuf.h"
+#include "tide/labels/policy.h"
 
 /* The field `tenant` of read.Request. */
 #define TENANT_FIELD 3
@@ -13,7 +14,7 @@ uint32_t tide__read_lane_of(struct tide_slice request)
 
     if (!tide_wire_next(&w, TENANT_FIELD, &tenant))
         return 0;
-    return (uint32_t)(tide_hash64(tenant, 0) % TIDE__READ_LANES);
+    return (uint32_t)(tide_hash64(tide_policy_tenant_name(tenant), 0) % TIDE__READ_LANES);
 }
 
 bool tide__read_queue_add(struct tide__read_queue *queue, struct tide__read_task *task)

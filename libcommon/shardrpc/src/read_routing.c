@@ -5,6 +5,7 @@
 #include "read_round_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/labels/policy.h"
 #include "tide/tenant/tenant.h"
 
 struct list {
@@ -20,6 +21,12 @@ static enum tide_err list_add(struct list *list, const struct tide__read_shard *
     if (err == TIDE_OK)
         list->items[list->count++] = *item;
     return err;
+}
+
+/* A restricted tenant has the shards of its name. */
+static uint32_t hash_of(struct tide_slice tenant)
+{
+    return tide_tenant_hash(tide_policy_tenant_name(tenant));
 }
 
 /* Adds the shards that now have keys of one tenant in the range of a shard without a response. */
@@ -68,8 +75,7 @@ static enum tide_err route(struct tide__read_round *round, struct tide_routing r
     while (err == TIDE_OK && tide_tenant_next(&rest, &tenant))
         for (size_t i = 0; err == TIDE_OK && i < before_count; i++)
             if (!before[i].answered)
-                err = add_parts(round->fan, &routing, tide_tenant_hash(tenant), &before[i].range,
-                                &list);
+                err = add_parts(round->fan, &routing, hash_of(tenant), &before[i].range, &list);
     if (err == TIDE_OK && (scratch = tide_mem_array(list.count, sizeof(*scratch))) == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err != TIDE_OK) {
@@ -150,8 +156,7 @@ enum tide_err tide__read_ranges_set(const struct tide__read_round *round)
         return TIDE_ERR_NO_MEMORY;
     fan->range_count = round->wanted_count;
     for (size_t i = 0; i < round->wanted_count; i++)
-        fan->ranges[i] =
-            tide_shard_range_keys(&round->wanted[i].range, tide_tenant_hash(fan->tenant));
+        fan->ranges[i] = tide_shard_range_keys(&round->wanted[i].range, hash_of(fan->tenant));
     tide_sort(fan->ranges, fan->range_count, sizeof(*fan->ranges), by_keys);
     return TIDE_OK;
 }

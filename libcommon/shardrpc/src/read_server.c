@@ -348,16 +348,17 @@ static enum tide_err signal_open(struct responses *responses, const Read__Reques
                                            .results = &responses->message,
                                            .context = responses,
                                            .flush = responses_flush};
+    const uint32_t signal = request->signal & ~TIDE__READ_RESTRICTED;
     enum tide_err err;
 
-    if (request->signal >= TIDE_SIGNALS || options->services[request->signal].ops == NULL)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "unknown signal %u", request->signal);
-    call->ops = options->services[request->signal].ops;
+    if (signal >= TIDE_SIGNALS || options->services[signal].ops == NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "unknown signal %u", signal);
+    call->ops = options->services[signal].ops;
     call->limits.anywhere = request->anywhere;
     tide_buf_byte(&responses->message, TIDE__READ_RESPONSES);
     call->limits.missing = on_missing;
     call->limits.missing_context = responses;
-    err = call->ops->open(options->services[request->signal].source, &read, &call->cursor, diag);
+    err = call->ops->open(options->services[signal].source, &read, &call->cursor, diag);
     call->limits.missing = NULL; /* Pages need all shards of the cursor. */
     /* The shards that a canceled query has missed must not be requested from other replicas. */
     if (err == TIDE_OK && tide_memory_verdict(&call->consumer) != TIDE_MEMORY_GRANTED)

@@ -7,6 +7,10 @@
 
 #include "read.pb-c.h"
 
+/* A flag in the signal of a request whose tenant is restricted (tide/labels/policy.h). 0.2.0 would
+ * respond that the tenant has no data. With the flag, it refuses an unknown signal. */
+#define TIDE__READ_RESTRICTED 256u
+
 /* The first byte of a server's message. A new layout gets a new number. */
 enum tide__read_kind {
     TIDE__READ_COMPRESSED, /* One of the next two, compressed by tide__compress(). */

@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/labels/policy.h"
 
 /* With an interval, most entries are skipped, so at least this many are fetched at a time. */
 #define INTERVAL_PAGE_MIN 1000u
@@ -282,7 +283,8 @@ enum tide_err tide_logs_patterns(struct tide_logs_engine *engine,
     if (err != TIDE_OK)
         return err;
     request.limit = params->limit;
-    request.sample_bytes = params->sample_bytes;
+    /* A sample consists of parts, whose bounds depend on the lines that a policy hides. */
+    request.sample_bytes = tide_policy_restricts(params->tenant) ? 0 : params->sample_bytes;
     err = set_steps(&request, params->step_ns, diag);
     if (err == TIDE_OK && request.step_count > 0)
         err = tide__fetch_patterns(result, &request);

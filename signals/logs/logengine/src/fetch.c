@@ -3,6 +3,8 @@
 
 #include "job_private.h"
 
+#include "tide/labels/policy.h"
+
 struct fetch {
     struct tide__query *query;
     struct tide_record_sink sink;
@@ -34,30 +36,37 @@ enum tide_err tide__fetch_records(struct tide__query *query, const struct tide__
                                   struct tide_record_sink sink)
 {
     const struct tide_logs_engine_options *options = &query->engine->options;
+    const bool is_restricted = tide_policy_restricts(query->tenant);
     struct fetch fetch = {query, sink};
     struct tide__request sent = *request;
     struct tide__task task = {&options->local, &sent};
-    struct tide_buf message = {0};
+    struct tide_buf message = {0}, tenants = {0};
     enum tide_err err;
 
     sent.threads_max = query->threads_max;
     sent.is_federated = tide_slice_find(query->tenant, TIDE_SLICE("|")) != SIZE_MAX;
-    err = options->view == NULL ? TIDE_OK : tide__request_write(&sent, &message);
+    /* A job selects by one list of matchers, so each selector of a policy gets its own. */
+    if (is_restricted)
+        tide_policy_split(query->tenant, &tenants);
+    err = tide_buf_ok(&tenants);
+    if (err == TIDE_OK && options->view != NULL)
+        err = tide__request_write(&sent, &message);
     if (err == TIDE_OK)
-        err =
-            tide_scatter_run(&(struct tide_scatter){.job = {.tenant = query->tenant,
-                                                            .limits = query->limits,
-                                                            .sink = {take_record, &fetch},
-                                                            .diag = query->diag},
-                                                    .runner = {tide__log_job_run, &task},
-                                                    .view = options->view,
-                                                    .local_node = options->local_node,
-                                                    .has_local = options->local.source != NULL,
-                                                    /* A tail goes by the clocks of its replicas. */
-                                                    .leaders_only = sent.is_tail,
-                                                    .signal = TIDE_SIGNAL_LOGS,
-                                                    .query = tide_buf_view(&message)});
+        err = tide_scatter_run(&(struct tide_scatter){
+            .job = {.tenant = is_restricted ? tide_buf_view(&tenants) : query->tenant,
+                    .limits = query->limits,
+                    .sink = {take_record, &fetch},
+                    .diag = query->diag},
+            .runner = {tide__log_job_run, &task},
+            .view = options->view,
+            .local_node = options->local_node,
+            .has_local = options->local.source != NULL,
+            /* A tail goes by the clocks of its replicas. */
+            .leaders_only = sent.is_tail,
+            .signal = TIDE_SIGNAL_LOGS,
+            .query = tide_buf_view(&message)});
     tide_buf_deinit(&message);
+    tide_buf_deinit(&tenants);
     return err;
 }
 

@@ -27,20 +27,32 @@ static const struct tide_logql_log *parse(struct tide__job *job, enum tide_err *
     return NULL;
 }
 
-/* Sets job->select. Returns TIDE_END if a matcher excludes the tenant. */
+/* Sets job->select. Returns TIDE_END if a matcher excludes the tenant. This is the only place that
+ * decides which streams a restricted user sees. */
 static enum tide_err select_streams(struct tide__job *job, const struct tide_logql_log *log)
 {
     const struct tide__request *request = job->request;
-    enum tide_err err = TIDE_OK;
-    struct tide_matcher *matchers =
-        tide_query_memory_array(&job->memory, log->matcher_count, sizeof(*matchers), &err);
+    struct tide_policy_selector allowed = {NULL, 0};
+    struct tide_matcher *matchers;
+    enum tide_err err = tide_policy_init(&job->policy, request->tenant, job->diag);
 
+    if (err != TIDE_OK)
+        return err;
+    if (job->policy.selector_count > 1)
+        return tide_diag_err(job->diag, TIDE_ERR_CORRUPT,
+                             "the request has several policy selectors");
+    if (job->policy.restricts)
+        allowed = job->policy.selectors[0];
+    matchers = tide_query_memory_array(&job->memory, allowed.matcher_count + log->matcher_count,
+                                       sizeof(*matchers), &err);
     if (matchers == NULL)
         return err;
-    job->select = (struct tide_logs_select){.tenant = request->tenant,
+    tide_copy(matchers, allowed.matchers, allowed.matcher_count * sizeof(*matchers));
+    job->select = (struct tide_logs_select){.tenant = tide_policy_tenant_name(request->tenant),
                                             .shards = request->shards,
                                             .shard_count = request->shard_count,
                                             .matchers = matchers,
+                                            .matcher_count = allowed.matcher_count,
                                             .start_ns = request->start_ns,
                                             .end_ns = request->end_ns,
                                             .misses_late_entries = &job->misses_late_entries,
@@ -50,7 +62,7 @@ static enum tide_err select_streams(struct tide__job *job, const struct tide_log
 
         if (!request->is_federated || !tide_slice_eq(matcher->name, TIDE_SLICE(TIDE_LABEL_TENANT)))
             matchers[job->select.matcher_count++] = *matcher;
-        else if (!tide_matcher_match(matcher, request->tenant))
+        else if (!tide_matcher_match(matcher, job->select.tenant))
             return TIDE_END;
     }
     return TIDE_OK;
@@ -125,6 +137,7 @@ enum tide_err tide__log_job_run(void *context, const struct tide_job *shared)
     if (err == TIDE_ERR_LIMIT)
         tide_diag_set(job.diag, "query exceeded the memory limit");
     tide_logql_release(&job.query);
+    tide_policy_deinit(&job.policy);
     tide_query_memory_deinit(&job.memory);
     return err;
 }

@@ -4,6 +4,7 @@
 
 #include "request_private.h"
 
+#include "tide/labels/policy.h"
 #include "tide/logql/parse.h"
 #include "tide/logql/pipeline.h"
 #include "tide/scatter/scan.h"
@@ -18,6 +19,7 @@ struct tide__job {
     struct tide_diag *diag;
     struct tide_query_memory memory;
     struct tide_logql query;
+    struct tide_policy policy; /* Of the request's tenant. It has at most one selector. */
     struct tide_logs_select select;
     const struct tide_logql_pipeline *pipeline;
     unsigned threads;         /* From 1 to TIDE_SCAN_THREADS_MAX. */

@@ -26,7 +26,7 @@ enum tide__kind {
 /* proto/logs.proto describes the members. Everything is borrowed. */
 struct tide__request {
     enum tide__kind kind;
-    struct tide_slice tenant; /* Only one. */
+    struct tide_slice tenant; /* Only one. It may be restricted. */
     const uint32_t *shards;   /* NULL: all. */
     size_t shard_count;
     struct tide_slice expr;

@@ -181,5 +181,5 @@ enum tide_err tide__job_stream(const struct tide__job *job, struct tide_arena *s
     if (!job->request->is_federated)
         return TIDE_OK;
     tide_arena_reset(scratch);
-    return tide_tenant_federation_labels(*stream, job->request->tenant, scratch, stream);
+    return tide_tenant_federation_labels(*stream, job->select.tenant, scratch, stream);
 }

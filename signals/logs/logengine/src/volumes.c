@@ -250,7 +250,7 @@ enum tide_err tide__job_labels(struct tide__job *job)
         if (wants_tenant)
             tide_map_clear(&texts.groups.map, NULL);
         if (wants_tenant || name.len == 0)
-            (void)take_text(&texts, wants_tenant ? request->tenant : label);
+            (void)take_text(&texts, wants_tenant ? job->select.tenant : label);
     }
     if (err == TIDE_OK)
         err = texts.err;

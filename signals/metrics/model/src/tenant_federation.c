@@ -3,7 +3,10 @@
  * "Tenant federation". */
 #include "tide/model/tenant_federation.h"
 
+#include "restricted_source_private.h"
+
 #include "tide/base/mem.h"
+#include "tide/labels/policy.h"
 #include "tide/model/concat.h"
 #include "tide/tenant/tenant.h"
 
@@ -34,7 +37,7 @@ static bool is_wanted(const struct tenants *tenants, const struct tide_select *s
             return false;
     for (size_t i = 0; i < select->matcher_count; i++)
         if (tide_slice_eq(select->matchers[i].name, LABEL) &&
-            !tide_matcher_match(&select->matchers[i], tenant))
+            !tide_matcher_match(&select->matchers[i], tide_policy_tenant_name(tenant)))
             return false;
     return true;
 }
@@ -153,7 +156,7 @@ static enum tide_err select_tenants(const struct tide_source *source,
             break;
         if (select->limit > 0)
             one.limit = select->limit - series;
-        err = source->select(source->context, &one, limits, &parts[*part_count], diag);
+        err = tide__restricted_select(source, &one, limits, &parts[*part_count], diag);
         if (err == TIDE_OK)
             series += parts[(*part_count)++]->count;
     }
@@ -172,7 +175,7 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     enum tide_err err;
 
     if (is_one(select->tenant))
-        return source->select(source->context, select, limits, out, diag);
+        return tide__restricted_select(source, select, limits, out, diag);
     err = choose(select, &tenants);
     if (err != TIDE_OK)
         return err;
@@ -184,7 +187,8 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     tide_mem_free(tenants.matchers);
     if (err == TIDE_OK) {
         set->joined.set.ops = &set_ops;
-        memcpy(set->tenants, tenants.list, sizeof(set->tenants));
+        for (size_t i = 0; i < part_count; i++)
+            set->tenants[i] = tide_policy_tenant_name(tenants.list[i]);
         err = tide_concat_init(&set->joined, parts, part_count);
     } else {
         for (size_t i = 0; i < part_count; i++)
@@ -263,13 +267,27 @@ static enum tide_err request_one(const struct tide_source *source,
     } else if (request->kind == TIDE_REQUEST_EXEMPLARS) {
         sink = (struct tide_response_sink){relay, pass_exemplar};
     }
-    err = source->request(source->context, &inner, limits, sink, diag);
+    err = tide__restricted_request(source, &inner, limits, sink, diag);
     if (err == TIDE_OK && atomic_load_explicit(&relay->failed, memory_order_relaxed))
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK && atomic_load_explicit(&relay->any, memory_order_relaxed))
         (void)relay->sink->take(
             relay->sink->context,
             &(union tide_source_response){.text = for_tenants ? relay->tenant : LABEL});
+    return err;
+}
+
+/* The ingester that evaluates a pushdown reads all tenants itself, and applies their policies. */
+static enum tide_err push_down(const struct tide_source *source,
+                               const struct tide_source_request *request,
+                               struct tide_query_limits *limits, struct tide_response_sink sink,
+                               struct tide_diag *diag)
+{
+    const enum tide_err err = source->request(source->context, request, limits, sink, diag);
+
+    /* An ingester of 0.2.0 refuses policies. That must not pause the pushdown of other users. */
+    if (err == TIDE_ERR_UNSUPPORTED && tide_policy_restricts(request->select.tenant))
+        return TIDE_ERR_TOO_LARGE;
     return err;
 }
 
@@ -281,13 +299,14 @@ static enum tide_err request_all(void *context, const struct tide_source_request
     struct tenants tenants;
     enum tide_err err;
 
-    /* The ingester that evaluates a pushdown reads all tenants itself. */
-    if (is_one(request->select.tenant) || request->kind == TIDE_REQUEST_PUSHDOWN)
-        return source->request(source->context, request, limits, sink, diag);
+    if (request->kind == TIDE_REQUEST_PUSHDOWN)
+        return push_down(source, request, limits, sink, diag);
+    if (is_one(request->select.tenant))
+        return tide__restricted_request(source, request, limits, sink, diag);
     err = choose(&request->select, &tenants);
     for (size_t i = 0; i < tenants.count && err == TIDE_OK; i++) {
         struct tide_source_request one = *request;
-        struct relay relay = {.sink = &sink, .tenant = tenants.list[i]};
+        struct relay relay = {.sink = &sink, .tenant = tide_policy_tenant_name(tenants.list[i])};
 
         one.select = select_of(&request->select, &tenants, i);
         err = request_one(source, &one, limits, &relay, diag);
@@ -305,8 +324,11 @@ static enum tide_err changes(void *context, const struct tide_select *select, ui
     struct tide_select one = *select;
     enum tide_err err = TIDE_OK;
 
-    while (err == TIDE_OK && tide_tenant_next(&rest, &one.tenant))
+    while (err == TIDE_OK && tide_tenant_next(&rest, &one.tenant)) {
+        /* A change of hidden series only makes the cache compute a step again. */
+        one.tenant = tide_policy_tenant_name(one.tenant);
         err = source->changes(source->context, &one, since, limits, sink, diag);
+    }
     return err;
 }
 

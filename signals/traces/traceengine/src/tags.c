@@ -6,6 +6,8 @@
  * a batch; or each span. */
 #include "engine_private.h"
 
+#include "tide/labels/policy.h"
+
 #include <stdatomic.h>
 
 /* Longer texts are left out, since nobody picks them from a list. */
@@ -479,6 +481,10 @@ static enum tide_err fetch_tags(struct tide__traces_result *result, uint32_t lim
     enum tide_err err = TIDE_OK;
 
     request->limit = limit;
+    /* A process stops at the limit, with what its order of chunks has brought first. That order
+     * depends on hidden spans, so the list of a restricted user is cut only after it is sorted. */
+    if (tide_policy_restricts(result->tenant) && limit > 0 && limit < TIDE_TRACES_LIMIT_MAX)
+        request->limit = TIDE_TRACES_LIMIT_MAX;
     if (request->scopes & 1u << TIDE_TRACES_TAGS_INTRINSIC)
         err = add_intrinsics(result, &text);
     if (err == TIDE_OK)

@@ -51,7 +51,7 @@ static enum tide_err make_key(struct cached *cached)
     struct tide_buf buf = {0};
     enum tide_err err;
 
-    tide_buf_bytes(&buf, request->tenant);
+    tide_buf_bytes(&buf, request->tenant); /* With its policy, if it is restricted. */
     tide_buf_bytes(&buf, request->expr);
     tide_buf_byte(&buf, request->is_federated);
     tide_buf_u64(&buf, (uint64_t)windows->step_ns);
@@ -251,7 +251,7 @@ enum tide_err tide__aggregation_run_cached(struct tide__aggregation *aggregation
     if (err == TIDE_OK)
         err = tide__aggregation_send(aggregation, (struct tide_record_sink){keep_record, &cached});
     if (err == TIDE_OK && !cached.is_too_large && !cached.bytes.failed)
-        tide_engine_cache_put(job->local->engine, cached.key, job->request->tenant, epoch,
+        tide_engine_cache_put(job->local->engine, cached.key, job->select.tenant, epoch,
                               &cached.bytes);
     tide_buf_deinit(&cached.bytes);
     return err;

@@ -18,6 +18,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/metrics.h"
+#include "tide/labels/policy.h"
 #include "tide/promql/sample_range.h"
 
 TIDE_COUNTER(steps_computed, "tide_promql_cache_miss_steps_total", "",
@@ -406,7 +407,7 @@ static enum tide_err incremental_begin(struct incremental *r)
     }
     TIDE_ASSERT(r->valid != NULL);
     memset(r->valid, 0, r->grid->word_count * sizeof(*r->valid));
-    r->made->tenant = tide_hash64(eval->settings.tenant, 0);
+    r->made->tenant = tide_hash64(tide_policy_tenant_name(eval->settings.tenant), 0);
     r->made->start_ms = r->grid->start_ms;
     r->made->step_count = r->grid->step_count;
     r->made->epoch =

@@ -216,6 +216,25 @@ enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end
     return err;
 }
 
+/* Keeps the spans that the policy allows, and returns their number. This is the only place that
+ * decides which spans a restricted user sees. */
+static size_t keep_allowed(const struct view *view, struct tide_span *spans, size_t count)
+{
+    const struct tide_span_resource *tested = NULL; /* Consecutive spans mostly share it. */
+    bool is_allowed = false;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (spans[i].resource != tested) {
+            tested = spans[i].resource;
+            is_allowed = tide__view_allows(view, tested);
+        }
+        if (is_allowed)
+            spans[kept++] = spans[i];
+    }
+    return kept;
+}
+
 enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsigned columns,
                                  struct tide_trace *out)
 {
@@ -247,6 +266,8 @@ enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsig
             !(has_deletions &&
               tide__view_deletes(reader->shard, cursor->place, out->id, &complete.spans[i])))
             reader->visible[count++] = reader->visible[i];
+    if (reader->shard->view->policy.restricts)
+        count = keep_allowed(reader->shard->view, reader->visible, count);
     out->spans = reader->visible;
     out->span_count = count;
     return err;
@@ -320,10 +341,31 @@ enum tide_err tide__reader_skip_early(struct reader *reader, struct tide_trace *
     return TIDE_OK;
 }
 
+static bool meets_conditions(const struct reader *reader, const struct tide_trace *trace)
+{
+    for (size_t k = 0; k < reader->condition_count; k++) {
+        const struct tide_predicate *condition = reader->select->hints.conditions[k];
+        size_t i = 0;
+
+        while (i < trace->span_count && !tide_span_condition_holds(condition, &trace->spans[i]))
+            i++;
+        if (i == trace->span_count)
+            return false;
+    }
+    return true;
+}
+
 enum tide_err tide__reader_emit(struct reader *reader, struct tide_trace trace)
 {
-    const enum tide_err err = tide__reader_skip_early(reader, &trace);
+    enum tide_err err;
 
+    /* Hidden spans may have met the conditions. The query then finds nothing in the trace, but it
+     * would warn that the trace was truncated, which would give them away. */
+    if (reader->shard->view->policy.restricts && !trace.is_truncated &&
+        tide__reader_spans_allowed(reader, &trace) < trace.span_count &&
+        !meets_conditions(reader, &trace))
+        return TIDE_OK;
+    err = tide__reader_skip_early(reader, &trace);
     if (err != TIDE_OK)
         return err;
     if (trace.is_truncated)

@@ -45,7 +45,7 @@ static bool find_shard(struct tide_ingester *ingester, const struct tide_traces_
     const struct tide_query_shards *expected =
         select->limits == NULL ? NULL : &select->limits->expected;
     const struct tide_routing routing = tide_ingester_routing(ingester);
-    const uint32_t tenant_hash = tide_tenant_hash(select->tenant);
+    const uint32_t tenant_hash = tide_tenant_hash(tide_policy_tenant_name(select->tenant));
 
     /* Without a cluster map, pinning fails. */
     *out = routing.shard_count == 0 ? 0 : tide_routing_shard(&routing, tenant_hash, key);
@@ -250,6 +250,54 @@ static enum tide_err list_shard(const struct shard_view *shard, struct listing *
     return err;
 }
 
+static enum tide_err pass_span_operations(void *listing, const struct tide_trace *trace)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < trace->span_count; i++) {
+        const struct tide_span *span = &trace->spans[i];
+
+        err = pass_operation(listing, &(struct tide_span_operation){span->resource->service,
+                                                                    span->name, span->kind});
+    }
+    return err;
+}
+
+/* No dictionary is read under a policy. The sink only tells the scan not to join traces. */
+static enum tide_err skip_attribute(void *context, enum tide_attribute_place place,
+                                    const struct tide_attribute *attribute)
+{
+    (void)context;
+    (void)place;
+    (void)attribute;
+    return TIDE_OK;
+}
+
+/* Lists the operations of a restricted tenant from its spans, because the indexes of operations do
+ * not have the resources. */
+static enum tide_err scan_operations(struct tide_ingester *ingester,
+                                     struct tide_traces_select select, struct listing *listing)
+{
+    struct tide_traces_scan parts;
+    struct tide_traces_part part;
+    void *scratch = NULL;
+    enum tide_err err;
+
+    select.hints = (struct tide_traces_hints){.attribute_sink = skip_attribute};
+    err = tide__scan_open(ingester, &select, &parts, listing->diag);
+    if (err != TIDE_OK)
+        return err;
+    while (err == TIDE_OK) {
+        err = parts.next(parts.state, &part, listing->diag);
+        if (err == TIDE_OK)
+            err = parts.read(parts.state, &part, &scratch, pass_span_operations, listing,
+                             listing->diag);
+    }
+    parts.scratch_free(scratch);
+    parts.close(parts.state);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
 static enum tide_err operations(void *context, const struct tide_traces_select *select,
                                 struct tide_slice service, tide_span_operation_sink sink,
                                 void *sink_context, struct tide_diag *diag)
@@ -262,6 +310,8 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
 
     if (err != TIDE_OK)
         return end(outer, err);
+    if (tide_policy_restricts(select->tenant))
+        return end(outer, scan_operations(ingester, *select, &listing));
     err = tide__view_open(ingester, select, false, &view, diag);
     for (size_t i = 0; err == TIDE_OK && i < view.pinned.count; i++)
         err = list_shard(&view.shards[i], &listing);

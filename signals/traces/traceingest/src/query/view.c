@@ -1,6 +1,7 @@
 /* Pins shards, takes their heads and catalogs, and decides which spans are visible. */
 #include "view_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
 
 static void list(void *context, struct tide_slice tenant, const struct tide_catalog_sink *sink)
@@ -63,19 +64,43 @@ static enum tide_err shard_open(struct shard_view *shard, bool finds_ids)
     return err;
 }
 
+static bool is_trace_duration(const struct tide_predicate *leaf)
+{
+    return leaf->source == TIDE_SPAN_FIELD_TRACE_DURATION;
+}
+
+/* Drops the conditions if one is about the duration of a trace. Chunks know only that of all spans,
+ * and the visible ones may take less time. */
+static void drop_trace_conditions(struct tide_traces_hints *hints)
+{
+    for (size_t i = 0; i < hints->condition_count; i++) {
+        if (tide_predicate_has_leaf(hints->conditions[i], is_trace_duration)) {
+            hints->condition_count = 0;
+            hints->ignores_other_spans = false;
+        }
+    }
+}
+
 enum tide_err tide__view_open(struct tide_ingester *ingester,
                               const struct tide_traces_select *select, bool finds_ids,
                               struct view *view, struct tide_diag *diag)
 {
-    const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, select->tenant, select->shards,
+    const struct tide_slice tenant = tide_policy_tenant_name(select->tenant);
+    const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, tenant, select->shards,
                                              select->shard_count};
     enum tide_err err;
 
     *view = (struct view){.traces = tide_ingester_context(ingester, TIDE_SIGNAL_TRACES),
                           .select = *select,
                           .memory.limits = select->limits};
-    if (select->tenant.len == 0) /* It would select the blocks of all. */
+    view->select.tenant = tenant;
+    if (tenant.len == 0) /* It would select the blocks of all. */
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the query has no tenant");
+    err = tide_policy_init(&view->policy, select->tenant, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (view->policy.restricts)
+        drop_trace_conditions(&view->select.hints);
     err = tide_ingester_pin(ingester, &request, select->limits, &view->pinned, diag);
     if (err != TIDE_OK)
         return err;
@@ -107,6 +132,7 @@ void tide__view_close(struct view *view)
         tide_mem_free(shard->deletions);
     }
     tide_mem_free(view->shards);
+    tide_policy_deinit(&view->policy);
     tide_query_memory_deinit(&view->memory);
     tide_pinned_release(&view->pinned);
     if (view->traces->blocks != NULL)
@@ -128,7 +154,7 @@ enum hidden tide__view_hides(const struct shard_view *shard, struct place place,
                              int64_t max_ns)
 {
     const int64_t min_ms = tide_span_ms(min_ns), max_ms = tide_span_ms(max_ns);
-    bool hides_some = min_ns < shard->view->oldest_ns;
+    bool hides_some = min_ns < shard->view->oldest_ns || shard->view->policy.restricts;
 
     if (max_ns < shard->view->oldest_ns)
         return HIDDEN_ALL;
@@ -143,6 +169,38 @@ enum hidden tide__view_hides(const struct shard_view *shard, struct place place,
         hides_some = true;
     }
     return hides_some ? HIDDEN_SOME : HIDDEN_NONE;
+}
+
+/* Returns whether a label stands for an attribute. It has `_` for each character that plain names
+ * lack, like the labels that OTLP's resources give to series and streams, or else is the key. */
+static bool names_attribute(struct tide_slice label, struct tide_slice key)
+{
+    if (label.len != key.len)
+        return false;
+    for (size_t i = 0; i < key.len; i++)
+        if (label.ptr[i] != key.ptr[i] && (label.ptr[i] != '_' || tide_is_alnum(key.ptr[i])))
+            return false;
+    return true;
+}
+
+/* Implements tide_policy_test. A value that is no string fails each matcher, also a negative one.
+ */
+static bool test_resource(const void *item, const struct tide_matcher *matcher)
+{
+    const struct tide_span_resource *resource = item;
+    struct tide_reader attributes = tide_reader(resource->attributes);
+    struct tide_attribute attribute;
+
+    while (tide_attribute_next(&attributes, &attribute))
+        if (names_attribute(matcher->name, attribute.key))
+            return attribute.value.type == TIDE_ATTRIBUTE_STRING &&
+                   tide_matcher_match(matcher, attribute.value.bytes);
+    return tide_matcher_matches_empty(matcher);
+}
+
+bool tide__view_allows(const struct view *view, const struct tide_span_resource *resource)
+{
+    return tide_policy_allows(&view->policy, test_resource, resource);
 }
 
 static uint32_t key_of(const struct shard_view *shard, struct tide_trace_id id)

@@ -4,6 +4,8 @@
 
 #include "traceingest_private.h"
 
+#include "tide/labels/policy.h"
+
 /* The place of a chunk in a shard: a push in the head, or a chunk of a block. */
 struct place {
     uint32_t block;  /* The position in shard_view.catalog.blocks, or IN_HEAD. */
@@ -41,7 +43,8 @@ struct shard_view {
 struct view {
     struct traces *traces;
     struct tide_traces_select select; /* Without the time that is past the retention. */
-    int64_t oldest_ns;                /* Earlier spans are past the retention. */
+    struct tide_policy policy; /* That of a restricted tenant, of which `select` has the name. */
+    int64_t oldest_ns;         /* Earlier spans are past the retention. */
     struct tide_pinned pinned;
     struct shard_view *shards; /* One for each pinned shard. */
     /* For a lookup: the error of each damaged block that is not in the index, which then does not
@@ -67,10 +70,12 @@ TIDE_CHECK_RESULT enum tide_err tide__view_open(struct tide_ingester *ingester,
 void tide__view_close(struct view *view);
 
 enum hidden { HIDDEN_NONE, HIDDEN_SOME, HIDDEN_ALL };
-/* Returns how many spans at a place that start in a range may be deleted or past the retention.
- * For a block, the number of the chunk is ignored. */
+/* Returns how many spans at a place that start in a range may be deleted, past the retention,
+ * or hidden by the policy. For a block, the number of the chunk is ignored. */
 enum hidden tide__view_hides(const struct shard_view *shard, struct place place, int64_t min_ns,
                              int64_t max_ns);
+/* Returns whether the policy allows the spans of a resource. */
+bool tide__view_allows(const struct view *view, const struct tide_span_resource *resource);
 /* Returns whether a deletion may have spans of a fragment at a place. */
 bool tide__view_may_delete(const struct shard_view *shard, struct place place,
                            const struct tide_trace *fragment);

@@ -14,7 +14,8 @@ TIDE_CHECK_RESULT enum tide_err tide_tenant_federation_labels(struct tide_labels
                                                               struct tide_labels *out);
 
 /* Returns a source whose selections may name several tenants, as in "a|b". Their series then have
- * the label __tenant_id__. The inner source is borrowed. */
+ * the label __tenant_id__. It also enforces the policies of restricted tenants
+ * (tide/labels/policy.h). The inner source is borrowed. */
 struct tide_source tide_tenant_federation_source(const struct tide_source *source);
 
 #endif
