@@ -396,6 +396,11 @@ OPERATIONS = {
         ),
         Operation("/api/v1/features", "Supported features", data(mapping(mapping(BOOLEAN)))),
         Operation(
+            "/api/v1/status/identity",
+            "The user of the request, and the selectors that restrict it",
+            data(record(user=STRING, restricted=BOOLEAN, selectors=array(STRING))),
+        ),
+        Operation(
             "/api/v1/status/routes",
             "The routes of the process",
             data(array(record(methods=STRING, path=STRING, permission=STRING, restricted=STRING))),

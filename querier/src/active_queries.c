@@ -79,7 +79,7 @@ static struct tide_slice text_of(const struct tide_http_exchange *x)
 /* The list has copies, since it may be read after the response was sent. */
 static enum tide_err describe(struct call *call)
 {
-    tide_buf_slice(&call->about, call->tenant);
+    tide_buf_slice(&call->about, call->tenant_names);
     call->about_tenant = call->about.len;
     tide_buf_slice(&call->about, tide_slice_cut_utf8(tide_http_path(call->x), PATH_BYTES_MAX));
     call->about_path = call->about.len;

@@ -25,7 +25,7 @@ enum tide_err tide__range_check(struct call *call, int64_t range_ms)
 
 enum tide_err tide__blocked_check(struct call *call, struct tide_slice text)
 {
-    struct tide_slice tenants = call->tenant, tenant;
+    struct tide_slice tenants = call->tenant_names, tenant;
     struct tide_diag pattern = {{0}};
 
     while (tide_tenant_next(&tenants, &tenant)) {
@@ -43,7 +43,7 @@ enum tide_err tide__blocked_check(struct call *call, struct tide_slice text)
 
 bool tide__blocks_some(const struct call *call)
 {
-    struct tide_slice tenants = call->tenant, tenant;
+    struct tide_slice tenants = call->tenant_names, tenant;
     bool some = false;
 
     while (!some && tide_tenant_next(&tenants, &tenant))

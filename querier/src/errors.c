@@ -144,7 +144,7 @@ void tide__call_explain_memory(struct call *call)
     uint64_t own = atomic_load_explicit(&limits->refused_budget_bytes, memory_order_relaxed);
     uint64_t peak = atomic_load_explicit(&limits->memory_peak_bytes, memory_order_relaxed);
 
-    if (asked == 0)
+    if (asked == 0 || tide__call_is_restricted(call))
         return;
     call->diag.text[0] = '\0';
     tide_diag_set(&call->diag,

@@ -126,7 +126,7 @@ void tide__limits_explain(struct call *call)
 {
     const struct tide_querier_limits common = tide__process_limits(call->querier);
     const struct tide_query_limits *limits = &call->limits;
-    struct tide_slice tenants = call->tenant, payer;
+    struct tide_slice tenants = call->tenant_names, payer;
 
     if (exceeds(&limits->samples, limits->samples_max))
         add_exceeded(call, "samples", limits->samples_max,

@@ -8,6 +8,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/base/worker.h"
+#include "tide/labels/policy.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
@@ -163,7 +164,8 @@ void tide_metric_usage_record(void *context, struct tide_slice tenants,
 
     if (is_browsing(selector))
         return;
-    while (tide_tenant_next(&tenants, &asking.tenant))
+    while (tide_tenant_next(&tenants, &asking.tenant)) {
+        asking.tenant = tide_policy_tenant_name(asking.tenant);
         for (size_t i = 0; i < selector->matcher_count; i++) {
             const struct tide_matcher *m = &selector->matchers[i];
 
@@ -176,6 +178,7 @@ void tide_metric_usage_record(void *context, struct tide_slice tenants,
             if (!note_matcher(usage, &asking, m))
                 (void)note(usage, &asking, 0, (struct tide_slice){NULL, 0}, 2 * (size_t)USES_MAX);
         }
+    }
 }
 
 void tide__metric_usage_begin(struct tide_metric_usage *usage, struct tide_slice tenant)

@@ -5,6 +5,7 @@
 #include "tide/base/map.h"
 #include "tide/base/memory_budget.h"
 #include "tide/codec/json.h"
+#include "tide/labels/policy.h"
 #include "tide/promql/parse.h"
 #include "tide/querier/querier.h"
 #include "tide/signal/query_memory.h"
@@ -68,7 +69,10 @@ struct call {
     struct tide_querier *querier;
     struct tide_http_exchange *x;
     struct tide_http_slot *slot;
+    /* What the call reads: one tenant or several. For a restricted user they have their policies
+     * (tide/labels/policy.h). */
     struct tide_slice tenant;
+    struct tide_slice tenant_names;    /* The same without policies, for limits and lists. */
     struct tide_query_memory memory;   /* Its arena, and lists that live as long as the call. */
     struct tide_querier_limits bounds; /* In force when the call began. */
     struct tide_query_limits limits;
@@ -102,6 +106,13 @@ struct call {
     bool failed;      /* The response is an error. */
     bool is_browsing; /* The query has the parameter `browse`. */
 };
+
+/* Returns whether the user is restricted. The response must then not tell how much work the call
+ * was, because that depends on hidden data in the same chunks and blocks. */
+static inline bool tide__call_is_restricted(const struct call *call)
+{
+    return tide_policy_restricts(call->tenant);
+}
 
 /* Begins a call: finds the tenant, makes the arena, sets the deadline from the parameter timeout,
  * and cancels the call if the client disconnects. After a failure the response has been sent, and

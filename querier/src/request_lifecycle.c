@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/http/label_policy.h"
 
 #define JSON_TYPE "application/json"
 #define FLUSH_BYTES (128u << 10)
@@ -36,16 +37,17 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     enum tide_err err;
 
     *call = (struct call){.querier = querier, .x = x, .memory.limits = &call->limits};
-    err = querier->options.tenant(x, &call->tenant, &call->diag);
+    err = querier->options.tenant(x, &call->tenant_names, &call->diag);
     if (err == TIDE_OK) {
-        call->bounds = bounds = tide__tenant_query_limits(querier, call->tenant);
+        call->tenant = tide_http_restrict(x, call->tenant_names);
+        call->bounds = bounds = tide__tenant_query_limits(querier, call->tenant_names);
         err = tide__param_duration(call, "timeout", false, bounds.timeout_ms, &timeout_ms);
     }
     if (err == TIDE_OK) {
         call->memory.arena = tide_arena_new(bounds.memory_bytes_max);
         err = call->memory.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__call_consistency(call);
     }
-    rest = call->tenant;
+    rest = call->tenant_names;
     if (err == TIDE_OK && tide_tenant_next(&rest, &payer))
         err = tide__share_enter(querier, payer, &call->share);
     if (err != TIDE_OK) {

@@ -5,6 +5,7 @@
 #include "tide/base/text.h"
 #include "tide/codec/json.h"
 #include "tide/http/api.h"
+#include "tide/http/label_policy.h"
 
 #define BODY_BYTES_MAX ((size_t)1 << 20)
 #define BIT(section) (UINT64_C(1) << SCRAPER__SECTION__##section)
@@ -202,6 +203,7 @@ static void handle(struct tide_scraper *s, struct tide_http_exchange *x, uint64_
     enum tide_err err =
         call == NULL ? TIDE_ERR_NO_MEMORY : s->options.tenant_of(x, &broadcast.tenant, &diag);
 
+    broadcast.tenant = tide_http_restrict(x, broadcast.tenant);
     if (err == TIDE_OK && sections == BIT(METADATA))
         err = tide_http_api_param_limit(x, "limit", &request->limit, &diag);
     tide__status_request_write(request, &message);

@@ -8,6 +8,7 @@
 #include "tide/codec/json_reader.h"
 #include "tide/formats/write_request.h"
 #include "tide/labels/builder.h"
+#include "tide/labels/policy.h"
 #include "tide/promql/parse.h"
 #include "tide/tenant/tenant.h"
 
@@ -16,6 +17,7 @@ struct writer {
     const Scraper__StatusRequest *request;
     struct tide_slice pool, metric, labels; /* Those of the request. */
     struct tide_arena *arena;
+    struct tide_policy policy; /* A restricted user gets only the active targets that it allows. */
     struct tide_promql selector;     /* Of match_target. */
     struct tide_label_builder input; /* For the relabeling steps. */
     uint64_t metadata_count;
@@ -152,6 +154,16 @@ static void write_metadata(struct writer *w, const struct tide__target *t,
     end_item(w, SCRAPER__SECTION__METADATA);
 }
 
+/* Implements tide_policy_test. A target is visible if its series `up` is. */
+static bool test_target(const void *item, const struct tide_matcher *matcher)
+{
+    const struct tide_labels *labels = item;
+
+    if (tide_slice_eq(matcher->name, TIDE_SLICE(TIDE_LABEL_METRIC)))
+        return tide_matcher_match(matcher, TIDE_SLICE("up"));
+    return tide_matcher_match(matcher, tide_labels_get(*labels, matcher->name));
+}
+
 static void write_target_locked(struct writer *w, const struct tide__target *t)
 {
     const void *mark = tide_arena_mark(w->arena);
@@ -161,10 +173,12 @@ static void write_target_locked(struct writer *w, const struct tide__target *t)
         (t->last_ms == 0 && !tide__owns_locked(w->s, t->job, t->hash, t->slot_ms)))
         return;
     w->out->failed |= tide__target_labels(t, w->arena, &labels) != TIDE_OK;
-    if (wants(w, SCRAPER__SECTION__ACTIVE))
-        write_active(w, t, labels);
-    if (wants(w, SCRAPER__SECTION__METADATA))
-        write_metadata(w, t, labels);
+    if (tide_policy_allows(&w->policy, test_target, &labels)) {
+        if (wants(w, SCRAPER__SECTION__ACTIVE))
+            write_active(w, t, labels);
+        if (wants(w, SCRAPER__SECTION__METADATA))
+            write_metadata(w, t, labels);
+    }
     tide_arena_rewind(w->arena, mark);
 }
 
@@ -348,6 +362,8 @@ static void write_all(struct writer *w)
         TIDE_MAP_EACH (const struct tide__target, t, &s->targets)
             write_target_locked(w, t);
     TIDE_MAP_EACH (const struct tide__pool, pool, &s->pools) {
+        if (w->policy.restricts) /* Jobs and dropped targets have no labels to test. */
+            break;
         write_pool_locked(w, pool);
         if (tide_slice_eq(pool->job->name, w->pool))
             named = tide__job_ref(pool->job);
@@ -377,11 +393,14 @@ enum tide_err tide__status_write(struct tide_scraper *s, struct tide_slice tenan
                        .out = out};
     struct tide_json_reader *reader = tide_json_reader_new();
     enum tide_err err = w.arena == NULL || reader == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct tide_slice tenant = {NULL, 0};
     bool has_selector = false, is_visible = false;
 
     w.json = tide_json(&w.value);
-    for (struct tide_slice tenant; tide_tenant_next(&tenants, &tenant);)
-        is_visible |= tide_slice_eq(tenant, s->options.tenant);
+    while (!is_visible && tide_tenant_next(&tenants, &tenant))
+        is_visible = tide_slice_eq(tide_policy_tenant_name(tenant), s->options.tenant);
+    if (err == TIDE_OK && is_visible)
+        err = tide_policy_init(&w.policy, tenant, diag);
     if (err == TIDE_OK && wants(&w, SCRAPER__SECTION__RELABEL_STEPS))
         err = read_input(&w, reader, diag);
     if (err == TIDE_OK && request->match_target.len > 0) {
@@ -393,6 +412,7 @@ enum tide_err tide__status_write(struct tide_scraper *s, struct tide_slice tenan
         write_all(&w);
     if (has_selector)
         tide_promql_release(&w.selector);
+    tide_policy_deinit(&w.policy);
     tide_json_reader_free(reader);
     tide_arena_free(w.arena);
     tide_buf_deinit(&w.key);

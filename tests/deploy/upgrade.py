@@ -14,6 +14,7 @@ import unittest
 
 import golden
 import history
+import label_access
 import tiers
 from clocks import DAY
 from cluster import Cluster
@@ -238,6 +239,30 @@ class Scrapers(WithPrevious):
                 wait_until(lambda: scraper.metrics()["tide_scraper_peers"] == 1)
             for querier in cluster.queriers:
                 eventually(lambda: check_shared(querier))
+
+
+class LabelAccess(WithPrevious):
+    def test_an_ingester_of_the_previous_release_shows_nothing_hidden(self):
+        """PromQL works without it evaluating anything. It refuses the other queries, until it is upgraded."""
+        cluster = self.cluster = Cluster(ingesters=1, distributors=1, queriers=1, shards=2, replication=1)
+        ingester, querier = cluster.ingesters[0], cluster.queriers[0]
+        self.switch(ingester, False)
+        write_json(cluster.dir + "/web.yaml", {"users": label_access.USERS})
+        label_access.log_in(querier, cluster.dir + "/web.yaml")
+        bob, probes = label_access.bearer("bob"), label_access.PROBES
+        count = label_access.get("/api/v1/query", query="count(lag)", time=label_access.INSTANT)
+        others = [probes[path][0] for path in ("/loki/api/v1/label/*/values", "/jaeger/api/services")]
+        with cluster:
+            label_access.write(cluster.distributors[0], 0, with_hidden=True)
+            self.assertEqual(count(querier, bob).json()["data"]["result"][0]["value"][1], "4")
+            for probe in others:
+                reply = probe(querier, bob)
+                self.assertEqual((reply.status >= 400, b"newer than 0.2.0" in reply.body), (True, True), reply)
+            self.restart([ingester], True)
+            self.assertEqual(count(querier, bob).json()["data"]["result"][0]["value"][1], "4")
+            self.assertEqual(
+                [probe(querier, bob).json()["data"] for probe in others], [["a", "b"], ["api", "batch", "db"]]
+            )
 
 
 class RuleFiles(WithPrevious):

@@ -10,6 +10,7 @@
 #include "tide/base/rfc3339.h"
 #include "tide/codec/json.h"
 #include "tide/distributor/influxql.h"
+#include "tide/http/label_policy.h"
 #include "tide/shardrpc/client.h"
 #include "tide/web/web.h"
 
@@ -130,20 +131,33 @@ static void respond_json(struct tide_http_exchange *x, enum tide_err err,
     tide_http_respond(x, tide_err_http_status(err), content_type, body);
 }
 
-/* Lists the calls that this process serves, and what they need. */
-static void handle_routes(void *context, struct tide_http_exchange *x)
+/* Responds with the data that `write` gives, in Prometheus' envelope. */
+static void respond_data(struct tide_http_exchange *x,
+                         void (*write)(const struct tide_http_exchange *x, struct tide_json *json))
 {
     const struct tide_diag diag = {{0}};
     struct tide_buf body = {0};
     struct tide_json json = tide_json(&body);
 
-    (void)context;
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "status", "success");
     tide_json_key_str(&json, "data");
-    tide_http_routes_write(x, &json);
+    write(x, &json);
     tide_json_object_end(&json);
     respond_json(x, tide_buf_ok(&body), &diag, &body);
+}
+
+/* Lists the calls that this process serves, and what they need. */
+static void handle_routes(void *context, struct tide_http_exchange *x)
+{
+    (void)context;
+    respond_data(x, tide_http_routes_write);
+}
+
+static void handle_identity(void *context, struct tide_http_exchange *x)
+{
+    (void)context;
+    respond_data(x, tide_http_identity_write);
 }
 
 static void handle_cluster(void *context, struct tide_http_exchange *x)
@@ -383,6 +397,8 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
          IGNORED_BYTES_MAX, handle_runtimeinfo, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/request_metrics", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          IGNORED_BYTES_MAX, handle_request_metrics, process, TIDE_HTTP_SHARED},
+        {"GET", "/api/v1/status/identity", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+         IGNORED_BYTES_MAX, handle_identity, NULL, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/status/blocks", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_blocks, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,

@@ -10,6 +10,7 @@
 #ifndef TIDE_AUTH_AUTH_PRIVATE_H
 #define TIDE_AUTH_AUTH_PRIVATE_H
 
+#include "tide/auth/label_policy.h"
 #include "tide/auth/oidc.h"
 #include "tide/codec/yaml.h"
 #include "tide/tls/tls.h"
@@ -27,14 +28,17 @@
 struct tide_identity {
     atomic_uint refs;
     uint32_t rights;
+    enum tide_policy_header policy_header;
     bool all_tenants;
     struct tide_slice name;
+    struct tide_slice policy;   /* Encoded by tide_policy_encode(), or empty. */
     struct tide_slice *tenants; /* The texts follow in the same memory. */
     size_t tenant_count;
 };
 /* Copies all. "*" among the tenants stands for all tenants. Returns NULL if there is no memory. */
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
-                                         const struct tide_yaml_strings *tenants);
+                                         const struct tide_yaml_strings *tenants,
+                                         struct tide_slice policy);
 struct tide_identity *tide__identity_ref(struct tide_identity *identity);
 /* Reads names of rights, such as "read". Returns false for an unknown one. */
 bool tide__right_add(struct tide_slice name, uint32_t *rights);
@@ -54,13 +58,16 @@ struct tide__user_settings {
     struct tide_slice bearer_token; /* SHA-256 in hexadecimal digits. */
     struct tide_slice certificate;  /* A name in a client certificate. */
     struct tide_yaml_strings tenants;
+    struct tide_slice selectors; /* An encoded policy, or empty. */
     uint32_t rights;
+    enum tide_policy_header label_policy_header;
 };
 
 struct tide__jwt_settings {
     struct tide_slice keys_file, secret_file, issuer, audience, tenants_claim, rights_claim;
-    struct tide_slice ca_file, username_claim, groups_claim, group;
-    struct tide_yaml_strings tenants; /* For tokens without the claim, like the next. */
+    struct tide_slice ca_file, username_claim, groups_claim, group, selectors_claim;
+    struct tide_yaml_strings tenants; /* For tokens without the claim, like the next two. */
+    struct tide_slice selectors;      /* An encoded policy, or empty. */
     uint32_t rights;
     bool oidc_discovery;
 };

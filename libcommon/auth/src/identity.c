@@ -7,10 +7,11 @@
 #include "tide/tenant/tenant.h"
 
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
-                                         const struct tide_yaml_strings *tenants)
+                                         const struct tide_yaml_strings *tenants,
+                                         struct tide_slice policy)
 {
     const size_t list_bytes = tenants->count * sizeof(struct tide_slice);
-    size_t bytes = name.len;
+    size_t bytes = name.len + policy.len;
     struct tide_identity *identity;
     uint8_t *to;
 
@@ -24,6 +25,7 @@ struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights
     identity->tenants = (struct tide_slice *)(identity + 1);
     to = (uint8_t *)(identity + 1) + list_bytes;
     identity->name = tide_slice_copy_to(&to, name);
+    identity->policy = tide_slice_copy_to(&to, policy);
     for (size_t i = 0; i < tenants->count; i++)
         if (tide_slice_eq(tenants->list[i], TIDE_SLICE("*")))
             identity->all_tenants = true;
@@ -64,6 +66,16 @@ bool tide_identity_has_right(const struct tide_identity *identity, enum tide_rig
 bool tide_identity_has_all_tenants(const struct tide_identity *identity)
 {
     return identity->all_tenants;
+}
+
+struct tide_slice tide_identity_policy(const struct tide_identity *identity)
+{
+    return identity->policy;
+}
+
+enum tide_policy_header tide_identity_policy_header(const struct tide_identity *identity)
+{
+    return identity->policy_header;
 }
 
 static bool owns(const struct tide_identity *identity, struct tide_slice tenant)

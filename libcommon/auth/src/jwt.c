@@ -3,6 +3,7 @@
  * neither go without a signature nor use a public key as a secret. */
 #include "auth_private.h"
 
+#include "tide/labels/policy.h"
 #include "tide/tenant/tenant.h"
 
 #include <jansson.h>
@@ -244,6 +245,46 @@ static bool words_of(const json_t *claim, struct tide_arena *arena, struct tide_
     return text.len == 0;
 }
 
+/* Appends the policy in a claim, which is one selector or a list of them. */
+static enum tide_err encode_claim(const json_t *claim, struct tide_arena *arena,
+                                  struct tide_buf *out, struct tide_diag *diag)
+{
+    const size_t count = json_is_array(claim) ? json_array_size(claim) : 1;
+    struct tide_slice *selectors = tide_arena_new_array(arena, count + 1, sizeof(*selectors));
+    struct tide_diag why = {{0}};
+    enum tide_err err;
+
+    if (selectors == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++)
+        selectors[i] = text_of(json_is_array(claim) ? json_array_get(claim, i) : claim);
+    err = tide_policy_encode(selectors, count, out, &why);
+    return err == TIDE_ERR_INVALID ? denied(diag, why.text) : err;
+}
+
+/* Gets the policy of a token, which is empty if its entry restricts nobody. */
+static enum tide_err policy_of(const struct tide__jwt_settings *settings, const json_t *claims,
+                               struct tide_arena *arena, struct tide_slice *out,
+                               struct tide_diag *diag)
+{
+    const json_t *claim = claim_named(claims, settings->selectors_claim);
+    struct tide_buf encoded = {0};
+    enum tide_err err;
+
+    *out = settings->selectors;
+    if (claim == NULL && settings->selectors_claim.len > 0 && settings->selectors.len == 0)
+        return denied(diag, "it has no selectors");
+    if (claim == NULL)
+        return TIDE_OK;
+    err = encode_claim(claim, arena, &encoded, diag);
+    if (err == TIDE_OK) {
+        *out = tide_arena_copy(arena, tide_buf_view(&encoded));
+        err = out->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    tide_buf_deinit(&encoded);
+    return err;
+}
+
 /* Makes the identity that the claims describe. */
 static enum tide_err identify(const struct tide__jwt_settings *settings, const json_t *claims,
                               struct tide_arena *arena, struct tide_identity **out,
@@ -253,8 +294,12 @@ static enum tide_err identify(const struct tide__jwt_settings *settings, const j
     const struct tide_slice subject = name.len > 0 ? name : text_of(json_object_get(claims, "sub"));
     struct tide_yaml_strings tenants = settings->tenants, words;
     uint32_t rights = settings->rights;
+    struct tide_slice policy = {NULL, 0};
+    const enum tide_err err = policy_of(settings, claims, arena, &policy, diag);
     const json_t *claim;
 
+    if (err != TIDE_OK)
+        return err;
     claim = claim_named(claims, settings->tenants_claim);
     if (claim != NULL && !words_of(claim, arena, &tenants))
         return denied(diag, "it has too many tenants");
@@ -270,11 +315,13 @@ static enum tide_err identify(const struct tide__jwt_settings *settings, const j
         for (size_t i = 0; i < words.count; i++) /* Others may be meant for other services. */
             (void)tide__right_add(words.list[i], &rights);
     }
+    if (policy.len > 0)
+        rights &= TIDE_RIGHT_READ;
     if (tenants.count == 0 || rights == 0)
         return denied(diag, tenants.count == 0 ? "it has no tenants" : "it has no rights");
     *out = tide__identity_new(
-        tide_slice_cut_utf8(subject.len > 0 ? subject : TIDE_SLICE("token"), 256), rights,
-        &tenants);
+        tide_slice_cut_utf8(subject.len > 0 ? subject : TIDE_SLICE("token"), 256), rights, &tenants,
+        policy);
     return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 

@@ -69,9 +69,11 @@ enum tide_err tide__users_new(const struct tide__settings *settings, struct tide
         struct tide__user *user = &out->list[out->count];
 
         user->settings = from;
-        user->identity = tide__identity_new(from->username, from->rights, &from->tenants);
+        user->identity =
+            tide__identity_new(from->username, from->rights, &from->tenants, from->selectors);
         if (user->identity == NULL)
             return TIDE_ERR_NO_MEMORY;
+        user->identity->policy_header = from->label_policy_header;
         out->count++;
         /* The token was validated when the file was read, or is empty. */
         (void)tide_hex_decode(from->bearer_token, user->token, sizeof(user->token));

@@ -3,6 +3,7 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/number.h"
+#include "tide/labels/policy.h"
 #include "tide/tenant/tenant.h"
 
 #include <stddef.h>
@@ -55,6 +56,60 @@ static enum tide_err read_tenants(struct tide_yaml *yaml, const struct yaml_node
             return tide_yaml_fail(yaml, node, "%s", why.text);
     }
     return err;
+}
+
+/* ---- Label policies ---- */
+
+/* Reads a list of selectors as an encoded policy. An empty list is an error, because a template
+ * with an unset variable must not show everything. */
+static enum tide_err read_selectors(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
+{
+    struct tide_slice *policy = out;
+    struct tide_yaml_strings selectors = {0};
+    struct tide_buf encoded = {0};
+    struct tide_diag why = {{0}};
+    enum tide_err err = tide_yaml_list(yaml, node, &selectors);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide_policy_encode(selectors.list, selectors.count, &encoded, &why);
+    if (err == TIDE_OK) {
+        *policy = tide_arena_copy(yaml->arena, tide_buf_view(&encoded));
+        err = policy->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    tide_buf_deinit(&encoded);
+    return err == TIDE_ERR_INVALID ? tide_yaml_fail(yaml, node, "selectors: %s", why.text) : err;
+}
+
+/* An empty name is an error for the same reason. */
+static enum tide_err read_selectors_claim(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                          void *out)
+{
+    struct tide_slice *name = out;
+    const enum tide_err err = tide_yaml_string(yaml, node, name);
+
+    if (err == TIDE_OK && name->len == 0)
+        return tide_yaml_fail(yaml, node, "selectors_claim: expected the name of a claim");
+    return err;
+}
+
+static enum tide_err read_policy_header(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                        void *out)
+{
+    enum tide_policy_header *use = out;
+    struct tide_slice text = {0};
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
+
+    if (err != TIDE_OK)
+        return err;
+    if (tide_slice_eq(text, TIDE_SLICE("required")))
+        *use = TIDE_POLICY_HEADER_REQUIRED;
+    else if (tide_slice_eq(text, TIDE_SLICE("optional")))
+        *use = TIDE_POLICY_HEADER_OPTIONAL;
+    else
+        return tide_yaml_fail(yaml, node, "label_policy_header: expected required or optional");
+    return TIDE_OK;
 }
 
 /* ---- Users ---- */
@@ -110,6 +165,14 @@ static enum tide_err check_user(struct tide_yaml *yaml, const struct yaml_node_s
     if (user->rights == 0 || user->tenants.count == 0)
         return tide_yaml_fail(yaml, node, "user \"%.*s\" has no %s", TIDE_SLICE_ARGS(name),
                               user->rights == 0 ? "rights" : "tenants");
+    if (user->selectors.len > 0 && user->rights != TIDE_RIGHT_READ)
+        return tide_yaml_fail(yaml, node,
+                              "user \"%.*s\" has selectors, and so can only have the right read",
+                              TIDE_SLICE_ARGS(name));
+    if (user->selectors.len > 0 && user->label_policy_header != TIDE_POLICY_HEADER_REFUSED)
+        return tide_yaml_fail(
+            yaml, node, "user \"%.*s\" can have selectors or label_policy_header, but not both",
+            TIDE_SLICE_ARGS(name));
     return no_control(yaml, node, name);
 }
 
@@ -123,7 +186,8 @@ static enum tide_err read_users(struct tide_yaml *yaml, const struct yaml_node_s
     static const struct tide_yaml_key keys[] = {
         KEY(username, tide_yaml_string),     KEY(password, tide_yaml_string),
         KEY(bearer_token, tide_yaml_string), KEY(certificate, tide_yaml_string),
-        KEY(tenants, read_tenants),          KEY(rights, read_rights)};
+        KEY(tenants, read_tenants),          KEY(rights, read_rights),
+        KEY(selectors, read_selectors),      KEY(label_policy_header, read_policy_header)};
 #undef KEY
     enum tide_err err = TIDE_OK;
 
@@ -223,6 +287,8 @@ static enum tide_err read_jwts(struct tide_yaml *yaml, const struct yaml_node_s 
                                                 KEY(username_claim, tide_yaml_string),
                                                 KEY(groups_claim, tide_yaml_string),
                                                 KEY(group, tide_yaml_string),
+                                                KEY(selectors, read_selectors),
+                                                KEY(selectors_claim, read_selectors_claim),
                                                 KEY(tenants, read_tenants),
                                                 KEY(rights, read_rights)};
 #undef KEY

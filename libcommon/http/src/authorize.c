@@ -205,6 +205,7 @@ void tide__http_authorize(struct tide_http_exchange *x)
         check_rights(x);
     else if (is_admin(x) && admin == TIDE_HTTP_ADMIN_LOCAL)
         check_local(x);
+    tide__http_authorize_labels(x);
     if (x->refused == 0 && changes_something(x) && !tide__http_is_own_page(x) &&
         (is_admin(x) || !tide__http_cors_allows(x)))
         tide__http_refuse(x, 403,
@@ -217,6 +218,8 @@ bool tide_http_has_right(const struct tide_http_exchange *x, enum tide_right rig
     const enum tide_http_admin admin = x->server->options.admin;
     struct tide_slice tenant;
 
+    if (x->restricted_tenants.len > 0) /* It has no right to the whole tenant. */
+        return false;
     if (right == TIDE_RIGHT_ADMIN &&
         (admin == TIDE_HTTP_ADMIN_OFF || !tide__http_is_own_page(x) ||
          (admin == TIDE_HTTP_ADMIN_LOCAL && x->identity == NULL && !is_local(x, NULL))))
@@ -228,20 +231,18 @@ bool tide_http_has_right(const struct tide_http_exchange *x, enum tide_right rig
 }
 
 /* A proxy in front of VictoriaMetrics or VictoriaLogs adds these parameters to keep a user to some
- * data, and Grafana adds the header. If they were ignored, that user would see or delete all data.
+ * data. If they were ignored, that user would see or delete all data.
  * Handlers of writes decide about extra_label themselves, because some of them add the label. */
 void tide__http_authorize_params(struct tide_http_exchange *x)
 {
     static const char *const prefixes[] = {"extra_label", "extra_filters", "extra_stream_filters",
                                            "hidden_fields_filters"};
-    static const char header[] = "X-Prom-Label-Policy";
-    static const char hint[] = "use label matchers in the selectors, or tenants to separate users";
+    static const char hint[] = "use label matchers in the query, or give the user selectors";
     const enum tide_http_permission need = x->route->route.needs;
 
     if (need <= TIDE_HTTP_AUTHENTICATED)
         return;
-    if (tide_http_header(x, header).len > 0)
-        tide__http_refuse(x, 400, "the header %s is not supported: %s", header, hint);
+    tide__http_refuse_untrusted_policy(x);
     for (size_t i = 0; i < x->param_count; i++) {
         const struct tide_slice name = x->params[i].name;
 

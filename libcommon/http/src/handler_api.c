@@ -72,6 +72,7 @@ void tide__http_exchange_free(struct tide_http_exchange *x)
     tide__http_reservation_release(&x->reservation);
     tide__http_reservation_release(&x->unsent_reservation);
     tide_identity_unref(x->identity);
+    tide_buf_deinit(&x->restricted_tenants);
     tide_buf_deinit(&x->path_text);
     tide_buf_deinit(&x->path_arg_text);
     tide_buf_deinit(&x->why);

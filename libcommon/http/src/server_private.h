@@ -102,6 +102,8 @@ struct tide_http_exchange {
     const struct tide__http_route *route; /* NULL if no route matches. */
     struct tide_identity *identity; /* The user who sent the request. NULL if there are no users. */
     struct tide_slice tenant;       /* Borrowed from the head or the identity. */
+    struct tide_buf
+        restricted_tenants; /* The same with their label policies. Empty: there are none. */
     size_t head_bytes;
     struct tide_buf body;
     struct tide_slice message_encoding; /* Returned by tide_http_grpc_encoding(). */
@@ -273,6 +275,14 @@ void tide__http_authorize(struct tide_http_exchange *x);
 bool tide__http_is_own_page(const struct tide_http_exchange *x);
 /* Refuses the request if a parameter asks for a restriction that would not be applied. */
 void tide__http_authorize_params(struct tide_http_exchange *x);
+
+/* ---- label_policy.c ---- */
+
+/* Sets x->restricted_tenants for a request with a route and a tenant. Refuses it if it is
+ * restricted and the route cannot enforce that, or if the header with its policies is wrong. */
+void tide__http_authorize_labels(struct tide_http_exchange *x);
+/* Refuses a request that has that header although its user is no trusted proxy. */
+void tide__http_refuse_untrusted_policy(struct tide_http_exchange *x);
 
 /* ---- authenticate.c ---- */
 

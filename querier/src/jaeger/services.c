@@ -1,7 +1,12 @@
 /* The endpoints for services, operations and dependencies, in both of Jaeger's APIs. */
 #include "jaeger_private.h"
 
+#include "tide/base/clock.h"
+
 #define DEPENDENCIES_LOOKBACK_MS (INT64_C(24) * 3600000)
+/* The operations of a restricted user come from spans instead of indexes, so only from recent ones.
+ */
+#define RESTRICTED_LOOKBACK_MS (INT64_C(24) * 3600000)
 
 static enum tide_err find_operations(struct call *call, struct tide_slice service,
                                      struct tide_traces_result **out)
@@ -9,6 +14,8 @@ static enum tide_err find_operations(struct call *call, struct tide_slice servic
     struct traces_request request = {
         .kind = TIDE__TRACES_OPERATIONS, .params.end_ns = INT64_MAX, .name = service};
 
+    if (tide__call_is_restricted(call))
+        request.params.start_ns = (tide_clock_wall_ms() - RESTRICTED_LOOKBACK_MS) * TIDE_NS_PER_MS;
     return tide__traces_run(call, &request, out);
 }
 

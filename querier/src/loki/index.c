@@ -187,7 +187,7 @@ void tide__loki_write_size(struct tide_json *json, const struct tide_logs_volume
 
 enum tide_err tide__loki_stats(struct call *call)
 {
-    static const struct tide_logs_volume empty;
+    struct tide_logs_volume total = {.streams = 0};
     struct loki_request request = {.run = run_volumes, .volume = {.key = TIDE_LOGS_BY_VALUES}};
     struct tide_logs_result *result = NULL;
     struct response response;
@@ -197,8 +197,12 @@ enum tide_err tide__loki_stats(struct call *call)
         err = tide__loki_run(call, &request, &result);
     if (err != TIDE_OK)
         return err;
+    if (result->volume_count > 0)
+        total = result->volumes[0];
+    if (tide__call_is_restricted(call))
+        total.chunks = 0;
     tide__response_begin_bare(&response, call);
-    tide__loki_write_size(&response.json, result->volume_count > 0 ? result->volumes : &empty);
+    tide__loki_write_size(&response.json, &total);
     tide__response_end(&response, NULL, 0, NULL, 0);
     tide_logs_result_free(result);
     return TIDE_OK;

@@ -88,7 +88,8 @@ static void write_result(struct call *call, const struct tide_logs_result *resul
         tide_json_field_str(json, "resultType", "streams");
         tide__streams_write(streams, "result", json, flush_response, &response);
     }
-    write_stats(json, result, queue_ms);
+    if (!tide__call_is_restricted(call))
+        write_stats(json, result, queue_ms);
     tide_json_object_end(json);
     tide__response_end(&response, metric != NULL ? metric->warnings : NULL,
                        metric != NULL ? metric->warning_count : 0, NULL, 0);

@@ -189,9 +189,11 @@ static enum tide_err follow(struct call *call, struct tail *tail, struct tide_bu
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    /* Without a header, the tenant is that of the user, which a reload may change. */
+    /* Without a header, the tenant is that of the user, which a reload may change. So may
+     * the selectors that it has. */
     if (!tide_slice_eq(call->tenant, tide_buf_view(&tail->tenant)))
-        return tide_diag_err(&call->diag, TIDE_ERR_FORBIDDEN, "the user's tenant has changed");
+        return tide_diag_err(&call->diag, TIDE_ERR_FORBIDDEN,
+                             "the user's tenant has changed, or its selectors");
     err = poll_tail(call, tail, message, &diag);
     /* The next poll is the retry, so no thread waits for a new leader. */
     if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_NOT_LEADER) &&

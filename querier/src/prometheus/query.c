@@ -241,8 +241,8 @@ static enum tide_err common_params(struct call *call, struct run *run)
     enum tide_err err = tide_http_api_param_limit(call->x, "limit", &run->limit, &call->diag);
 
     run->queue_ns = tide_http_waited_ms(call->x) * 1000000;
-    params->wants_sample_stats = tide__stats_wanted(call);
-    params->wants_node_stats = tide__stats_all(call);
+    params->wants_sample_stats = tide__stats_wanted(call) && !tide__call_is_restricted(call);
+    params->wants_node_stats = params->wants_sample_stats && tide__stats_all(call);
 
     if (err == TIDE_OK)
         err = tide__call_partial(call);

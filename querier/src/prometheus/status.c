@@ -35,6 +35,8 @@ enum tide_err tide__cardinality_select(struct call *call, struct tide_select *ou
     if (err != TIDE_OK || tide__param_text(call, "start").len > 0)
         return err;
     err = fetch_stats(call, &(struct tide_select){.tenant = call->tenant}, &stats);
+    if (tide__call_is_restricted(call)) /* The newest sample of the tenant may be a hidden one. */
+        stats.max_ms = call->begun_wall_ms;
     newest_ms = stats.max_ms < call->begun_wall_ms ? stats.max_ms : call->begun_wall_ms;
     newest_ms = newest_ms < out->maxt_ms ? newest_ms : out->maxt_ms;
     if (newest_ms > out->mint_ms + CARDINALITY_MS)

@@ -62,7 +62,9 @@ void tide__tempo_response_begin(struct response *response, struct call *call,
 
 enum tide_err tide__tempo_response_end(struct response *response, struct tide_traces_result *result)
 {
-    const struct tide_traces_stats *stats = &result->stats;
+    static const struct tide_traces_stats none;
+    const struct tide_traces_stats *stats =
+        tide__call_is_restricted(response->call) ? &none : &result->stats;
     struct tide_json *json = &response->json;
 
     tide_json_field_object(json, "metrics");

@@ -19,7 +19,7 @@ void tide__handle_silences(void *context, struct tide_http_exchange *x);
 
 /* The groups and rules that a client selects. Empty lists select everything. */
 struct tide__rules_filter {
-    struct tide_slice tenant;
+    struct tide_slice tenant; /* It may be restricted (tide/labels/policy.h). */
     bool alerting, recording; /* The kinds of rules. */
     bool exclude_alerts;
     const struct tide_slice *names; /* Names of rules. */

@@ -6,6 +6,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/http/api.h"
+#include "tide/http/label_policy.h"
 #include "tide/signal/query_memory.h"
 
 #define JSON_TYPE "application/json"
@@ -199,7 +200,7 @@ void tide__handle_rules(void *context, struct tide_http_exchange *x)
     begin(&r, context, x);
     r.arena = tide_arena_new(r.ruler->options.query_memory_bytes_max);
     err = r.arena == NULL ? TIDE_ERR_NO_MEMORY : r.ruler->options.tenant(x, &r.tenant, &r.diag);
-    filter.tenant = r.tenant;
+    filter.tenant = tide_http_restrict(x, r.tenant);
     if (err == TIDE_OK)
         err = read_filter(&r, &filter);
     if (err == TIDE_OK)
@@ -218,7 +219,7 @@ void tide__handle_alerts(void *context, struct tide_http_exchange *x)
     begin(&r, context, x);
     err = r.ruler->options.tenant(x, &r.tenant, &r.diag);
     if (err == TIDE_OK)
-        err = tide__alerts_write_json(r.ruler, r.tenant, &r.json, &r.diag);
+        err = tide__alerts_write_json(r.ruler, tide_http_restrict(x, r.tenant), &r.json, &r.diag);
     respond(&r, err);
 }
 

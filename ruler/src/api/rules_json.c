@@ -5,6 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
+#include "tide/labels/policy.h"
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
 
@@ -75,6 +76,54 @@ static const char *worst_state(const Ruler__Rule *rule)
     return state_name(worst);
 }
 
+/* ---- Label policies. A restricted user sees an alert if it could see its series ALERTS. ---- */
+
+/* Implements tide_policy_test. */
+static bool test_alert(const void *item, const struct tide_matcher *matcher)
+{
+    const Ruler__Alert *alert = item;
+
+    if (tide_slice_eq(matcher->name, TIDE_SLICE(TIDE_LABEL_METRIC)))
+        return tide_matcher_match(matcher, TIDE_SLICE("ALERTS"));
+    for (size_t i = 0; i < alert->n_labels; i++)
+        if (tide_slice_eq(tide_proto_slice(alert->labels[i]->name), matcher->name))
+            return tide_matcher_match(matcher, tide_proto_slice(alert->labels[i]->value));
+    return tide_matcher_matches_empty(matcher);
+}
+
+/* Implements tide_policy_test for the labels that a rule adds. A template may have any value, so it
+ * fails each matcher. */
+static bool test_rule(const void *item, const struct tide_matcher *matcher)
+{
+    const struct tide__rule *rule = item;
+
+    if (tide_slice_eq(matcher->name, TIDE_SLICE(TIDE_LABEL_METRIC)))
+        return tide_matcher_match(matcher, rule->alerts ? TIDE_SLICE("ALERTS") : rule->name);
+    for (size_t i = 0; i < rule->label_count; i++)
+        if (tide_slice_eq(rule->labels[i].name, matcher->name))
+            return tide_slice_find(rule->labels[i].text, TIDE_SLICE("{{")) == SIZE_MAX &&
+                   tide_matcher_match(matcher, rule->labels[i].text);
+    return tide_matcher_matches_empty(matcher);
+}
+
+/* Leaves only the active alerts that a policy allows in the state of a group. It also drops how the
+ * evaluations went: they read all series, and their errors quote labels. */
+static void restrict_state(const struct tide_policy *policy, Ruler__Group *state)
+{
+    state->took_ns = 0;
+    for (size_t r = 0; r < state->n_rules; r++) {
+        Ruler__Rule *rule = state->rules[r];
+        size_t kept = 0;
+
+        for (size_t i = 0; i < rule->n_alerts; i++)
+            if (rule->alerts[i]->state != RULER__ALERT__STATE__INACTIVE &&
+                tide_policy_allows(policy, test_alert, rule->alerts[i]))
+                rule->alerts[kept++] = rule->alerts[i];
+        rule->n_alerts = kept;
+        rule->evaluated_ns = 0;
+    }
+}
+
 /* ---- States ---- */
 
 struct state_entry {
@@ -86,7 +135,8 @@ struct state_entry {
 struct states {
     struct tide_arena *arena;
     struct tide_map entries; /* One for each group of the tenant, in the order of the set. */
-    bool is_missing;         /* There is no ruler. */
+    struct tide_policy policy;
+    bool is_missing; /* There is no ruler. */
     enum tide_err err;
 };
 
@@ -126,6 +176,8 @@ static void take_state(void *context, const struct tide_kv_entry *kv_entry)
     value = tide_arena_copy(states->arena, kv_entry->value);
     if (value.ptr != NULL)
         state = tide_proto_read(&ruler__group__descriptor, value, states->arena, &states->err);
+    if (state != NULL && states->policy.restricts)
+        restrict_state(&states->policy, state);
     if (state != NULL && align_rules(state, entry->group, states->arena))
         entry->state = state;
     else if (state != NULL)
@@ -138,16 +190,18 @@ static enum tide_err states_open(struct tide_ruler *ruler, struct tide_slice ten
                                  struct states *out, struct tide_diag *diag)
 {
     const struct tide_kv *kv = ruler->options.kv;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    const struct tide_slice name = tide_policy_tenant_name(tenant);
+    enum tide_err err;
 
     *out =
         (struct states){.arena = tide_arena_new(0), .is_missing = atomic_load(&ruler->is_missing)};
+    err = out->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_policy_init(&out->policy, tenant, diag);
     tide__ruler_read_begin(ruler);
     for (size_t i = 0; i < ruler->set.group_count; i++) {
         char key[TIDE__STATE_KEY_BYTES];
         struct state_entry *entry;
 
-        if (!tide_slice_eq(ruler->set.groups[i]->tenant, tenant))
+        if (!tide_slice_eq(ruler->set.groups[i]->tenant, name))
             continue;
         tide__state_key(ruler->set.groups[i], key);
         entry = tide_map_add(&out->entries, tide_slice_str(key), sizeof(*entry));
@@ -155,7 +209,7 @@ static enum tide_err states_open(struct tide_ruler *ruler, struct tide_slice ten
             return TIDE_ERR_NO_MEMORY;
         entry->group = ruler->set.groups[i];
     }
-    if (out->arena != NULL)
+    if (err == TIDE_OK)
         err = kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_state, out, diag);
     return err == TIDE_OK ? out->err : err;
 }
@@ -164,6 +218,7 @@ static void states_close(struct tide_ruler *ruler, struct states *states)
 {
     tide__ruler_read_end(ruler);
     tide_map_clear(&states->entries, tide_mem_free);
+    tide_policy_deinit(&states->policy);
     tide_arena_free(states->arena);
 }
 
@@ -236,25 +291,39 @@ static bool selects(const struct tide__rules_filter *filter, const struct tide__
     return false;
 }
 
-static bool shows_rule(const struct tide__rules_filter *filter, const struct tide__rule *rule,
-                       struct tide_arena *arena)
+/* Returns whether the user may see a rule of a group: for its labels, or for one of its alerts. */
+static bool is_allowed(const struct states *states, const struct state_entry *entry, size_t index)
 {
-    return (rule->alerts ? filter->alerting : filter->recording) &&
-           is_among(rule->name, filter->names, filter->name_count) && selects(filter, rule, arena);
+    const Ruler__Rule *state = entry->state == NULL ? NULL : entry->state->rules[index];
+
+    return (state != NULL && state->n_alerts > 0) ||
+           tide_policy_allows(&states->policy, test_rule, &entry->group->rules[index]);
 }
 
-static bool shows_group(const struct tide__rules_filter *filter, const struct tide__group *group,
-                        struct tide_arena *arena)
+static bool shows_rule(const struct tide__rules_filter *filter, const struct states *states,
+                       const struct state_entry *entry, size_t index)
 {
+    const struct tide__rule *rule = &entry->group->rules[index];
+
+    return (rule->alerts ? filter->alerting : filter->recording) &&
+           is_among(rule->name, filter->names, filter->name_count) &&
+           selects(filter, rule, states->arena) && is_allowed(states, entry, index);
+}
+
+static bool shows_group(const struct tide__rules_filter *filter, const struct states *states,
+                        const struct state_entry *entry)
+{
+    const struct tide__group *group = entry->group;
+
     if (!is_among(group->name, filter->groups, filter->group_count) ||
         !is_among(group->file, filter->files, filter->file_count))
         return false;
     for (size_t i = 0; i < group->rule_count; i++)
-        if (shows_rule(filter, &group->rules[i], arena))
+        if (shows_rule(filter, states, entry, i))
             return true;
     /* Without a filter for rules, empty groups are shown as well. */
     return group->rule_count == 0 && filter->alerting && filter->recording &&
-           filter->name_count == 0 && filter->selector_count == 0;
+           filter->name_count == 0 && filter->selector_count == 0 && !states->policy.restricts;
 }
 
 static void write_group(struct tide_json *json, const struct state_entry *entry,
@@ -267,7 +336,7 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
     tide_json_field_string(json, "file", group->file);
     tide_json_field_array(json, "rules");
     for (size_t i = 0; i < group->rule_count; i++)
-        if (shows_rule(filter, &group->rules[i], states->arena))
+        if (shows_rule(filter, states, entry, i))
             write_rule(json, group, &group->rules[i],
                        entry->state == NULL ? NULL : entry->state->rules[i], filter->exclude_alerts,
                        states->is_missing);
@@ -296,8 +365,10 @@ static enum tide_err write_groups(struct tide_json *json, const struct states *s
     bool has_begun = filter->next_token.len == 0;
     uint64_t shown = 0;
 
+    /* The token of a hidden group must not tell that the group exists. */
     for (; entry != NULL && !has_begun; entry = tide_map_next(entry))
-        has_begun = tide_slice_eq(token_of(entry), filter->next_token);
+        has_begun = tide_slice_eq(token_of(entry), filter->next_token) &&
+                    (!states->policy.restricts || shows_group(filter, states, entry));
     if (!has_begun)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "invalid group_next_token: there is no such "
@@ -305,7 +376,7 @@ static enum tide_err write_groups(struct tide_json *json, const struct states *s
     tide_json_object_begin(json);
     tide_json_field_array(json, "groups");
     for (; entry != NULL; entry = tide_map_next(entry)) {
-        if (!shows_group(filter, entry->group, states->arena))
+        if (!shows_group(filter, states, entry))
             continue;
         if (last != NULL && shown == filter->groups_max)
             break;
