@@ -218,3 +218,21 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The cluster reports {{ $labels.alarm }}", runbook: "docs/alerts.md#tidemarkclusteralarm"}
+  # An owner can create series faster than the other groups are evaluated. One process exports these metrics, and may miss a round.
+  - name: tidemark_owners
+    interval: 15s
+    rules:
+      - alert: TidemarkOwnerNearSeriesLimit
+        expr: |
+          max by (tenant, owner) (last_over_time(tide_owner_limited_series[2m]))
+            > 0.8 * max by (tenant, owner) (last_over_time(tide_owner_series_limit[2m]))
+        labels: {severity: warning}
+        annotations: {summary: "The owner {{ $labels.owner }} of the tenant {{ $labels.tenant }} has used over 80% of its series limit", runbook: "docs/alerts.md#tidemarkownernearserieslimit"}
+      - alert: TidemarkOwnerFillsTenantLimit
+        expr: |
+          topk by (tenant) (1, max by (tenant, owner) (last_over_time(tide_owner_limited_series[2m])))
+            and on (tenant) (
+              sum by (tenant) (max by (tenant, owner) (last_over_time(tide_owner_limited_series[2m])))
+                > 0.8 * max by (tenant) (last_over_time(tide_owner_tenant_series_limit[2m])))
+        labels: {severity: warning}
+        annotations: {summary: "The tenant {{ $labels.tenant }} has used over 80% of its series limit, and its largest owner is {{ $labels.owner }}", runbook: "docs/alerts.md#tidemarkownerfillstenantlimit"}

@@ -161,6 +161,7 @@ PARAMETERS = {
     "consistency": (STRING, "strong (default), bounded, bounded:DURATION or any."),
     "token": (STRING, "The header X-Tidemark-Token of a write that the query must see."),
     "metric": (STRING, "The name of a metric."),
+    "owner": (STRING, "Only this owner, with its fastest-growing metric and label."),
     "scrapePool": (STRING, "The name of a scrape job.", "node"),
     "match_target": (STRING, "A selector of target labels."),
     "limit_per_metric": (INTEGER, "The most records of each metric."),
@@ -423,6 +424,12 @@ OPERATIONS = {
         ),
         Operation(
             "/api/v1/status/limits", "The tenant's limits and usage", data(array(record(limit=STRING, refused=INTEGER)))
+        ),
+        Operation(
+            "/api/v1/status/owners",
+            "What each owner of the tenant uses",
+            data(record(label=STRING, since=NUMBER, owners=array(record(name=STRING, activeSeries=INTEGER)))),
+            "owner",
         ),
         Operation(
             "/api/v1/status/senders",

@@ -45,6 +45,8 @@ TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
 #define BLOCKS_PAUSE_MS_MAX 2000
 /* A request that has lost references in so many passes uses no cached ones any more. */
 #define LOSING_PASSES_MAX 3u
+/* The text about a rejected sample takes at most this much beside the series and the reason. */
+#define COUNTS_BYTES_MAX 56u
 
 /* What a request does after all its pushes have completed. next_state() chooses. All states but
  * RESPOND are carried out by resume(), on the distributor's worker at base.due_ms.
@@ -83,6 +85,8 @@ struct write_request {
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
                                rejected; UINT32_MAX: none. */
     enum tide_err refused_why;
+    struct tide_buf refusal;        /* What its shard has said about it. May be empty. */
+    bool is_owner_limit;            /* See struct tide_push_result. */
     enum tide_err info_why;         /* Why a shard rejected a sample of target_info. */
     struct tide_buf refused_points; /* If parts may be stored: a bit for each item of the body. */
 };
@@ -92,6 +96,7 @@ static void request_free(struct write_request *request)
     tide__staged_free(&request->staged);
     tide_buf_deinit(&request->refused_points);
     tide_buf_deinit(&request->lost_refs);
+    tide_buf_deinit(&request->refusal);
     pthread_mutex_destroy(&request->lock);
     tide_mem_free(request);
 }
@@ -462,10 +467,24 @@ static void count_refused_point(struct write_request *request, uint32_t point)
         bits->ptr[at] |= bit;
 }
 
+/* Makes a rejected sample the one that the response names. */
+static void choose_refused(struct write_request *request, uint32_t item, enum tide_err why,
+                           const struct tide_push_result *result)
+{
+    const bool is_explained = tide_push_is_series_limit(why);
+
+    request->first_refused = item;
+    request->refused_why = why;
+    request->is_owner_limit = is_explained && result->is_owner_limit;
+    tide_buf_reset(&request->refusal);
+    if (is_explained && tide_slice_is_utf8(result->refusal))
+        tide_buf_slice(&request->refusal, result->refusal);
+}
+
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
                           const struct tide_push_result *result)
 {
-    uint32_t refused = 0, histograms_refused = 0, written;
+    uint32_t refused = 0, histograms_refused = 0, over_limit = 0, written;
 
     for (uint32_t i = 0; i < result->reject_count; i++) {
         const struct tide_push_reject *reject = &result->rejects[i];
@@ -490,10 +509,11 @@ static void count_refused(struct write_request *request, const struct tide__stag
             count_refused_point(request, push->items[reject->index]);
         if (push->items[reject->index] == UINT32_MAX)
             request->info_why = reject->why;
-        if (goes_first(request, push->items[reject->index], reject->why)) {
-            request->first_refused = push->items[reject->index];
-            request->refused_why = reject->why;
-        }
+        /* The shard's text is only about the first of these. */
+        if (result->refusal.len > 0 && tide_push_is_series_limit(reject->why) && over_limit++ > 0)
+            continue;
+        if (goes_first(request, push->items[reject->index], reject->why))
+            choose_refused(request, push->items[reject->index], reject->why, result);
     }
     written = push->sample_count + push->histogram_count - refused;
     request->outcome.samples_duplicate +=
@@ -646,6 +666,26 @@ static void finish(struct write_request *request)
     }
 }
 
+/* Returns why the first rejected sample was rejected. */
+static struct tide_slice refusal_text(const struct write_request *request)
+{
+    if (request->refusal.len > 0)
+        return tide_buf_view(&request->refusal);
+    return tide_slice_str(
+        request->refused_why == TIDE_ERR_LIMIT
+            ? "more than 10 million series or 28 GiB of samples of a tenant in a shard"
+            : tide_err_text(request->refused_why));
+}
+
+/* Returns the key of the series limit that has rejected it. */
+static const char *refusing_limit(const struct write_request *request)
+{
+    if (request->is_owner_limit)
+        return "max_global_series_per_owner";
+    return request->refused_why == TIDE_ERR_SERIES_LIMIT ? "max_global_series_per_user"
+                                                         : "max_global_series_per_metric";
+}
+
 /* Names the series of the first rejected sample in the response, by reading the body again. */
 static void name_refused(struct write_request *request)
 {
@@ -653,24 +693,23 @@ static void name_refused(struct write_request *request)
     const uint64_t samples =
         outcome->samples_refused + outcome->samples_written + outcome->histograms_written;
     const struct tide_diag before = outcome->diag;
+    const struct tide_slice reason = refusal_text(request);
+    /* A long series is cut, so that the reason is not. */
+    const size_t room = sizeof(before.text) - COUNTS_BYTES_MAX;
+    const size_t name_bytes_max = reason.len < room ? room - reason.len : 0;
     struct tide_buf name = {0};
 
     tide__stage_print(request->base.distributor->stagers, &request->body, request->first_refused,
                       &name);
     outcome->diag.text[0] = '\0';
-    tide_diag_set(&outcome->diag, "%llu of %llu samples refused; first in %.*s: %s",
+    tide_diag_set(&outcome->diag, "%llu of %llu samples refused; first in %.*s: %.*s",
                   (unsigned long long)outcome->samples_refused, (unsigned long long)samples,
-                  TIDE_SLICE_ARGS(tide_buf_view(&name)),
-                  request->refused_why == TIDE_ERR_LIMIT
-                      ? "more than 10 million series or 28 GiB of samples of a tenant in a shard"
-                      : tide_err_text(request->refused_why));
-    if (request->refused_why == TIDE_ERR_SERIES_LIMIT ||
-        request->refused_why == TIDE_ERR_METRIC_LIMIT)
+                  TIDE_SLICE_ARGS(tide_slice_cut_utf8(tide_buf_view(&name), name_bytes_max)),
+                  TIDE_SLICE_ARGS(reason));
+    if (tide_push_is_series_limit(request->refused_why))
         tide_usage_reject(request->base.distributor->options.usage, request->body.tenant,
-                          request->refused_why == TIDE_ERR_SERIES_LIMIT
-                              ? "max_global_series_per_user"
-                              : "max_global_series_per_metric",
-                          outcome->samples_refused, outcome->diag.text, tide_clock_mono_ms());
+                          refusing_limit(request), outcome->samples_refused, outcome->diag.text,
+                          tide_clock_mono_ms());
     if (before.text[0] != '\0' && request->body.protocol->may_store_part) {
         const struct tide_diag refused = outcome->diag;
 

@@ -234,6 +234,26 @@ static void handle_limits(void *context, struct tide_http_exchange *x)
     respond_json(x, err == TIDE_OK ? tide_buf_ok(&body) : err, &diag, &body);
 }
 
+static void handle_owners(void *context, struct tide_http_exchange *x)
+{
+    struct tide_slice tenant, owner = {NULL, 0};
+    struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    struct tide_json json = tide_json(&body);
+    enum tide_err err = tide_tenant_of(x, &tenant, &diag);
+
+    if (err == TIDE_OK) {
+        (void)tide_http_param(x, "owner", &owner);
+        tide_json_object_begin(&json);
+        tide_json_field_str(&json, "status", "success");
+        tide_json_key_str(&json, "data");
+        err = process_owners_show(context, tenant, owner, &json, &diag);
+    }
+    if (err == TIDE_OK)
+        tide_json_object_end(&json);
+    respond_json(x, err == TIDE_OK ? tide_buf_ok(&body) : err, &diag, &body);
+}
+
 static void handle_blocks_of_all(void *context, struct tide_http_exchange *x)
 {
     answer_blocks(context, (struct tide_slice){NULL, 0}, x);
@@ -403,6 +423,8 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
          handle_blocks, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_limits, process, TIDE_HTTP_REFUSES},
+        {"GET", "/api/v1/status/owners", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
+         handle_owners, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/senders", TIDE_HTTP_READ, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          process_handle_ha_status, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/admin/blocks", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,

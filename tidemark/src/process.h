@@ -74,6 +74,7 @@ struct process {
     struct tide_distributor *own_spans;       /* Writes them. NULL: they are not stored. */
     struct tide_jaeger_agent *jaeger_agent;   /* NULL: it is off. */
     struct span_metrics_worker *span_metrics; /* NULL: this process has no shards. */
+    struct owner_coordinator *owners;
     bool memory_watched;
 };
 
@@ -150,6 +151,21 @@ void process_usage_stop(struct process *process);
 TIDE_CHECK_RESULT enum tide_err process_limits_show(const struct process *process,
                                                     struct tide_slice tenant,
                                                     struct tide_json *json, struct tide_diag *diag);
+
+/* ---- owner_usage.c ---- */
+
+/* Begins to export the usage of owners, and to coordinate them whenever that is the task of this
+ * process. The store must be open. Stop it also after an error, once the HTTP server has stopped.
+ */
+TIDE_CHECK_RESULT enum tide_err process_owners_start(struct process *process);
+void process_owners_stop(struct process *process);
+/* Writes an object with the owners of a tenant, as docs/api.md describes it. If `only` is not
+ * empty, it has just that owner, and what makes it grow. Errors: those of tide_owner_usage_get().
+ */
+TIDE_CHECK_RESULT enum tide_err process_owners_show(const struct process *process,
+                                                    struct tide_slice tenant,
+                                                    struct tide_slice only, struct tide_json *json,
+                                                    struct tide_diag *diag);
 
 /* ---- status_fanout.c ---- */
 

@@ -219,6 +219,7 @@ static void stop_all(struct process *process)
     tide_admin_free(process->admin);
     tide_storage_free(process->storage);
     tide_distributor_free(process->distributor);
+    process_owners_stop(process);
     process_usage_stop(process);
     member_close(process->member);
     tide_ingester_close(process->ingester);
@@ -255,6 +256,8 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
         err = process_open_store(&process, diag);
     if (err == TIDE_OK)
         err = process_usage_start(&process, diag);
+    if (err == TIDE_OK)
+        err = process_owners_start(&process);
     if (err == TIDE_OK)
         err = process_open_access(&process, diag);
     if (err == TIDE_OK)

@@ -122,7 +122,8 @@ enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_sl
         return TIDE_ERR_LIMIT;
     if (shard->client_index != 0 && demand_add(shard, &key))
         return TIDE_ERR_SERIES_SCARCE;
-    return of_tenant ? TIDE_ERR_SERIES_LIMIT : TIDE_ERR_METRIC_LIMIT;
+    return tide_slice_eq(label.name, TIDE_SLICE(TIDE_LABEL_METRIC)) ? TIDE_ERR_METRIC_LIMIT
+                                                                    : TIDE_ERR_SERIES_LIMIT;
 }
 
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)

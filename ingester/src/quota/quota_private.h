@@ -16,6 +16,9 @@
  * lowered the quotas of all shards before. If nothing is left, the shards are notified, and reject
  * new series as over the limit.
  *
+ * The same mechanism divides the limits of tenants, of metrics and of owners. An owner begins with
+ * no quota in any shard, so its first series always needs a round.
+ *
  * A split divides each quota between its halves, so their sum stays. A round only gives if each
  * shard has reported the keys that the round expects of it, so it misses no half.
  *

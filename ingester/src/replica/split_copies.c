@@ -211,8 +211,14 @@ enum tide_err tide__split_copies_take(const struct split_copies *copies, bool up
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < copies->count; i++)
-        if (copies->list[i].halves[upper] != NULL)
-            err = tide__state_head_take(half, copies->list[i].head, copies->list[i].halves[upper]);
+    for (size_t i = 0; err == TIDE_OK && i < copies->count; i++) {
+        const struct head *original = copies->list[i].head;
+
+        if (copies->list[i].halves[upper] == NULL)
+            continue;
+        err = tide__state_head_take(half, original, copies->list[i].halves[upper]);
+        if (err == TIDE_OK)
+            err = tide__owners_attach(half, original->signal->id, original->tenant);
+    }
     return err;
 }

@@ -76,6 +76,19 @@ TIDE_CHECK_RESULT enum tide_err tide__series_states_list(struct tide_ingester *i
                                                          struct tide_arena *arena,
                                                          struct Shard__Response *response);
 
+/* ---- owner_report.c ---- */
+
+/* Handle the requests OWNER_USAGE, whose response is in arena, and OWNER_CHANGES. Errors with diag:
+ * those of tide_ingester_pin() and of the Raft log; TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED. */
+TIDE_CHECK_RESULT enum tide_err tide__owner_report(struct tide_ingester *ingester,
+                                                   const struct Shard__Request *request,
+                                                   struct tide_arena *arena,
+                                                   struct Shard__Response *response,
+                                                   struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__owner_changes_propose(struct tide_ingester *ingester,
+                                                            const struct Shard__Request *request,
+                                                            struct tide_diag *diag);
+
 /* ---- last_backup.c ---- */
 
 /* Appends a metric with the time of the last complete backup. */

@@ -243,6 +243,10 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
                                      &response->kv_entries, &response->n_kv_entries);
     case SHARD__REQUEST__METHOD__SERIES_STATES:
         return tide__series_states_list(ingester, request, arena, response);
+    case SHARD__REQUEST__METHOD__OWNER_USAGE:
+        return tide__owner_report(ingester, request, arena, response, diag);
+    case SHARD__REQUEST__METHOD__OWNER_CHANGES:
+        return tide__owner_changes_propose(ingester, request, diag);
     case SHARD__REQUEST__METHOD__QUOTAS:
     case SHARD__REQUEST__METHOD__QUOTA_DEMAND:
         return handle_quotas(ingester, request, arena, response, diag);

@@ -67,6 +67,8 @@ static enum tide_err head_for(struct shard_state *state, const struct tide_signa
         apply->result.err = TIDE_ERR_LIMIT;
     } else {
         err = tide__state_head_new(state, signal, apply->tenant, out);
+        if (err == TIDE_OK)
+            err = tide__owners_attach(state, signal->id, apply->tenant);
         tide__published_begin(state);
     }
     return err;
@@ -98,6 +100,7 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
         atomic_store_explicit(&shard->ingester->backfill_ms, tide_clock_mono_ms(),
                               memory_order_relaxed);
     shard->client_index = apply->has_client ? index : 0;
+    apply->owners = head->owners;
     err = signal->apply(shard->appliers[signal->id], head->data, apply);
     if (err != TIDE_OK)
         return err;

@@ -95,6 +95,8 @@ static enum tide_err apply_clock(struct tide_shard *shard, const Store__Clock *c
     tide__uploads_advance(&state->uploads, passed_ms);
     pthread_rwlock_unlock(&state->lock);
     tide__published_begin(state);
+    tide__owners_advance(state, passed_ms);
+    tide__quotas_forget_owners(state);
     tide__grace_advance(shard);
     tide__selector_retention_advance(shard);
     err = expire_heads(state);
@@ -190,6 +192,8 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
         return apply_settings(shard, message);
     case TIDE__ITEM_QUOTAS:
         return tide__apply_quotas(shard, message);
+    case TIDE__ITEM_OWNERS:
+        return tide__apply_owner_changes(shard->state, message);
     case TIDE__ITEM_DIGEST:
         return apply_digest(shard, index);
     case TIDE__ITEM_SEAL:

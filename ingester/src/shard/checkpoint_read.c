@@ -22,6 +22,7 @@ static enum tide_err restore_head(struct shard_state *state, struct tide_reader 
     const struct tide_signal *signal = tide__signal(state->ingester, id);
     const struct tide_slice tenant = tide_get_bytes(r);
     const uint32_t ref_base = tide_get_u32(r);
+    enum tide_err err;
 
     if (r->failed || tenant.len == 0 || ref_base > TIDE__REF_BASE_MAX)
         return TIDE_ERR_CORRUPT;
@@ -32,7 +33,8 @@ static enum tide_err restore_head(struct shard_state *state, struct tide_reader 
     if (tide__state_head_find(state, signal->id, tenant) != NULL)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "tenant %.*s occurs twice",
                              TIDE_SLICE_ARGS(tenant));
-    return tide__state_head_restore(state, signal, tenant, ref_base, r, diag);
+    err = tide__state_head_restore(state, signal, tenant, ref_base, r, diag);
+    return err == TIDE_OK ? tide__owners_attach(state, signal->id, tenant) : err;
 }
 
 static bool restore_range(struct shard_state *state, const Store__State *message)
@@ -124,8 +126,9 @@ static enum tide_err read_state(struct shard_state *state, uint32_t shard, uint6
     state->grace.active = message->pause_ms > 0;
     if (err == TIDE_OK && message->previous_settings != NULL)
         err = tide__shard_settings_from_message(message->previous_settings, &state->grace.previous);
-    return err == TIDE_OK ? tide__shard_settings_from_message(message->settings, &state->settings)
-                          : err;
+    if (err == TIDE_OK)
+        err = tide__shard_settings_from_message(message->settings, &state->settings);
+    return err == TIDE_OK ? tide__owner_tables_restore(state, message) : err;
 }
 
 static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uint64_t index,

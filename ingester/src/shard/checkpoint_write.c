@@ -124,6 +124,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
         message.quotas = arena == NULL ? NULL : tide__quotas_to_message(&state->quotas, arena);
         told = told && message.quotas != NULL;
     }
+    told = told && tide__owner_tables_to_message(state, arena, &message);
     tide_proto_write_sized(&message, out);
     tide__catalog_list(&state->blocks, &sink);
     tide_buf_bytes(out, tide_buf_view(&catalog));

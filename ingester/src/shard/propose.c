@@ -27,6 +27,8 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
         return &store__settings__descriptor;
     case TIDE__ITEM_QUOTAS:
         return &store__quotas__descriptor;
+    case TIDE__ITEM_OWNERS:
+        return &store__owner_changes__descriptor;
     case TIDE__ITEM_DIGEST:
         return &store__digest__descriptor;
     case TIDE__ITEM_SEAL:

@@ -13,7 +13,8 @@ struct tide_shard;
 struct shard_state;
 struct tide_ingester;
 
-/* Names the series that a limit counts: all of a tenant, or only those with one label pair. */
+/* Names the series that a limit counts: all of a tenant, or only those with one label pair. The
+ * label for cost attribution without a value counts all series, but only limits large owners. */
 struct quota_key {
     struct tide_slice tenant;
     struct tide_slice name, value; /* Empty: all series. */
@@ -54,6 +55,9 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_quotas(struct tide_shard *shard,
 struct shard_settings;
 TIDE_CHECK_RESULT enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
                                                               const struct shard_settings *before);
+
+/* Removes the quotas of owners that have no entry in the shard, and so no series. */
+void tide__quotas_forget_owners(struct shard_state *state);
 
 /* Divides the quotas for tide__limits_split(). Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_split(struct shard_state *parent,

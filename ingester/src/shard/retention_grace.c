@@ -185,7 +185,9 @@ static enum tide_err settings_replace(struct tide_shard *shard,
                  "shard=%u", shard->id);
     report(shard);
     state->truncated_ms = INT64_MIN; /* Under other settings, older samples may have come since. */
-    err = tide__quotas_settings_changed(shard, &before);
+    err = tide__owners_settings_changed(state);
+    if (err == TIDE_OK)
+        err = tide__quotas_settings_changed(shard, &before);
     if (!begins)
         tide__shard_settings_deinit(&before);
     return err;
@@ -304,6 +306,7 @@ enum tide_err tide__limits_split(struct shard_state *parent, struct shard_state 
 {
     enum tide_err err = tide__quotas_split(parent, child);
 
+    tide__owners_split(parent, child);
     if (err == TIDE_OK)
         err = suspend_divided(parent, child);
     return err == TIDE_OK ? suspend_divided(child, parent) : err;

@@ -8,6 +8,12 @@
 
 /* Quotas of metrics are only added to the list while it is shorter than this. */
 #define METRICS_MAX 100000u
+/* One part in so many of a tenant's limit is kept for its small owners. */
+#define RESERVE_PARTS 10u
+/* An owner is always small if it has less than one part in so many of a shard's share of that
+ * limit, or fewer series in the shard than the second number. */
+#define SMALL_PARTS 100u
+#define SMALL_SERIES 8u
 
 struct quota {
     struct quota_key key;
@@ -15,6 +21,17 @@ struct quota {
 };
 
 /* ---- Keys ---- */
+
+enum quota_kind { QUOTA_TENANT, QUOTA_METRIC, QUOTA_OWNER, QUOTA_LARGE_OWNERS };
+
+static enum quota_kind kind_of(const struct quota_key *key)
+{
+    if (key->name.len == 0)
+        return QUOTA_TENANT;
+    if (tide_slice_eq(key->name, TIDE_SLICE(TIDE_LABEL_METRIC)))
+        return QUOTA_METRIC;
+    return key->value.len > 0 ? QUOTA_OWNER : QUOTA_LARGE_OWNERS;
+}
 
 static int quota_key_cmp(const struct quota_key *a, const struct quota_key *b)
 {
@@ -163,8 +180,18 @@ enum tide_err tide__quotas_restore(struct quotas *quotas, const Store__Quotas *m
 static uint32_t limit_in(const struct tide_limits_table *table, const struct quota_key *key)
 {
     const struct tide_tenant_limits *limits = tide_limits_find(table, key->tenant);
+    const enum quota_kind kind = kind_of(key);
+    struct tide_cost_attribution attribution;
 
-    return key->name.len == 0 ? limits->series_max : limits->series_per_metric_max;
+    if (kind == QUOTA_TENANT)
+        return limits->series_max;
+    if (kind == QUOTA_METRIC)
+        return limits->series_per_metric_max;
+    attribution = tide_limits_attribution(table, key->tenant);
+    if (!tide_slice_eq(key->name, attribution.label))
+        return 0;
+    return kind == QUOTA_OWNER ? tide_owner_series_max(&attribution, limits, key->value)
+                               : limits->series_max - limits->series_max / RESERVE_PARTS;
 }
 
 static uint32_t limit_of(const struct shard_settings *settings, const struct quota_key *key)
@@ -172,24 +199,34 @@ static uint32_t limit_of(const struct shard_settings *settings, const struct quo
     return limit_in(&settings->series, key);
 }
 
-/* Returns the quota of a shard that is not in the list: none for tenants that came after a change
- * of limits. Otherwise the initial shards have equal parts, and splits divide these by the tenant's
- * keys. The parts add up to the limit exactly. */
-static uint32_t part_of(const struct shard_state *state, const struct quota_key *key,
-                        uint32_t limit)
+/* Returns the shard's share of a limit. The initial shards have equal shares, and splits divide
+ * these by the tenant's keys. The shares add up to the limit exactly. */
+static uint32_t share_of(const struct shard_state *state, struct tide_slice tenant, uint32_t limit)
 {
     const uint32_t shards = state->ingester->initial_count;
-    const struct tide_key_range initial = state->range.keys,
-                                keys = tide__state_keys(state, key->tenant);
+    const struct tide_key_range initial = state->range.keys, keys = tide__state_keys(state, tenant);
     const uint64_t all = tide_keys_count(initial);
     uint64_t part;
 
-    if (tide_keys_count(keys) == 0 || (state->quotas.listed && key->name.len == 0))
+    if (tide_keys_count(keys) == 0)
         return 0;
     TIDE_ASSERT(all > 0 && shards > 0);
     part = limit / shards + (tide_key_shard(initial.first, shards) < limit % shards);
     return (uint32_t)(part * ((uint64_t)keys.last + 1 - initial.first) / all -
                       part * (keys.first - initial.first) / all);
+}
+
+/* Returns the quota of a shard that is not in the list, which is usually its share. Tenants that
+ * came after a change of limits have none, because another shard may have more than its share of
+ * them. That can always be so for owners, which enter and leave the table of a shard. */
+static uint32_t part_of(const struct shard_state *state, const struct quota_key *key,
+                        uint32_t limit)
+{
+    const enum quota_kind kind = kind_of(key);
+
+    return kind == QUOTA_OWNER || (kind == QUOTA_TENANT && state->quotas.listed)
+               ? 0
+               : share_of(state, key->tenant, limit);
 }
 
 static uint32_t quota_max(const struct shard_state *state, const struct quota_key *key,
@@ -200,9 +237,30 @@ static uint32_t quota_max(const struct shard_state *state, const struct quota_ke
     return quota != NULL ? quota->series : part_of(state, key, limit);
 }
 
+/* Returns the entry of the owner that a key names, or NULL. */
+static const struct tide_owner *owner_of(const struct shard_state *state,
+                                         const struct quota_key *key)
+{
+    const struct owner_table *table = tide__owner_table(state, key->tenant);
+
+    return table == NULL || !tide_slice_eq(table->owners.rules.label, key->name)
+               ? NULL
+               : tide_map_get(&table->owners.by_name, key->value);
+}
+
 static uint32_t count_series(const struct shard_state *state, const struct quota_key *key)
 {
-    return tide__state_series(state, key->tenant, (struct tide_label){key->name, key->value});
+    const enum quota_kind kind = kind_of(key);
+    struct tide_label label = {{NULL, 0}, {NULL, 0}};
+
+    if (kind == QUOTA_OWNER) {
+        const struct tide_owner *owner = owner_of(state, key);
+
+        return owner == NULL ? 0 : tide_owner_limited_series(owner);
+    }
+    if (kind == QUOTA_METRIC)
+        label = (struct tide_label){key->name, key->value};
+    return tide__state_series(state, key->tenant, label);
 }
 
 const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
@@ -220,6 +278,38 @@ uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tena
     const uint32_t max = limit == 0 ? UINT32_MAX : quota_max(shard->state, &key, limit);
 
     return label.name.len > 0 || max < settings->series_max ? max : settings->series_max;
+}
+
+/* Returns the series of the owners that are neither confirmed nor have `threshold` series. */
+static uint64_t count_provisional(const struct tide_owners *owners, uint32_t threshold)
+{
+    uint64_t series = 0;
+
+    TIDE_MAP_EACH (const struct tide_owner, owner, &owners->by_name)
+        if (owner->slot > TIDE_SLOT_OVERFLOW && !owner->is_confirmed &&
+            tide_owner_limited_series(owner) < threshold)
+            series += tide_owner_limited_series(owner);
+    return series;
+}
+
+/* docs/design/cost-attribution.md, "Room for small owners", explains the threshold. */
+bool tide_shard_owner_is_small(const struct tide_shard *shard, struct tide_slice tenant,
+                               const struct tide_owner *owner)
+{
+    const struct shard_state *state = shard->state;
+    const uint32_t share = share_of(state, tenant, tide_shard_limits(shard, tenant)->series_max);
+    const uint32_t used = count_series(state, &(struct quota_key){.tenant = tenant});
+    uint32_t threshold = share > used ? share - used : 0;
+
+    if (threshold < share / SMALL_PARTS)
+        threshold = share / SMALL_PARTS;
+    if (threshold < SMALL_SERIES)
+        threshold = SMALL_SERIES;
+    if (owner->slot == TIDE_SLOT_OVERFLOW || tide_owner_limited_series(owner) >= threshold)
+        return false;
+    if (owner->is_confirmed || owner->has_override || owner->slot == TIDE_SLOT_MISSING)
+        return true;
+    return count_provisional(&tide__owner_table(state, tenant)->owners, threshold) < threshold;
 }
 
 uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key)
@@ -247,7 +337,7 @@ static enum tide_err set(struct tide_shard *shard, const struct quota_key *key, 
         take_out(&state->quotas, find(&state->quotas, key));
     else if (quota != NULL)
         quota->series = series;
-    else if (!is_part && (key->name.len == 0 || state->quotas.count < METRICS_MAX))
+    else if (!is_part && (kind_of(key) != QUOTA_METRIC || state->quotas.count < METRICS_MAX))
         err = insert(&state->quotas, key, series);
     pthread_rwlock_unlock(&state->lock);
     return err;
@@ -311,6 +401,24 @@ Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__
     return out;
 }
 
+void tide__quotas_forget_owners(struct shard_state *state)
+{
+    struct quotas *quotas = &state->quotas;
+    size_t kept = 0;
+
+    pthread_rwlock_wrlock(&state->lock);
+    for (size_t i = 0; i < quotas->count; i++) {
+        struct quota *quota = quotas->list[i];
+
+        if (kind_of(&quota->key) == QUOTA_OWNER && owner_of(state, &quota->key) == NULL)
+            tide_mem_free(quota);
+        else
+            quotas->list[kept++] = quota;
+    }
+    quotas->count = kept;
+    pthread_rwlock_unlock(&state->lock);
+}
+
 /* ---- Other settings ---- */
 
 /* Gives the quotas in the list that a change concerns no more than they use. */
@@ -346,16 +454,21 @@ static enum tide_err settle_tenant(struct tide_shard *shard, struct tide_slice t
                                                   : count_series(state, &key));
 }
 
+static bool same_numbers(const struct tide_tenant_limits *a, const struct tide_tenant_limits *b)
+{
+    return a->series_max == b->series_max && a->series_per_metric_max == b->series_per_metric_max &&
+           a->series_per_owner_max == b->series_per_owner_max;
+}
+
 static bool same_limits(const struct tide_limits_table *a, const struct tide_limits_table *b)
 {
-    bool same = a->count == b->count && a->others.series_max == b->others.series_max &&
-                a->others.series_per_metric_max == b->others.series_per_metric_max;
+    bool same = a->count == b->count && same_numbers(&a->others, &b->others) &&
+                tide_cost_attribution_eq(&a->attribution, &b->attribution);
 
     for (size_t i = 0; same && i < a->count; i++)
         same = tide_slice_eq(a->tenants[i].tenant, b->tenants[i].tenant) &&
-               a->tenants[i].limits.series_max == b->tenants[i].limits.series_max &&
-               a->tenants[i].limits.series_per_metric_max ==
-                   b->tenants[i].limits.series_per_metric_max;
+               same_numbers(&a->tenants[i].limits, &b->tenants[i].limits) &&
+               tide_cost_attribution_eq(&a->tenants[i].attribution, &b->tenants[i].attribution);
     return same;
 }
 

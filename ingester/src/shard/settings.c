@@ -206,38 +206,81 @@ struct tenant_message {
     Store__Retention retention;
 };
 
-static void series_to_message(struct tide_slice tenant, const struct tide_tenant_limits *limits,
+/* Returns the message, which borrows from the attribution, or NULL if there is no memory. */
+static Store__CostAttribution *attribution_to_message(const struct tide_cost_attribution *from,
+                                                      uint32_t series_per_owner_max,
+                                                      struct tide_arena *arena)
+{
+    const size_t count = from->override_count;
+    Store__CostAttribution *out = tide_arena_alloc(arena, sizeof(*out));
+    Store__CostAttribution__Override *overrides =
+        tide_arena_new_array(arena, count + 1, sizeof(*overrides));
+    Store__CostAttribution__Override **list =
+        tide_arena_new_array(arena, count + 1, sizeof(Store__CostAttribution__Override *));
+
+    if (out == NULL || overrides == NULL || list == NULL)
+        return NULL;
+    for (size_t i = 0; i < count; i++) {
+        store__cost_attribution__override__init(&overrides[i]);
+        overrides[i].owner = tide_proto_bytes(from->overrides[i].owner);
+        overrides[i].series_max = from->overrides[i].series_max;
+        list[i] = &overrides[i];
+    }
+    store__cost_attribution__init(out);
+    out->label = tide_proto_bytes(from->label);
+    out->owners_max = from->owners_max;
+    out->series_per_owner_max = series_per_owner_max;
+    out->n_overrides = count;
+    out->overrides = list;
+    return out;
+}
+
+/* Returns false if there is no memory. */
+static bool series_to_message(const struct shard_settings *settings,
+                              const struct tide_limits_override *own, struct tide_arena *arena,
                               Store__SeriesLimits *out)
 {
     store__series_limits__init(out);
-    out->tenant = tide_proto_bytes(tenant);
-    out->series_max = limits->series_max;
-    out->series_per_metric_max = limits->series_per_metric_max;
+    out->tenant = tide_proto_bytes(own->tenant);
+    out->series_max = own->limits.series_max;
+    out->series_per_metric_max = own->limits.series_per_metric_max;
+    /* The overrides of the table are needed even without a label: tenants may inherit them. */
+    if (settings->omits_attribution ||
+        (own->attribution.label.len == 0 && own->attribution.override_count == 0))
+        return true;
+    out->attribution =
+        attribution_to_message(&own->attribution, own->limits.series_per_owner_max, arena);
+    return out->attribution != NULL;
 }
 
-static bool has_series_limit(const struct tide_tenant_limits *limits)
+static bool has_series_limit(const Store__SeriesLimits *limits)
 {
-    return limits->series_max != 0 || limits->series_per_metric_max != 0;
+    return limits->series_max != 0 || limits->series_per_metric_max != 0 ||
+           limits->attribution != NULL;
 }
 
 /* Adds the limits of series to a message, if there are any. Returns false if there is no memory. */
-static bool add_series(const struct tide_limits_table *table, struct tide_arena *arena,
+static bool add_series(const struct shard_settings *settings, struct tide_arena *arena,
                        Store__Settings *out)
 {
+    const struct tide_limits_table *table = &settings->series;
+    const struct tide_limits_override others = {.limits = table->others,
+                                                .attribution = table->attribution};
     Store__SeriesLimits *messages =
         tide_arena_new_array(arena, table->count + 1, sizeof(*messages));
-    bool some = has_series_limit(&table->others);
+    bool some = false;
 
     out->tenant_series =
         tide_arena_new_array(arena, table->count + 1, sizeof(Store__SeriesLimits *));
     if (messages == NULL || out->tenant_series == NULL)
         return false;
-    for (size_t i = 0; i < table->count; i++) {
-        some = some || has_series_limit(&table->tenants[i].limits);
-        series_to_message(table->tenants[i].tenant, &table->tenants[i].limits, &messages[i]);
+    for (size_t i = 0; i <= table->count; i++) {
+        if (!series_to_message(settings, i < table->count ? &table->tenants[i] : &others, arena,
+                               &messages[i]))
+            return false;
+        some = some || has_series_limit(&messages[i]);
         out->tenant_series[i] = &messages[i];
     }
-    series_to_message((struct tide_slice){NULL, 0}, &table->others, &messages[table->count]);
     out->series = some ? &messages[table->count] : NULL;
     out->n_tenant_series = some ? table->count : 0;
     return true;
@@ -307,8 +350,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->size_factor = settings->size_factor;
     out->downsamples = settings->downsamples;
     out->has_grace_for_parts = settings->has_grace_for_parts;
-    return add_series(&settings->series, arena, out) &&
-                   add_selectors(&settings->selectors, arena, out)
+    return add_series(settings, arena, out) && add_selectors(&settings->selectors, arena, out)
                ? out
                : NULL;
 }
@@ -371,10 +413,46 @@ static enum tide_err tenants_from_message(const Store__Settings *message,
     return err;
 }
 
-static struct tide_tenant_limits series_from_message(const Store__SeriesLimits *message)
+static enum tide_err attribution_from_message(const Store__CostAttribution *message,
+                                              struct tide_arena *arena,
+                                              struct tide_cost_attribution *out)
 {
-    return (struct tide_tenant_limits){.series_max = message->series_max,
-                                       .series_per_metric_max = message->series_per_metric_max};
+    const size_t count = message->n_overrides;
+    struct tide_owner_override *overrides =
+        tide_arena_new_array(arena, count + 1, sizeof(*overrides));
+
+    if (overrides == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *out = (struct tide_cost_attribution){.label = tide_proto_slice(message->label),
+                                          .owners_max = message->owners_max,
+                                          .overrides = overrides,
+                                          .override_count = count};
+    if (tide_slice_eq(out->label, TIDE_SLICE(TIDE_LABEL_METRIC)))
+        return TIDE_ERR_CORRUPT;
+    for (size_t i = 0; i < count; i++) {
+        overrides[i].owner = tide_proto_slice(message->overrides[i]->owner);
+        overrides[i].series_max = message->overrides[i]->series_max;
+        if (i > 0 && tide_slice_cmp(overrides[i - 1].owner, overrides[i].owner) >= 0)
+            return TIDE_ERR_CORRUPT;
+    }
+    return tide_cost_attribution_copy(out, arena) ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+}
+
+/* Fills a zeroed override, except for its tenant. `inherited` is the number of overrides of owners
+ * that it has if it has none of its own. */
+static enum tide_err series_from_message(const Store__SeriesLimits *message, size_t inherited,
+                                         struct tide_arena *arena, struct tide_limits_override *out)
+{
+    const Store__CostAttribution *attribution = message->attribution;
+
+    out->limits.series_max = message->series_max;
+    out->limits.series_per_metric_max = message->series_per_metric_max;
+    if (attribution == NULL)
+        return TIDE_OK;
+    out->limits.series_per_owner_max = attribution->series_per_owner_max;
+    out->limits.has_owner_overrides =
+        attribution->label.len > 0 && attribution->n_overrides + inherited > 0;
+    return attribution_from_message(attribution, arena, &out->attribution);
 }
 
 static enum tide_err take_series(const Store__Settings *message, struct shard_settings *settings)
@@ -382,23 +460,28 @@ static enum tide_err take_series(const Store__Settings *message, struct shard_se
     const size_t count = message->n_tenant_series;
     struct tide_limits_override *tenants =
         tide_arena_new_array(settings->arena, count + 1, sizeof(*tenants));
+    struct tide_limits_override others = {.tenant = {NULL, 0}};
+    enum tide_err err = tenants == NULL
+                            ? TIDE_ERR_NO_MEMORY
+                            : series_from_message(message->series, 0, settings->arena, &others);
 
-    if (tenants == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const struct tide_slice name = tide_proto_slice(message->tenant_series[i]->tenant);
 
         if (name.len == 0 || (i > 0 && tide_slice_cmp(tenants[i - 1].tenant, name) >= 0))
             return TIDE_ERR_CORRUPT;
         tenants[i] =
-            (struct tide_limits_override){.tenant = tide_arena_copy(settings->arena, name),
-                                          .limits = series_from_message(message->tenant_series[i])};
+            (struct tide_limits_override){.tenant = tide_arena_copy(settings->arena, name)};
         if (tenants[i].tenant.ptr == NULL)
             return TIDE_ERR_NO_MEMORY;
+        err = series_from_message(message->tenant_series[i], others.attribution.override_count,
+                                  settings->arena, &tenants[i]);
     }
-    settings->series = (struct tide_limits_table){
-        .others = series_from_message(message->series), .tenants = tenants, .count = count};
-    return TIDE_OK;
+    settings->series = (struct tide_limits_table){.others = others.limits,
+                                                  .tenants = tenants,
+                                                  .count = count,
+                                                  .attribution = others.attribution};
+    return err;
 }
 
 static enum tide_err take_selectors(const Store__Settings *message, struct shard_settings *settings)

@@ -20,8 +20,10 @@ static bool copy_tenants(struct tide_arena *memory, const struct tide_ingester_o
     for (size_t i = 0; copied && i < options->limits.count; i++) {
         limits[i] = (struct tide_limits_override){
             .tenant = tide_arena_copy(memory, options->limits.tenants[i].tenant),
-            .limits = options->limits.tenants[i].limits};
-        copied = limits[i].tenant.ptr != NULL;
+            .limits = options->limits.tenants[i].limits,
+            .attribution = options->limits.tenants[i].attribution};
+        copied = limits[i].tenant.ptr != NULL &&
+                 tide_cost_attribution_copy(&limits[i].attribution, memory);
     }
     return copied;
 }
@@ -33,12 +35,14 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     struct tide_tenant_retention *tenants = NULL;
     struct tide_limits_override *limits = NULL;
     struct tide_selector_set *selector_set = NULL, *selector_set_before;
+    struct tide_cost_attribution attribution = options->limits.attribution;
 
     if (memory != NULL) {
         tenants = tide_arena_new_array(memory, options->tenant_count + 1, sizeof(*tenants));
         limits = tide_arena_new_array(memory, options->limits.count + 1, sizeof(*limits));
     }
     if (!copy_tenants(memory, options, tenants, limits) ||
+        !tide_cost_attribution_copy(&attribution, memory) ||
         tide__selector_retention_new(options, &selector_set) != TIDE_OK) {
         tide_arena_free(memory);
         return TIDE_ERR_NO_MEMORY;
@@ -55,8 +59,10 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     ingester->options.tenant_count = options->tenant_count;
     ingester->options.tenants = tenants;
     ingester->options.tenants_max = options->tenants_max;
-    ingester->options.limits = (struct tide_limits_table){
-        .others = options->limits.others, .tenants = limits, .count = options->limits.count};
+    ingester->options.limits = (struct tide_limits_table){.others = options->limits.others,
+                                                          .tenants = limits,
+                                                          .count = options->limits.count,
+                                                          .attribution = attribution};
     ingester->options.future_skew_ms_max = options->future_skew_ms_max;
     pthread_mutex_unlock(&ingester->settings_lock);
     tide_arena_free(before);
@@ -80,6 +86,7 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     settings.has_grace_for_parts = true;
     settings.size_factor = ingester->initial_count;
     settings.series = options->limits;
+    settings.omits_attribution = tide_format() < TIDE__FORMAT_OWNERS;
     tide__shard_settings_write(&settings, ingester->initial_count, out);
     pthread_mutex_unlock(&ingester->settings_lock);
 }

@@ -10,6 +10,7 @@
 #include "kv_private.h"
 #include "load_history_private.h"
 #include "log_time_private.h"
+#include "owner_tables_private.h"
 #include "quota_table_private.h"
 
 #include "tide/base/forecast.h"
@@ -34,8 +35,9 @@ struct head {
     atomic_uint_fast32_t refs;
     const struct tide_signal *signal;
     struct tide_slice tenant;
-    void *data;        /* The signal's. */
-    uint32_t ref_base; /* See struct tide_head_owner. */
+    void *data;                 /* The signal's. */
+    struct tide_owners *owners; /* The table of its tenant, or NULL. For the applier alone. */
+    uint32_t ref_base;          /* See struct tide_head_owner. */
     uint32_t bucket;
     struct head *next; /* In its bucket. */
     bool is_copied;    /* In a retired state: the halves of the split do not need its checkpoint. */
@@ -142,6 +144,7 @@ struct shard_state {
     int64_t truncated_ms; /* Time of the log when retention last deleted samples, in steps of ten
                              minutes. */
     struct seal seal;
+    struct tide_map owner_tables; /* Of struct owner_table. */
     /* Other threads read these two as hints; see vacuum.c. Relaxed. */
     _Atomic bool has_vacuums;  /* The log has had a VACUUM item. */
     _Atomic bool is_vacuuming; /* A head waits for the next one. */
@@ -583,7 +586,8 @@ void tide__state_invalidate_refs(struct shard_state *state);
  * raised. */
 void tide__state_head_remove(struct shard_state *state, struct head *head);
 /* Adds a head for a tenant that has none of this signal: an empty one, or the one in a checkpoint.
- * The caller checks limits. Errors: those of tide_signal.head_new and .checkpoint_read. */
+ * The caller checks limits, and calls tide__owners_attach(). Errors: those of tide_signal.head_new
+ * and .checkpoint_read. */
 TIDE_CHECK_RESULT enum tide_err tide__state_head_new(struct shard_state *state,
                                                      const struct tide_signal *signal,
                                                      struct tide_slice tenant, struct head **out);
@@ -735,8 +739,9 @@ TIDE_CHECK_RESULT enum tide_err tide__push_decompress(struct tide_shard *shard,
 #define TIDE__ITEM_UPLOAD 0x9au             /* history.Upload */
 #define TIDE__ITEM_COMPRESSED 0x9bu         /* a compressed push */
 #define TIDE__ITEM_VACUUM 0x9cu             /* Vacuum */
+#define TIDE__ITEM_OWNERS 0x9du             /* OwnerChanges */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_VACUUM
+#define TIDE__ITEM_LAST TIDE__ITEM_OWNERS
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -808,7 +813,7 @@ void tide__grace_advance(struct tide_shard *shard);
  * applier. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__grace_suspend_size_limits(struct shard_state *state,
                                                                 struct tide_slice tenant);
-/* Divides the series quotas between the two states that a split makes, and suspends the size limits
+/* Divides owners and quotas between the two states that a split makes, and suspends the size limits
  * of a tenant that is in both. They have their own ranges, heads and catalogs, and otherwise equal
  * content. No other thread knows them yet. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__limits_split(struct shard_state *parent,

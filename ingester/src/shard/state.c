@@ -106,6 +106,7 @@ void tide__state_unref(struct shard_state *state)
     tide__uploads_deinit(&state->uploads);
     tide__kv_deinit(&state->kv);
     tide__quotas_deinit(&state->quotas);
+    tide__owner_tables_deinit(state);
     tide__shard_settings_deinit(&state->settings);
     tide__shard_settings_deinit(&state->grace.previous);
     pthread_rwlock_destroy(&state->lock);

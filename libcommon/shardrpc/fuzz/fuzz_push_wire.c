@@ -44,6 +44,7 @@ static void check_same(const struct tide_push_result *a, const struct tide_push_
     }
     TIDE_ASSERT(a->exemplar_reject_count == b->exemplar_reject_count);
     TIDE_ASSERT(a->duplicate_count == b->duplicate_count);
+    TIDE_ASSERT(tide_slice_eq(a->refusal, b->refusal));
 }
 
 static void check_responses(struct tide_slice bytes)

@@ -15,7 +15,8 @@ enum {
     RESPONSE_DETAILS = 1,
     RESPONSE_FAILED = 2,
     RESPONSE_PLACE = 3,
-    RESPONSE_DUPLICATES = 4
+    RESPONSE_DUPLICATES = 4,
+    RESPONSE_REFUSAL = 5 /* Only tenants with owners get it, which need format level 8. */
 };
 
 /* ---- Frames ---- */
@@ -104,6 +105,11 @@ void tide__push_response_add(struct tide_buf *message, uint64_t *last_id, uint64
         tide_buf_byte(message, WIRE_VERSION);
     tide_buf_varint(message, (int64_t)(id - *last_id));
     *last_id = id;
+    if (result->refusal.len > 0) {
+        tide_buf_byte(message, RESPONSE_REFUSAL);
+        tide_buf_byte(message, result->is_owner_limit);
+        tide_buf_bytes(message, result->refusal);
+    }
     if (result->duplicate_count != 0) {
         tide_buf_byte(message, RESPONSE_DUPLICATES);
         tide_buf_uvarint(message, result->duplicate_count);
@@ -204,7 +210,12 @@ enum tide_err tide__push_responses_next(struct tide__push_responses *responses,
     if (r->rest.len == 0)
         return TIDE_END;
     step = tide_get_varint(r);
-    kind = tide_get_kind(r, RESPONSE_DUPLICATES);
+    kind = tide_get_kind(r, RESPONSE_REFUSAL);
+    if (kind == RESPONSE_REFUSAL) {
+        result.is_owner_limit = tide_get_kind(r, 1) != 0;
+        result.refusal = tide_get_bytes(r);
+        kind = tide_get_kind(r, RESPONSE_DUPLICATES);
+    }
     if (kind == RESPONSE_DUPLICATES) {
         result.duplicate_count = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
         kind = tide_get_kind(r, RESPONSE_PLACE);

@@ -46,8 +46,8 @@ struct tide__push_responses {
 };
 TIDE_CHECK_RESULT enum tide_err tide__push_responses_open(struct tide_slice bytes,
                                                           struct tide__push_responses *out);
-/* Gets the next response. Arrays of *out are in arena. Returns TIDE_END after the last one. Errors:
- * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+/* Gets the next response. Arrays of *out are in arena, and its text in the message. Returns
+ * TIDE_END after the last one. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_responses *responses,
                                                           struct tide_arena *arena, uint64_t *id,
                                                           struct tide_push_result *out);

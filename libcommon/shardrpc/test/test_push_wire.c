@@ -132,6 +132,31 @@ static void test_push_wire__responses_come_back(void **state)
     tide_arena_free(arena);
 }
 
+static void test_push_wire__a_refusal_comes_back_with_its_response(void **state)
+{
+    const struct tide_push_result sent = {.refusal = TIDE_SLICE("too many"),
+                                          .is_owner_limit = true,
+                                          .duplicate_count = 2,
+                                          .index = 7};
+    struct tide_buf bytes = {0};
+    struct tide__push_responses responses;
+    struct tide_push_result result;
+    uint64_t id = 0;
+
+    (void)state;
+    tide__push_response_add(&bytes, &id, 1, &sent);
+    tide__push_response_add(&bytes, &id, 2, &(struct tide_push_result){.err = TIDE_OK});
+    assert_int_equal(tide__push_responses_open(tide_buf_view(&bytes), &responses), TIDE_OK);
+    assert_int_equal(tide__push_responses_next(&responses, NULL, &id, &result), TIDE_OK);
+    assert_true(tide_slice_eq(result.refusal, sent.refusal));
+    assert_true(result.is_owner_limit);
+    assert_int_equal(result.duplicate_count, 2);
+    assert_int_equal(result.index, 7);
+    assert_int_equal(tide__push_responses_next(&responses, NULL, &id, &result), TIDE_OK);
+    assert_int_equal(result.refusal.len, 0);
+    tide_buf_deinit(&bytes);
+}
+
 static enum tide_err read_all(struct tide_slice bytes)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -248,6 +273,7 @@ int main(void)
         cmocka_unit_test(test_push_wire__frames_come_back),
         cmocka_unit_test(test_push_wire__frames_are_packed_when_it_pays),
         cmocka_unit_test(test_push_wire__responses_come_back),
+        cmocka_unit_test(test_push_wire__a_refusal_comes_back_with_its_response),
         cmocka_unit_test(test_push_wire__a_cut_is_corrupt_or_ends_between_responses),
         cmocka_unit_test(test_push_wire__refuses_what_cannot_be),
         cmocka_unit_test(test_push_wire__errors_keep_their_numbers),

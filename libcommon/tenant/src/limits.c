@@ -41,6 +41,20 @@ const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table
     return found == NULL ? &table->others : &found->limits;
 }
 
+struct tide_cost_attribution tide_limits_attribution(const struct tide_limits_table *table,
+                                                     struct tide_slice tenant)
+{
+    const struct tide_limits_override *found = find(table, tenant);
+    struct tide_cost_attribution attribution =
+        found == NULL ? table->attribution : found->attribution;
+
+    if (attribution.override_count == 0) {
+        attribution.overrides = table->attribution.overrides;
+        attribution.override_count = table->attribution.override_count;
+    }
+    return attribution;
+}
+
 enum tide_err tide_limits_new(struct tide_limits **out)
 {
     struct tide_limits *limits = tide_mem_new(sizeof(*limits));
@@ -119,14 +133,16 @@ static enum tide_err copy(const struct tide_limits_table *table, struct content 
         return TIDE_ERR_NO_MEMORY;
     tenants = tide_arena_new_array(out->arena, table->count + 1, sizeof(*tenants));
     out->table.dimensions = tide_arena_copy(out->arena, table->dimensions);
-    if (tenants == NULL || out->table.dimensions.ptr == NULL)
+    if (tenants == NULL || out->table.dimensions.ptr == NULL ||
+        !tide_cost_attribution_copy(&out->table.attribution, out->arena))
         return TIDE_ERR_NO_MEMORY;
     err = copy_blocked(out, &out->table.blocked);
     for (size_t i = 0; err == TIDE_OK && i < table->count; i++) {
         tenants[i] = table->tenants[i];
         tenants[i].tenant = tide_arena_copy(out->arena, table->tenants[i].tenant);
         tenants[i].dimensions = tide_arena_copy(out->arena, table->tenants[i].dimensions);
-        if (tenants[i].tenant.ptr == NULL || tenants[i].dimensions.ptr == NULL)
+        if (tenants[i].tenant.ptr == NULL || tenants[i].dimensions.ptr == NULL ||
+            !tide_cost_attribution_copy(&tenants[i].attribution, out->arena))
             err = TIDE_ERR_NO_MEMORY;
         else if (is_common(&tenants[i].blocked, table))
             tenants[i].blocked = out->table.blocked;

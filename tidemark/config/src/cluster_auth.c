@@ -141,6 +141,8 @@ static enum role role_for(const char *method)
         {"/tide.Blocks/", ROLE_OTHER},
         {"/tide.Shard/Ask/USAGE", ROLE_DISTRIBUTOR},
         {"/tide.Shard/Ask/KV_", ROLE_RULER},
+        {"/tide.Shard/Ask/OWNER_USAGE", ROLE_DISTRIBUTOR},
+        {"/tide.Shard/Ask/OWNER_CHANGES", ROLE_INGESTER},
         {"/tide.Shard/Ask/QUOTA", ROLE_INGESTER},
         {"/tide.Shard/Ask/", ROLE_OTHER},
         {"/tide.Shard/Ask", ROLE_DISTRIBUTOR}, /* The kind of the request is checked, too. */

@@ -6,6 +6,7 @@
 
 #include "tide/cluster/map.h"
 #include "tide/compactor/compactor.h"
+#include "tide/signal/owners.h"
 #include "tide/tracemodel/span_metrics.h"
 
 #include <stddef.h>
@@ -40,6 +41,14 @@ static const struct config_key blocked_keys[] = {
      .max = 65536},
     {"regex", CONFIG_BOOL, IN(config_blocked_item, regex), "false", 0,
      .help = "Whether `pattern` is a regular expression."},
+};
+
+static const struct config_key owner_keys[] = {
+    {"name", CONFIG_STRING, IN(config_owner_item, name), NULL, CONFIG_REQUIRED,
+     .help = "A value of the label, `__missing__` or `__overflow__`.",
+     .max = TIDE_OWNER_BYTES_MAX},
+    {"max_global_series", CONFIG_INTEGER, IN(config_owner_item, series_max), NULL, CONFIG_REQUIRED,
+     .help = "The maximum number of in-memory series of this owner. 0 means no limit."},
 };
 
 static const struct config_key relabel_keys[] = {
@@ -92,6 +101,7 @@ static const struct config_key request_metric_keys[] = {
 static const struct config_table request_metrics = {request_metric_keys, COUNT(request_metric_keys), false};
 static const struct config_table selectors = {selector_keys, COUNT(selector_keys), false};
 static const struct config_table blocked_queries = {blocked_keys, COUNT(blocked_keys), false};
+static const struct config_table owners = {owner_keys, COUNT(owner_keys), false};
 static const struct config_table relabel_rules = {relabel_keys, COUNT(relabel_keys), false};
 
 static const struct config_key keys[] = {
@@ -326,6 +336,26 @@ static const struct config_key keys[] = {
      SHARED,
      .help = "The maximum number of in-memory series of each metric of a tenant. 0 means no limit.",
      .tenant = "max_global_series_per_metric", .also_known_as = "series_per_metric_max"},
+    /* These four have no default in the table, because it would become a setting of every cluster,
+     * and 0.2.0 refuses to change settings that have an unknown key. */
+    {"limits.cost_attribution_label", CONFIG_STRING, AT(defaults.cost_attribution_label), NULL,
+     SHARED | CONFIG_MAY_BE_EMPTY,
+     .help = "The label whose value is the owner of a series, a log stream or a span, such as "
+             "`namespace`. Usage is reported for each owner. An empty string turns that off.",
+     .tenant = "cost_attribution_label", .max = 256, .also_known_as = "cost_attribution_labels"},
+    {"limits.max_cost_attribution_cardinality", CONFIG_INTEGER, AT(defaults.owners_max), NULL,
+     SHARED,
+     .help = "The maximum number of owners of a tenant, beside those in `owners`. Further values "
+             "count as the owner `__overflow__`.",
+     .tenant = "max_cost_attribution_cardinality", .min = 1, .max = TIDE_OWNERS_MAX,
+     .default_help = "`2000`"},
+    {"limits.max_global_series_per_owner", CONFIG_INTEGER, LIMIT(series_per_owner_max), NULL,
+     SHARED,
+     .help = "The maximum number of in-memory series of each owner of a tenant. 0 means no limit.",
+     .tenant = "max_global_series_per_owner", .default_help = "`0`"},
+    {"limits.owners", CONFIG_LIST, LIST(defaults.owners), NULL, SHARED,
+     .help = "Owners with a series limit of their own. They never count as `__overflow__`.",
+     .tenant = "owners", .items = &owners, .max = TIDE_OWNERS_MAX},
     {"limits.ingestion_rate", CONFIG_INTEGER, LIMIT(samples_per_s_max), "0", SHARED,
      .help = "The maximum number of samples per second of a tenant, over all distributors. 0 means "
              "no limit.",

@@ -85,6 +85,10 @@ struct config_request_metric_item {
     const char *requests, *duration, *service_label, *status_label, *failure_regex;
     int duration_unit; /* An enum config_duration_unit. */
 };
+struct config_owner_item {
+    const char *name;
+    uint32_t series_max;
+};
 struct config_relabel_item {
     struct tide_config_strings source_labels;
     struct tide_relabel_rule rule; /* Without its source labels. */

@@ -3,6 +3,7 @@
 #include "resolve_private.h"
 
 #include "tide/base/regex.h"
+#include "tide/signal/owners.h"
 #include "tide/tenant/tenant.h"
 #include "tide/traceblock/sampling.h"
 #include "tide/tracemodel/span_metrics.h"
@@ -16,6 +17,8 @@
 #define DOWNSAMPLING_RETENTION_MS_MIN (30 * DAY_MS)
 /* The default retention of Tidemark's own metrics. */
 #define SELF_RETENTION_MS (15 * DAY_MS)
+/* The default of limits.max_cost_attribution_cardinality. */
+#define OWNERS_DEFAULT 2000u
 
 static size_t override_count(const struct tide_config *c)
 {
@@ -269,7 +272,7 @@ static struct tide_tenant_limits inherited_limits(const struct tide_config *c, c
     struct tide_tenant_limits limits = c->defaults.limits;
 
     if (strcmp(tenant, TIDE_TENANT_INTERNAL) == 0)
-        limits.series_max = limits.series_per_metric_max = 0;
+        limits.series_max = limits.series_per_metric_max = limits.series_per_owner_max = 0;
     return limits;
 }
 
@@ -301,6 +304,96 @@ bool tide_config_limit_next(const struct tide_tenant_limits *limits, size_t *cur
     return false;
 }
 
+/* ---- Cost attribution ---- */
+
+static int by_owner(const void *a, const void *b)
+{
+    const struct tide_owner_override *x = a, *y = b;
+
+    return tide_slice_cmp(x->owner, y->owner);
+}
+
+/* Sets the overrides of *out. key is the name of the list in `values`. */
+static enum tide_err resolve_owners(const struct tide_config *c,
+                                    const struct tide_config_values *values, const char *key,
+                                    struct tide_cost_attribution *out, struct tide_diag *diag)
+{
+    const struct tide_config_value *list = tide__config_given(values, key);
+    struct tide_owner_override *overrides;
+
+    if (list == NULL || list->count == 0)
+        return TIDE_OK;
+    overrides = tide_arena_new_array(c->arena, list->count, sizeof(*overrides));
+    if (overrides == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < list->count; i++) {
+        struct config_owner_item item = {NULL, 0};
+
+        tide__config_values_store(&list->items[i], 0, &item);
+        overrides[i].owner = tide_slice_str(item.name);
+        overrides[i].series_max = item.series_max;
+        if (!tide_owner_name_is_valid(overrides[i].owner))
+            return tide__config_fail(&list->items[i], "name", diag,
+                                     "must be UTF-8 without control characters");
+    }
+    qsort(overrides, list->count, sizeof(*overrides), by_owner);
+    for (size_t i = 1; i < list->count; i++)
+        if (by_owner(&overrides[i - 1], &overrides[i]) == 0)
+            return tide__config_fail(values, key, diag, "\"%.*s\" occurs twice",
+                                     TIDE_SLICE_ARGS(overrides[i].owner));
+    out->overrides = overrides;
+    out->override_count = list->count;
+    return TIDE_OK;
+}
+
+/* Sets the attribution of the root or of a tenant, and completes its limits. The root comes first.
+ */
+static enum tide_err resolve_attribution(const struct tide_config *c,
+                                         const struct tide_config_values *values,
+                                         const struct tide_config_tenant *tenant,
+                                         struct tide_cost_attribution *out,
+                                         struct tide_tenant_limits *limits, struct tide_diag *diag)
+{
+    const bool is_root = values == c->values;
+    const char *label = tenant->cost_attribution_label;
+    enum tide_err err;
+
+    *out = (struct tide_cost_attribution){.label = {NULL, 0}};
+    if (label != NULL && strcmp(label, TIDE_LABEL_METRIC) == 0)
+        return tide__config_fail(
+            values, is_root ? "limits.cost_attribution_label" : "cost_attribution_label", diag,
+            "cannot be " TIDE_LABEL_METRIC "; use max_global_series_per_metric");
+    err = resolve_owners(c, values, is_root ? "limits.owners" : "owners", out, diag);
+    if (label == NULL || label[0] == '\0') {
+        limits->series_per_owner_max = 0;
+        return err;
+    }
+    out->label = tide_slice_str(label);
+    out->owners_max = tenant->owners_max != 0 ? tenant->owners_max : OWNERS_DEFAULT;
+    limits->has_owner_overrides = out->override_count + c->limits.attribution.override_count > 0;
+    return err;
+}
+
+/* Rejects limits of owners that could have no effect. Those of the root may be meant for the
+ * tenants that have a label of their own. */
+static enum tide_err check_owner_limits(const struct tide_config *c,
+                                        const struct tide_config_values *values, bool has_label,
+                                        struct tide_diag *diag)
+{
+    const bool is_root = values == c->values;
+    const char *const keys[] = {is_root ? "limits.max_global_series_per_owner"
+                                        : "max_global_series_per_owner",
+                                is_root ? "limits.owners" : "owners"};
+
+    for (size_t i = 0; !has_label && i < sizeof(keys) / sizeof(keys[0]); i++) {
+        const struct tide_config_value *value = tide__config_given(values, keys[i]);
+
+        if (value != NULL && (value->number != 0 || value->count != 0))
+            return tide__config_fail(values, keys[i], diag, "requires cost_attribution_label");
+    }
+    return TIDE_OK;
+}
+
 /* ---- All tenants ---- */
 
 static enum tide_err resolve_tenant(struct tide_config *c, const struct tide_config_values *values,
@@ -312,12 +405,15 @@ static enum tide_err resolve_tenant(struct tide_config *c, const struct tide_con
                                         .retention = c->defaults.retention,
                                         .trace_sampling = c->defaults.trace_sampling,
                                         .span_metrics_dimensions =
-                                            c->defaults.span_metrics_dimensions};
+                                            c->defaults.span_metrics_dimensions,
+                                        .owners_max = c->defaults.owners_max};
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
     if (tide_tenant_check("invalid", tide_slice_str(name), &cause) != TIDE_OK)
         return tide__config_fail(values, "name", diag, "%s", cause.text);
+    if (strcmp(name, TIDE_TENANT_INTERNAL) != 0)
+        tenant.cost_attribution_label = c->defaults.cost_attribution_label;
     tide__config_values_store(values, 0, &tenant);
     *limits = (struct tide_limits_override){
         .tenant = tide_slice_str(name), .limits = tenant.limits, .blocked = c->limits.blocked};
@@ -325,6 +421,10 @@ static enum tide_err resolve_tenant(struct tide_config *c, const struct tide_con
     if (err == TIDE_OK)
         err = resolve_dimensions(c, values, "span_metrics_dimensions",
                                  tenant.span_metrics_dimensions, &limits->dimensions, diag);
+    if (err == TIDE_OK)
+        err = resolve_attribution(c, values, &tenant, &limits->attribution, &limits->limits, diag);
+    if (err == TIDE_OK)
+        err = check_owner_limits(c, values, limits->attribution.label.len > 0, diag);
     return err == TIDE_OK ? resolve_retention(c, values, &tenant, retention, diag) : err;
 }
 
@@ -346,7 +446,7 @@ enum tide_err tide__config_resolve_tenants(struct tide_config *c, struct tide_di
     size_t count = override_count(c);
     struct tide_limits_override *limits =
         tide_arena_new_array(c->arena, count + 1, sizeof(*limits));
-    bool has_self = false;
+    bool has_self = false, has_label;
     enum tide_err err;
 
     c->tenants = tide_arena_new_array(c->arena, count + 1, sizeof(*c->tenants));
@@ -367,10 +467,17 @@ enum tide_err tide__config_resolve_tenants(struct tide_config *c, struct tide_di
     if (err == TIDE_OK)
         err = resolve_dimensions(c, c->values, "span_metrics.dimensions",
                                  c->defaults.span_metrics_dimensions, &c->limits.dimensions, diag);
+    if (err == TIDE_OK)
+        err = resolve_attribution(c, c->values, &c->defaults, &c->limits.attribution,
+                                  &c->limits.others, diag);
+    has_label = c->limits.attribution.label.len > 0;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         err = resolve_tenant(c, &c->tenant_overrides->items[i], &c->tenants[i], &limits[i], diag);
         has_self = has_self || tide_slice_eq(limits[i].tenant, self);
+        has_label = has_label || limits[i].attribution.label.len > 0;
     }
+    if (err == TIDE_OK)
+        err = check_owner_limits(c, c->values, has_label, diag);
     if (err != TIDE_OK)
         return err;
     if (!has_self) {

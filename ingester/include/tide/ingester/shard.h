@@ -65,9 +65,13 @@ TIDE_CHECK_RESULT enum tide_err tide_shard_tombstone_add(struct tide_shard *shar
 const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
                                                    struct tide_slice tenant);
 /* Returns how many series with this label the tenant may have in the shard. A label without a name
- * stands for all series. */
+ * stands for all series. The label for cost attribution has the name of an owner as its value.
+ * Without a value, it stands for all series as far as owners that are not small may create them. */
 uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tenant,
                           struct tide_label label);
+/* Returns whether an owner may use the part of its tenant's limit that is kept for small ones. */
+bool tide_shard_owner_is_small(const struct tide_shard *shard, struct tide_slice tenant,
+                               const struct tide_owner *owner);
 /* Reports that this quota has kept a series from being created, so that the shard requests a larger
  * one. Returns the error for the series' items, which may differ between replicas. */
 enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_slice tenant,

@@ -14,6 +14,9 @@
 #define CLOCK_MS_MAX ((INT64_C(1) << 42) - (INT64_C(1) << 36))
 /* A retry is recognized among so many pushes of a shard. Searching them takes a microsecond. */
 #define RECENT_PUSHES 2048u
+/* The counters of owners are replicated, so they recognize a retry only in the head, among so many
+ * records. That takes a cache miss for each. */
+#define RECENT_RECORDS 256u
 /* A push that is applied later than this after it was sent is being replayed. */
 #define REPLAY_MS 60000
 /* Most deletions that wait in a head for its flush. Each query reads them. */
@@ -68,6 +71,24 @@ enum tide_err tide_push_head_decode(void *context, struct tide_apply *apply)
     apply->tenant = applier->push.tenant;
     apply->keys = applier->push.keys;
     return TIDE_OK;
+}
+
+bool tide_push_head_is_retry(const void *applier, const struct tide_push_head *head,
+                             struct tide_slice push)
+{
+    const struct tide_push_header *header = &((const struct applier *)applier)->push;
+
+    /* No lock: only the applier changes the list. */
+    for (size_t back = 1; back <= head->count && back <= RECENT_RECORDS; back++) {
+        const struct tide_push_record *record = head->records[head->count - back];
+
+        if (record->items == header->items && record->min_ns == header->min_ns &&
+            record->max_ns == header->max_ns && record->kind == TIDE_RECORD_PUSH &&
+            record->len == push.len &&
+            tide_push_hash(tide_push_record_bytes(record)) == tide_push_hash(push))
+            return true;
+    }
+    return false;
 }
 
 enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *apply)

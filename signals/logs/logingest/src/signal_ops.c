@@ -5,6 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/logsource/block_ops.h"
+#include "tide/signal/owners.h"
 
 #define PARTITION_MS INT64_C(1800000)
 
@@ -187,6 +188,50 @@ static enum tide_err flush_commit(void *head, const struct tide_flush_commit *co
     return tide_push_head_flush_commit(head, commit);
 }
 
+/* Returns the value that names the owner of a stream, from its packed labels. */
+static struct tide_slice owner_value(const struct tide_owners *owners, struct tide_slice labels)
+{
+    struct tide_reader pairs = tide_reader(labels);
+    struct tide_owner_search search = {.is_final = false};
+
+    for (size_t left = tide_get_count(&pairs, 2); left > 0; left--) {
+        const struct tide_slice name = tide_get_bytes(&pairs);
+
+        tide_owner_search_add(&search, owners, name, tide_get_bytes(&pairs));
+    }
+    return search.value;
+}
+
+/* Counts the lines of each stream for its owner. Their weight is their size. */
+static enum tide_err count_for_owners(struct tide_owners *owners, struct tide_slice bytes)
+{
+    struct tide_logs_push push;
+    struct tide_logs_push_stream stream;
+    struct tide_reader streams;
+    enum tide_err err = tide_logs_push_read(bytes, &push, NULL);
+
+    if (err != TIDE_OK)
+        return err;
+    streams = tide_reader(push.streams);
+    while (err == TIDE_OK && tide_logs_push_next_stream(&streams, &stream)) {
+        struct tide_owner *owner = NULL;
+
+        err = tide_owners_admit(owners, owner_value(owners, stream.labels), &owner);
+        if (err == TIDE_OK)
+            tide_owner_count(owner, TIDE_SIGNAL_LOGS, stream.count, stream.bytes);
+    }
+    return err;
+}
+
+static enum tide_err apply_push(void *applier, void *head, struct tide_apply *apply)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (apply->owners != NULL && !tide_push_head_is_retry(applier, head, apply->push))
+        err = count_for_owners(apply->owners, apply->push);
+    return err == TIDE_OK ? tide_push_head_apply(applier, head, apply) : err;
+}
+
 const struct tide_signal tide_logs_signal = {
     .id = TIDE_SIGNAL_LOGS,
     .name = "logs",
@@ -202,7 +247,7 @@ const struct tide_signal tide_logs_signal = {
     .check = check,
     .set_clock = tide_logs_push_set_clock,
     .decode = tide_push_head_decode,
-    .apply = tide_push_head_apply,
+    .apply = apply_push,
     .head_new = head_new,
     .head_free = head_free,
     .usage = tide_push_head_usage,

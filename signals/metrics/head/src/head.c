@@ -468,6 +468,25 @@ enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref, struct tide
     return err;
 }
 
+enum tide_err tide_head_label_values(struct tide_head *head, const uint32_t *refs, size_t count,
+                                     struct tide_slice name, struct tide_slice *values,
+                                     enum tide_err (*use)(void *context,
+                                                          const struct tide_slice *values,
+                                                          size_t count),
+                                     void *context)
+{
+    struct tide_index *index;
+    enum tide_err err;
+
+    tide__head_lock_read(head);
+    index = tide__index_hold(head);
+    tide__head_unlock(head);
+    tide_index_label_values(index, refs, count, name, values);
+    err = use(context, values, count);
+    tide_index_unref(index);
+    return err;
+}
+
 uint32_t tide_head_ref_count(struct tide_head *head)
 {
     uint32_t count;

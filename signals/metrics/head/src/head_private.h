@@ -326,6 +326,8 @@ TIDE_CHECK_RESULT enum tide_err tide__start_store(struct tide_head *head, uint32
                                                   int64_t start_ms);
 TIDE_CHECK_RESULT enum tide_err tide__head_reject(struct tide_head_rejects *rejects, size_t index,
                                                   enum tide_err why);
+/* Counts the sample with this index as one that the head had already. */
+void tide__head_duplicate(struct tide_head_rejects *rejects, size_t index);
 /* Limits time_range, which may be NULL, to timestamps within TIDE_HEAD_TIME_MS_MAX. */
 struct tide_head_time_range tide__head_time_range(const struct tide_head_time_range *time_range);
 /* Drop the histograms, or the out-of-order samples, of the partitions before cut_ms. The series

@@ -45,6 +45,8 @@ void tide__applier_free(void *context)
     tide_buf_deinit(&applier->ref_column);
     tide_buf_deinit(&applier->new_refs);
     tide_buf_deinit(&applier->new_whys);
+    tide_buf_deinit(&applier->duplicate_indexes);
+    tide_buf_deinit(&applier->explanation);
     tide_mem_free(applier->rejects.items);
     tide_mem_free(applier);
 }
@@ -224,6 +226,9 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
     enum tide_err err = tide__defer_begin(applier, tenant, push, refs, &has_late);
 
     applier->rejects.count = applier->rejects.duplicates = 0;
+    applier->rejects.duplicate_indexes =
+        tenant->owners == NULL ? NULL : &applier->duplicate_indexes;
+    tide_buf_reset(&applier->duplicate_indexes);
     if (err == TIDE_OK)
         err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits,
                                push->starts_ms, push->sample_count, range, &applier->rejects);
@@ -233,6 +238,8 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
                                           push->histogram_count, push->sample_count, range,
                                           &applier->rejects);
     applier->duplicates += applier->rejects.duplicates;
+    if (err == TIDE_OK && tenant->owners != NULL)
+        err = tide__owners_count_samples(applier, tenant, push, refs);
     if (err == TIDE_OK && has_late)
         err = tide__defer_late(applier, tenant, push, refs);
     return err == TIDE_OK && !push->replaces ? accept_zeros(applier, tenant, push, refs->samples)
@@ -303,6 +310,7 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     enum tide_err err;
 
     TIDE_ASSERT(tide_slice_eq(tenant->name, push->tenant));
+    TIDE_ASSERT(tenant->owners == apply->owners);
 
     applier->duplicates = 0;
     if (!push->results)
@@ -324,6 +332,10 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
         return err;
     tide_head_hibernate(tenant->head);
     tide__resolved_answer(applier, tenant, push, range, &refs);
+    /* Only the leader explains, so a failure must not stop the shard. The sender then gets the text
+     * of the error alone. */
+    if (apply->has_client && tenant->owners != NULL && applier->rejects.count > 0)
+        (void)!tide__explain_refusal(applier, tenant, result);
     result->new_refs = (const uint32_t *)(const void *)applier->new_refs.ptr;
     result->new_ref_count = push->series_count;
     result->rejects = applier->rejects.items;

@@ -68,7 +68,18 @@ enum tide_err tide__exempt_add(struct tenant *tenant, uint32_t ref, struct tide_
         *(struct item *)item = (struct item){1, metric};
     }
     pthread_mutex_unlock(&counts->lock);
-    return metric == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    if (metric == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide__owner_set_exempt(tenant, ref, true);
+    return TIDE_OK;
+}
+
+void tide__exempt_end(struct tenant *tenant, uint32_t ref)
+{
+    if (!tide__is_exempt(tenant, ref))
+        return;
+    tide__series_table_remove(&tenant->tables[TABLE_EXEMPT], ref);
+    tide__owner_set_exempt(tenant, ref, false);
 }
 
 enum tide_err tide__exempt_count_restored(struct tenant *tenant)

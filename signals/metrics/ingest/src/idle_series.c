@@ -102,8 +102,16 @@ static bool is_idle(void *tenant, uint32_t ref)
     return tide__is_idle(tenant, ref);
 }
 
-static void prune(struct tenant *tenant)
+void tide__tenant_forget(struct tenant *tenant, uint32_t ref)
 {
+    tide__owner_release(tenant, ref);
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        tide__series_table_remove(&tenant->tables[i], ref);
+}
+
+void tide__tenant_prune(struct tenant *tenant)
+{
+    tide__owners_prune(tenant);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_prune(&tenant->tables[i], tenant->head);
 }
@@ -112,7 +120,7 @@ static enum tide_err truncate_head(struct tenant *tenant, int64_t before_ms)
 {
     const enum tide_err err = tide_head_truncate_keeping(tenant->head, before_ms, is_idle, tenant);
 
-    prune(tenant);
+    tide__tenant_prune(tenant);
     return err;
 }
 
@@ -130,10 +138,8 @@ enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
 
 enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
-        for (size_t k = 0; k < TENANT_TABLES; k++)
-            tide__series_table_remove(&tenant->tables[k], refs[i]);
-    }
+    for (size_t i = 0; i < count; i++)
+        tide__tenant_forget(tenant, refs[i]);
     return tide_head_remove(tenant->head, refs, count);
 }
 
@@ -150,14 +156,12 @@ bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t m
 
 struct idle_rules tide__idle_rules(const struct tide_flush_commit *commit)
 {
-    const struct tide_tenant_limits *limits = commit->limits;
-
     return (struct idle_rules){
         .cut_ms = commit->cut_ms,
         .now_ms = commit->now_ms,
         .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
         .evicts = commit->evicts,
-        .is_limited = limits->series_max != 0 || limits->series_per_metric_max != 0};
+        .is_limited = tide_limits_count_series(commit->limits)};
 }
 
 static bool writes_depend_on(const struct tenant *tenant, const struct idle_rules *rules,

@@ -14,11 +14,15 @@
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/shard.h"
 #include "tide/model/push.h"
+#include "tide/signal/owners.h"
 
 #include <stdatomic.h>
 
 /* Limit for the memory to decode one push: enough for any push that a distributor can make. */
 #define TIDE__APPLY_BYTES_MAX (2 * TIDE_PUSH_DECODED_BYTES_MAX)
+
+/* The label that stands for all series of a tenant in its quotas. */
+#define TIDE__ALL_SERIES ((struct tide_label){{NULL, 0}, {NULL, 0}})
 
 /* The signal's state for one ingester. */
 struct ingest {
@@ -37,12 +41,14 @@ struct applier {
     struct tide_arena *arena; /* Holds the push. */
     struct tide_push push;
     struct tide_push_bounds bounds;
-    bool limits_metrics;        /* The tenant has a limit on the series of each metric. */
-    struct tide_buf ref_column; /* uint32_t */
-    struct tide_buf new_refs;   /* uint32_t */
-    struct tide_buf new_whys;   /* enum tide_err: why a new series has no reference. */
+    const struct tide_tenant_limits *limits; /* For its new series. NULL: they are exempt. */
+    struct tide_buf ref_column;              /* uint32_t */
+    struct tide_buf new_refs;                /* uint32_t */
+    struct tide_buf new_whys;                /* enum tide_err: why a new series has no reference. */
     struct tide_head_rejects rejects;
     size_t duplicates; /* Samples that were sent before, or by another replica of an HA pair. */
+    struct tide_buf duplicate_indexes; /* uint32_t: those that the last append has found. */
+    struct tide_buf explanation;       /* The text of tide_push_result.refusal. */
 };
 
 /* Copies of the late samples that have arrived during a flush; see
@@ -109,6 +115,11 @@ struct tenant {
     struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
     struct vacuum *vacuum;                     /* For the applier alone; NULL: there is none. */
     struct exempt_counts exempt;
+
+    /* For the applier alone: series_owners.c. */
+    struct tide_owners *owners;           /* The shard's table. NULL: the tenant has no owners. */
+    struct tide_sparse_array owner_slots; /* uint16_t, for each series. */
+    uint32_t assigned_refs;               /* The series from this reference on are new. */
 };
 
 /* Returns whether a vacuum is ending a flush, and so still needs its deferred samples. */
@@ -147,8 +158,10 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
 /* ---- exempt_series.c ---- */
 
 extern const struct series_table_type tide__exempt_type;
-/* Makes a series exempt, unless it is. Removing its item from the table ends that. */
+/* Makes a series exempt, unless it is. */
 enum tide_err tide__exempt_add(struct tenant *tenant, uint32_t ref, struct tide_labels labels);
+/* Makes a series count again, if it is exempt. */
+void tide__exempt_end(struct tenant *tenant, uint32_t ref);
 /* Counts the items of a table that was read from a checkpoint. */
 enum tide_err tide__exempt_count_restored(struct tenant *tenant);
 bool tide__is_exempt(const struct tenant *tenant, uint32_t ref);
@@ -174,6 +187,53 @@ TIDE_CHECK_RESULT enum tide_err tide__resolve(struct applier *applier, struct te
 void tide__resolved_answer(struct applier *applier, const struct tenant *tenant,
                            const struct tide_push *push, struct tide_head_time_range range,
                            const struct tide__resolved *refs);
+
+/* ---- series_owners.c. The only error is TIDE_ERR_NO_MEMORY. ---- */
+
+enum tide_err tide__assign_owners(void *head, struct tide_owners *owners); /* assign_owners */
+/* Gives the series that has just been created its owner. */
+TIDE_CHECK_RESULT enum tide_err tide__owner_assign(struct tenant *tenant, uint32_t ref,
+                                                   struct tide_owner *owner);
+/* Does that for all series that have been created since, if the tenant has owners. */
+TIDE_CHECK_RESULT enum tide_err tide__owners_assign_new(struct tenant *tenant);
+/* Returns the owner of a series, or NULL if it does not exist or the tenant has no owners. */
+const struct tide_owner *tide__series_owner(const struct tenant *tenant, uint32_t ref);
+void tide__owner_set_exempt(struct tenant *tenant, uint32_t ref, bool is_exempt);
+/* Take a series that leaves the head from its owner, or all those that have left it. */
+void tide__owner_release(struct tenant *tenant, uint32_t ref);
+void tide__owners_prune(struct tenant *tenant);
+/* Counts the samples of a push that the head has just stored. The tenant has owners. */
+TIDE_CHECK_RESULT enum tide_err tide__owners_count_samples(struct applier *applier,
+                                                           const struct tenant *tenant,
+                                                           const struct tide_push *push,
+                                                           const struct tide__resolved *refs);
+
+/* ---- owner_growth.c ---- */
+
+/* So many stored series of an owner are examined, and at most as many refused ones. */
+#define TIDE__GROWTH_SERIES_MAX 128u
+enum tide_err tide__owner_growth(void *head, const struct tide_owner *owner,
+                                 struct tide_arena *arena, struct tide_owner_growth *out);
+/* Does the same, and also examines series that the owner has tried to create. The result may borrow
+ * from them. */
+TIDE_CHECK_RESULT enum tide_err
+tide__growth_with_refused(const struct tenant *tenant, const struct tide_owner *owner,
+                          const struct tide_labels *refused, size_t refused_count,
+                          struct tide_arena *arena, struct tide_owner_growth *out);
+
+/* ---- label_limits.c ---- */
+
+enum label_limit { LABEL_LIMIT_NONE, LABEL_LIMIT_METRIC, LABEL_LIMIT_OWNER, LABEL_LIMIT_RESERVE };
+/* Returns the first limit that has no room in this shard for another series with these labels, and
+ * sets *quota to the label of its quota. owner is NULL if the tenant has no owners. */
+enum label_limit tide__full_label_limit(const struct applier *applier, struct tenant *tenant,
+                                        struct tide_labels labels, const struct tide_owner *owner,
+                                        struct tide_label *quota);
+/* Sets result->refusal if a series limit has rejected samples of the push. The tenant has owners.
+ * Errors: TIDE_ERR_NO_MEMORY, and the result stays as it was. */
+TIDE_CHECK_RESULT enum tide_err tide__explain_refusal(struct applier *applier,
+                                                      struct tenant *tenant,
+                                                      struct tide_push_result *result);
 
 /* ---- apply.c ---- */
 
@@ -232,6 +292,9 @@ TIDE_CHECK_RESULT enum tide_err tide__tenant_flush(struct tenant *tenant,
                                                    const struct tide_flush_commit *commit);
 /* Drops what tide_head_truncate() drops, and the idle series that have no later sample. */
 TIDE_CHECK_RESULT enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms);
+/* Remove all that the tenant has for one series that leaves the head, or for all that have left. */
+void tide__tenant_forget(struct tenant *tenant, uint32_t ref);
+void tide__tenant_prune(struct tenant *tenant);
 /* Removes series like tide_head_remove(), and all that the tenant has for them. */
 TIDE_CHECK_RESULT enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs,
                                                     size_t count);

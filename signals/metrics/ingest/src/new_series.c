@@ -7,29 +7,26 @@
 TIDE_COUNTER(labelled_series, "tide_ingester_series_with_labels_total", "",
              "Series received with labels instead of a reference, whether new or existing.");
 
-#define ALL_SERIES ((struct tide_label){{NULL, 0}, {NULL, 0}})
-
 /* ---- Limits ---- */
 
 static void set_limits(struct applier *applier, struct tenant *tenant, bool is_exempt)
 {
     const uint64_t series_max =
-        (uint64_t)tide_shard_quota(applier->shard, tenant->name, ALL_SERIES) +
+        (uint64_t)tide_shard_quota(applier->shard, tenant->name, TIDE__ALL_SERIES) +
         tenant->exempt.series;
 
     tide_head_series_max_set(
         tenant->head, is_exempt || series_max > UINT32_MAX ? UINT32_MAX : (uint32_t)series_max);
-    applier->limits_metrics =
-        !is_exempt && tide_shard_limits(applier->shard, tenant->name)->series_per_metric_max != 0;
+    applier->limits = is_exempt ? NULL : tide_shard_limits(applier->shard, tenant->name);
 }
 
 /* Makes an exempt series count, because an ordinary push writes to it. Errors: those of a limit. */
 static enum tide_err end_exemption(struct applier *applier, struct tenant *tenant, uint32_t ref)
 {
-    if (tide__limited_series(tenant, ALL_SERIES) >=
-        tide_shard_quota(applier->shard, tenant->name, ALL_SERIES))
-        return tide_shard_quota_exceeded(applier->shard, tenant->name, ALL_SERIES);
-    tide__series_table_remove(&tenant->tables[TABLE_EXEMPT], ref);
+    if (tide__limited_series(tenant, TIDE__ALL_SERIES) >=
+        tide_shard_quota(applier->shard, tenant->name, TIDE__ALL_SERIES))
+        return tide_shard_quota_exceeded(applier->shard, tenant->name, TIDE__ALL_SERIES);
+    tide__exempt_end(tenant, ref);
     set_limits(applier, tenant, false);
     return TIDE_OK;
 }
@@ -38,12 +35,9 @@ static enum tide_err end_exemption(struct applier *applier, struct tenant *tenan
  * became exempt, so no limit rejects them now. */
 static void count_referenced(struct tenant *tenant, const uint32_t *refs, uint32_t count)
 {
-    struct series_table *table = &tenant->tables[TABLE_EXEMPT];
-
     for (uint32_t i = 0; i < count; i++)
-        if ((refs[i] & TIDE_PUSH_NEW) == 0 &&
-            tide__series_table_find(table, refs[i] - tenant->ref_base) != NULL)
-            tide__series_table_remove(table, refs[i] - tenant->ref_base);
+        if ((refs[i] & TIDE_PUSH_NEW) == 0)
+            tide__exempt_end(tenant, refs[i] - tenant->ref_base);
 }
 
 /* Exempts the series with labels that a column begins or continues. A live series that only gets
@@ -91,23 +85,29 @@ static void mark_needed(const uint32_t *refs, const int64_t *times_ms, uint32_t 
 static enum tide_err add_series(struct applier *applier, struct tenant *tenant,
                                 const struct tide_push_series *series, uint32_t *ref)
 {
-    enum tide_err err;
+    struct tide_owners *owners = tenant->owners;
+    struct tide_owner *owner = NULL;
+    struct tide_label quota = TIDE__ALL_SERIES;
+    enum tide_err err = TIDE_OK;
 
-    if (applier->limits_metrics) {
-        const struct tide_slice name = TIDE_SLICE(TIDE_LABEL_METRIC);
-        const struct tide_label metric = {name, tide_labels_get(series->labels, name)};
+    if (owners != NULL)
+        err =
+            tide_owners_admit(owners, tide_labels_get(series->labels, owners->rules.label), &owner);
+    if (err != TIDE_OK)
+        return err;
+    if (tide__full_label_limit(applier, tenant, series->labels, owner, &quota) != LABEL_LIMIT_NONE)
+        return tide_head_find(tenant->head, series->identity, series->labels, ref) == TIDE_OK &&
+                       !tide__is_exempt(tenant, *ref)
+                   ? TIDE_OK
+                   : tide_shard_quota_exceeded(applier->shard, tenant->name, quota);
 
-        if (tide__limited_series(tenant, metric) >=
-            tide_shard_quota(applier->shard, tenant->name, metric))
-            return tide_head_find(tenant->head, series->identity, series->labels, ref) == TIDE_OK &&
-                           !tide__is_exempt(tenant, *ref)
-                       ? TIDE_OK
-                       : tide_shard_quota_exceeded(applier->shard, tenant->name, metric);
-    }
     err = tide_head_series(tenant->head, series->identity, series->labels, ref);
-    return err == TIDE_ERR_LIMIT
-               ? tide_shard_quota_exceeded(applier->shard, tenant->name, ALL_SERIES)
-               : err;
+    if (err == TIDE_ERR_LIMIT)
+        return tide_shard_quota_exceeded(applier->shard, tenant->name, TIDE__ALL_SERIES);
+    if (err != TIDE_OK || owner == NULL || *ref < tenant->assigned_refs)
+        return err;
+    owner->counters.new_series++;
+    return tide__owner_assign(tenant, *ref, owner);
 }
 
 /* Finds each new series in the head, or creates it if it has a sample to keep. Others keep the

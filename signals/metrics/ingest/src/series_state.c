@@ -246,5 +246,5 @@ enum tide_err tide__series_states_restore(struct tenant *tenant, const struct ti
     for (uint32_t i = 0; err == TIDE_OK && i < push->series_count; i++)
         err = restore_series(tenant, push, i, &scratch);
     scratch_deinit(&scratch);
-    return err;
+    return err == TIDE_OK ? tide__owners_assign_new(tenant) : err;
 }

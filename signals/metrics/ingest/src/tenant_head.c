@@ -57,6 +57,7 @@ void tide__tenant_free(void *head)
     tide_mem_free(tenant->vacuum);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_deinit(&tenant->tables[i]);
+    tide_sparse_deinit(&tenant->owner_slots);
     tide_map_clear(&tenant->evicted, tide_mem_free);
     tide_map_clear(&tenant->exempt.metrics, tide_mem_free);
     pthread_mutex_destroy(&tenant->exempt.lock);
@@ -117,8 +118,7 @@ static enum tide_err keep_series(struct tenant *tenant)
                                   others.len / sizeof(uint32_t));
     tide_buf_deinit(&others);
     /* A restricted snapshot has left out series, but not their items in the tables. */
-    for (size_t i = 0; i < TENANT_TABLES; i++)
-        tide__series_table_prune(&tenant->tables[i], tenant->head);
+    tide__tenant_prune(tenant);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
 }
 

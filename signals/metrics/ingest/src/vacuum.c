@@ -116,8 +116,7 @@ static enum tide_err group_truncate(struct group *group, int64_t *budget)
         if (tide_head_contains(tenant->head, group->series[i].ref))
             continue;
         *budget -= TIDE__VACUUM_CHANGE_COST;
-        for (size_t k = 0; k < TENANT_TABLES; k++)
-            tide__series_table_remove(&tenant->tables[k], group->series[i].ref);
+        tide__tenant_forget(tenant, group->series[i].ref);
     }
     group->count = group->deferred_count = 0;
     return err;
@@ -322,6 +321,8 @@ static enum tide_err commit_at_once(struct tenant *tenant, const struct tide_flu
     err = tide__tenant_flush(tenant, commit);
     if (err == TIDE_OK && tenant->deferred != NULL)
         err = tide__deferred_put_back(tenant);
+    if (err == TIDE_OK)
+        err = tide__owners_assign_new(tenant);
     tide_head_flush_end(tenant->head);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
 }

@@ -55,22 +55,32 @@ enum tide_err tide__trace_decode(void *context, struct tide_apply *apply)
     return err;
 }
 
+/* Decodes the spans of a push, and counts them for span metrics if it has an interval, and for
+ * their owners unless these are NULL. */
 static enum tide_err count_spans(struct applier *applier, struct tide_span_metrics *state,
-                                 const struct tide_traces_push *push)
+                                 struct tide_owners *owners, const struct tide_traces_push *push)
 {
+    const bool has_metrics = push->span_metrics.interval_ms > 0;
+    struct span_owners span_owners;
     struct tide_span_arrival arrival;
     struct tide_trace trace;
     enum tide_err err;
 
     if (applier->decoder == NULL && (applier->decoder = tide_traces_decoder_new()) == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_span_arrival_init(&arrival, &push->span_metrics, push->clock_ms,
-                           tide_ingester_identity_seed(applier->traces->ingester));
+    if (has_metrics)
+        tide_span_arrival_init(&arrival, &push->span_metrics, push->clock_ms,
+                               tide_ingester_identity_seed(applier->traces->ingester));
+    if (owners != NULL)
+        span_owners = (struct span_owners){.table = owners};
     err = tide_traces_decoder_open(applier->decoder, push->chunk, NULL);
     for (size_t i = 0; err == TIDE_OK && i < push->table.fragment_count; i++) {
-        err = tide_traces_decoder_trace(applier->decoder, i, arrival.columns, &trace, NULL);
-        if (err == TIDE_OK)
+        err = tide_traces_decoder_trace(applier->decoder, i, has_metrics ? arrival.columns : 0,
+                                        &trace, NULL);
+        if (err == TIDE_OK && has_metrics)
             err = tide_span_metrics_add(state, &arrival, &trace);
+        if (err == TIDE_OK && owners != NULL)
+            err = tide__span_owners_count(&span_owners, &trace);
     }
     if (tide_traces_decoder_bytes(applier->decoder) > DECODER_BYTES_MAX) {
         tide_traces_decoder_free(applier->decoder);
@@ -83,15 +93,18 @@ enum tide_err tide__trace_apply(void *context, void *to, struct tide_apply *appl
 {
     struct applier *applier = context;
     struct trace_head *head = to;
+    struct tide_owners *owners = apply->owners;
     struct tide_traces_push push;
     enum tide_err err;
 
     if (tide_span_command_is(apply->push))
         return tide_span_metrics_apply(head->span_metrics, apply->push,
                                        tide_ingester_identity_seed(applier->traces->ingester));
+    if (owners != NULL && tide_push_head_is_retry(applier->pushes, to, apply->push))
+        owners = NULL;
     err = tide_traces_push_read(apply->push, &push, NULL);
-    if (err == TIDE_OK && push.span_metrics.interval_ms > 0)
-        err = count_spans(applier, head->span_metrics, &push);
+    if (err == TIDE_OK && (push.span_metrics.interval_ms > 0 || owners != NULL))
+        err = count_spans(applier, head->span_metrics, owners, &push);
     return err == TIDE_OK ? tide_push_head_apply(applier->pushes, head, apply) : err;
 }
 

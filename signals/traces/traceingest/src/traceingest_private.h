@@ -110,4 +110,18 @@ enum tide_err tide__trace_head_checkpoint_write(const void *frozen, struct tide_
 /* The function of traces.indexer. */
 int64_t tide__indexer_turn(void *traces);
 
+/* ---- span_owners.c ---- */
+
+/* The owners of the resources in one chunk. Only `table` is set at first. */
+struct span_owners {
+    struct tide_owners *table;
+    struct {
+        const struct tide_span_resource *resource;
+        struct tide_owner *owner;
+    } cache[UINT8_MAX + 1]; /* By tide_address_slot(). */
+};
+/* Counts the spans of a trace of that chunk. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__span_owners_count(struct span_owners *owners,
+                                                        const struct tide_trace *trace);
+
 #endif

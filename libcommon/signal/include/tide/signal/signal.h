@@ -28,6 +28,9 @@
 struct tide_block_ops;
 struct tide_ingester;
 struct tide_ingester_options;
+struct tide_owner;
+struct tide_owner_growth;
+struct tide_owners;
 struct tide_read_ops;
 struct tide_shard;
 struct tide_tenant_limits;
@@ -53,6 +56,9 @@ struct tide_apply {
     bool no_new_series;
     /* A client on this node waits for the result. The state of the head must not depend on this. */
     bool has_client;
+    /* Set after `decode`: `apply` counts what it stores for these (owners.h). NULL: the tenant has
+     * no owners. */
+    struct tide_owners *owners;
 
     struct tide_slice tenant; /* Set by `decode`. Borrows from the push. */
     bool is_backfill;         /* Set by `decode`: all items are old enough to be flushed. */
@@ -236,6 +242,14 @@ struct tide_signal {
     enum tide_err (*each_limited_label)(void *head,
                                         void (*visit)(void *context, struct tide_label label),
                                         void *context);
+    /* Finds the owner of each series again, the oldest series first, and keeps the numbers of
+     * series in the table from then on. The table lives until the next call, or for as long as the
+     * head is changed. NULL ends that. On the applier. Errors: TIDE_ERR_NO_MEMORY. Optional. */
+    enum tide_err (*assign_owners)(void *head, struct tide_owners *owners);
+    /* Gets what makes an owner of that table grow. The texts are in arena. On the applier. Errors:
+     * TIDE_ERR_NO_MEMORY. Optional, with `assign_owners`. */
+    enum tide_err (*owner_growth)(void *head, const struct tide_owner *owner,
+                                  struct tide_arena *arena, struct tide_owner_growth *out);
     /* Invalidates cached query results of a time range, because blocks or tombstones have changed.
      * Optional. */
     void (*invalidate)(void *head, int64_t min_ms, int64_t max_ms);

@@ -11,6 +11,7 @@ struct tide_tenant_limits {
     /* Limits on the series in memory, in all shards together. 0: no limit. */
     uint32_t series_max;            /* All series of the tenant. */
     uint32_t series_per_metric_max; /* The series of each metric. */
+    uint32_t series_per_owner_max;  /* The series of each owner that has no override. */
     uint32_t samples_per_s_max;     /* Over all distributors. 0: no limit. */
     uint32_t samples_burst_max;     /* Burst size. 0: ten seconds at the rate limit. */
     /* 0: the limit of the process (tide_write_limits). */
@@ -39,13 +40,49 @@ struct tide_tenant_limits {
     uint32_t span_metrics_label_sets_max, span_metrics_spans_remembered;
     uint32_t span_metrics_service_label_sets_max;
     bool span_metrics_extrapolates;
+
+    bool has_owner_overrides; /* Some owners have a series limit of their own. */
 };
+
+/* Returns whether any limit counts the series of the tenant. */
+static inline bool tide_limits_count_series(const struct tide_tenant_limits *limits)
+{
+    return limits->series_max != 0 || limits->series_per_metric_max != 0 ||
+           limits->series_per_owner_max != 0 || limits->has_owner_overrides;
+}
 
 /* Returns how long after the end of an interval the shards wait for its spans. */
 static inline int64_t tide_span_metrics_wait_ms(int64_t interval_ms)
 {
     return interval_ms * 2 / 3;
 }
+
+/* The highest number of owners of a tenant, and also of its overrides. */
+#define TIDE_OWNERS_MAX 10000u
+
+struct tide_owner_override {
+    struct tide_slice owner;
+    uint32_t series_max; /* 0: no limit. */
+};
+/* Says who owns the data of a tenant: docs/cost-attribution.md. */
+struct tide_cost_attribution {
+    struct tide_slice label; /* Its values are the owners. Empty: the tenant has none. */
+    uint32_t owners_max;     /* Further values are added up, unless they have an override. */
+    const struct tide_owner_override *overrides; /* Sorted by owner, without duplicates. */
+    size_t override_count;
+};
+/* Makes *attribution refer to copies in arena. Returns false if there is no memory. */
+bool tide_cost_attribution_copy(struct tide_cost_attribution *attribution,
+                                struct tide_arena *arena);
+bool tide_cost_attribution_eq(const struct tide_cost_attribution *a,
+                              const struct tide_cost_attribution *b);
+/* Returns the override of an owner, or NULL. */
+const struct tide_owner_override *
+tide_cost_attribution_override(const struct tide_cost_attribution *attribution,
+                               struct tide_slice owner);
+/* Returns the series limit of an owner of a tenant with these limits; 0: it has none. */
+uint32_t tide_owner_series_max(const struct tide_cost_attribution *attribution,
+                               const struct tide_tenant_limits *limits, struct tide_slice owner);
 
 /* Blocked queries. */
 struct tide_blocked_query {
@@ -62,17 +99,22 @@ struct tide_limits_override {
     struct tide_tenant_limits limits;
     struct tide_blocked_queries blocked;
     struct tide_slice dimensions; /* Of span metrics: keys, each written by tide_buf_bytes(). */
+    struct tide_cost_attribution attribution; /* Without overrides, it has those of the table. */
 };
 struct tide_limits_table {
     struct tide_tenant_limits others;           /* For tenants that are not in the list. */
     struct tide_blocked_queries blocked;        /* The same. */
     const struct tide_limits_override *tenants; /* Sorted by name, without duplicates. */
     size_t count;
-    struct tide_slice dimensions; /* For tenants that are not in the list. */
+    struct tide_slice dimensions;             /* For tenants that are not in the list. */
+    struct tide_cost_attribution attribution; /* The same. */
 };
 /* Returns the limits of tenant, which live as long as the table. */
 const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table *table,
                                                   struct tide_slice tenant);
+/* Returns the cost attribution of tenant, which borrows from the table. */
+struct tide_cost_attribution tide_limits_attribution(const struct tide_limits_table *table,
+                                                     struct tide_slice tenant);
 
 /* The active table. Threads: any. */
 struct tide_limits;

@@ -417,6 +417,15 @@ enum tide_err tide__head_reject(struct tide_head_rejects *rejects, size_t index,
     return err;
 }
 
+void tide__head_duplicate(struct tide_head_rejects *rejects, size_t index)
+{
+    const uint32_t narrow = (uint32_t)index;
+
+    rejects->duplicates++;
+    if (rejects->duplicate_indexes != NULL)
+        tide_buf_add(rejects->duplicate_indexes, &narrow, sizeof(narrow));
+}
+
 /* ---- Prefetching ---- */
 
 /* The next segments of the open chunks that a group of samples will seal. */
@@ -590,7 +599,7 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
                 err = tide__start_store(head, refs[i], r, times_ms[i],
                                         starts_ms == NULL ? 0 : starts_ms[i]);
         } else if (outcome == TIDE__DUPLICATE) {
-            rejects->duplicates++;
+            tide__head_duplicate(rejects, i);
         } else {
             err = tide__head_reject(
                 rejects, i, outcome == TIDE__FULL ? TIDE_ERR_LIMIT : TIDE_ERR_DUPLICATE_TIMESTAMP);

@@ -429,7 +429,7 @@ enum tide_err tide_head_append_histograms(
             err = take(head, refs[i], times_ms[i], histograms[i],
                        starts_ms == NULL ? 0 : starts_ms[i], &accepted, &why);
             if (why == TIDE_ERR_EXISTS)
-                rejects->duplicates++;
+                tide__head_duplicate(rejects, first_index + i);
             else if (err == TIDE_OK && why != TIDE_OK)
                 err = tide__head_reject(rejects, first_index + i, why);
         }

@@ -59,9 +59,11 @@ struct tide_config_tenant {
         double fraction;
     } trace_sampling;
     const struct tide_config_value *retention_selectors, *logs_retention_selectors,
-        *blocked_queries, *relabel_configs;
+        *blocked_queries, *relabel_configs, *owners;
     const char *ha_replica_label, *ha_cluster_label;
     struct tide_config_strings span_metrics_dimensions;
+    const char *cost_attribution_label;
+    uint32_t owners_max;
 };
 
 /* A validated configuration. keys.c says what each member means; an unset string is NULL. */

@@ -66,6 +66,7 @@ struct tide_head_rejects {
     size_t count;
     size_t capacity;
     size_t duplicates; /* Samples that had no effect, because the head had them already. */
+    struct tide_buf *duplicate_indexes; /* Gets the index of each as a uint32_t. May be NULL. */
 };
 
 /* Range of accepted timestamps, both inclusive. */
@@ -288,6 +289,14 @@ uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair);
 /* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref,
                                                  struct tide_arena *arena, struct tide_labels *out);
+/* Fills `values` with the value of one label for each of some existing series, and calls `use` with
+ * them, after which they are invalid. A value is empty if the series lacks the label. Returns the
+ * result of `use`. Only for the writer. */
+TIDE_CHECK_RESULT enum tide_err tide_head_label_values(
+    struct tide_head *head, const uint32_t *refs, size_t count, struct tide_slice name,
+    struct tide_slice *values,
+    enum tide_err (*use)(void *context, const struct tide_slice *values, size_t count),
+    void *context);
 
 /* Returns the next reference that will be assigned. */
 uint32_t tide_head_ref_count(struct tide_head *head);
