@@ -96,14 +96,13 @@ static enum tide_err get_list(struct tide__provider *p, const char *path, struct
                               struct tide_json_reader *reader, const struct tide_json_value **out,
                               struct tide_diag *diag)
 {
-    struct tide_http_client_config http = p->spec.http;
     struct tide_slice base = p->spec.location;
     struct tide_buf body = {0};
-    struct tide_http_client_request request = {.config = &http, .into = &body};
+    struct tide_http_client_request request = {.into = &body};
     enum tide_err err;
 
     if (tide_slice_starts(base, TIDE_SLICE("unix://"))) {
-        http.unix_socket = tide_slice_from(base, strlen("unix://"));
+        request.unix_socket = tide_slice_from(base, strlen("unix://"));
         base = TIDE_SLICE("http://docker");
     } else if (tide_slice_starts(base, TIDE_SLICE("tcp://"))) {
         base = TIDE_LABEL_PRINTF(&p->labels, "http%.*s",

@@ -2,22 +2,25 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/socket.h>
 
 #define BACKOFF_MS_MIN 200
 #define BACKOFF_MS_MAX 10000
 /* How often `check` is called between two attempts. */
 #define POLL_MS 100
-#define REDIRECTS_MAX 10L
 /* An error response that goes on after so many bytes may never end. */
 #define ERROR_RESPONSE_BYTES_MAX (16u << 20)
 /* For headers and trailers. curl keeps both in memory, but limits only the headers. */
 #define HEADER_BYTES_MAX (1u << 20)
+#define INVALID_PROXY "the URL of the proxy is invalid; special characters in a password need %%XX"
 
 static void init_curl(void)
 {
@@ -97,7 +100,7 @@ static int on_request(void *context, char *peer_ip, char *local_ip, int peer_por
     struct tide__attempt *a = context;
 
     (void)peer_ip, (void)local_ip, (void)peer_port, (void)local_port;
-    a->request_count++;
+    a->request_count += a->request == a->original;
     return CURL_PREREQFUNC_OK;
 }
 
@@ -210,9 +213,8 @@ static void add_header(struct tide__attempt *a, const char *line)
 
 /* curl checks the certificate against the host of the URL. So with a server_name, the URL gets that
  * name, while the connection and the Host header keep the real address. */
-static void set_url(struct tide__attempt *a, struct tide_slice name)
+static void set_url(struct tide__attempt *a, const char *url, struct tide_slice name)
 {
-    const char *url = a->request->url;
     const char *host = strstr(url, "://");
     size_t address_len, host_len;
 
@@ -221,7 +223,7 @@ static void set_url(struct tide__attempt *a, struct tide_slice name)
         return;
     }
     host += 3;
-    address_len = strcspn(host, "/");
+    address_len = strcspn(host, "/?#");
     for (const char *at; (at = memchr(host, '@', address_len)) != NULL; host = at + 1)
         address_len -= (size_t)(at + 1 - host);
     host_len = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":/");
@@ -234,26 +236,34 @@ static void set_url(struct tide__attempt *a, struct tide_slice name)
     add_header(a, FORMAT(a, "Host: %.*s", (int)address_len, host));
 }
 
-static void set_credentials(struct tide__attempt *a, const struct tide_http_client_config *c)
-{
-    const struct tide_slice type =
-        c->authorization_type.len > 0 ? c->authorization_type : TIDE_SLICE("Bearer");
-
-    if (tide_secret_is_set(&c->username)) {
-        SET(a, CURLOPT_USERNAME, terminated(a, c->username.text));
-        SET(a, CURLOPT_PASSWORD, terminated(a, c->password.text));
-    } else if (tide_secret_is_set(&c->credentials)) {
-        add_header(a, FORMAT(a, "Authorization: %.*s %s", TIDE_SLICE_ARGS(type),
-                             terminated(a, c->credentials.text)));
-    }
-}
-
 static void set_pem(struct tide__attempt *a, CURLoption option, const struct tide_secret *secret)
 {
     struct curl_blob blob = {(void *)secret->text.ptr, secret->text.len, CURL_BLOB_COPY};
 
     if (tide_secret_is_set(secret))
         SET(a, option, &blob);
+}
+
+/* Sets all that tells a server who we are. */
+static void set_credentials(struct tide__attempt *a, const struct tide_http_client_config *c)
+{
+    const struct tide_slice type =
+        c->authorization_type.len > 0 ? c->authorization_type : TIDE_SLICE("Bearer");
+
+    for (size_t i = c->header_count; i-- > 0;)
+        add_header(a, FORMAT(a, "%.*s: %s", TIDE_SLICE_ARGS(c->headers[i].name),
+                             terminated(a, c->headers[i].value.text)));
+    set_pem(a, CURLOPT_SSLCERT_BLOB, &c->tls.cert);
+    set_pem(a, CURLOPT_SSLKEY_BLOB, &c->tls.key);
+    if (c->oauth2 != NULL) {
+        add_header(a, FORMAT(a, "Authorization: Bearer %s", terminated(a, a->oauth2.token)));
+    } else if (tide_secret_is_set(&c->username)) {
+        SET(a, CURLOPT_USERNAME, terminated(a, c->username.text));
+        SET(a, CURLOPT_PASSWORD, terminated(a, c->password.text));
+    } else if (tide_secret_is_set(&c->credentials)) {
+        add_header(a, FORMAT(a, "Authorization: %.*s %s", TIDE_SLICE_ARGS(type),
+                             terminated(a, c->credentials.text)));
+    }
 }
 
 static long tls_version(enum tide_tls_version version)
@@ -276,8 +286,31 @@ static void set_tls(struct tide__attempt *a, const struct tide_http_client_confi
     }
     SET(a, CURLOPT_SSLVERSION, tls_version(c->tls_min) | tls_version(c->tls_max) << 16);
     set_pem(a, CURLOPT_CAINFO_BLOB, &c->tls.ca);
-    set_pem(a, CURLOPT_SSLCERT_BLOB, &c->tls.cert);
-    set_pem(a, CURLOPT_SSLKEY_BLOB, &c->tls.key);
+}
+
+static void set_proxy(struct tide__attempt *a, const struct tide_http_client_config *c)
+{
+    const char *url = terminated(a, c->proxy_url);
+    const char *scheme_end = strstr(url, "://");
+    const char *address = scheme_end != NULL ? scheme_end + strlen("://") : url;
+
+    /* curl would take the beginning of such a password for a port, and name it in its errors. */
+    if (strchr(address + strcspn(address, "/?#"), '@') != NULL && a->err == TIDE_OK)
+        a->err = tide_diag_err(a->diag, TIDE_ERR_IO, INVALID_PROXY);
+    SET(a, CURLOPT_PROXY, url);
+    SET(a, CURLOPT_NOPROXY, terminated(a, c->no_proxy));
+}
+
+/* Returns the timeout of the next transfer. 0: none. */
+static int64_t timeout_ms_of(const struct tide__attempt *a)
+{
+    const int64_t left_ms = a->deadline_ms - tide_clock_mono_ms();
+
+    if (a->request == a->original)
+        return a->deadline_ms == INT64_MAX ? 0 : tide_max_i64(left_ms, 1);
+    /* If the previous token can serve, the request for the next one leaves time for that. */
+    return tide_max_i64(
+        tide_min_i64(a->oauth2.has_fallback ? left_ms / 2 : left_ms, a->request->timeout_ms), 1);
 }
 
 static void set_connection(struct tide__attempt *a, const struct tide_http_client_config *c)
@@ -286,25 +319,16 @@ static void set_connection(struct tide__attempt *a, const struct tide_http_clien
 
     SET(a, CURLOPT_PROTOCOLS_STR, "http,https");
     SET(a, CURLOPT_NOSIGNAL, 1L);
-    SET(a, CURLOPT_TIMEOUT_MS, (long)request->timeout_ms);
+    SET(a, CURLOPT_TIMEOUT_MS, (long)timeout_ms_of(a));
     SET(a, CURLOPT_CONNECTTIMEOUT_MS, (long)request->connect_timeout_ms);
     SET(a, CURLOPT_LOW_SPEED_LIMIT, (long)(request->idle_timeout_ms > 0));
     SET(a, CURLOPT_LOW_SPEED_TIME, (long)((request->idle_timeout_ms + 999) / 1000));
-    if (c->unix_socket.len > 0)
-        SET(a, CURLOPT_UNIX_SOCKET_PATH, terminated(a, c->unix_socket));
+    if (request->unix_socket.len > 0)
+        SET(a, CURLOPT_UNIX_SOCKET_PATH, terminated(a, request->unix_socket));
     if (c->disable_http2)
         SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    /* curl would send other secrets than Authorization on to any host. */
-    if (c->follow_redirects && !c->has_secret_headers) {
-        SET(a, CURLOPT_FOLLOWLOCATION, 1L);
-        SET(a, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
-        SET(a, CURLOPT_MAXREDIRS, REDIRECTS_MAX);
-        SET(a, CURLOPT_POSTREDIR, (long)CURL_REDIR_POST_ALL);
-    }
-    if (c->ignore_proxy_environment) {
-        SET(a, CURLOPT_PROXY, terminated(a, c->proxy_url));
-        SET(a, CURLOPT_NOPROXY, terminated(a, c->no_proxy));
-    }
+    if (c->ignore_proxy_environment)
+        set_proxy(a, c);
 }
 
 static void set_method(struct tide__attempt *a)
@@ -331,27 +355,28 @@ static void set_method(struct tide__attempt *a)
     }
 }
 
-void tide__attempt_begin(struct tide__attempt *a)
+/* Makes the client ready for a transfer. The secrets of the config are loaded. */
+static enum tide__step prepare(struct tide__attempt *a,
+                               const struct tide_http_client_request *request, const char *url,
+                               const struct tide_http_client_config *config)
 {
-    const struct tide_http_client_request *request = a->request;
-    struct tide_http_client_config config = {.tls_min = 0};
-
-    a->into_len = request->into != NULL ? request->into->len : 0;
-    if (request->config != NULL)
-        config = *request->config;
-    a->err = tide_http_client_config_load(&config, a->client->arena, a->diag);
-    if (a->err != TIDE_OK)
-        return;
+    curl_easy_reset(a->client->curl); /* Keeps the connections. */
+    tide_buf_reset(&a->client->error_body);
+    a->client->reason[0] = '\0';
+    a->request = request;
+    a->headers = NULL;
+    a->uploaded = 0;
+    a->transferred = 0;
+    a->received_bytes = 0;
+    a->header_bytes = 0;
     for (size_t i = request->header_count; i-- > 0;)
         if (request->headers[i] != NULL && request->headers[i][0] != '\0')
             add_header(a, request->headers[i]);
-    for (size_t i = config.header_count; i-- > 0;)
-        add_header(a, FORMAT(a, "%.*s: %s", TIDE_SLICE_ARGS(config.headers[i].name),
-                             terminated(a, config.headers[i].value.text)));
-    set_url(a, config.tls.server_name);
-    set_credentials(a, &config);
-    set_tls(a, &config);
-    set_connection(a, &config);
+    set_url(a, url, config->tls.server_name);
+    if (!a->is_anonymous)
+        set_credentials(a, config);
+    set_tls(a, config);
+    set_connection(a, config);
     set_method(a);
     SET(a, CURLOPT_HTTPHEADER, a->headers);
     SET(a, CURLOPT_USERAGENT, "tidemark");
@@ -365,9 +390,10 @@ void tide__attempt_begin(struct tide__attempt *a)
     SET(a, CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(a, CURLOPT_XFERINFODATA, a);
     SET(a, CURLOPT_NOPROGRESS, (long)(request->check == NULL));
+    return a->err == TIDE_OK ? TIDE__STEP_TRANSFER : TIDE__STEP_END;
 }
 
-/* ---- Requests ---- */
+/* ---- Attempts ---- */
 
 static enum tide_err transport_error(const struct tide__attempt *a, CURLcode code)
 {
@@ -378,8 +404,119 @@ static enum tide_err transport_error(const struct tide__attempt *a, CURLcode cod
 
     if (code == CURLE_OUT_OF_MEMORY)
         return TIDE_ERR_NO_MEMORY;
+    if (strstr(reason, "Unsupported proxy") != NULL) /* curl quotes the URL with its password. */
+        return tide_diag_err(a->diag, TIDE_ERR_IO, INVALID_PROXY);
     return tide_diag_err(a->diag, is_permanent ? TIDE_ERR_IO : TIDE_ERR_UNAVAILABLE, "%s",
                          reason[0] != '\0' ? reason : curl_easy_strerror(code));
+}
+
+/* Passes on how the request for a token has ended. Its error need not be that of the attempt. */
+static void receive_token(struct tide__attempt *a)
+{
+    const struct tide_diag why = *a->diag;
+    const struct tide__token_response response = {.err = a->err,
+                                                  .why = why.text,
+                                                  .status = status_of(a->client->curl),
+                                                  .error_body =
+                                                      tide_buf_view(&a->client->error_body)};
+
+    a->diag->text[0] = '\0';
+    a->is_transport_error = false;
+    a->err = tide__token_receive(&a->oauth2, &response, a->diag);
+}
+
+/* Prepares the transfer that comes next, if the attempt need not wait for another one's token. */
+static enum tide__step step(struct tide__attempt *a)
+{
+    struct tide_http_client_request *token_request = &a->oauth2.request;
+
+    if (a->err != TIDE_OK)
+        return TIDE__STEP_END;
+    if (a->oauth2.is_fetching) {
+        token_request->check = a->original->check;
+        token_request->context = a->original->context;
+        if (prepare(a, token_request, token_request->url, token_request->config) ==
+            TIDE__STEP_TRANSFER)
+            return TIDE__STEP_TRANSFER;
+        receive_token(a);
+        if (a->err != TIDE_OK)
+            return TIDE__STEP_END;
+    }
+    if (a->config.oauth2 != NULL && a->oauth2.token.len == 0)
+        return TIDE__STEP_WAIT;
+    return prepare(a, a->original, a->url, &a->config);
+}
+
+enum tide__step tide__attempt_begin(struct tide__attempt *a)
+{
+    const struct tide_http_client_request *request = a->original;
+
+    tide_arena_reset(a->client->arena);
+    a->url = request->url;
+    a->deadline_ms =
+        request->timeout_ms > 0 ? tide_clock_mono_ms() + request->timeout_ms : INT64_MAX;
+    a->into_len = request->into != NULL ? request->into->len : 0;
+    if (request->config != NULL)
+        a->config = *request->config;
+    a->err = tide_http_client_config_load(&a->config, a->client->arena, a->diag);
+    if (a->err == TIDE_OK && a->config.oauth2 != NULL) {
+        a->oauth2.oauth2 = a->config.oauth2;
+        a->oauth2.arena = a->client->arena;
+        a->err = tide__token_get(&a->oauth2, a->diag);
+    }
+    return step(a);
+}
+
+enum tide__step tide__attempt_resume(struct tide__attempt *a)
+{
+    if (tide_clock_mono_ms() >= a->deadline_ms)
+        a->err =
+            tide_diag_err(a->diag, TIDE_ERR_UNAVAILABLE,
+                          "cannot get an OAuth2 token: its endpoint has not responded in time");
+    else if (a->original->check != NULL)
+        a->err = a->original->check(a->original->context, false);
+    if (a->err == TIDE_OK)
+        a->err = tide__token_get(&a->oauth2, a->diag);
+    return step(a);
+}
+
+static bool is_redirect(int status)
+{
+    return status == 301 || status == 302 || status == 303 || status == 307 || status == 308;
+}
+
+enum tide__step tide__attempt_next(struct tide__attempt *a, CURLcode code)
+{
+    const char *location;
+
+    if (a->err == TIDE_OK && code != CURLE_OK) {
+        a->err = transport_error(a, code);
+        a->is_transport_error = a->err != TIDE_ERR_NO_MEMORY;
+    }
+    if (a->oauth2.is_fetching) {
+        receive_token(a);
+        return step(a);
+    }
+    if (a->err != TIDE_OK || !a->config.follow_redirects ||
+        !is_redirect(status_of(a->client->curl)))
+        return TIDE__STEP_END;
+    location = tide_http_client_header(a->client, "Location");
+    if (location[0] == '\0')
+        return TIDE__STEP_END;
+    a->err = tide__redirect_follow(a, location);
+    return step(a);
+}
+
+/* After a timeout, curl closes a connection of HTTP/1.1, but keeps one of HTTP/2. If the peer has
+ * vanished, each later request would time out on that, until the kernel gives up after a quarter of
+ * an hour. curl has no call to close it, but finds it dead once its socket is shut down. */
+void tide__close_if_silent(CURL *curl, CURLcode code)
+{
+    curl_socket_t fd = CURL_SOCKET_BAD;
+
+    if (code == CURLE_OPERATION_TIMEDOUT &&
+        curl_easy_getinfo(curl, CURLINFO_ACTIVESOCKET, &fd) == CURLE_OK && fd != CURL_SOCKET_BAD)
+        shutdown(fd, SHUT_RDWR);
 }
 
 static curl_off_t number_of(CURL *curl, CURLINFO info)
@@ -390,21 +527,23 @@ static curl_off_t number_of(CURL *curl, CURLINFO info)
     return number;
 }
 
-enum tide_err tide__attempt_end(struct tide__attempt *a, CURLcode code,
-                                struct tide_http_client_response *out)
+enum tide_err tide__attempt_end(struct tide__attempt *a, struct tide_http_client_response *out)
 {
     CURL *curl = a->client->curl;
 
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 1L); /* The attempt is about to go out of scope. */
+    if (a->oauth2.is_fetching) { /* Other attempts must not wait for this one any longer. */
+        TIDE_ASSERT(a->err == TIDE_ERR_CANCELED);
+        receive_token(a);
+    }
     *out = (struct tide_http_client_response){.content_length = UINT64_MAX,
-                                              .sent_bytes =
-                                                  (uint64_t)number_of(curl, CURLINFO_SIZE_UPLOAD_T),
-                                              .received_bytes = a->received_bytes,
+                                              .is_transport_error = a->is_transport_error,
+                                              .is_retryable = a->is_transport_error &&
+                                                              a->err == TIDE_ERR_UNAVAILABLE,
                                               .was_resent = a->request_count > 1};
-    if (a->err == TIDE_OK && code != CURLE_OK) {
-        a->err = transport_error(a, code);
-        out->is_transport_error = a->err != TIDE_ERR_NO_MEMORY;
-        out->is_retryable = a->err == TIDE_ERR_UNAVAILABLE;
+    if (a->request == a->original) {
+        out->sent_bytes = (uint64_t)number_of(curl, CURLINFO_SIZE_UPLOAD_T);
+        out->received_bytes = a->received_bytes;
     }
     if (a->err == TIDE_OK) {
         const curl_off_t length = number_of(curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T);
@@ -415,25 +554,33 @@ enum tide_err tide__attempt_end(struct tide__attempt *a, CURLcode code,
         out->content_length = length < 0 ? UINT64_MAX : (uint64_t)length;
         out->retry_after_ms = after_s > 0 && after_s < INT32_MAX ? after_s * 1000 : 0;
         out->is_retryable = tide_http_status_is_retryable(out->status);
-    } else if (a->request->into != NULL) {
-        a->request->into->len = a->into_len;
+    } else if (a->original->into != NULL) {
+        a->original->into->len = a->into_len;
     }
     return a->err;
 }
+
+/* ---- The blocking client ---- */
 
 static enum tide_err send_once(struct tide_http_client *client,
                                const struct tide_http_client_request *request,
                                struct tide_http_client_response *out, struct tide_diag *diag)
 {
-    struct tide__attempt a = {.client = client, .request = request, .diag = diag};
+    struct tide__attempt a = {.client = client, .original = request, .diag = diag};
+    enum tide__step next = tide__attempt_begin(&a);
 
-    curl_easy_reset(client->curl); /* Keeps the connections. */
-    tide_arena_reset(client->arena);
-    tide_buf_reset(&client->error_body);
-    client->reason[0] = '\0';
-    tide__attempt_begin(&a);
-    return tide__attempt_end(&a, a.err == TIDE_OK ? curl_easy_perform(client->curl) : CURLE_OK,
-                             out);
+    while (next != TIDE__STEP_END) {
+        if (next == TIDE__STEP_TRANSFER) {
+            const CURLcode code = curl_easy_perform(client->curl);
+
+            tide__close_if_silent(client->curl, code);
+            next = tide__attempt_next(&a, code);
+        } else {
+            tide_clock_sleep_ms(TIDE__WAIT_MS);
+            next = tide__attempt_resume(&a);
+        }
+    }
+    return tide__attempt_end(&a, out);
 }
 
 static enum tide_err sleep_until(const struct tide_http_client_request *request, int64_t until_ms)

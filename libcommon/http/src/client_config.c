@@ -2,9 +2,10 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/hash.h"
+#include "tide/http/client.h"
 
 #define SECRET_BYTES_MAX ((size_t)1 << 20)
-#define HEADERS_MAX 64u
+#define HEADERS_MAX TIDE_HTTP_CONFIG_HEADERS_MAX
 #define AT(member) offsetof(struct tide_http_client_config, member)
 
 static const struct {
@@ -20,7 +21,7 @@ const struct tide_http_client_config tide_http_yaml_defaults = {.follow_redirect
 
 /* ---- Copies and hashes ---- */
 
-#define TEXTS_MAX (2 * SECRET_COUNT + (size_t)3 * HEADERS_MAX + 5)
+#define TEXTS_MAX (2 * SECRET_COUNT + (size_t)3 * HEADERS_MAX + 6)
 
 /* Gets all texts of a config, and returns their number. */
 static size_t texts_of(struct tide_http_client_config *c, struct tide_slice *out[TEXTS_MAX])
@@ -42,22 +43,38 @@ static size_t texts_of(struct tide_http_client_config *c, struct tide_slice *out
     out[count++] = &c->tls.server_name;
     out[count++] = &c->proxy_url;
     out[count++] = &c->no_proxy;
-    out[count++] = &c->unix_socket;
+    if (c->oauth2 != NULL) {
+        out[count++] = &c->oauth2->token_url;
+        out[count++] = &c->oauth2->form;
+    }
     return count;
 }
 
-static enum tide_err copy_headers(struct tide_http_client_config *c, struct tide_arena *arena)
+/* Returns a copy in arena, or NULL if there is no memory. */
+static void *copy_of(const void *from, size_t bytes, struct tide_arena *arena)
 {
-    const struct tide_slice bytes = {(const uint8_t *)c->headers,
-                                     c->header_count * sizeof(*c->headers)};
-    void *copy;
+    void *copy = tide_arena_alloc(arena, bytes);
 
-    if (bytes.len == 0)
-        return TIDE_OK;
-    copy = tide_arena_alloc(arena, bytes.len);
-    if (copy == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    c->headers = memcpy(copy, bytes.ptr, bytes.len);
+    return copy == NULL ? NULL : memcpy(copy, from, bytes);
+}
+
+/* Copies the structures that a config points to, so that it may change them. */
+static enum tide_err copy_parts(struct tide_http_client_config *c, struct tide_arena *arena)
+{
+    if (c->header_count > 0) {
+        void *headers = copy_of(c->headers, c->header_count * sizeof(*c->headers), arena);
+
+        if (headers == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        c->headers = headers;
+    }
+    if (c->oauth2 != NULL) {
+        void *oauth2 = copy_of(c->oauth2, sizeof(*c->oauth2), arena);
+
+        if (oauth2 == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        c->oauth2 = oauth2;
+    }
     return TIDE_OK;
 }
 
@@ -65,24 +82,26 @@ enum tide_err tide_http_client_config_copy(struct tide_http_client_config *confi
                                            struct tide_arena *arena)
 {
     struct tide_slice *texts[TEXTS_MAX];
-    enum tide_err err = copy_headers(config, arena);
+    enum tide_err err = copy_parts(config, arena);
 
     for (size_t i = texts_of(config, texts); i-- > 0 && err == TIDE_OK;) {
         *texts[i] = tide_arena_copy(arena, *texts[i]);
         err = texts[i]->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     }
+    if (err == TIDE_OK && config->oauth2 != NULL)
+        err = tide_http_client_config_copy(&config->oauth2->http, arena);
     return err;
 }
 
 uint64_t tide_http_client_config_hash(const struct tide_http_client_config *config)
 {
     struct tide_http_client_config c = *config;
-    const uint32_t numbers[] = {c.tls_min,           c.tls_max,       c.insecure_skip_verify,
-                                c.follow_redirects,  c.disable_http2, c.ignore_proxy_environment,
-                                c.has_secret_headers};
+    const uint32_t numbers[] = {c.tls_min,          c.tls_max,       c.insecure_skip_verify,
+                                c.follow_redirects, c.disable_http2, c.ignore_proxy_environment};
     struct tide_slice *texts[TEXTS_MAX];
-    uint64_t hash = tide_hash64((struct tide_slice){(const uint8_t *)numbers, sizeof(numbers)}, 0);
+    uint64_t hash = c.oauth2 != NULL ? tide_http_client_config_hash(&c.oauth2->http) : 0;
 
+    hash = tide_hash64((struct tide_slice){(const uint8_t *)numbers, sizeof(numbers)}, hash);
     for (size_t i = texts_of(&c, texts); i-- > 0;)
         hash = tide_hash64(*texts[i], hash);
     return hash;
@@ -120,12 +139,14 @@ static enum tide_err load_secret(struct tide_secret *secret, struct tide_arena *
 enum tide_err tide_http_client_config_load(struct tide_http_client_config *config,
                                            struct tide_arena *arena, struct tide_diag *diag)
 {
-    enum tide_err err = copy_headers(config, arena);
+    enum tide_err err = copy_parts(config, arena);
 
     for (size_t i = 0; i < config->header_count && err == TIDE_OK; i++)
         err = load_secret(&config->headers[i].value, arena, diag);
     for (size_t i = 0; i < SECRET_COUNT && err == TIDE_OK; i++)
         err = load_secret((void *)((char *)config + secrets[i].offset), arena, diag);
+    if (err == TIDE_OK && config->oauth2 != NULL)
+        err = tide_http_client_config_load(&config->oauth2->http, arena, diag);
     return err;
 }
 
@@ -216,7 +237,6 @@ static enum tide_err add_headers(struct tide_yaml *yaml, const struct header_val
         const struct yaml_node_s *item = tide_yaml_item(yaml, list, i);
 
         header->name = from->name;
-        c->has_secret_headers |= list != from->values;
         err = list == from->files ? tide_yaml_path(yaml, item, &header->value.path)
                                   : tide_yaml_string(yaml, item, &header->value.text);
     }
@@ -257,6 +277,111 @@ enum tide_err tide_http_yaml_headers(struct tide_yaml *yaml, const struct yaml_n
     return err;
 }
 
+/* The keys of `oauth2` are being read. */
+struct oauth2_fields {
+    struct tide_oauth2_config config;
+    struct tide_slice grant_type;
+    struct tide_yaml_strings scopes;
+    const struct yaml_node_s *parameters;
+};
+
+#define OAUTH2_AT(member) offsetof(struct oauth2_fields, member)
+
+static enum tide_err write_parameter(struct tide_yaml *yaml, const struct yaml_node_s *parameters,
+                                     size_t index, struct tide_buf *form)
+{
+    const struct yaml_node_s *key = NULL;
+    struct tide_slice name = {0}, value = {0};
+    enum tide_err err =
+        tide_yaml_string(yaml, tide_yaml_pair(yaml, parameters, index, &key), &value);
+
+    if (err == TIDE_OK)
+        err = tide_yaml_string(yaml, key, &name);
+    if (form->len > 0)
+        tide_buf_byte(form, '&');
+    tide_buf_query_escaped(form, name);
+    tide_buf_byte(form, '=');
+    tide_buf_query_escaped(form, value);
+    return err;
+}
+
+static enum tide_err write_form(struct tide_yaml *yaml, struct oauth2_fields *from)
+{
+    struct tide_buf form = {0};
+    size_t count = 0;
+    enum tide_err err = tide_yaml_pairs(yaml, from->parameters, &count);
+
+    /* As in Prometheus, endpoint_params may name another grant, such as "password". */
+    if (err == TIDE_OK && tide_yaml_member(yaml, from->parameters, "grant_type") == NULL)
+        tide_buf_str(&form, "grant_type=client_credentials");
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = write_parameter(yaml, from->parameters, i, &form);
+    for (size_t i = 0; i < from->scopes.count; i++) {
+        tide_buf_str(&form, i == 0 ? "&scope=" : "+");
+        tide_buf_query_escaped(&form, from->scopes.list[i]);
+    }
+    from->config.form = tide_arena_copy(yaml->arena, tide_buf_view(&form));
+    if (err == TIDE_OK && (form.failed || from->config.form.ptr == NULL))
+        err = TIDE_ERR_NO_MEMORY;
+    tide_buf_deinit(&form);
+    return err;
+}
+
+static enum tide_err check_oauth2(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                  const struct oauth2_fields *from)
+{
+    const struct tide_oauth2_config *c = &from->config;
+
+    if (from->grant_type.len > 0 &&
+        !tide_slice_eq(from->grant_type, TIDE_SLICE("client_credentials")))
+        return tide_yaml_fail(yaml, node,
+                              "oauth2: only the grant_type client_credentials is supported: let "
+                              "another program keep the token in authorization.credentials_file");
+    if (c->http.username.text.len == 0)
+        return tide_yaml_fail(yaml, node, "oauth2: client_id is missing");
+    if (!tide_slice_starts(c->token_url, TIDE_SLICE("http://")) &&
+        !tide_slice_starts(c->token_url, TIDE_SLICE("https://")))
+        return tide_yaml_fail(yaml, node, "oauth2: token_url must begin with http:// or https://");
+    if (c->http.password.text.len > 0 && c->http.password.path.len > 0)
+        return tide_yaml_fail(yaml, node,
+                              "only one of client_secret and client_secret_file may be set");
+    return tide_http_client_config_validate(yaml, node, &c->http);
+}
+
+enum tide_err tide_http_yaml_oauth2(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"client_id", tide_yaml_string, OAUTH2_AT(config.http.username.text)},
+        {"client_secret", tide_yaml_string, OAUTH2_AT(config.http.password.text)},
+        {"client_secret_file", tide_yaml_path, OAUTH2_AT(config.http.password.path)},
+        {"token_url", tide_yaml_string, OAUTH2_AT(config.token_url)},
+        {"grant_type", tide_yaml_string, OAUTH2_AT(grant_type)},
+        {"scopes", tide_yaml_list, OAUTH2_AT(scopes)},
+        {"endpoint_params", tide_yaml_node, OAUTH2_AT(parameters)},
+        {"tls_config", tide_http_yaml_tls_config, OAUTH2_AT(config.http)},
+        {"proxy_url", tide_yaml_string, OAUTH2_AT(config.http.proxy_url)},
+        {"no_proxy", tide_yaml_string, OAUTH2_AT(config.http.no_proxy)},
+        {"proxy_from_environment", tide_http_yaml_negated,
+         OAUTH2_AT(config.http.ignore_proxy_environment)},
+    };
+    struct tide_http_client_config *c = out;
+    struct oauth2_fields from = {.config.http.ignore_proxy_environment = true};
+    enum tide_err err;
+
+    if (tide_yaml_is_null(node))
+        return TIDE_OK;
+    err = TIDE_YAML_KEYS(yaml, node, keys, &from);
+    if (err == TIDE_OK)
+        err = check_oauth2(yaml, node, &from);
+    if (err == TIDE_OK)
+        err = write_form(yaml, &from);
+    if (err != TIDE_OK)
+        return err;
+    c->oauth2 = copy_of(&from.config, sizeof(from.config), yaml->arena);
+    return c->oauth2 == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
 enum tide_err tide_http_client_config_validate(struct tide_yaml *yaml,
                                                const struct yaml_node_s *node,
                                                const struct tide_http_client_config *config)
@@ -270,6 +395,9 @@ enum tide_err tide_http_client_config_validate(struct tide_yaml *yaml,
     }
     if (tide_secret_is_set(&config->username) && tide_secret_is_set(&config->credentials))
         return tide_yaml_fail(yaml, node, "only one of basic_auth and authorization may be set");
+    if (config->oauth2 != NULL &&
+        (tide_secret_is_set(&config->username) || tide_secret_is_set(&config->credentials)))
+        return tide_yaml_fail(yaml, node, "oauth2 cannot be set with basic_auth or authorization");
     if (tide_secret_is_set(&config->tls.cert) != tide_secret_is_set(&config->tls.key))
         return tide_yaml_fail(yaml, node, "cert and key must be set together");
     return TIDE_OK;

@@ -35,7 +35,9 @@ struct tide_http_client_loop {
     size_t pool_count;
     int poll_fd, wake_fd; /* An event has the index of a pool in its high half, and the socket. */
     tide_http_client_done done;
-    struct tide_list transfers;
+    struct tide_list transfers; /* Those that curl runs. */
+    struct tide_list waiting;   /* Those that wait for the token that another one fetches. */
+    int64_t resume_ms;          /* When they look for it next, by the monotonic clock. */
 };
 
 struct transfer {
@@ -78,14 +80,16 @@ static bool pool_init(struct pool *pool, struct tide_http_client_loop *loop, lon
     curl_multi_setopt(pool->multi, CURLMOPT_SOCKETDATA, pool);
     curl_multi_setopt(pool->multi, CURLMOPT_TIMERFUNCTION, on_timer);
     curl_multi_setopt(pool->multi, CURLMOPT_TIMERDATA, pool);
+    /* A timeout closes the connection, so that must not carry the requests of others. */
+    curl_multi_setopt(pool->multi, CURLMOPT_PIPELINING, (long)CURLPIPE_NOTHING);
     /* The rest of the process needs descriptors, too. */
     curl_multi_setopt(pool->multi, CURLMOPT_MAXCONNECTS, descriptors / 4);
     curl_multi_setopt(pool->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, descriptors / 2);
     return pool->multi != NULL;
 }
 
-enum tide_err tide_http_client_loop_new(tide_http_client_done done,
-                                        struct tide_http_client_loop **out)
+static enum tide_err loop_new(tide_http_client_done done, int64_t pools_max,
+                              struct tide_http_client_loop **out)
 {
     struct tide_http_client_loop *loop = tide_mem_new(sizeof(*loop));
     struct epoll_event wake = {.events = EPOLLIN, .data.u64 = WAKE_EVENT};
@@ -98,7 +102,7 @@ enum tide_err tide_http_client_loop_new(tide_http_client_done done,
     getrlimit(RLIMIT_NOFILE, &files);
     loop->done = done;
     loop->pool_count = (size_t)tide_max_i64(
-        tide_min_i64((int64_t)(files.rlim_cur / POOL_DESCRIPTORS_MIN), POOLS_MAX), 1);
+        tide_min_i64((int64_t)(files.rlim_cur / POOL_DESCRIPTORS_MIN), pools_max), 1);
     loop->poll_fd = epoll_create1(EPOLL_CLOEXEC);
     loop->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     ok = epoll_ctl(loop->poll_fd, EPOLL_CTL_ADD, loop->wake_fd, &wake) == 0;
@@ -112,28 +116,73 @@ enum tide_err tide_http_client_loop_new(tide_http_client_done done,
     return TIDE_OK;
 }
 
-static void finish(struct tide_http_client_loop *loop, struct transfer *t, CURLcode code)
+enum tide_err tide_http_client_loop_new(tide_http_client_done done,
+                                        struct tide_http_client_loop **out)
+{
+    return loop_new(done, POOLS_MAX, out);
+}
+
+enum tide_err tide_http_client_loop_new_for_server(tide_http_client_done done,
+                                                   struct tide_http_client_loop **out)
+{
+    return loop_new(done, 1, out);
+}
+
+#define TRANSFER_OF(member) TIDE_CONTAINER_OF(member, struct transfer, node)
+
+/* Ends a transfer that is in no list. */
+static void finish(struct tide_http_client_loop *loop, struct transfer *t)
 {
     struct tide_http_client_response response;
-    const enum tide_err err = tide__attempt_end(&t->attempt, code, &response);
+    const enum tide_err err = tide__attempt_end(&t->attempt, &response);
 
-    curl_multi_remove_handle(t->multi, t->attempt.client->curl);
-    tide_list_remove(&loop->transfers, &t->node);
     loop->done(t->request.context, err, &t->diag, response.status, t->attempt.client);
     tide_http_client_free(t->attempt.client);
     tide_mem_free(t);
+}
+
+/* Returns false if there is no memory. */
+static bool add_to_curl(struct transfer *t)
+{
+    CURL *curl = t->attempt.client->curl;
+
+    curl_easy_setopt(curl, CURLOPT_PRIVATE, t);
+    curl_easy_setopt(curl, CURLOPT_DNS_CACHE_TIMEOUT, DNS_CACHE_S);
+    /* With a directory of authorities, curl would parse their bundle again for each connection. */
+    curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+    curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* A timeout does not wait for a DNS lookup. */
+    return curl_multi_add_handle(t->multi, curl) == CURLM_OK;
+}
+
+/* Takes the next step of a transfer that is in no list. */
+static void advance(struct tide_http_client_loop *loop, struct transfer *t, enum tide__step step)
+{
+    while (step == TIDE__STEP_TRANSFER && !add_to_curl(t))
+        step = tide__attempt_next(&t->attempt, CURLE_OUT_OF_MEMORY);
+    if (step == TIDE__STEP_END)
+        finish(loop, t);
+    else
+        tide_list_push_back(step == TIDE__STEP_WAIT ? &loop->waiting : &loop->transfers, &t->node);
+}
+
+static void cancel_all(struct tide_http_client_loop *loop, struct tide_list *list)
+{
+    while (list->first != NULL) {
+        struct transfer *t = TRANSFER_OF(list->first);
+
+        tide_list_remove(list, &t->node);
+        t->attempt.err = TIDE_ERR_CANCELED;
+        curl_multi_remove_handle(t->multi, t->attempt.client->curl);
+        finish(loop, t);
+    }
 }
 
 void tide_http_client_loop_free(struct tide_http_client_loop *loop)
 {
     if (loop == NULL)
         return;
-    while (loop->transfers.first != NULL) {
-        struct transfer *t = TIDE_CONTAINER_OF(loop->transfers.first, struct transfer, node);
-
-        t->attempt.err = TIDE_ERR_CANCELED;
-        finish(loop, t, CURLE_OK);
-    }
+    cancel_all(loop, &loop->transfers);
+    cancel_all(loop, &loop->waiting);
     for (size_t i = 0; i < loop->pool_count; i++)
         curl_multi_cleanup(loop->pools[i].multi);
     if (loop->poll_fd >= 0)
@@ -147,7 +196,6 @@ void tide_http_client_loop_start(struct tide_http_client_loop *loop,
                                  const struct tide_http_client_request *request)
 {
     struct transfer *t = tide_mem_new(sizeof(*t));
-    CURL *curl;
 
     if (t == NULL || tide_http_client_new(&t->attempt.client) != TIDE_OK) {
         tide_mem_free(t);
@@ -156,18 +204,22 @@ void tide_http_client_loop_start(struct tide_http_client_loop *loop,
     }
     t->multi = loop->pools[tide_hash64(tide_slice_str(request->url), 0) % loop->pool_count].multi;
     t->request = *request;
-    t->attempt.request = &t->request;
+    t->attempt.original = &t->request;
     t->attempt.diag = &t->diag;
-    tide_list_push_back(&loop->transfers, &t->node);
-    tide__attempt_begin(&t->attempt);
-    curl = t->attempt.client->curl;
-    curl_easy_setopt(curl, CURLOPT_PRIVATE, t);
-    curl_easy_setopt(curl, CURLOPT_DNS_CACHE_TIMEOUT, DNS_CACHE_S);
-    /* With a directory of authorities, curl would parse their bundle again for each connection. */
-    curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
-    curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* A timeout does not wait for a DNS lookup. */
-    if (t->attempt.err != TIDE_OK || curl_multi_add_handle(t->multi, curl) != CURLM_OK)
-        finish(loop, t, CURLE_OUT_OF_MEMORY);
+    advance(loop, t, tide__attempt_begin(&t->attempt));
+}
+
+static void resume_waiting(struct tide_http_client_loop *loop)
+{
+    struct tide_list waiting = loop->waiting;
+
+    loop->waiting = (struct tide_list){0};
+    while (waiting.first != NULL) {
+        struct transfer *t = TRANSFER_OF(waiting.first);
+
+        tide_list_remove(&waiting, &t->node);
+        advance(loop, t, tide__attempt_resume(&t->attempt));
+    }
 }
 
 /* Handles the timeouts of a pool, and finishes its requests that have ended. */
@@ -180,10 +232,17 @@ static void pool_run(struct pool *pool, int64_t now_ms)
         curl_multi_socket_action(pool->multi, CURL_SOCKET_TIMEOUT, 0, &left);
     }
     for (const CURLMsg *message; (message = curl_multi_info_read(pool->multi, &left)) != NULL;) {
-        char *transfer = NULL;
+        const CURLcode code = message->data.result;
+        CURL *curl = message->easy_handle;
+        char *pointer = NULL;
+        struct transfer *t;
 
-        curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &transfer);
-        finish(pool->loop, (void *)transfer, message->data.result);
+        curl_easy_getinfo(curl, CURLINFO_PRIVATE, &pointer);
+        t = (void *)pointer;
+        tide__close_if_silent(curl, code);
+        curl_multi_remove_handle(pool->multi, curl);
+        tide_list_remove(&pool->loop->transfers, &t->node);
+        advance(pool->loop, t, tide__attempt_next(&t->attempt, code));
     }
 }
 
@@ -194,7 +253,7 @@ void tide_http_client_loop_run(struct tide_http_client_loop *loop, int64_t wait_
     int count, left;
     eventfd_t wakes;
 
-    wait_ms = tide_min_i64(wait_ms, WAIT_MS_MAX);
+    wait_ms = tide_min_i64(wait_ms, loop->waiting.first != NULL ? TIDE__WAIT_MS : WAIT_MS_MAX);
     for (size_t i = 0; i < loop->pool_count; i++)
         wait_ms = tide_min_i64(wait_ms, loop->pools[i].timer_ms - now_ms);
     count = epoll_wait(loop->poll_fd, events, EVENTS_MAX, (int)tide_max_i64(wait_ms, 0));
@@ -210,6 +269,10 @@ void tide_http_client_loop_run(struct tide_http_client_loop *loop, int64_t wait_
     now_ms = tide_clock_mono_ms();
     for (size_t i = 0; i < loop->pool_count; i++)
         pool_run(&loop->pools[i], now_ms);
+    if (now_ms >= loop->resume_ms) {
+        loop->resume_ms = now_ms + TIDE__WAIT_MS;
+        resume_waiting(loop);
+    }
 }
 
 void tide_http_client_loop_wake(struct tide_http_client_loop *loop)

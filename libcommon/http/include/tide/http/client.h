@@ -16,13 +16,15 @@ void tide_http_client_free(struct tide_http_client *client); /* NULL is allowed.
 struct tide_http_client_request {
     const char *method; /* NULL: GET. */
     const char *url;
-    const char *const *headers; /* "Name: value". Items that are NULL or "" are skipped. */
+    struct tide_slice unix_socket; /* A path to connect to instead of the host. Empty: none. */
+    const char *const *headers;    /* "Name: value". Items that are NULL or "" are skipped. */
     size_t header_count;
     struct tide_slice body;                       /* For POST, and for an upload. */
     const struct tide_http_client_config *config; /* NULL: a zeroed one. */
     bool is_upload; /* A PUT or POST whose body has no default Content-Type. */
 
-    /* Limits of one attempt. 0: none, except that connecting takes at most 300 s. */
+    /* Limits of one attempt, with its redirects and its request for an OAuth2 token. 0: none,
+     * except that connecting takes at most 300 s. A timeout closes the connection. */
     int64_t timeout_ms;
     int64_t connect_timeout_ms;
     int64_t idle_timeout_ms; /* Time in which no byte is transferred, rounded up to seconds. */
@@ -57,7 +59,7 @@ struct tide_http_client_response {
     int status;              /* 0: there was no complete response. */
     bool is_transport_error; /* The error is that of the connection, not of a callback or a file. */
     bool is_retryable;       /* The connection failed, or the status is retryable. */
-    /* curl sent the request again within the last attempt, after a redirect or because a reused
+    /* The request was sent again within the last attempt, after a redirect or because a reused
      * connection was closed. The server may have carried it out twice. */
     bool was_resent;
     /* The body if the status is not 2xx. Valid until the client's next request. */
@@ -71,9 +73,9 @@ struct tide_http_client_response {
 /* Sends a request. Returns TIDE_OK if there is a response, whatever its status. Always sets *out.
  *
  * Errors with diag, which does not name the URL: TIDE_ERR_UNAVAILABLE, the connection failed or
- * timed out; TIDE_ERR_IO, retrying cannot help, as with a malformed URL or an untrusted
- * certificate; TIDE_ERR_TOO_LARGE, the body exceeds into_bytes_max; TIDE_ERR_NO_MEMORY; those of
- * tide_http_client_config_load() and of the callbacks. */
+ * timed out, or there is no OAuth2 token; TIDE_ERR_IO, retrying cannot help, as with a malformed
+ * URL or an untrusted certificate; TIDE_ERR_TOO_LARGE, the body exceeds into_bytes_max;
+ * TIDE_ERR_NO_MEMORY; those of tide_http_client_config_load() and of the callbacks. */
 TIDE_CHECK_RESULT enum tide_err tide_http_client_do(struct tide_http_client *client,
                                                     const struct tide_http_client_request *request,
                                                     struct tide_http_client_response *out,

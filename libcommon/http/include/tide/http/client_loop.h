@@ -1,6 +1,6 @@
 /* Many HTTP requests at once on one thread, with libcurl's multi interface. Those to one URL
- * share their connections. A request that hangs costs only its socket. Threads: one, except for
- * wake. */
+ * reuse their connections, one at a time. A request that hangs costs only its socket. Threads: one,
+ * except for wake. */
 #ifndef TIDE_HTTP_CLIENT_LOOP_H
 #define TIDE_HTTP_CLIENT_LOOP_H
 
@@ -17,6 +17,11 @@ typedef void (*tide_http_client_done)(void *context, enum tide_err err,
 /* Errors: TIDE_ERR_NO_MEMORY, also if there are no file descriptors. */
 TIDE_CHECK_RESULT enum tide_err tide_http_client_loop_new(tide_http_client_done done,
                                                           struct tide_http_client_loop **out);
+/* Does the same for requests that all go to one server. Any of them may reuse any connection, so
+ * there are no more connections than requests at a time. */
+TIDE_CHECK_RESULT enum tide_err
+tide_http_client_loop_new_for_server(tide_http_client_done done,
+                                     struct tide_http_client_loop **out);
 /* Ends the requests that are running with TIDE_ERR_CANCELED. NULL is allowed. */
 void tide_http_client_loop_free(struct tide_http_client_loop *loop);
 
