@@ -207,6 +207,7 @@ static void start(struct tide__scrape *scrape)
     const int64_t left_ms = scrape->ts_ms + settings->interval_ms - tide_clock_wall_ms();
     const struct tide_http_client_request request = {
         .url = tide__target_url(scrape->target),
+        .unix_socket = scrape->target->unix_socket,
         .headers = scrape->headers,
         .header_count = 3,
         .config = &scrape->job->http,

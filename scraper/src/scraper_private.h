@@ -38,6 +38,7 @@ struct tide__pool {
     /* For target_sync.c, under the sync_lock. */
     struct tide__feed *feed; /* NULL until the next sync. */
     struct tide_list_node in_feed;
+    struct tide_relabel *prefilter; /* See tide__prefilter_new(). NULL: none. */
     bool is_following;         /* It has seen all targets of the feed, and needs only changes. */
     struct tide_map findings;  /* struct tide__finding, by the id in the feed. */
     struct tide_list outdated; /* Findings from before it last started over. */
@@ -57,7 +58,8 @@ struct tide__metadata_set {
  * is either in the schedule, or has a struct tide__scrape. */
 struct tide__target {
     struct tide_map_node node; /* Its key has the URL with a NUL, the packed labels, the settings,
-                                  and the name of the job. */
+                                  the name of the job, and the Unix socket. */
+    struct tide_slice unix_socket; /* Empty: none. */
     struct tide__scrape_settings settings;
     uint64_t hash; /* Of URL and labels. It decides the slots and the owner. */
 

@@ -1,6 +1,7 @@
 #include "target_labels_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/http/api.h"
@@ -12,6 +13,7 @@
 #define PATH TIDE_SLICE("__metrics_path__")
 #define INTERVAL TIDE_SLICE("__scrape_interval__")
 #define TIMEOUT TIDE_SLICE("__scrape_timeout__")
+#define UNIX_SOCKET TIDE_SLICE("__unix_socket__")
 #define NATIVE TIDE_SLICE("__scrape_native_histograms__")
 #define ALWAYS_CLASSIC TIDE_SLICE("__always_scrape_classic_histograms__")
 #define CONVERT_CLASSIC TIDE_SLICE("__convert_classic_histograms_to_nhcb__")
@@ -60,9 +62,12 @@ static const char *read_settings(struct tide_labels labels, struct tide__scrape_
 {
     const struct tide_slice address = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_ADDRESS));
     const struct tide_slice scheme = tide_labels_get(labels, SCHEME);
+    const struct tide_slice socket = tide_labels_get(labels, UNIX_SOCKET);
 
-    if (address.len == 0)
+    if (address.len == 0 && socket.len == 0)
         return "it has no __address__";
+    if (socket.len > 0 && memchr(socket.ptr, '\0', socket.len) != NULL)
+        return "__unix_socket__ is not a path";
     for (size_t i = 0; i < address.len; i++)
         if (address.ptr[i] <= ' ' || tide_is_one_of(address.ptr[i], "/?#@\\"))
             return "__address__ is not HOST:PORT";
@@ -119,13 +124,14 @@ static void write_query(const struct tide__job *job, struct tide_labels labels,
 static struct tide_slice url_of(const struct tide__job *job, struct tide_labels labels,
                                 struct tide_arena *arena)
 {
+    const struct tide_slice address = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_ADDRESS));
     const struct tide_slice path = tide_labels_get(labels, PATH);
     struct tide_slice copy = {0};
     struct tide_buf url = {0};
 
     tide_buf_slice(&url, tide_labels_get(labels, SCHEME));
     tide_buf_str(&url, "://");
-    tide_buf_slice(&url, tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_ADDRESS)));
+    tide_buf_slice(&url, address.len > 0 ? address : TIDE_SLICE("localhost")); /* For a socket. */
     if (!tide_slice_starts(path, TIDE_SLICE("/")))
         tide_buf_byte(&url, '/');
     for (size_t i = 0; i < path.len; i++) {
@@ -171,6 +177,55 @@ enum tide_err tide__target_relabel(const struct tide__job *job, struct tide_labe
     set_default(&kept, TIDE_SLICE("instance"),
                 tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_ADDRESS)));
     out->labels = tide_label_builder_view(&kept);
+    out->unix_socket = tide_labels_get(labels, UNIX_SOCKET);
     out->url = url_of(job, labels, arena);
     return kept.failed || out->url.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+/* ---- The prefilter ---- */
+
+static bool has_action(const struct tide_relabel_rule *rule, const char *action)
+{
+    return rule->action != NULL && tide_equal_fold_str(tide_slice_str(rule->action), action);
+}
+
+/* Returns whether a label belongs to discovery. The defaults of a job never do. */
+static bool is_meta(const char *name)
+{
+    return tide_slice_starts(tide_slice_str(name), TIDE_SLICE("__meta_"));
+}
+
+static bool may_change_meta(const struct tide_relabel_rule *rule)
+{
+    const char *target = rule->target_label;
+
+    return has_action(rule, "labelmap") || has_action(rule, "labeldrop") ||
+           has_action(rule, "labelkeep") ||
+           (target != NULL && (is_meta(target) || strchr(target, '$') != NULL));
+}
+
+static bool filters_by_meta(const struct tide_relabel_rule *rule)
+{
+    for (unsigned i = 0; i < rule->source_labels_count; i++)
+        if (!is_meta(rule->source_labels[i]))
+            return false;
+    return has_action(rule, "keep") || has_action(rule, "drop");
+}
+
+enum tide_err tide__prefilter_new(const struct tide__job *job, struct tide_relabel **out)
+{
+    struct tide_relabel_rule *filters =
+        tide_mem_new((job->relabel_rule_count + 1) * sizeof(*filters));
+    enum tide_err err = TIDE_OK;
+    size_t count = 0;
+
+    if (filters == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < job->relabel_rule_count && !may_change_meta(&job->relabel_rules[i]); i++)
+        if (filters_by_meta(&job->relabel_rules[i]))
+            filters[count++] = job->relabel_rules[i];
+    if (count > 0)
+        err = tide_relabel_new(filters, count, out, NULL);
+    tide_mem_free(filters);
+    return err;
 }

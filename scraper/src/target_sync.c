@@ -102,10 +102,15 @@ static uint64_t write_key(const struct tide__job *job, const struct tide__target
     tide_buf_byte(key, '\0');
     tide_labels_pack(spec->labels, key);
     hash = tide_hash64(tide_buf_view(key), 0);
+    if (spec->unix_socket.len > 0)
+        hash = tide_hash64(spec->unix_socket, hash);
     tide_buf_printf(key, "%lld %lld %d%d%d", (long long)settings->interval_ms,
                     (long long)settings->timeout_ms, settings->native_histograms,
                     settings->always_classic, settings->convert_classic);
     tide_buf_slice(key, job->name);
+    if (spec->unix_socket.len > 0)
+        tide_buf_byte(key, '\0');
+    tide_buf_slice(key, spec->unix_socket);
     return hash;
 }
 
@@ -123,6 +128,7 @@ static struct tide__target *target_get_locked(struct tide_scraper *s, const stru
         t = tide_map_add(&s->targets, tide_buf_view(&key), sizeof(*t));
         if (t != NULL) {
             t->settings = spec->settings;
+            t->unix_socket = tide_slice_from(t->node.key, key.len - spec->unix_socket.len);
             t->hash = hash;
             t->slot_ms = tide__slot_at(t, tide_clock_wall_ms());
             t->was_foreign = s->options.view != NULL;
@@ -207,9 +213,14 @@ static enum tide_err relabel(struct tide_scraper *s, struct tide__pool *pool,
                              struct tide__finding **out)
 {
     struct tide__target_spec spec;
+    struct tide_labels unused;
     struct tide__target *t;
-    const enum tide_err err = tide__target_relabel(pool->job, event->labels, arena, &spec, NULL);
+    enum tide_err err;
 
+    if (pool->prefilter != NULL &&
+        tide_relabel_apply(pool->prefilter, event->labels, arena, &unused) == TIDE_END)
+        return TIDE_OK;
+    err = tide__target_relabel(pool->job, event->labels, arena, &spec, NULL);
     if (err == TIDE_END || err == TIDE_ERR_NO_MEMORY)
         return err == TIDE_END ? TIDE_OK : err;
     *out = finding_add(pool, event->id, err == TIDE_OK ? spec.discovered : (struct tide_labels){0});
@@ -364,6 +375,8 @@ static enum tide_err join_feed(struct tide_scraper *s, struct tide__pool *pool)
     struct tide__feed *feed = tide_map_get(&s->feeds, TIDE_MAP_KEY(hash));
 
     TIDE_ASSERT(!pool->is_following);
+    if (pool->prefilter == NULL && tide__prefilter_new(pool->job, &pool->prefilter) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
     if (feed == NULL) {
         struct tide_discovery_feed *changes = NULL;
 
@@ -385,6 +398,8 @@ static void leave_feed(struct tide_scraper *s, struct tide__pool *pool)
     struct tide__feed *feed = pool->feed;
 
     start_over(pool);
+    tide_relabel_free(pool->prefilter);
+    pool->prefilter = NULL;
     if (feed == NULL)
         return;
     pool->feed = NULL;

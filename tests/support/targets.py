@@ -33,6 +33,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if step is not None:
             self.send(*(step if isinstance(step, Response) else Response(step)))
 
+    def do_POST(self):
+        self.body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.do_GET()
+
     def send(self, body, content_type, status, headers):
         body = body.encode() if isinstance(body, str) else body
         self.send_response(status)
