@@ -33,6 +33,7 @@
 #   seaweedfs   the tests of S3 with SeaweedFS
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
 #   migration   imports from a real Prometheus and a real VictoriaMetrics, with kill -9
+#   discovery   a real Consul, compared with Prometheus, and OAuth2 with a real authorization server
 #   fleet       the web pages with incidents from a real Collector, 1,000 services, oauth2-proxy and the monitoring mixins
 #   sources     the two commands of README.md on a bare Debian 12 and 13, and the Dockerfile
 #
@@ -43,7 +44,7 @@ cd "$(dirname "$0")/.."
 
 default_steps="format unit system"
 ci_steps="$default_steps extended tooling upgrade sim asan clients tsan tidy"
-nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes soak arm64 seaweedfs clouds migration fleet sources"
+nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes soak arm64 seaweedfs clouds migration discovery fleet sources"
 
 case $* in
 -h | --help)
@@ -350,6 +351,12 @@ step_migration() {
     run_or_skip tests/deploy/migration.py
 }
 
+step_discovery() {
+    say "Consul and OAuth2"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/discovery.py
+}
+
 step_arm64() {
     say "arm64 under qemu-user"
     scripts/get-arm64-sysroot.sh
@@ -381,7 +388,7 @@ for step in $steps; do
     fleet) packages="$packages unit system quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
-    clients | clouds | migration) packages="$packages unit quickstart clients" ;;
+    clients | clouds | migration | discovery) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

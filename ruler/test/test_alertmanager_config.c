@@ -38,8 +38,8 @@ static void test_configuration__names_mistakes(void **state)
           "3:5: ruler: an address must not have a user or a password: set basic_auth");
     check("{}", "3:5: ruler: there are no addresses: set static_configs, dns_sd_configs or "
                 "file_sd_configs");
-    check("{consul_sd_configs: [{}]}", "3:6: ruler: consul_sd_configs is not supported: list these "
-                                       "targets through http_sd_configs or file_sd_configs");
+    check("{ec2_sd_configs: [{}]}", "3:6: ruler: ec2_sd_configs is not supported: list these "
+                                    "targets through http_sd_configs or file_sd_configs");
     check("{static_configs: [{targets: ['http://a:9093']}]}",
           "3:23: ruler: \"http://a:9093\" is not an address like host:9093");
     check("{static_configs: [{targets: ['user:password@a:9093']}]}",

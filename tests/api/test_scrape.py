@@ -7,6 +7,7 @@ import queue
 import ssl
 import subprocess
 import tempfile
+import threading
 import time
 import unittest
 
@@ -45,6 +46,8 @@ class Configuration(Test):
         for text, says in {
             "remote_write: [{url: x}]": "p.yml: 1:1: remote_write is not supported: Tidemark does not forward",
             job + "ec2_sd_configs: [{}]": "3:3: ec2_sd_configs is not supported: list these targets through",
+            job + "oauth2: {client_id: a}": "3:11: oauth2: token_url must begin with",
+            job + "consul_sd_configs: [{token: a, bearer_token: b}]": "3:23: only one of token, authorization",
             job + "scrape_intervall: 1s": '3:3: unknown key "scrape_intervall"',
             job + "scrape_timeout: 2m": "2:3: scrape_timeout is longer",
             job + "kubernetes_sd_configs: [{role: pods}]": "3:27: kubernetes_sd_configs: the role must be",
@@ -281,10 +284,54 @@ class Discovery(Test):
         self.expect(state, (["a a1", "b b"], ["a", "a!", "b"], {"a": 3, "b": 3}))
         discover((one, "a2"), (two, "b"))  # Each target stays as long as anything leads to it.
         self.expect(state, (["a a2", "b b"], ["a", "b"], {"a": 1, "b": 1}))
-        self.tide.configure(job("b", "a."))
-        self.expect(state, (["b a2"], ["b"], {"b": 1}))
+        renamed = job("b", "b")  # Its filter sees what the rule before has written.
+        renamed["relabel_configs"].insert(0, {"target_label": "__meta_for", "replacement": "b"})
+        self.tide.configure(renamed)
+        self.expect(state, (["b a2", "b b"], [], {"b": 0}))
         discover()
         self.expect(state, ([], [], {"b": 0}))
+        self.assertEqual(self.tide.stop(), 0)
+
+    def test_consul_is_watched_with_blocking_queries(self):
+        """tests/deploy/discovery.py has the real Consul. Here there are more services than queries may block."""
+
+        def respond(handler, body):
+            with changed:
+                if "index" in handler.params:
+                    blocked.append(handler)
+                    changed.wait_for(lambda: handler.params["index"] != [str(state["index"])])
+                    blocked.remove(handler)
+                if handler.headers["X-Consul-Token"] != "t" or body() is None:
+                    return Response("", status=403)
+                return Response(json.dumps(body()), headers={"X-Consul-Index": str(state["index"])})
+
+        def instances(name):
+            return state["port"] and [{"Node": {"Address": name}, "Service": {"Port": state["port"]}}]
+
+        def change(**values):
+            with changed:
+                state.update(values, index=state["index"] + 1)
+                changed.notify_all()
+
+        def expect(names, port):
+            self.expect(lambda: self.found("__address__"), sorted("%s:%d" % (name, port) for name in names))
+
+        names, changed, blocked = ["s%d" % number for number in range(70)], threading.Condition(), []
+        state = {"index": 1, "port": 1, "names": names}
+        self.scripts["v1/catalog/services"] = lambda h: respond(h, lambda: dict.fromkeys(state["names"], []))
+        self.scripts |= {"v1/health/service/" + n: lambda h, n=n: respond(h, lambda: instances(n)) for n in names}
+        config = {"server": self.server.address, "datacenter": "d", "token": "t", "refresh_interval": "1s"}
+        self.start({"job_name": "j", "consul_sd_configs": [config], "relabel_configs": DROP_ALL})
+        expect(names, 1)
+        wait_until(lambda: len(blocked) >= 64)
+        change(port=2)
+        expect(names, 2)
+        change(port=None, names=names[:2])
+        wait_until(lambda: "HTTP status 403" in self.warnings())
+        expect(names[:2], 2)
+        change(port=3)
+        expect(names[:2], 3)
+        self.expect(self.warnings, "")
         self.assertEqual(self.tide.stop(), 0)
 
     def test_docker(self):

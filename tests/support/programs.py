@@ -24,6 +24,7 @@ GO_BUILDS = {
     "fakegcs": ["-gcflags=all=-N -l -dwarf=false", "-tags=disable_grpc_modules", "github.com/fsouza/fake-gcs-server"],
     "otelcol": ["-gcflags=all=-N -l -dwarf=false", "."],
     "prometheus": ["-tags=remove_all_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
+    "prometheus-consul": ["-tags=remove_all_sd,enable_consul_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
     "prometheus-kubernetes": [
         "-tags=remove_all_sd,enable_kubernetes_sd",
         "github.com/prometheus/prometheus/cmd/prometheus",

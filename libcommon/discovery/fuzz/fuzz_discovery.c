@@ -1,6 +1,6 @@
-/* Property: any configuration is read or rejected with a reason. Whatever files, DNS, HTTP, Docker
- * and Kubernetes then respond, the targets can be listed, their labels are sorted and not empty,
- * and no memory stays allocated. The input is a script (test/support_script.h). */
+/* Property: any configuration is read or rejected with a reason. Whatever files, DNS, HTTP, Docker,
+ * Consul and Kubernetes then respond, the targets can be listed, their labels are sorted and not
+ * empty, and no memory stays allocated. The input is a script (test/support_script.h). */
 #include "support_script.h"
 
 #include "tide/base/assert.h"

@@ -53,7 +53,7 @@ const char *tide_sd_advice(struct tide_slice key)
         return "list these targets through http_sd_configs or file_sd_configs";
     if (tide_slice_eq(key, TIDE_SLICE("kubeconfig_file")))
         return "set api_server, with tls_config and authorization";
-    if (tide_slice_eq(key, TIDE_SLICE("oauth2")))
+    if (tide_slice_starts(key, TIDE_SLICE("client_certificate_key")))
         return "let another program keep the token in authorization.credentials_file";
     if (tide_slice_eq(key, TIDE_SLICE("sigv4")))
         return "send the requests through a proxy that signs them";
@@ -76,20 +76,13 @@ static const struct spec_member {
     size_t offset, bytes;
     bool is_text; /* It is a struct tide_slice. */
 } spec_members[] = {
-    MEMBER(refresh, false),
-    MEMBER(refresh_ms, false),
-    MEMBER(location, true),
-    MEMBER(query, true),
-    MEMBER(type, true),
-    MEMBER(api, true),
-    MEMBER(plural, true),
-    MEMBER(namespace, true),
-    MEMBER(label_selector, true),
-    MEMBER(field_selector, true),
-    MEMBER(host_networking_host, true),
-    MEMBER(port, false),
-    MEMBER(own_namespace, false),
-    MEMBER(match_first_network, false),
+    MEMBER(refresh, false),       MEMBER(refresh_ms, false),    MEMBER(location, true),
+    MEMBER(query, true),          MEMBER(type, true),           MEMBER(api, true),
+    MEMBER(plural, true),         MEMBER(namespace, true),      MEMBER(label_selector, true),
+    MEMBER(field_selector, true), MEMBER(unix_socket, true),    MEMBER(datacenter, true),
+    MEMBER(tag_separator, true),  MEMBER(services, true),       MEMBER(tags, true),
+    MEMBER(filter, true),         MEMBER(health_filter, true),  MEMBER(host_networking_host, true),
+    MEMBER(port, false),          MEMBER(own_namespace, false), MEMBER(match_first_network, false),
 };
 #define SPEC_MEMBER_COUNT (sizeof(spec_members) / sizeof(spec_members[0]))
 

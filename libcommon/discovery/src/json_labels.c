@@ -1,4 +1,4 @@
-/* Makes labels from the JSON of Docker and Kubernetes. */
+/* Makes labels from the JSON of Docker, Consul and Kubernetes. */
 #include "provider_private.h"
 
 #include "tide/base/ascii.h"

@@ -29,6 +29,8 @@ struct tide__provider_spec {
     /* DNS: of the records. Kubernetes: the role, or empty if the objects are kept as JSON. */
     struct tide_slice type;
     struct tide_slice api, plural, namespace, label_selector, field_selector; /* Kubernetes. */
+    /* Consul. The lists are sequences of tide_buf_bytes(). */
+    struct tide_slice unix_socket, datacenter, tag_separator, services, tags, filter, health_filter;
     struct tide_slice host_networking_host;
     uint32_t port;
     bool own_namespace, match_first_network;

@@ -1,5 +1,5 @@
 /* Service discovery: finds scrape targets and Alertmanagers in static lists, files, HTTP, DNS,
- * Docker and Kubernetes. Source: Prometheus 3.16 documentation, "Configuration". */
+ * Docker, Consul and Kubernetes. Source: Prometheus 3.16 documentation, "Configuration". */
 #ifndef TIDE_DISCOVERY_DISCOVERY_H
 #define TIDE_DISCOVERY_DISCOVERY_H
 
@@ -26,10 +26,11 @@ struct tide_sd_configs {
     {"http_sd_configs", tide_sd_yaml_http, offset}, \
     {"dns_sd_configs", tide_sd_yaml_dns, offset}, \
     {"docker_sd_configs", tide_sd_yaml_docker, offset}, \
+    {"consul_sd_configs", tide_sd_yaml_consul, offset}, \
     {"kubernetes_sd_configs", tide_sd_yaml_kubernetes, offset}
 /* clang-format on */
 tide_yaml_reader tide_sd_yaml_static, tide_sd_yaml_file, tide_sd_yaml_http, tide_sd_yaml_dns,
-    tide_sd_yaml_docker, tide_sd_yaml_kubernetes;
+    tide_sd_yaml_docker, tide_sd_yaml_consul, tide_sd_yaml_kubernetes;
 /* Implements tide_yaml.advice for the keys of Prometheus' discovery and HTTP clients. */
 const char *tide_sd_advice(struct tide_slice key);
 
