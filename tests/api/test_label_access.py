@@ -7,7 +7,7 @@ import unittest
 
 import logs
 import traces
-from label_access import CONFIG, ROOT, USERS, Stores, account, bearer, get, log_in, policy_header
+from label_access import CONFIG, ROOT, USERS, Stores, account, bearer, content, get, log_in, policy_header
 from tail import Tail
 from targets import write_json
 from test_auth import KEY, jwt
@@ -157,6 +157,23 @@ class Policies(unittest.TestCase):
         counted = get("/api/v1/label/service/values")
         wait_until(lambda: len(counted(self.tide, ROOT).json()["data"]) == 3)
         self.assertEqual(counted(self.tide, bearer("cart")).json()["data"], ["one"])
+
+    def test_shortcuts_of_blocks_do_not_go_by_hidden_spans(self):
+        """A hidden root makes a trace begin earlier and take longer than its visible spans do."""
+        self.start(config="query: {threads: 1}\ntraces: {max_spans_per_trace: 2}\n")
+        start, own = (NOW - 600) * S, {"resource": {"team": "a"}}
+        spans = [Span(1, n, start + 100 * S, parent_id=1, **own) for n in (2, 3, 4)]
+        traces.store(self.tide, spans + [Span(1, 1, start, 200 * S)], tenant="mixed")
+        traces.store(self.tide, spans, tenant="pure")
+        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        for tenant in "mixed", "pure":
+            traces.store(self.tide, [Span(2, 1, start + 50 * S, **own)], tenant=tenant)
+        for query, found in ("{}", ["1"]), ("{ trace:duration > 10s }", []):
+            search = get("/tempo/api/search", q=query, limit=1, start=NOW - 600, end=NOW)
+            mixed, pure = (search(self.tide, bearer("ann", X_Scope_OrgID=tenant)) for tenant in ("mixed", "pure"))
+            with self.subTest(query=query):
+                self.assertEqual(content(mixed), content(pure))
+                self.assertEqual([trace["traceID"].lstrip("0") for trace in mixed.json()["traces"]], found)
 
     def test_a_cut_list_of_tags_has_the_first_ones(self):
         """Otherwise the order of chunks would choose them, which depends on hidden spans."""

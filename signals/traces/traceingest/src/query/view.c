@@ -69,8 +69,9 @@ static bool is_trace_duration(const struct tide_predicate *leaf)
     return leaf->source == TIDE_SPAN_FIELD_TRACE_DURATION;
 }
 
-/* Drops the conditions if one is about the duration of a trace. Chunks know only that of all spans,
- * and the visible ones may take less time. */
+/* Drops the conditions if one is about the duration of a trace. Chunks know only that of all spans.
+ * So hidden ones would decide whether a trace is read, and with it whether the query warns that it
+ * is truncated. */
 static void drop_trace_conditions(struct tide_traces_hints *hints)
 {
     for (size_t i = 0; i < hints->condition_count; i++) {
