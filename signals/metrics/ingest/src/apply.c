@@ -313,7 +313,7 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     TIDE_ASSERT(tenant->owners == apply->owners);
 
     applier->duplicates = 0;
-    if (!push->results)
+    if (!push->results && !push->scraped)
         tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)

@@ -283,6 +283,8 @@ static uint8_t kind_of(const struct tide_push_builder *b)
         return TIDE_PUSH_RULE_RESULTS;
     if (b->ha_replica_count > 0)
         return TIDE_PUSH_HA_REPLICAS;
+    if (b->scraped && tide_format() >= TIDE_FORMAT_SCRAPED_PUSHES)
+        return TIDE_PUSH_SCRAPED;
     return tide_format() > TIDE_FORMAT_LAST ? KIND_NEXT : TIDE_PUSH_SAMPLES;
 }
 
@@ -652,6 +654,7 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
         return err;
     push.deltas = bytes.ptr[0] == TIDE_PUSH_DELTAS;
     push.generated = bytes.ptr[0] == TIDE_PUSH_GENERATED;
+    push.scraped = bytes.ptr[0] == TIDE_PUSH_SCRAPED;
     push.raises = push.generated || bytes.ptr[0] == TIDE_PUSH_RAISES;
     push.replaces =
         push.raises || bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_RULE_RANGE;

@@ -28,8 +28,11 @@
 #define TIDE_PUSH_SERIES_STATES 11
 /* The kind of pushes with series that Tidemark generates. */
 #define TIDE_PUSH_GENERATED 12
+/* The kind of pushes from scrapers, and the format level from which it is written. */
+#define TIDE_PUSH_SCRAPED 13
+#define TIDE_FORMAT_SCRAPED_PUSHES 8u
 /* The newest kind. */
-#define TIDE_PUSH_KIND_LAST TIDE_PUSH_GENERATED
+#define TIDE_PUSH_KIND_LAST TIDE_PUSH_SCRAPED
 /* Returns the newest kind that this program reads: TIDE_PUSH_KIND_LAST, except in tests that
  * simulate a later version. */
 uint8_t tide_push_kind_last(void);
@@ -69,6 +72,9 @@ struct tide_push_builder {
     /* Works like `raises`, also for histograms. The sender has a quota of its own, so the series
      * with labels in this push are exempt from the tenant's limits. Stays set after a reset. */
     bool generated;
+    /* The samples are from a scraper, which tells rules its progress. So they do not count in the
+     * arrival statistics. It has no effect beside another flag, or below its format level. */
+    bool scraped;
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;
     uint32_t series_count;
@@ -175,11 +181,12 @@ struct tide_push_ha_replica {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool deltas; /* See struct tide_push_builder for these five. */
+    bool deltas; /* See struct tide_push_builder for these six. */
     bool results;
     bool replaces;
     bool raises;
     bool generated;
+    bool scraped;
     /* Deltas, exemplars and HA replicas are applied by the rules of format level 7. */
     bool has_rules_0_2;
     /* NULL: none. The samples replace all results of this range, also results in blocks. If a
