@@ -123,6 +123,34 @@ static uint64_t new_samples(const struct write_request *request)
            outcome->histograms_written - outcome->samples_duplicate;
 }
 
+/* Tells the scraper what has become of the pushes of the last pass. */
+static void report_pushes(const struct write_request *request)
+{
+    struct tide_scraped_write *write = request->body.scraped;
+
+    for (uint32_t i = 0; i < request->staged.count; i++) {
+        const struct tide__staged_push *push = &request->staged.pushes[i];
+        const bool is_final = push->err == TIDE_ERR_INVALID || push->err == TIDE_ERR_TOO_LARGE;
+        /* The failure of another shard has ended the request before it could follow a split. */
+        const bool is_cut_short =
+            push->err == TIDE_ERR_STALE_ROUTING && request->err != TIDE_ERR_STALE_ROUTING;
+
+        if (push->err == TIDE_OK || is_final || is_cut_short)
+            tide_shard_set_add(&write->answered, push->shard);
+        if (push->err == TIDE_OK)
+            continue;
+        for (uint32_t k = 0; k < push->sample_count + push->histogram_count; k++)
+            tide__scraped_reject(&request->body, push->items[k],
+                                 is_final ? push->err : TIDE_ERR_UNAVAILABLE);
+        if (is_final)
+            continue;
+        write->lacks_extras |= push->metadata_count > 0 || push->exemplar_count > 0;
+        tide_shard_set_add(&write->unstored, push->shard);
+        if (!push->is_skipped && !is_cut_short)
+            tide_shard_set_add(&write->failed, push->shard);
+    }
+}
+
 /* Responds and ends the request. */
 static void respond(struct write_request *request, int status, const char *text)
 {
@@ -158,6 +186,8 @@ static void respond(struct write_request *request, int status, const char *text)
     tide__request_end(&request->base, &sent);
     if (status < 300)
         send_token(request);
+    if (request->body.scraped != NULL && request->body.scraped->err == TIDE_OK)
+        report_pushes(request);
     request_free(request);
     caller.respond(caller.context, status, type, &body);
 }
@@ -187,6 +217,8 @@ static void refuse(struct write_request *request, enum tide_err err)
     request->outcome = (struct tide__write_outcome){.diag = request->outcome.diag};
     request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = 1;
     request->base.has_failed = true;
+    if (request->body.scraped != NULL)
+        request->body.scraped->err = err;
     respond_error(request, err);
 }
 
@@ -400,6 +432,35 @@ static uint32_t skip_stored(struct write_request *request, const struct tide__st
     return left;
 }
 
+/* Frees the pushes for the shards that the scraper leaves out, and returns their number. */
+static uint32_t skip_paused(struct write_request *request)
+{
+    const struct tide_scraped_write *write = request->body.scraped;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; write != NULL && i < request->staged.count; i++) {
+        struct tide__staged_push *push = &request->staged.pushes[i];
+
+        if (push->bytes.len == 0 || !tide_shard_set_has(&write->skipped, push->shard) ||
+            has_left(request, push->shard))
+            continue;
+        push->is_skipped = true;
+        push->err = TIDE_ERR_UNAVAILABLE;
+        request->outcome.samples_unavailable += push->sample_count + push->histogram_count;
+        tide_buf_deinit(&push->bytes);
+        count++;
+    }
+    return count;
+}
+
+/* Forgets what an earlier pass has told the scraper, since each pass covers the whole body. */
+static void reset_scraped(struct tide_scraped_write *write)
+{
+    write->err = TIDE_OK;
+    write->unstored = write->failed = (struct tide_shard_set){{0}};
+    tide_buf_reset(&write->rejects);
+}
+
 /* Stages the body and sends the pushes. Nothing is sent unless all of it could be staged. */
 static void run(struct write_request *request)
 {
@@ -413,10 +474,13 @@ static void run(struct write_request *request)
     enum tide_err err;
 
     *staged = (struct tide__staged){0};
+    if (request->body.scraped != NULL)
+        reset_scraped(request->body.scraped);
     request->body.routing = tide__request_routing(&request->base);
     err = tide__stage(distributor->stagers, &request->body, &request->outcome, staged);
     tide_memory_work_for(outer_consumer);
     count = skip_stored(request, &before, &routing_before);
+    count -= skip_paused(request);
     tide__staged_free(&before);
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
@@ -481,6 +545,24 @@ static void choose_refused(struct write_request *request, uint32_t item, enum ti
         tide_buf_slice(&request->refusal, result->refusal);
 }
 
+/* Tells the scraper that a shard has rejected a sample, and whether to send it again. */
+static void report_reject(const struct write_request *request, const struct tide__staged_push *push,
+                          const struct tide_push_reject *reject)
+{
+    struct tide_scraped_write *write = request->body.scraped;
+    const bool is_busy = status_of(request, reject->why) >= 500;
+    const bool is_final = !is_busy && reject->why != TIDE_ERR_NOT_FOUND;
+
+    if (reject->why == TIDE_ERR_EXISTS) /* An exempt sample is stored beside one in a block. */
+        return;
+    tide__scraped_reject(&request->body, push->items[reject->index],
+                         is_final ? reject->why : TIDE_ERR_UNAVAILABLE);
+    if (!is_final)
+        tide_shard_set_add(&write->unstored, push->shard);
+    if (is_busy)
+        tide_shard_set_add(&write->failed, push->shard);
+}
+
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
                           const struct tide_push_result *result)
 {
@@ -493,6 +575,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
             break; /* A broken peer must not make this read past the arrays of the push. */
         if (reject->why == TIDE_ERR_EXISTS && request->body.replaces)
             continue; /* It is stored, as any write is, beside what blocks have for its time. */
+        if (request->body.scraped != NULL)
+            report_reject(request, push, reject);
         refused++;
         histograms_refused += reject->index >= push->sample_count;
         request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
@@ -515,6 +599,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
         if (goes_first(request, push->items[reject->index], reject->why))
             choose_refused(request, push->items[reject->index], reject->why, result);
     }
+    if (request->body.scraped != NULL)
+        request->body.scraped->has_owner_limit |= result->is_owner_limit;
     written = push->sample_count + push->histogram_count - refused;
     request->outcome.samples_duplicate +=
         result->duplicate_count < written ? result->duplicate_count : written;
@@ -555,6 +641,7 @@ static void push_done(void *context, const struct tide_push_result *result)
     if (result->err == TIDE_OK)
         remember_stored(request->base.distributor->cache, push, result);
     push->index = result->index;
+    push->err = result->err;
     push->is_complete =
         result->err == TIDE_OK && result->reject_count == 0 && result->exemplar_reject_count == 0;
     if (result->rest != NULL) {
@@ -840,7 +927,9 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
         request->outcome.diag = *diag;
     else
         err = tide__request_admit(&request->base, body->bytes.len, &request->outcome.diag);
-    if (err == TIDE_OK)
+    /* The scraper has applied the rate limit before it queued the samples. */
+    request->is_counted = body->scraped != NULL;
+    if (err == TIDE_OK && !request->is_counted)
         err = check_rate(request);
     if (err != TIDE_OK) {
         refuse(request, err);

@@ -243,6 +243,15 @@ bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, 
     return true;
 }
 
+bool tide__alert_prolong(struct tide__alert *alert, int64_t now_ns, int64_t period_ns)
+{
+    if (alert->state != TIDE__ALERT_FIRING || alert->sent_ns == 0 ||
+        alert->valid_ns - now_ns > 2 * period_ns)
+        return false;
+    alert->valid_ns = now_ns + 4 * period_ns;
+    return true;
+}
+
 static void clamp_time(int64_t *ns, int64_t now_ns)
 {
     if (*ns > now_ns)

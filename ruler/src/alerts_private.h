@@ -61,6 +61,9 @@ void tide__alerts_forget_resolved(struct tide__alerts *alerts);
 /* Returns whether Alertmanagers must be notified of the alert now, and marks it as sent. */
 bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, int64_t now_ns,
                                int64_t resend_ns, int64_t interval_ns);
+/* Returns whether a firing alert is to be sent although its rule is not evaluated, because half of
+ * its time is over. If so, it gets a later end. period_ns is the time between two notifications. */
+bool tide__alert_prolong(struct tide__alert *alert, int64_t now_ns, int64_t period_ns);
 /* Corrects times that are after now, because a wall clock was ahead for a while. */
 void tide__alerts_clamp_times(struct tide__alerts *alerts, int64_t now_ns);
 

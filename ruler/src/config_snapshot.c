@@ -14,6 +14,7 @@
 #define INTERVAL_MS_DEFAULT 60000
 #define RESEND_MS_DEFAULT 60000
 #define WAIT_MS_DEFAULT 10000
+#define SCRAPER_WAIT_MS_DEFAULT 300000
 #define BACKFILL_WINDOW_MS_DEFAULT 86400000
 #define GRACE_MS_DEFAULT 300000
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
@@ -57,6 +58,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"query_offset", tide_yaml_duration, AT(offset_ms)},
         {"resend_delay", tide_yaml_duration, AT(resend_ms)},
         {"max_ingestion_wait", tide_yaml_duration, AT(wait_ms)},
+        {"max_scraper_wait", tide_yaml_duration, AT(scraper_wait_ms)},
         {"backfill_window", tide_yaml_duration, AT(backfill_window_ms)},
         {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, ignored_ms)},
         {"outage_grace_period", tide_yaml_duration, AT(grace_ms)},
@@ -173,6 +175,7 @@ static enum tide_err read_settings(struct tide_slice text,
                                              .interval_ms = INTERVAL_MS_DEFAULT,
                                              .resend_ms = RESEND_MS_DEFAULT,
                                              .wait_ms = WAIT_MS_DEFAULT,
+                                             .scraper_wait_ms = SCRAPER_WAIT_MS_DEFAULT,
                                              .grace_ms = GRACE_MS_DEFAULT,
                                              .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
     settings->arena = file.yaml.arena = flags.yaml.arena = tide_arena_new(0);

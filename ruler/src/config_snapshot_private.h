@@ -27,6 +27,7 @@ struct tide_ruler_settings {
     int64_t offset_ms;
     int64_t resend_ms;
     int64_t wait_ms; /* Longest time to wait for samples; up to TIDE__INGESTION_WAIT_MS_MAX. */
+    int64_t scraper_wait_ms;    /* Longest time to wait for scrapers that are behind. */
     int64_t backfill_window_ms; /* How far back a new objective is backfilled. */
     int64_t grace_ms;           /* Longest time that alerts wait for senders after an outage. */
     struct tide_labels external_labels;

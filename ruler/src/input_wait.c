@@ -1,10 +1,13 @@
-/* A group waits for its input: for samples that usually arrive late, and, while it catches up or
- * backfills, for the groups whose results it reads. A result is never corrected afterwards. */
+/* A group waits for its input: for the samples of clients by their usual delay, for scraped ones by
+ * the progress of the scrapers, and, while it catches up or backfills, for the groups whose results
+ * it reads. A result is never corrected afterwards. */
 #include "labels_private.h"
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 /* The delays of a tenant are requested this often. So if a shard does not respond, only one group
  * waits for the timeout. */
@@ -12,13 +15,18 @@
 #define DELAYS_TIMEOUT_MS 2000
 /* After the wait for spans, their counts take 2 s to be added up. The rest is for the write. */
 #define SPAN_METRICS_WRITE_MS 5000
+/* A scraper that is gone with a backlog, or that stands still, gets this long. A supervisor usually
+ * restarts a process much sooner. */
+#define SCRAPER_PATIENCE_MS 60000
 
 /* ---- Samples ---- */
 
 struct tenant_delays {
     struct tide_map_node node;
-    uint64_t delays; /* See TIDE_DELAY_MS. */
-    int64_t due_ms;  /* Monotonic clock: the next request. */
+    uint64_t delays;      /* See TIDE_DELAY_MS. */
+    int64_t due_ms;       /* Monotonic clock: the next request. */
+    int64_t available_ms; /* Monotonic clock: all requests since then have worked, */
+    bool is_unavailable;  /* unless the last one has failed. */
 };
 
 static bool take_delays(void *delays, const union tide_source_response *response)
@@ -29,20 +37,23 @@ static bool take_delays(void *delays, const union tide_source_response *response
 
 /* Returns the last known delays of a tenant. Errors do not stop rules, which may be alerts about
  * their reason. */
-static uint64_t delays_of(struct tide_ruler *ruler, struct tide_slice tenant)
+static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slice tenant)
 {
     const struct tide_source *source = ruler->environment.source;
     const struct tide_source_request request = {.kind = TIDE_REQUEST_DELAYS,
                                                 .select = {.tenant = tenant}};
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_query_limits limits = {.deadline_mono_ms = now_ms + DELAYS_TIMEOUT_MS};
-    struct tenant_delays *entry;
+    struct tenant_delays *entry, known = {0};
     uint64_t delays = 0;
 
     pthread_mutex_lock(&ruler->lock);
     entry = tide_map_get(&ruler->delays, tenant);
-    if (entry == NULL)
+    if (entry == NULL) {
         entry = tide_map_add(&ruler->delays, tenant, sizeof(*entry));
+        if (entry != NULL)
+            entry->available_ms = now_ms;
+    }
     if (entry != NULL && entry->due_ms <= now_ms) {
         enum tide_err err;
 
@@ -53,10 +64,14 @@ static uint64_t delays_of(struct tide_ruler *ruler, struct tide_slice tenant)
         pthread_mutex_lock(&ruler->lock);
         if (err == TIDE_OK)
             entry->delays = delays;
+        if (entry->is_unavailable)
+            entry->available_ms = tide_clock_mono_ms();
+        entry->is_unavailable = err != TIDE_OK;
     }
-    delays = entry == NULL ? 0 : entry->delays;
+    if (entry != NULL)
+        known = *entry;
     pthread_mutex_unlock(&ruler->lock);
-    return delays;
+    return known;
 }
 
 /* Returns how long after their time the span metrics that a group reads are stored, or 0. They do
@@ -82,7 +97,7 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
     const int64_t min_ms = max_ms > 0 ? span_metrics_delay_ms(ruler, group) : 0;
     /* Shards do not measure the delay of logs, which most senders batch for some seconds. */
     int64_t wait_ms = group->reads_logs ? max_ms : 0;
-    uint64_t delays = wait_ms == max_ms ? 0 : delays_of(ruler, group->tenant);
+    uint64_t delays = wait_ms == max_ms ? 0 : delays_of(ruler, group->tenant).delays;
 
     *is_incomplete = false;
     for (int64_t delay_ms = TIDE_DELAY_MS; delays != 0; delays >>= 1, delay_ms += TIDE_DELAY_MS) {
@@ -93,6 +108,46 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
     }
     wait_ms = wait_ms > min_ms ? wait_ms : min_ms;
     return wait_ms > group->offset_ms ? wait_ms - group->offset_ms : 0;
+}
+
+/* ---- Scrapers ----
+ *
+ * The bounds of this wait only count the time in which the tenant's shards can be read. Otherwise
+ * they would be used up after a long outage, just when the scrapers begin to write their backlog.
+ */
+
+static bool may_read_scrapes(const struct tide__group *group)
+{
+    if (tide_slice_eq(group->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
+        return false;
+    for (size_t i = 0; i < group->rule_count; i++)
+        if (group->rules[i].metric_count > 0 || group->rules[i].any_metric)
+            return true;
+    return false;
+}
+
+enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct tide__group *group,
+                                       int64_t eval_time_ns, int64_t waited_ms)
+{
+    const struct tide_ruler_scrapers *scrapers = &ruler->options.scrapers;
+    const int64_t max_ms = ruler->settings->wait_ms > 0 ? ruler->settings->scraper_wait_ms : 0;
+    const int64_t patience_ms = tide_min_i64(max_ms, SCRAPER_PATIENCE_MS);
+    struct tenant_delays shards;
+    int64_t available_ms;
+    bool is_stalled = false;
+
+    if (scrapers->are_pending == NULL || max_ms == 0 || !may_read_scrapes(group))
+        return TIDE__SCRAPES_WRITTEN;
+    shards = delays_of(ruler, group->tenant);
+    available_ms = shards.is_unavailable ? 0 : tide_clock_mono_ms() - shards.available_ms;
+    if (!scrapers->are_pending(scrapers->context, group->tenant, tide__data_ms(group, eval_time_ns),
+                               available_ms >= patience_ms ? patience_ms : INT64_MAX, &is_stalled))
+        return is_stalled ? TIDE__SCRAPES_LATE : TIDE__SCRAPES_WRITTEN;
+    if (shards.is_unavailable)
+        return group->partial_strategy == TIDE__PARTIAL_WARN ? TIDE__SCRAPES_LATE
+                                                             : TIDE__SCRAPES_UNAVAILABLE;
+    return tide_min_i64(waited_ms, available_ms) < max_ms ? TIDE__SCRAPES_PENDING
+                                                          : TIDE__SCRAPES_LATE;
 }
 
 /* ---- Other groups ---- */

@@ -4,6 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/crash.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -19,6 +20,11 @@
  * groups whose results it reads. They may be stuck. */
 #define INPUT_WAIT_MS_MAX 30000
 #define INPUT_POLL_NS (100 * NS_MS)
+/* A group that waits for scrapers looks again after a quarter of that time, within these bounds. */
+#define SCRAPER_POLL_NS_MIN (50 * NS_MS)
+#define SCRAPER_POLL_NS_MAX (1000 * NS_MS)
+/* Scrapers let rules wait this long for a target that hangs. That is no outage. */
+#define SLOW_SCRAPE_NS (11000 * NS_MS)
 /* Delay before a backfill that has failed, or lacks its input, is retried. */
 #define BACKFILL_RETRY_NS (2000 * NS_MS)
 /* How long deferred results wait for the backfills of other groups. */
@@ -50,6 +56,8 @@ TIDE_COUNTER(late_evaluations, "tide_ruler_group_evaluations_late_total", "",
              "Rule group evaluations that ran more than one interval late.");
 TIDE_COUNTER(partial_evaluations, "tide_ruler_group_evaluations_partial_total", "",
              "Rule group evaluations that ran before all samples could have arrived.");
+TIDE_COUNTER(scraper_waits, "tide_ruler_scraper_wait_milliseconds_total", "",
+             "Time for which rule groups were due, but waited for scrapers.");
 TIDE_COUNTER(partial_responses, "tide_ruler_partial_responses_total", "",
              "Rule group evaluations that went on without unavailable shards.");
 TIDE_COUNTER(missed_evaluations, "tide_ruler_group_evaluations_missed_total", "",
@@ -407,6 +415,54 @@ static int64_t wait_for_senders(const struct tide_ruler *ruler, const struct tid
     return !run->state.series_restored && left_ms > 0 ? left_ms : 0;
 }
 
+/* Sends the firing alerts of a group that waits, before Alertmanagers take them for resolved. */
+static void keep_alerts_firing(const struct tide_ruler *ruler, struct tide__group_state *state,
+                               int64_t now_ns)
+{
+    const int64_t period_ns =
+        tide_max_i64(ruler->settings->resend_ms, state->group->interval_ms) * NS_MS;
+    bool has_outgoing = false;
+
+    for (size_t i = 0; i < state->group->rule_count; i++) {
+        struct tide__alerts *alerts = &state->rules[i].alerts;
+
+        for (size_t k = 0; k < alerts->count && state->rules[i].error[0] == '\0'; k++) {
+            alerts->list[k].is_outgoing = tide__alert_prolong(&alerts->list[k], now_ns, period_ns);
+            has_outgoing |= alerts->list[k].is_outgoing;
+        }
+    }
+    if (has_outgoing)
+        end_outgoing(ruler, state, true);
+}
+
+/* Returns whether scrapers have yet to write samples that an evaluation reads. If so, sets when to
+ * look again. late_ns is how long ago it was due. */
+static bool waits_for_scrapers(struct tide_ruler *ruler, struct tide__run *run,
+                               int64_t eval_time_ns, int64_t late_ns)
+{
+    const enum tide__scrapes scrapes =
+        tide__scrapes_check(ruler, run->state.group, eval_time_ns, late_ns / NS_MS);
+    const int64_t now_ns = tide_clock_wall_ms() * NS_MS;
+    const int64_t poll_ns =
+        tide_min_i64(tide_max_i64(late_ns / 4, SCRAPER_POLL_NS_MIN), SCRAPER_POLL_NS_MAX);
+
+    if (scrapes == TIDE__SCRAPES_WRITTEN || scrapes == TIDE__SCRAPES_LATE) {
+        run->is_incomplete |= scrapes == TIDE__SCRAPES_LATE;
+        run->scraped_late_ns = tide_min_i64(run->scraped_late_ns, late_ns);
+        return false;
+    }
+    /* While shards are away, alerts expire as they do when evaluations fail. */
+    if (scrapes == TIDE__SCRAPES_PENDING)
+        keep_alerts_firing(ruler, &run->state, now_ns);
+    tide_metric_add(&scraper_waits, poll_ns / NS_MS);
+    run->due_ns = now_ns + poll_ns;
+    run->scraped_late_ns = tide_min_i64(late_ns + poll_ns, SLOW_SCRAPE_NS);
+    /* The groups whose results it reads are released at about the same time, and as far behind. */
+    run->inputs_until_ns = run->due_ns + SCRAPER_POLL_NS_MAX +
+                           (late_ns > SLOW_SCRAPE_NS ? INPUT_WAIT_MS_MAX * NS_MS : 0);
+    return true;
+}
+
 /* Returns whether a group that catches up would overtake one whose results it reads. The group
  * with the oldest evaluation time never waits, so groups may read each other. */
 static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
@@ -415,12 +471,16 @@ static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, in
     const struct tide__group_state *state = &run->state;
     const int64_t back_ms =
         state->outages[0].to_ms > state->loaded_ms ? state->outages[0].to_ms : state->loaded_ms;
+    const bool is_back = eval_time_ns / NS_MS < back_ms + TIDE__STARTUP_DELAY_MS &&
+                         now_ns - eval_time_ns >= TIDE__LONG_NS && now_ns / NS_MS >= back_ms &&
+                         now_ns / NS_MS <= back_ms + INPUT_WAIT_MS_MAX;
+    /* The second bound is for a clock that was set back. */
+    const bool was_held = now_ns < run->inputs_until_ns &&
+                          run->inputs_until_ns - now_ns < INPUT_WAIT_MS_MAX * NS_MS * 2;
 
     if (run->lacked_shards) /* Its outage has no end yet, and the other group may wait for that. */
         return false;
-    if (eval_time_ns / NS_MS >= back_ms + TIDE__STARTUP_DELAY_MS ||
-        now_ns - eval_time_ns < TIDE__LONG_NS || now_ns / NS_MS < back_ms ||
-        now_ns / NS_MS > back_ms + INPUT_WAIT_MS_MAX)
+    if (!is_back && !was_held)
         return false;
     if (run->inputs_ns < eval_time_ns || run->inputs_ns > now_ns)
         run->inputs_ns = tide__input_progress(ruler, state->group).next_ns;
@@ -536,6 +596,9 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
+        if (waits_for_scrapers(ruler, run, eval_time_ns, late_ns))
+            return;
+        late_ns -= run->scraped_late_ns;
         tide__outage_detect(ruler, run, late_ns, now_ns);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();

@@ -108,6 +108,8 @@ struct tide__run {
     bool lacked_shards;    /* Its last evaluation has gone on without unavailable shards. */
     int64_t inputs_ns;     /* The groups whose results it reads have evaluated all earlier times. */
     bool waits_for_inputs; /* That was not far enough at its last turn. */
+    int64_t inputs_until_ns; /* Wall clock: it has waited for scrapers, and so have those groups. */
+    int64_t scraped_late_ns; /* So much of its lateness is the usual wait for slow scrapes. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
@@ -236,6 +238,17 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
  * block. *is_incomplete: samples of its tenant usually come that are later than this. */
 int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__group *group,
                                 bool *is_incomplete);
+
+enum tide__scrapes {
+    TIDE__SCRAPES_WRITTEN,
+    TIDE__SCRAPES_PENDING,     /* The group has to wait. */
+    TIDE__SCRAPES_UNAVAILABLE, /* The same, while the shards of its tenant cannot be read. */
+    TIDE__SCRAPES_LATE         /* It goes on without some of them. */
+};
+/* Returns the state of the scrapes that a group reads at an evaluation time. May block.
+ * waited_ms  How long ago that evaluation was due. */
+enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct tide__group *group,
+                                       int64_t eval_time_ns, int64_t waited_ms);
 
 /* How far a group has come, by its stored state. */
 struct tide__group_progress {

@@ -218,6 +218,66 @@ static void test_input_wait__silent_shards_delay_one_group_only(void **state)
     assert_int_equal(w->requests, 1);
 }
 
+/* A scraper that is behind, and has stood still for an hour if *context says so. */
+static bool are_pending(void *context, struct tide_slice tenant, int64_t until_ms,
+                        int64_t patience_ms, bool *is_stalled)
+{
+    (void)tenant, (void)until_ms;
+    *is_stalled = *(const bool *)context && patience_ms < 3600000;
+    return !*is_stalled;
+}
+
+static enum tide__scrapes scrapes_after(struct world *w, int64_t waited_ms)
+{
+    return tide__scrapes_check(&w->ruler, w->file.groups, w->eval_time_ns, waited_ms);
+}
+
+static void test_input_wait__the_wait_for_scrapers_is_bounded(void **state)
+{
+    struct world *w = *state;
+    bool stands_still = false;
+
+    w->ruler.options.scrapers = (struct tide_ruler_scrapers){&stands_still, are_pending};
+    w->settings.scraper_wait_ms = 3600000;
+    /* Until now, the ruler has not seen that the shards are available. */
+    assert_int_equal(scrapes_after(w, 7200000), TIDE__SCRAPES_PENDING);
+    w->settings.scraper_wait_ms = 10;
+    tide_clock_sleep_ms(20);
+    assert_int_equal(scrapes_after(w, 9), TIDE__SCRAPES_PENDING);
+    assert_int_equal(scrapes_after(w, 10), TIDE__SCRAPES_LATE);
+    stands_still = true;
+    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_LATE);
+    w->settings.wait_ms = 0;
+    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_WRITTEN);
+}
+
+static void test_input_wait__an_outage_does_not_use_up_the_wait_for_scrapers(void **state)
+{
+    struct world *w = *state;
+    bool stands_still = true;
+
+    w->ruler.options.scrapers = (struct tide_ruler_scrapers){&stands_still, are_pending};
+    w->settings.scraper_wait_ms = 1;
+    w->is_away = true;
+    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_UNAVAILABLE);
+    tide_clock_sleep_ms(5);
+    assert_int_equal(scrapes_after(w, 600000), TIDE__SCRAPES_UNAVAILABLE);
+    w->file.groups->partial_strategy = TIDE__PARTIAL_WARN;
+    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_LATE);
+}
+
+static void test_alerts__a_firing_one_is_prolonged_at_half_of_its_time(void **state)
+{
+    struct tide__alert alert = {.state = TIDE__ALERT_FIRING, .sent_ns = 1, .valid_ns = 400};
+
+    (void)state;
+    assert_false(tide__alert_prolong(&alert, 199, 100));
+    assert_true(tide__alert_prolong(&alert, 200, 100));
+    assert_int_equal(alert.valid_ns, 600);
+    alert.state = TIDE__ALERT_INACTIVE;
+    assert_false(tide__alert_prolong(&alert, 600, 100));
+}
+
 /* ---- Outages ---- */
 
 #define OUTAGE 100 /* Its length in intervals. */
@@ -575,6 +635,12 @@ int main(void)
             test_input_wait__groups_wait_for_the_span_metrics_that_they_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_input_wait__silent_shards_delay_one_group_only, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_input_wait__the_wait_for_scrapers_is_bounded, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(
+            test_input_wait__an_outage_does_not_use_up_the_wait_for_scrapers, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_alerts__a_firing_one_is_prolonged_at_half_of_its_time,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_outage__alerts_wait_for_a_sender_that_is_away, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_outage__alerts_go_on_when_senders_have_caught_up,

@@ -62,7 +62,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 (errs[i] == TIDE_ERR_INVALID && diag.text[0] != '\0' && a.request.len == 0));
         require(tide__append_report(&a, errs[i] == TIDE_OK, 0, 0) == TIDE_OK);
         require(tide__append_commit(&a) == TIDE_OK);
-        counts[i] = count_samples(&a.request) + count_samples(&a.metadata);
+        counts[i] =
+            count_samples(&a.request) + count_samples(&a.reports) + count_samples(&a.metadata);
     }
     require(errs[0] == errs[1] && counts[0] == counts[1]);
     tide__appender_deinit(&a);

@@ -361,6 +361,7 @@ enum tide_err tide__append_begin(struct tide__appender *a, const struct tide__sc
     a->seed =
         tide_hash_keyed(TIDE_MAP_KEY(in->job->fingerprint)); /* Other rules give other keys. */
     a->scraped = a->kept = a->added = 0;
+    tide_buf_reset(&a->reports);
     if (a->arena == NULL)
         a->arena = tide_arena_new(0);
     roll_back(a);
@@ -387,6 +388,14 @@ enum tide_err tide__append_body(struct tide__appender *a,
 }
 
 /* ---- The end of a scrape ---- */
+
+void tide__append_discard(struct tide__appender *a)
+{
+    roll_back(a);
+    a->added = 0;
+    for (size_t i = 0; i < a->cache.count; i++)
+        tide__series_cache_see(&a->cache, &a->cache.series[i], a->cache.series[i].was_tracked);
+}
 
 enum tide_err tide__append_report(struct tide__appender *a, bool is_up, double duration_s,
                                   double body_bytes)
@@ -422,10 +431,10 @@ enum tide_err tide__append_report(struct tide__appender *a, bool is_up, double d
         }
         tide__series_cache_see(&a->cache, s, true);
         tide_write_encode_sample(
-            &a->request, tide__series_labels(&a->cache, s),
+            &a->reports, tide__series_labels(&a->cache, s),
             (struct tide_sample){a->in.ts_ms, tide_value_bits(report[i].value)});
     }
-    return TIDE_OK;
+    return tide_buf_ok(&a->reports);
 }
 
 enum tide_err tide__append_stored(struct tide__appender *a, struct tide_labels labels,
@@ -467,10 +476,10 @@ void tide__scrape_state_deinit(struct tide__scrape_state *state)
 
 void tide__appender_deinit(struct tide__appender *a)
 {
-    struct tide_buf *const buffers[] = {&a->request,        &a->metadata,
-                                        &a->text,           &a->exemplars,
-                                        &a->classic.series, &a->classic.next_series,
-                                        &a->classic.buckets};
+    struct tide_buf *const buffers[] = {
+        &a->request,         &a->metadata,       &a->text,
+        &a->exemplars,       &a->classic.series, &a->classic.next_series,
+        &a->classic.buckets, &a->reports};
 
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
         tide_buf_deinit(buffers[i]);

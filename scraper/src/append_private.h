@@ -35,7 +35,8 @@ struct tide__classic_histogram {
 
 /* A zeroed one is ready. It keeps its memory for the next scrape. */
 struct tide__appender {
-    struct tide_buf request;  /* The result. */
+    struct tide_buf request;  /* The samples and the stale markers. */
+    struct tide_buf reports;  /* `up` and the other series about the scrape. */
     struct tide_buf metadata; /* The records of all metric families, which are not in `request`. */
 
     struct tide__scrape_input in;
@@ -59,6 +60,9 @@ TIDE_CHECK_RESULT enum tide_err tide__append_begin(struct tide__appender *a,
 TIDE_CHECK_RESULT enum tide_err tide__append_body(struct tide__appender *a,
                                                   const struct tide__scrape_protocol *protocol,
                                                   struct tide_slice body, struct tide_diag *diag);
+/* Takes back the samples of a body that was good, because the store does not admit them. The target
+ * keeps the series that it had, and none of them gets a stale marker. */
+void tide__append_discard(struct tide__appender *a);
 /* Appends `up` and the other series about the scrape. body_bytes is -1 if there were too many. */
 TIDE_CHECK_RESULT enum tide_err tide__append_report(struct tide__appender *a, bool is_up,
                                                     double duration_s, double body_bytes);

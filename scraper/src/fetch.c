@@ -18,8 +18,6 @@
 #define STALL_MS 1000
 /* Responses are read after so many requests have been started. */
 #define STARTS_MAX 64
-/* Queries no longer see a series after this time, so it needs no stale marker. */
-#define LOOKBACK_MS 300000
 
 TIDE_HISTOGRAM_SECONDS(delay, "tide_scraper_delay_seconds", "",
                        "Time from when a scrape was due until it began.");
@@ -68,7 +66,7 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
     if (now_ms - t->slot_ms >= interval_ms || now_ms - t->slot_ms < -tolerance_ms)
         t->slot_ms = tide__slot_at(t, now_ms);
     is_own = tide__owns_locked(s, t->job, t->hash, t->slot_ms);
-    if (is_end && (!is_own || now_ms - t->ended_ms > 2 * interval_ms + LOOKBACK_MS)) {
+    if (is_end && (!is_own || now_ms - t->ended_ms > 2 * interval_ms + TIDE__MARKER_MS_MAX)) {
         tide__target_free_locked(s, t);
         return NULL;
     }
@@ -97,6 +95,7 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
     atomic_fetch_add(&s->scrape_count, 1);
     if (is_end)
         return scrape;
+    tide_list_push_back(&s->running, &scrape->running_node);
     tide_metric_observe(&delay, (double)(tide_clock_mono_ms() - t->due_ms) / 1000);
     if (pool != NULL && t->job->targets_max > 0 && pool->counts.active > t->job->targets_max)
         scrape->err =

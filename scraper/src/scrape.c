@@ -3,10 +3,10 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/cond.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/base/text.h"
-#include "tide/model/series_visitor.h"
 
 /* A thread gives back buffers that have grown beyond this size, or that it has not used so long. */
 #define KEEP_BYTES_MAX ((size_t)4 << 20)
@@ -15,13 +15,6 @@
  * multiply by the number of threads, and the other threads stay free for other targets. */
 #define LARGE_BODY_BYTES ((size_t)16 << 20)
 #define METADATA_INTERVAL_MS 600000
-/* Reading the store holds up other scrapes. After a failure, it is not tried for a while. */
-#define READ_TIMEOUT_MS 1000
-#define READ_PAUSE_MS 10000
-/* How far back the samples of a previous owner can be, beyond two intervals. */
-#define TAKEOVER_MS 60000
-/* The write queue is usually much shorter. */
-#define QUEUE_MS 1000
 
 #define SCRAPES "tide_scraper_scrapes_total"
 #define SCRAPES_HELP "Scrapes by outcome."
@@ -36,66 +29,6 @@ struct parser {
     struct tide_buf decoded;
     bool has_large; /* Its scrape is from the list of large ones. */
 };
-
-/* ---- Stale markers that depend on the store ----
- *
- * A scraper that takes a target over does not know its series. And the store accepts samples out of
- * order, so the markers of a removed target would cut gaps into series that another one continues.
- */
-
-static enum tide_err see_stored(void *context, struct tide_labels labels,
-                                const struct tide_series_samples *samples)
-{
-    struct parser *p = context;
-    const struct tide__scrape *scrape = p->scrape;
-    const struct tide_slice name = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
-    const int64_t last_ms = samples->times_ms[samples->count - 1];
-    /* Results of rules have the target's labels, too, and by chance its slots. */
-    const bool is_of_rule = tide_slice_find(name, TIDE_SLICE(":")) != SIZE_MAX ||
-                            tide_slice_starts(name, TIDE_SLICE("ALERTS"));
-
-    if (last_ms <= scrape->previous_ms)
-        return TIDE_OK; /* The cache knows whether it is ours. */
-    return tide__append_stored(
-        &p->appender, labels,
-        last_ms < scrape->ts_ms && last_ms == tide__slot_at(scrape->target, last_ms) &&
-            !is_of_rule && !tide_samples_is_stale(samples, samples->count - 1));
-}
-
-static enum tide_err read_stored(struct parser *p, struct tide_arena *arena)
-{
-    struct tide_scraper *s = p->scrape->scraper;
-    const struct tide__scrape_input *in = &p->appender.in;
-    struct tide_matcher *matchers =
-        tide_arena_new_array(arena, in->target.count, sizeof(*matchers));
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + READ_TIMEOUT_MS,
-                                       .memory_bytes_max = in->bytes_max};
-    struct tide_select select = {.tenant = s->options.tenant,
-                                 .matchers = matchers,
-                                 .any_order = true,
-                                 .mint_ms =
-                                     p->scrape->previous_ms > 0
-                                         ? p->scrape->previous_ms + 1
-                                         : in->ts_ms - 2 * in->settings.interval_ms - TAKEOVER_MS,
-                                 .maxt_ms = in->ts_ms + 2 * in->settings.interval_ms};
-    enum tide_err err = matchers == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    if (tide_clock_mono_ms() < atomic_load(&s->read_after_ms) ||
-        !tide__write_queue_is_flushed(s->queue, QUEUE_MS))
-        return TIDE_ERR_UNAVAILABLE;
-    for (size_t i = 0; i < in->target.count && err == TIDE_OK; i++) {
-        err = tide_matcher_init(&matchers[i], TIDE_MATCH_EQ, in->target.pairs[i].name,
-                                in->target.pairs[i].value, arena, NULL);
-        select.matcher_count += err == TIDE_OK;
-    }
-    if (err == TIDE_OK)
-        err = tide_source_read_series(s->options.source, &select, &limits, see_stored, p,
-                                      &(struct tide_diag){""});
-    tide_matchers_release(matchers, select.matcher_count);
-    if (err != TIDE_OK)
-        atomic_store(&s->read_after_ms, tide_clock_mono_ms() + READ_PAUSE_MS);
-    return err;
-}
 
 /* ---- Samples ---- */
 
@@ -133,10 +66,29 @@ static enum tide_err append_response(struct parser *p)
         scrape->err = tide__append_body(&p->appender, scrape->protocol, body, &scrape->diag);
     if (scrape->err == TIDE_ERR_CANCELED || scrape->err == TIDE_ERR_NO_MEMORY)
         return scrape->err;
+    if (scrape->err == TIDE_OK && p->appender.kept > 0 &&
+        !tide__scrape_is_admitted(scrape, p->appender.kept, p->appender.request.len)) {
+        tide__append_discard(&p->appender);
+        scrape->is_takeover = false; /* All its series would seem to have ended. */
+    }
     return tide__append_report(&p->appender, scrape->err == TIDE_OK, scrape->duration_s,
                                scrape->err == TIDE_ERR_TOO_LARGE ? -1 : (double)body.len);
 }
 
+static void enqueue(const struct tide__scrape *scrape, struct tide_slice records,
+                    struct tide_slice reports)
+{
+    /* Rules have stopped waiting for a slow scrape, and are not to begin again. */
+    const struct tide__scraped scraped = {
+        .target = scrape->target->hash,
+        .ts_ms = tide_max_i64(scrape->ts_ms, tide_clock_wall_ms() - TIDE__SLOW_SCRAPE_MS),
+        .records = records,
+        .reports = reports};
+
+    tide__queue_add(scrape->scraper->queue, &scraped);
+}
+
+/* Turns a scrape into records, and queues them. */
 static enum tide_err append(struct parser *p)
 {
     struct tide__scrape *scrape = p->scrape;
@@ -152,11 +104,14 @@ static enum tide_err append(struct parser *p)
     if (err == TIDE_OK)
         err = tide__append_begin(&p->appender, &in);
     if (err == TIDE_OK)
-        err = scrape->is_end ? read_stored(p, arena) : append_response(p);
-    if (err == TIDE_OK && scrape->is_takeover && !scrape->is_end)
-        (void)read_stored(p, arena); /* Without it, series that have just ended get no marker. */
+        err = scrape->is_end ? tide__markers_of_removed(scrape, &p->appender, arena)
+                             : append_response(p);
     if (err == TIDE_OK)
         err = tide__append_commit(&p->appender);
+    if (err == TIDE_OK)
+        enqueue(scrape, tide_buf_view(&p->appender.request), tide_buf_view(&p->appender.reports));
+    if (err == TIDE_OK && scrape->is_takeover && !scrape->is_end)
+        tide__takeover_add(scrape, in.target);
     tide_arena_free(arena);
     return err;
 }
@@ -196,6 +151,7 @@ static bool metadata_set_locked(struct tide_scraper *s, struct tide__target *t,
 void tide__target_reset_locked(struct tide_scraper *s, struct tide__target *t)
 {
     tide__scrape_state_deinit(&t->state);
+    tide__target_rate_set_locked(s, t, 0);
     metadata_unref_locked(s, t->metadata);
     tide_mem_free(t->last_error);
     t->metadata = NULL;
@@ -225,10 +181,10 @@ static void finish(struct parser *p)
     const struct tide_buf *metadata = &p->appender.metadata;
     const bool ok = append(p) == TIDE_OK;
     const uint64_t metadata_hash = tide_hash_keyed(tide_buf_view(metadata));
+    const struct tide__scraped metadata_records = {
+        .target = t->hash, .ts_ms = tide_clock_wall_ms(), .records = tide_buf_view(metadata)};
     bool writes_metadata = false;
 
-    if (ok)
-        tide__write_queue_add(s->queue, tide_buf_view(&p->appender.request));
     if (!scrape->is_end)
         tide_metric_add(!ok                      ? &scrapes_discarded
                         : scrape->err == TIDE_OK ? &scrapes_up
@@ -238,6 +194,8 @@ static void finish(struct parser *p)
         tide_log(TIDE_LOG_DEBUG, "scraper", "a scrape has failed", "url=%.*s error=%s",
                  (int)strcspn(tide__target_url(t), "?"), tide__target_url(t), scrape->diag.text);
     pthread_mutex_lock(&s->lock);
+    if (!scrape->is_end)
+        tide_list_remove(&s->running, &scrape->running_node);
     if (ok && metadata->len > 0 && !metadata->failed)
         writes_metadata = metadata_set_locked(s, t, metadata, metadata_hash);
     if (ok && !scrape->is_end)
@@ -248,7 +206,7 @@ static void finish(struct parser *p)
         tide__target_schedule_locked(s, t);
     pthread_mutex_unlock(&s->lock);
     if (writes_metadata)
-        tide__write_queue_add(s->queue, tide_buf_view(metadata));
+        tide__queue_add(s->queue, &metadata_records);
     atomic_fetch_sub(&s->body_bytes, scrape->body.len);
     atomic_fetch_sub(&s->scrape_count, 1);
     tide__job_unref(scrape->job);

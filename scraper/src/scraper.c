@@ -1,7 +1,10 @@
 #include "scraper_private.h"
 
 #include "tide/base/cond.h"
+#include "tide/base/hash.h"
 #include "tide/base/metrics.h"
+
+#include <unistd.h>
 
 /* How long a stop waits for scrapes that are running, and then for their writes. */
 #define DRAIN_MS 5000
@@ -9,6 +12,16 @@
 
 TIDE_COUNTER(discovery_failures, "tide_scraper_discovery_failures_total", "",
              "Failed attempts to discover targets.");
+
+/* Returns a number that the next process with the same files has, too. */
+static uint64_t queue_id_of(const char *dir)
+{
+    char host[256] = "";
+
+    (void)gethostname(host, sizeof(host) - 1);
+    return tide_hash64(tide_slice_str(dir != NULL ? dir : ""),
+                       tide_hash64(tide_slice_str(host), 0));
+}
 
 enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
                                struct tide_scraper **out)
@@ -23,7 +36,14 @@ enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
     pthread_mutex_init(&s->lock, NULL);
     pthread_mutex_init(&s->sync_lock, NULL);
     tide_cond_init(&s->has_fetched);
+    tide__refusals_init(&s->refusals);
+    s->queue_id = queue_id_of(options->queue_dir);
     tide_metrics_register("tide_scraper_");
+    if (tide__queue_new(&s->options, &s->refusals, &s->queue) != TIDE_OK) {
+        s->is_stopped = true;
+        tide_scraper_free(s);
+        return TIDE_ERR_NO_MEMORY;
+    }
     *out = s;
     return TIDE_OK;
 }
@@ -35,12 +55,25 @@ static void on_change(void *context)
     tide_worker_wake(s->syncer);
 }
 
+/* Returns whether no samples or stale markers wait. */
+static bool is_flushed(struct tide_scraper *s)
+{
+    bool is_empty;
+
+    pthread_mutex_lock(&s->lock);
+    is_empty = s->takeover_count == 0 && tide__queue_head(s->queue).added_ms == INT64_MAX;
+    pthread_mutex_unlock(&s->lock);
+    return is_empty;
+}
+
 /* Starts what does not run yet. */
 static enum tide_err start(struct tide_scraper *s)
 {
     const struct tide_discovery_options discovery = {"scraper", &discovery_failures, on_change, s};
-    enum tide_err err = s->queue != NULL ? TIDE_OK : tide__write_queue_new(&s->options, &s->queue);
+    enum tide_err err = tide__queue_start(s->queue);
 
+    if (err == TIDE_OK && s->marker == NULL && s->options.view != NULL)
+        err = tide_worker_new(tide__mark_takeovers, s, 1, &s->marker);
     if (err == TIDE_OK && s->http == NULL)
         err = tide_http_client_loop_new(tide__fetch_done, &s->http);
     if (err == TIDE_OK && s->discovery == NULL)
@@ -64,8 +97,10 @@ enum tide_err tide_scraper_apply(struct tide_scraper *s, struct tide_scrape_conf
 
     for (size_t i = 0; i < count; i++)
         job_count += configs[i]->jobs.count;
-    if (s->is_stopped || (s->syncer == NULL && job_count == 0))
+    if (s->is_stopped)
         return TIDE_OK;
+    if (s->syncer == NULL && job_count == 0) /* An earlier process may have left samples. */
+        return is_flushed(s) ? TIDE_OK : tide__queue_start(s->queue);
     err = start(s);
     if (err != TIDE_OK)
         return err;
@@ -105,10 +140,9 @@ void tide_scraper_stop(struct tide_scraper *s)
     tide_http_client_loop_free(s->http);
     s->http = NULL;
     tide__parse_fetched(s); /* It frees the scrapes that were canceled. */
-    for (int ms = 0;
-         ms < DRAIN_MS && s->queue != NULL && !tide__write_queue_is_flushed(s->queue, 0);
-         ms += DRAIN_POLL_MS)
+    for (int ms = 0; ms < DRAIN_MS && !is_flushed(s); ms += DRAIN_POLL_MS)
         tide_clock_sleep_ms(DRAIN_POLL_MS);
+    tide_worker_stop(s->marker);
 }
 
 void tide_scraper_free(struct tide_scraper *s)
@@ -118,7 +152,9 @@ void tide_scraper_free(struct tide_scraper *s)
     tide_scraper_stop(s);
     (void)!tide__pools_set(s, NULL, 0); /* It closes the feeds. */
     tide_discovery_free(s->discovery);
-    tide__write_queue_free(s->queue);
+    tide_worker_free(s->marker);
+    tide__markers_clear_locked(s);
+    tide__queue_free(s->queue);
     tide_worker_free(s->syncer);
     tide_worker_free(s->heartbeat);
     tide_worker_free(s->fetcher);
@@ -131,6 +167,7 @@ void tide_scraper_free(struct tide_scraper *s)
     tide_map_clear(&s->metadata_sets, NULL);
     tide_map_clear(&s->peers, tide_mem_free);
     tide_mem_free(s->schedule);
+    tide__refusals_deinit(&s->refusals);
     pthread_cond_destroy(&s->has_fetched);
     pthread_mutex_destroy(&s->sync_lock);
     pthread_mutex_destroy(&s->lock);

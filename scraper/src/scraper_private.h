@@ -4,7 +4,7 @@
 
 #include "append_private.h"
 #include "messages_private.h"
-#include "write_queue_private.h"
+#include "queue/queue_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/worker.h"
@@ -14,6 +14,11 @@
 
 /* A change of ownership is announced so long before it takes effect. Peers ask once a second. */
 #define TIDE__NOTICE_MS 3000
+/* Rules wait this long at most for a scrape that is running. It is the default timeout. */
+#define TIDE__SLOW_SCRAPE_MS 10000
+/* Stale markers wait this long at most for the store. Rules do not catch up on more, either. */
+#define TIDE__MARKER_MS_MAX 3600000
+#define TIDE__RATE_CLASSES 48u
 
 /* A scraper's offer to take targets of a job. It goes before others while its discovery works. */
 struct tide__claim {
@@ -72,6 +77,7 @@ struct tide__target {
     bool was_foreign;          /* Another scraper had its last slot. */
     int64_t last_ms;           /* The timestamp of the last scrape here, or 0. */
     double last_duration_s;
+    uint64_t rate;    /* Of its last scrape: see rate_limit.c. */
     char *last_error; /* NULL: none. */
     struct tide__metadata_set *metadata;
 
@@ -97,6 +103,7 @@ TIDE_CHECK_RESULT enum tide_err tide__target_labels(const struct tide__target *t
 /* A scrape, or the stale markers of a removed target. */
 struct tide__scrape {
     struct tide_list_node node;
+    struct tide_list_node running_node; /* In the scraper's `running`, unless is_end. */
     struct tide_scraper *scraper;
     struct tide__target *target;
     const struct tide__job *job;
@@ -116,11 +123,13 @@ struct tide__scrape {
 
 struct tide_scraper {
     struct tide_scraper_options options;
+    struct tide__refusals refusals;
+    struct tide__queue *queue;
+    uint64_t queue_id; /* See Progress.queue in scraper.proto. */
     /* These exist from the first job on. */
-    struct tide__write_queue *queue;
     struct tide_discovery *discovery;
     struct tide_http_client_loop *http;
-    struct tide_worker *fetcher, *parsers, *syncer, *heartbeat;
+    struct tide_worker *fetcher, *parsers, *syncer, *heartbeat, *marker;
     _Atomic size_t body_bytes;     /* Of all scrapes. */
     _Atomic size_t scrape_count;   /* Scrapes that exist. */
     _Atomic int64_t read_after_ms; /* The store is not read before, because that has failed. */
@@ -136,9 +145,14 @@ struct tide_scraper {
     struct tide_list fetched; /* Scrapes that wait for a parser. */
     struct tide_list large;   /* The same for large responses, of which one is parsed at a time. */
     bool is_parsing_large;
-    int64_t leave_ms;   /* It takes no slots from then on, by the wall clock. */
-    int64_t contact_ms; /* The last heartbeat that succeeded, by the monotonic clock. */
-    bool has_joined;    /* The first heartbeat has ended, or there is no cluster. */
+    struct tide_list running;           /* Scrapes whose samples are not queued yet. */
+    uint64_t rates[TIDE__RATE_CLASSES]; /* The sum of the targets' rates in each class. */
+    struct tide_list takeovers, holds;  /* See stale_markers.c. Oldest first. */
+    size_t takeover_count, hold_count;
+    int64_t reads_fail_ms; /* Monotonic clock: since then, takeovers fail. 0: they do not. */
+    int64_t leave_ms;      /* It takes no slots from then on, by the wall clock. */
+    int64_t contact_ms;    /* The last heartbeat that succeeded, by the monotonic clock. */
+    bool has_joined;       /* The first heartbeat has ended, or there is no cluster. */
     bool is_stopped;
 };
 
@@ -170,15 +184,50 @@ int64_t tide__parse_fetched(void *scraper); /* A tide_worker_fn. */
 /* Frees what a target has from its scrapes. */
 void tide__target_reset_locked(struct tide_scraper *s, struct tide__target *t);
 
+/* ---- rate_limit.c ---- */
+
+/* Counts a scrape against the tenant's rate limit. If that refuses it, the target shows why. */
+bool tide__scrape_is_admitted(const struct tide__scrape *scrape, uint64_t sample_count,
+                              size_t bytes);
+/* Sets how many samples a target has in each scrape. */
+void tide__target_rate_set_locked(struct tide_scraper *s, struct tide__target *t,
+                                  uint64_t sample_count);
+
+/* ---- stale_markers.c ---- */
+
+/* Tells the appender of a removed target which of its series another target continues.
+ * Errors, after which it is tried again: TIDE_ERR_UNAVAILABLE, and those of reads. */
+TIDE_CHECK_RESULT enum tide_err tide__markers_of_removed(const struct tide__scrape *scrape,
+                                                         struct tide__appender *a,
+                                                         struct tide_arena *arena);
+/* Call this when the first scrape of a target with these labels is queued. The series that only its
+ * previous owner had get their markers once the store has that scrape. */
+void tide__takeover_add(const struct tide__scrape *scrape, struct tide_labels labels);
+int64_t tide__mark_takeovers(void *scraper); /* A tide_worker_fn. */
+/* Returns the time of the oldest marker for which rules wait, or INT64_MAX. */
+int64_t tide__oldest_marker_locked(const struct tide_scraper *s);
+/* Gives up all markers that wait. Their thread must have stopped. */
+void tide__markers_clear_locked(struct tide_scraper *s);
+
+/* ---- progress.c ---- */
+
+/* Gets the progress, which borrows from the options. Returns false if the scraper has neither jobs
+ * nor queued samples. */
+bool tide__progress_get_locked(const struct tide_scraper *s, Scraper__Progress *out);
+
 /* ---- sharding.c ---- */
 
 int64_t tide__heartbeat(void *scraper); /* A tide_worker_fn. */
-/* Appends the response to a request for claims. It is empty if this scraper takes no targets. */
+/* Appends the response to a request for claims. It is empty if this scraper has neither jobs nor
+ * queued samples. */
 void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_version version,
                                struct tide_buf *out);
 /* Returns whether the slot of a job's target with this hash belongs to this scraper. */
 bool tide__owns_locked(const struct tide_scraper *s, const struct tide__job *job, uint64_t hash,
                        int64_t slot_ms);
+/* Returns when the oldest batch was added that a peer cannot write, by the monotonic clock.
+ * INT64_MAX: no peer has a backlog. */
+int64_t tide__peers_backlog_locked(const struct tide_scraper *s);
 /* Returns whether this scraper has peers, and has lost contact with the cluster. */
 bool tide__is_isolated_locked(const struct tide_scraper *s);
 

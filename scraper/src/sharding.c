@@ -7,6 +7,7 @@
  * disagree, both scrape: their samples have the same timestamp, and the store keeps one. */
 #include "scraper_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
@@ -24,6 +25,7 @@ struct peer {
     struct tide_map_node node; /* By id. */
     uint64_t id;
     int64_t leave_ms;
+    int64_t backlog_ms; /* See tide__peers_backlog_locked(). */
     uint32_t misses;
     size_t claim_count;
     struct tide__claim claims[];
@@ -61,6 +63,15 @@ bool tide__owns_locked(const struct tide_scraper *s, const struct tide__job *job
     return true;
 }
 
+int64_t tide__peers_backlog_locked(const struct tide_scraper *s)
+{
+    int64_t oldest_ms = INT64_MAX;
+
+    TIDE_MAP_EACH (const struct peer, peer, &s->peers)
+        oldest_ms = tide_min_i64(oldest_ms, peer->backlog_ms);
+    return oldest_ms;
+}
+
 bool tide__is_isolated_locked(const struct tide_scraper *s)
 {
     return s->peers.count > 0 && tide_clock_mono_ms() - s->contact_ms > ISOLATED_MS;
@@ -72,8 +83,6 @@ bool tide__is_isolated_locked(const struct tide_scraper *s)
 static bool claims_fill_locked(const struct tide_scraper *s, struct tide_arena *arena,
                                Scraper__Claims *out)
 {
-    out->process = tide_cluster_view_process_id(s->options.view);
-    out->leave_ms = s->leave_ms;
     out->claims = tide_arena_new_array(arena, s->pools.count, sizeof(Scraper__Claim *));
     if (out->claims == NULL)
         return false;
@@ -95,12 +104,18 @@ void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_
                                struct tide_buf *out)
 {
     Scraper__Claims claims = SCRAPER__CLAIMS__INIT;
+    Scraper__Progress progress;
     struct tide_arena *arena;
 
-    if (s->pools.count == 0 || !s->has_joined)
+    if (!tide__progress_get_locked(s, &progress))
         return;
+    claims.process = tide_cluster_view_process_id(s->options.view);
+    claims.leave_ms = s->leave_ms;
+    claims.progress = &progress;
     arena = tide_arena_new(0);
-    if (arena != NULL && claims_fill_locked(s, arena, &claims))
+    /* Before it has joined, it claims nothing, but rules have to wait for its queue. */
+    if (arena != NULL &&
+        (!s->has_joined || s->pools.count == 0 || claims_fill_locked(s, arena, &claims)))
         tide__claims_response_write(&claims, version, out);
     else
         out->failed = true;
@@ -123,6 +138,9 @@ static void set_peer_locked(struct tide_scraper *s, const Scraper__Claims *claim
         return;
     peer->id = id;
     peer->leave_ms = claims->leave_ms;
+    peer->backlog_ms = INT64_MAX;
+    if (claims->progress != NULL && claims->progress->queued_ms >= TIDE__SPILL_MS)
+        peer->backlog_ms = tide_clock_mono_ms() - claims->progress->queued_ms;
     peer->claim_count = claims->n_claims;
     for (size_t i = 0; i < claims->n_claims; i++) {
         peer->claims[i].fingerprint = claims->claims[i]->fingerprint;

@@ -89,14 +89,18 @@ static void write_active(struct writer *w, const struct tide__target *t, struct 
     struct tide_labels discovered = {0};
     struct tide_json *json = &w->json;
     char time[TIDE_RFC3339_TEXT_MAX];
+    struct tide_diag refusal = {""};
 
+    /* The store answers for a scrape after it has ended, so a refusal outlasts the next one. */
+    tide__refusals_describe(&w->s->refusals, t->hash,
+                            tide_clock_mono_ms() - 2 * t->settings.interval_ms, &refusal);
     w->out->failed |= tide_labels_unpack(&packed, w->arena, &discovered) != TIDE_OK;
     begin_target(w, t->job, discovered);
     tide_buf_slice(&w->key, t->node.key);
     write_labels(json, "labels", labels);
     tide_json_field_str(json, "scrapeUrl", tide__target_url(t));
     tide_json_field_str(json, "globalUrl", tide__target_url(t));
-    tide_json_field_str(json, "lastError", t->last_error != NULL ? t->last_error : "");
+    tide_json_field_str(json, "lastError", t->last_error != NULL ? t->last_error : refusal.text);
     tide_json_field_str(json, "lastScrape",
                         t->last_ms == 0 ? "0001-01-01T00:00:00Z"
                                         : tide_rfc3339_write(t->last_ms, 1000, 3, time));

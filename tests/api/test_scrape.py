@@ -188,6 +188,56 @@ class Scrapes(Test):
         self.expect(lambda: self.tide.now("up", "job"), {"a": 1, "untrusted": 0})
 
 
+class Limits(Test):
+    def errors(self):
+        return {target["labels"]["instance"]: target["lastError"] for target in targets_of(self.tide)}
+
+    def wait_for_error(self, name, says):
+        eventually(lambda: self.assertIn(says, self.errors().get(name, "")))
+
+    def test_up_is_stored_with_too_many_labels(self):
+        wide = self.server.job("wide", "b", "dead")
+        for group in wide["static_configs"]:
+            group["labels"] |= {"feature_%d" % n: "true" for n in range(90)}
+        self.start(self.server.job("a"), wide)
+        self.expect(lambda: self.tide.now("up"), {"a": 1, "b": 1, "dead": 0})
+        self.wait_for_error("b", "max_label_names_per_series")
+        self.assertEqual((self.tide.now("x"), self.errors()["a"]), ({"a": 1}, ""))
+        self.assertEqual(self.tide.configure(self.server.job("a")).status, 200)
+        self.expect(lambda: self.tide.query('up{job="wide"}', time.time() + 200), [])
+
+    def test_up_is_stored_beyond_the_series_limit(self):
+        self.scripts["b"] = "".join('up{n="%d"} 1\n' % n for n in range(50))
+        self.start(self.server.job("b"), args=["--set", "limits.max_global_series_per_user=20"])
+        self.wait_for_error("b", "max_global_series_per_user")
+        self.assertEqual(self.tide.configure(self.server.job("b"), self.server.job("dead")).status, 200)
+        self.expect(lambda: self.tide.now('up{n=""}'), {"b": 1, "dead": 0})
+        self.assertLessEqual(len(self.tide.now('up{n!=""}', "n")), 20)
+
+    def test_the_rate_limit_costs_only_the_large_target(self):
+        self.scripts["b"] = "".join('noise{n="%d"} 1\n' % n for n in range(20000))
+        self.start(self.server.job("j", "a", "b"), args=["--set", "limits.ingestion_rate=10"])
+        self.wait_for_error("b", "ingestion_rate")
+        now = time.time()
+        wait_until(lambda: sum(ups[-1][0] > now for ups in scrape_times(self.tide).values()) == 2)
+        self.expect(lambda: self.tide.now('count_over_time(up{instance="a"}[1h]) - count_over_time(x[1h])'), {"a": 0})
+        self.assertEqual(self.errors()["a"], "")
+        # The first scrape has used up the tokens. A refused one ends no series.
+        self.expect(lambda: self.tide.now("count(noise)"), {None: 20000})
+
+
+class Rules(Test):
+    def test_rules_wait_for_a_slow_scrape(self):
+        serials = itertools.count()
+        self.scripts["a"] = lambda _: time.sleep(0.6) or "x %d\n" % next(serials)
+        group = {"name": "g", "interval": "250ms", "rules": [{"record": "r", "expr": "x"}]}
+        write_json(self.folder / "r.yml", {"groups": [group]})
+        self.start(self.server.job("a", scrape_interval="2s"), rule_files=[str(self.folder / "r.yml")])
+        wait_until(lambda: self.tide.now("count_over_time(r[1h]) > 12"))
+        for at, value in self.tide.query("r[1h]", time.time())[0]["values"]:
+            self.assertEqual(value, self.tide.query("x", at)[0]["value"][1], at)
+
+
 class Discovery(Test):
     """tests/kubernetes/scraping.py has a real API server. Here a script makes the failures that it does not."""
 

@@ -72,7 +72,8 @@ class Scrapers(unittest.TestCase):
         self.scrapers[0].kill()
         self.server.scripts |= dict.fromkeys(NAMES, "stays 1\n")
         self.assertLessEqual(self.lost(), 1)
-        self.assertEqual(self.querier.query("ends", time.time()), [])
+        # The markers follow the first scrape of the new owner.
+        eventually(lambda: self.assertEqual(self.querier.query("ends", time.time()), []))
         counts = self.querier.get("/api/v1/query_range", query="count(stays)", start=start, end=time.time(), step=0.1)
         self.assertEqual({int(count) for _, count in counts.json()["data"]["result"][0]["values"]}, {len(NAMES)})
 

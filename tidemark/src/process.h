@@ -18,7 +18,7 @@
 #include "tide/querier/querier.h"
 #include "tide/ruler/ruler.h"
 #include "tide/ruler/self_scrape.h"
-#include "tide/scraper/scraper.h"
+#include "tide/scraper/watch.h"
 #include "tide/shardrpc/client.h"
 #include "tide/shardrpc/kv_failover.h"
 #include "tide/source/storage.h"
@@ -66,8 +66,10 @@ struct process {
     struct tide_backup_api *backup;               /* NULL without the role of a querier. */
     struct tide_backup_schedule *backup_schedule; /* NULL: this process has none. */
     struct tide_dashboards dashboards;            /* Used with the role of a querier. */
-    struct tide_auth *auth;          /* NULL: connections are plain, and there are no users. */
-    struct tide_scraper *scraper;    /* For scrapers and queriers. */
+    struct tide_auth *auth;       /* NULL: connections are plain, and there are no users. */
+    struct tide_scraper *scraper; /* For scrapers and queriers. */
+    char scrape_queue_dir[4200];
+    struct tide_scraper_watch *scraper_watch; /* For rulers. */
     struct tide_distributor *writer; /* `distributor`, or one without routes for a scraper. */
     struct tide_http_server *server;
     struct tide_self_scrape *own_metrics;     /* NULL: they are not stored. */

@@ -19,6 +19,12 @@ static bool write_outage(void *member, int64_t *start_ms, int64_t *end_ms)
     return tide_cluster_view_distributor_outage(member_view(member), start_ms, end_ms);
 }
 
+static bool scrapes_are_pending(void *watch, struct tide_slice tenant, int64_t until_ms,
+                                int64_t patience_ms, bool *is_stalled)
+{
+    return tide_scraper_watch_is_pending(watch, tenant, until_ms, patience_ms, is_stalled);
+}
+
 /* Returns the interval of the built-in rules, or 0. A read-only installation has none, because it
  * reads the metrics of its original and would repeat the alerts of that one. */
 static int64_t builtin_interval_ms(const struct process *process)
@@ -73,7 +79,12 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     member_address_write(c->http_listen, address);
     (void)snprintf(options.url, sizeof(options.url), "%s://%s", has_tls ? "https" : "http",
                    address);
-    if (is_shared)
+    if (options.evaluates)
+        err = tide_scraper_watch_new(process->scraper, options.cluster, &process->scraper_watch);
+    if (process->scraper_watch != NULL)
+        options.scrapers =
+            (struct tide_ruler_scrapers){process->scraper_watch, scrapes_are_pending};
+    if (err == TIDE_OK && is_shared)
         err = tide_kv_failover_new(member_view(process->member), &process->kv_failover);
     if (process->kv_failover != NULL)
         options.kv = tide_kv_failover_kv(process->kv_failover);

@@ -198,6 +198,7 @@ static void stop_all(struct process *process)
     member_end_writes(process->member);
     process_span_metrics_stop(process);
     tide_tracing_stop();
+    tide_scraper_watch_free(process->scraper_watch);
     tide_scraper_free(process->scraper);
     if (process->writer != process->distributor)
         tide_distributor_free(process->writer);

@@ -83,6 +83,7 @@ static void refuse_series(struct tide__stager *s, const struct tide_write_item *
     if (!labels_matter(s, item))
         return;
     s->outcome->series_refused++;
+    tide__scraped_reject(s->body, item->index, TIDE_ERR_INVALID);
     tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_LABELS_INVALID,
                          item->sample_count + item->histogram_count);
 }
@@ -106,6 +107,7 @@ static void refuse_histogram(struct tide__stager *s, const struct tide_write_ite
     s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_HISTOGRAM_INVALID]++;
     s->outcome->series_refused++;
     tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_HISTOGRAM_INVALID, 1);
+    tide__scraped_reject(s->body, item->index, TIDE_ERR_INVALID);
     name_series(s, item, diag->text);
 }
 
@@ -117,6 +119,7 @@ static bool rejects_time(struct tide__stager *s, const struct tide_write_item *i
     why.text[0] = '\0';
     if (tide__time_is_ordinary(ts_ms) || !tide__stager_rejects_time(s, ts_ms, TIDE_NS_PER_MS, &why))
         return false;
+    tide__scraped_reject(s->body, item->index, TIDE_ERR_INVALID);
     name_series(s, item, why.text);
     return true;
 }
@@ -554,22 +557,8 @@ static const char *write_nothing(void *caller, int status, const char *text,
     return "";
 }
 
-int tide_distributor_write_scraped(void *distributor, struct tide_slice tenant,
-                                   struct tide_slice bytes, enum tide_write_encoding encoding)
-{
-    static const struct tide__protocol protocol = {.stage = stage_body,
-                                                   .print = print_series,
-                                                   .respond = write_nothing,
-                                                   .status_ok = 204,
-                                                   .drops_new_series = true};
-    const struct tide__write_body body = {.protocol = &protocol,
-                                          .tenant = tenant,
-                                          .bytes = bytes,
-                                          .version = TIDE_WRITE_V1,
-                                          .encoding = encoding};
-    struct tide__write_waiter waiter;
-    const struct tide__write_caller caller = tide__waiting_caller(&waiter, "scraper");
-
-    tide__write(distributor, &caller, &body, TIDE_OK, NULL);
-    return tide__write_wait(&waiter);
-}
+const struct tide__protocol tide__scraped = {.stage = stage_body,
+                                             .print = print_series,
+                                             .respond = write_nothing,
+                                             .status_ok = 204,
+                                             .drops_new_series = true};

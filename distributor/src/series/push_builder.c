@@ -226,6 +226,11 @@ static void limits_begin(struct tide__stager *s)
         tide_limits_get(s->options.tenant_limits, s->body->tenant);
 
     s->limits = tide__tenant_write_limits(s->options.limits, &own);
+    /* The `up` of a target is stored with as many labels as tide_push_labels_are_valid() allows. */
+    if (s->body->scraped != NULL && s->body->is_exempt) {
+        s->limits.labels_per_series_max = TIDE_PUSH_RULE_LABELS_MAX;
+        s->limits.label_name_bytes_max = s->limits.label_value_bytes_max = UINT16_MAX;
+    }
     s->stored_limits = s->limits;
     if (!changes_labels(s))
         return;
@@ -456,6 +461,7 @@ static enum tide_err make_push(const struct tide__stager *s, uint32_t index,
     stage->builder.replaces = !stage->builder.deltas && s->body->replaces;
     /* No kind of push has both. */
     stage->builder.generated = s->body->is_exempt && stage->builder.ha_replica_count == 0;
+    stage->builder.scraped = s->body->scraped != NULL;
     *push = (struct tide__staged_push){.shard = index / 2,
                                        .sample_count = stage->builder.sample_count,
                                        .histogram_count = stage->builder.histogram_count,

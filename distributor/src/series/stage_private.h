@@ -6,6 +6,7 @@
 
 #include "client_errors_private.h"
 #include "ref_cache_private.h"
+#include "tide/formats/scraped_write.h"
 #include "tide/formats/write_request.h"
 #include "tide/model/push.h"
 #include "tide/relabel/tenant_relabel.h"
@@ -37,6 +38,7 @@ struct tide__protocol {
     bool has_ha_replicas;
 };
 extern const struct tide__protocol tide__remote_write;
+extern const struct tide__protocol tide__scraped;
 extern const struct tide__protocol tide__otlp;
 extern const struct tide__protocol tide__otlp_json;
 
@@ -65,7 +67,18 @@ struct tide__write_body {
     /* Imported history, which counts towards no series limit. Its references are not cached,
      * because a shard ends the exemption when another write brings the labels. */
     bool is_exempt;
+    struct tide_scraped_write *scraped; /* NULL: the body is not from the scraper. */
 };
+
+/* Tells the scraper that a sample of this series is not stored. Does nothing for other senders. */
+static inline void tide__scraped_reject(const struct tide__write_body *body, uint32_t index,
+                                        enum tide_err why)
+{
+    const struct tide_push_reject reject = {index, why};
+
+    if (body->scraped != NULL)
+        tide_buf_add(&body->scraped->rejects, &reject, sizeof(reject));
+}
 
 /* Counts what became of a request's samples. Staging counts what it rejects itself; the sender of
  * the pushes adds the responses of the shards. */
@@ -108,8 +121,10 @@ struct tide__staged_push {
     struct write_request *request; /* For the sender; staging leaves it NULL. */
     struct tide_trace_span span;   /* For the sender, too. */
     uint32_t shard;
-    uint64_t index;   /* For the sender: its place in the log of the shard, once it is stored. */
-    bool is_complete; /* For the sender: the shard has stored all its samples and exemplars. */
+    uint64_t index;    /* For the sender: its place in the log of the shard, once it is stored. */
+    bool is_complete;  /* For the sender: the shard has stored all its samples and exemplars. */
+    bool is_skipped;   /* For the sender: the scraper leaves its shard out. */
+    enum tide_err err; /* For the sender: the result of the last attempt. */
     struct tide_buf bytes;
     uint32_t
         *items; /* The index in the body of the series of each sample, then of each histogram. */

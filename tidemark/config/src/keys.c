@@ -579,6 +579,9 @@ static const struct config_key keys[] = {
      .help = "The memory for samples that wait for the store, and as much again for responses that "
              "are being received. One response may have half of it.",
      .min = 16 * MIB, .default_help = "1/16 of the memory, from 32MiB to 512MiB"},
+    {"scraper.queue_disk_size", CONFIG_SIZE, AT(scraper_disk_bytes), "4GiB", 0,
+     .help = "The space in `data_dir` for scraped samples that wait for the store. Beyond it, the "
+             "oldest are dropped. 0 keeps them in memory only."},
 
     /* ---- self_scrape, tracing ---- */
 
@@ -803,6 +806,9 @@ static const struct config_key keys[] = {
              "Groups that read logs always wait this long. Those that read span metrics wait until "
              "these are written, unless this is 0.",
      .also_known_as = "wait_max"},
+    {"ruler.max_scraper_wait", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
+     .help = "How long an evaluation may wait for scrapers that are behind, while the shards are "
+             "available. A scraper that is gone or stands still gets a minute at most."},
     {"ruler.backfill_window", CONFIG_DURATION, NO_MEMBER, "1d", RULER,
      .help = "How far back a new objective is backfilled.",
 .also_known_as = "repair_past"},

@@ -6,6 +6,7 @@
 
 #include "tide/codec/json.h"
 #include "tide/distributor/otlp.h"
+#include "tide/formats/scraped_write.h"
 #include "tide/formats/write_request.h"
 #include "tide/http/server.h"
 #include "tide/model/push.h"
@@ -82,11 +83,9 @@ void tide_distributor_free(struct tide_distributor *distributor);
 size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size_t body_bytes_max,
                                       bool with_grpc, struct tide_http_route *routes);
 
-/* Stores the body of a remote write 1.0 request for the scraper, waits for that, and returns the
- * HTTP status. New series under memory pressure give 400, because retries would hold up the samples
- * of all other targets. Threads: any. */
-int tide_distributor_write_scraped(void *distributor, struct tide_slice tenant,
-                                   struct tide_slice bytes, enum tide_write_encoding encoding);
+/* Returns the sink for the scraper of this process. It rejects new series under memory pressure for
+ * good, because retries would hold up the samples of all other targets. */
+struct tide_scraped_sink tide_distributor_scraped_sink(struct tide_distributor *distributor);
 
 /* Writes the routes that receive logs, as docs/logs/sending.md describes them, and returns how many
  * there are. with_grpc: the server has a port for gRPC. */

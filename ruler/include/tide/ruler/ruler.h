@@ -71,6 +71,16 @@ struct tide_cluster_view;
 struct tide_logs_engine;
 struct tide_ruler;
 
+/* The scrapers for which rules wait. It is not used after tide_ruler_stop(). */
+struct tide_ruler_scrapers {
+    void *context;
+    /* Returns whether a scraper may still write samples of a tenant up to a time. Those that have
+     * stood still for patience_ms do not count, but set *is_stalled. It must not block. NULL: there
+     * are no scrapers. */
+    bool (*are_pending)(void *context, struct tide_slice tenant, int64_t until_ms,
+                        int64_t patience_ms, bool *is_stalled);
+};
+
 /* All are borrowed until free. */
 struct tide_ruler_options {
     struct tide_engine *engine;
@@ -108,6 +118,7 @@ struct tide_ruler_options {
      * tide_clock_mono_ms(). Returns false if there was none. May be NULL. */
     bool (*write_outage)(void *context, int64_t *start_ms, int64_t *end_ms);
     void *context; /* For these two. */
+    struct tide_ruler_scrapers scrapers;
     /* The file in which the next start finds which group has crashed the process
      * (tide/base/crash.h). Only borrowed by tide_ruler_new(). NULL: there is none. */
     const char *crash_path;

@@ -6,6 +6,7 @@
 
 #include "tide/cluster/broadcast.h"
 #include "tide/codec/compression.h"
+#include "tide/formats/scraped_write.h"
 #include "tide/http/server.h"
 #include "tide/model/source.h"
 
@@ -32,19 +33,21 @@ struct tide_scraper;
 /* Pointers are borrowed until free. */
 struct tide_scraper_options {
     struct tide_slice tenant;
-    /* Stores the body of a remote write 1.0 request, waits for that, and returns its HTTP status.
-     */
-    int (*write)(void *context, struct tide_slice tenant, struct tide_slice body,
-                 enum tide_write_encoding encoding);
-    void *context;
+    struct tide_scraped_sink sink;
     const struct tide_source *source; /* The heads. They say which series need stale markers. */
     struct tide_cluster_view *view;   /* NULL: there is no cluster. */
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant_of)(const struct tide_http_exchange *x, struct tide_slice *out,
                                struct tide_diag *diag);
     uint32_t threads; /* They parse responses. At least 2. */
-    /* The limit for all responses that are not parsed yet, and the same for the write queue. */
+    /* The limit for all responses that are not parsed yet, and the same for the queue. */
     size_t buffer_bytes_max;
+    /* The folder for samples that have to wait. It is created when it is needed, and no other
+     * process may use it. NULL: they stay in memory. */
+    const char *queue_dir;
+    uint64_t disk_bytes_max;      /* The limit for its files. 0: no new ones are written. */
+    uint64_t disk_free_bytes_min; /* They leave so much of the file system free. */
+    uint64_t identity_seed;       /* That of the store. Files for another store are not sent. */
 };
 
 /* Makes a scraper without jobs and threads, which only serves the API. Errors: TIDE_ERR_NO_MEMORY.
@@ -61,7 +64,8 @@ TIDE_CHECK_RESULT enum tide_err tide_scraper_apply(struct tide_scraper *scraper,
 /* Hands the targets over to other scrapers, and writes what is queued. Takes some seconds at most,
  * and writes no stale markers. NULL is allowed. */
 void tide_scraper_stop(struct tide_scraper *scraper);
-/* Waits for the writes that are running. NULL is allowed. */
+/* Waits for the writes that are running, and leaves the other samples on the disk. NULL is allowed.
+ */
 void tide_scraper_free(struct tide_scraper *scraper);
 
 /* Writes the routes of Prometheus' targets API, and returns their number. */
