@@ -302,6 +302,14 @@ test("an upgrade is refused if the running pods cannot follow it", async () => {
   await assert.rejects(renderUpgrade({ mode: "single" }, [started]), /has the data/);
 });
 
+test("the queue of a scraper outlives its pod, and is not taken for the data of the store", async () => {
+  const values = { prometheus: { files: { "prometheus.yml": "{}\n" } }, scraper: { persistence: { size: "9Gi" } } };
+  const scrapers = (await render(values)).find((o) => o.kind === "StatefulSet" && o.metadata.name.endsWith("-scraper"));
+  assert.equal(scrapers.spec.volumeClaimTemplates[0].spec.resources.requests.storage, "9Gi");
+  assert.doesNotMatch(JSON.stringify(scrapers), /emptyDir/);
+  await renderUpgrade({}, [scrapers]);
+});
+
 test("TLS and the join token are turned on and off one step at a time", async () => {
   const step = (mode, optional) => ({ tls: { ...secrets.tls, mode }, joinToken: { ...secrets.joinToken, optional } });
   const [off, first, second, last] = [{}, step("allow", true), step("prefer", false), step("require", false)];

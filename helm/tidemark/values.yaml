@@ -104,6 +104,8 @@ ruler:
 # Share the targets of prometheus.files.
 scraper:
   replicas: 2
+  # For samples that wait for the store. It needs 512Mi more than config.scraper.queue_disk_size.
+  persistence: {size: 5Gi, storageClass: "", annotations: {}}
   autoscaling: {enabled: false, minReplicas: 2, maxReplicas: 6, targetCPUUtilizationPercentage: 70}
   resources: {requests: {cpu: 200m, memory: 512Mi}, limits: {memory: 2Gi}}
   spread: ScheduleAnyway

@@ -351,7 +351,7 @@ class Scraping(Installed):
 
     def test_no_scrape_is_lost_in_a_rollout(self):
         wait_until(lambda: len(scrape_times(self.release.querier)) == 3)
-        self.release.kubectl("rollout", "restart", "deployment/%s-scraper" % NAME)
+        self.release.kubectl("rollout", "restart", "statefulset/%s-scraper" % NAME)
         self.release.settle()
         end = time.time()
         wait_until(lambda: all(ups[-1][0] > end for ups in scrape_times(self.release.querier).values()))

@@ -31,7 +31,7 @@ join: {secret: {secretName: {{ . }}}}
 {{- end }}
 {{- end }}
 
-{{- /* The template of a role's pods. Takes {root, role}. For roles that keep data, the volume `data` is a claim of the StatefulSet. */ -}}
+{{- /* The template of a role's pods. Takes {root, role}. For roles that keep data, and for scrapers, the volume `data` is a claim of the StatefulSet. */ -}}
 {{- define "tidemark.pod" -}}
 {{- $root := .root -}}
 {{- $role := .role -}}
@@ -153,7 +153,7 @@ spec:
         {{- end }}
         {{- with $root.Values.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
   volumes:
-    {{- if not $keepsData }}
+    {{- if not (or $keepsData (eq $role "scraper")) }}
     - {name: data, emptyDir: {}}
     {{- end }}
     {{- include "tidemark.volumes" $files | trim | nindent 4 }}

@@ -80,7 +80,7 @@ waits only for those that it has replaced. So the last one may be down, as it is
 {{- if and .Release.IsUpgrade (not $running) -}}
   {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list -}}
     {{- $labels := .metadata.labels | default dict -}}
-    {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (regexMatch (printf "^%s-[0-9]" $.Chart.Name) (get $labels "helm.sh/chart")) -}}
+    {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (ne (get $labels "app.kubernetes.io/component") "scraper") (regexMatch (printf "^%s-[0-9]" $.Chart.Name) (get $labels "helm.sh/chart")) -}}
       {{- fail (printf "the StatefulSet %s has the data, and would be replaced by an empty one named %s. Keep `mode`, `nameOverride` and `fullnameOverride`, or install another release and restore a backup into it" .metadata.name $name) -}}
     {{- end -}}
   {{- end -}}

@@ -5,6 +5,8 @@
 {{- range $role := $roles }}
 {{- $settings := index $.Values $role }}
 {{- $name := printf "%s-%s" (include "tidemark.fullname" $) $role }}
+{{- /* The samples that a scraper could not write yet have to outlive its pod. */}}
+{{- $kind := ternary "StatefulSet" "Deployment" (eq $role "scraper") }}
 ---
 apiVersion: v1
 kind: Service
@@ -24,7 +26,7 @@ spec:
     {{- end }}
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: {{ $kind }}
 metadata:
   name: {{ $name }}
   labels: {{- include "tidemark.labels" $ | nindent 4 }}
@@ -37,6 +39,24 @@ spec:
     matchLabels: {{- include "tidemark.release" $ | nindent 6 }}
       app.kubernetes.io/component: {{ $role }}
   template: {{- include "tidemark.pod" (dict "root" $ "role" $role) | nindent 4 }}
+  {{- if eq $role "scraper" }}
+  {{- /* The values of an older release, with --reuse-values, have no persistence. */}}
+  {{- $persistence := $settings.persistence | default dict }}
+  serviceName: {{ $name }}
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        {{- with $persistence.annotations }}
+        annotations: {{- toYaml . | nindent 10 }}
+        {{- end }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $persistence.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources: {requests: {storage: {{ $persistence.size | default "5Gi" }}}}
+  {{- end }}
 {{- if $settings.autoscaling.enabled }}
 ---
 apiVersion: autoscaling/v2
@@ -46,7 +66,7 @@ metadata:
   labels: {{- include "tidemark.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
+  scaleTargetRef: {apiVersion: apps/v1, kind: {{ $kind }}, name: {{ $name }}}
   minReplicas: {{ $settings.autoscaling.minReplicas }}
   maxReplicas: {{ $settings.autoscaling.maxReplicas }}
   metrics:
