@@ -603,8 +603,15 @@ class Https(Folder):
             "  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\nusers:\n"
             "  - {username: reader, password: %s, tenants: [a, b], rights: [read]}\n"
             "  - {username: a, password: %s, tenants: [a], rights: [write]}\n"
-            "  - {username: c, certificate: grafana, tenants: [c], rights: [read]}\n" % (SECRET, SECRET)
+            "  - {username: red, password: %s, tenants: [a], rights: [read], selectors: ['{team=\"red\"}']}\n"
+            "  - {username: c, certificate: grafana, tenants: [c], rights: [read]}\n" % (SECRET, SECRET, SECRET)
         )
+        now_ms = int(time.time() * 1000)
+        for team in "red", "blue":
+            # The second sample keeps the target in sight for as long as the browser may take.
+            samples = [(now_ms - 60000, 0.0), (now_ms + 120000, 0.0)]
+            up = v1_series({"__name__": "up", "job": team + "-job", "team": team}, samples)
+            self.assertEqual(self.ask(tide, "POST", "/api/v1/write", snappy(up), basic("a"))[0], 204)
         places = {
             "ADDRESS": "https://localhost:%d" % tide.port,
             "CERTIFICATE": self.path("grafana"),
@@ -616,7 +623,7 @@ class Https(Folder):
             env={**os.environ, **places},
             capture_output=True,
             text=True,
-            timeout=300,
+            timeout=600,
         )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 

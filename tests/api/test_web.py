@@ -1,6 +1,8 @@
 """The web application: its functions, and its pages in a real browser."""
+import os
 import tempfile
 import unittest
+from unittest import mock
 
 from alertmanager import RealAlertmanager
 from cluster import Cluster, own_loopback
@@ -60,9 +62,12 @@ class Pages(unittest.TestCase):
                 ) as ruler,
                 Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster,
                 Scraper(JOB) as scraper,
-                Tidemark() as signals,
+                Tidemark(
+                    config="limits: {cost_attribution_label: team, owners: [{name: red, max_global_series: 10}]}"
+                ) as signals,
                 Tidemark() as dashboards,
                 Tidemark(config=REQUEST_METRICS) as senders,
+                mock.patch.dict(os.environ, SENDERS_CONFIG=str(senders.config_path)),
             ):
                 run_in_browser(
                     "pages.test.mjs",

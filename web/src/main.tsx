@@ -1,9 +1,10 @@
 /* The frame of all pages: navigation, settings, and the page that the address names. */
 import { render, type ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { loadSelectors, Restricted } from "./access";
 import { ApiError, get } from "./api";
 import groups from "./pages.json";
-import { Dialog, Empty, later, useLoaded } from "./parts";
+import { Dialog, Empty, later, useFresh, useLoaded } from "./parts";
 import { usePlace, type Place } from "./place";
 import { changeSettings, useSettings, type Settings } from "./settings";
 
@@ -11,8 +12,8 @@ type Component = ComponentType<{ place: Place }>;
 
 interface Page {
   page: Component;
-  /** Every process of a cluster can show this page, and not only those that answer queries. */
-  anywhere?: boolean;
+  /** It is about Tidemark itself. Every process of a cluster can show it, but not to users who are restricted by selectors. */
+  isAboutStore?: boolean;
 }
 
 /* The titles are in a file of their own, because index.html has them, too. */
@@ -32,27 +33,29 @@ const PAGES: Record<keyof typeof titles, Page> = {
   slos: { page: lazy(async () => (await import("./slos")).SlosPage) },
   explore: { page: lazy(async () => (await import("./explore")).ExplorePage) },
   targets: { page: lazy(async () => (await import("./targets")).TargetsPage) },
-  cardinality: { page: lazy(async () => (await import("./cardinality")).CardinalityPage) },
-  activity: { page: lazy(async () => (await import("./activity")).ActivityPage), anywhere: true },
-  storage: { page: lazy(async () => (await import("./storage")).StoragePage), anywhere: true },
-  cluster: { page: lazy(async () => (await import("./cluster")).ClusterPage), anywhere: true },
+  usage: { page: lazy(async () => (await import("./usage/page")).UsagePage) },
+  activity: { page: lazy(async () => (await import("./activity")).ActivityPage), isAboutStore: true },
+  storage: { page: lazy(async () => (await import("./storage")).StoragePage), isAboutStore: true },
+  cluster: { page: lazy(async () => (await import("./cluster")).ClusterPage), isAboutStore: true },
 };
 
 /** On a small screen, the pages about Tidemark itself are behind a button. */
-function Navigation({ name }: { name: string }) {
+function Navigation({ name, isRestricted }: { name: string; isRestricted: boolean }) {
   const [expanded, setExpanded] = useState(false);
   const links = (group: Record<string, string>, kind: string) =>
-    Object.entries(group).map(([key, text]) => (
-      <a
-        key={key}
-        class={kind}
-        href={`#${key}`}
-        aria-current={key === name ? "page" : undefined}
-        onClick={() => setExpanded(false)}
-      >
-        {text}
-      </a>
-    ));
+    Object.entries(group)
+      .filter(([key]) => !(isRestricted && PAGES[key as keyof typeof titles].isAboutStore))
+      .map(([key, text]) => (
+        <a
+          key={key}
+          class={kind}
+          href={`#${key}`}
+          aria-current={key === name ? "page" : undefined}
+          onClick={() => setExpanded(false)}
+        >
+          {text}
+        </a>
+      ));
   return (
     <nav aria-label="Pages" class={expanded ? "expanded" : ""}>
       {links(groups.main, "nav-main")}
@@ -70,9 +73,11 @@ function App() {
   const [open, setOpen] = useState(false);
   const name = Object.hasOwn(PAGES, place.page) ? (place.page as keyof typeof titles) : "overview";
   const title = titles[name];
-  const { page: Page, anywhere } = PAGES[name];
+  const { page: Page, isAboutStore } = PAGES[name];
   const { data: build, error } = useLoaded((signal) => get<{ version: string }>("status/buildinfo", {}, signal), []);
-  const isMissing = !anywhere && error instanceof ApiError && error.status === 404;
+  const isMissing = !isAboutStore && error instanceof ApiError && error.status === 404;
+  const selectors = useFresh(loadSelectors, [settings.tenant]).data;
+  const isRestricted = Boolean(selectors);
 
   useEffect(() => void (document.title = `${title} – Tidemark`), [title]);
   useEffect(() => {
@@ -95,14 +100,27 @@ function App() {
           <img src="icon.svg" alt="" width="24" height="24" />
           Tidemark
         </a>
-        <Navigation name={name} />
+        <Navigation name={name} isRestricted={isRestricted} />
         <button type="button" class="plain" onClick={() => setOpen(true)}>
           {settings.tenant ? `Settings (${settings.tenant})` : "Settings"}
         </button>
       </header>
       <main>
         <h1 class="hidden">{title}</h1>
-        {isMissing ? <NoQueries /> : <Page key={`${name} ${settings.tenant}`} place={place} />}
+        {selectors && (
+          <p class="restriction quiet">
+            You see only the data that matches <code>{selectors.join(" or ")}</code>.
+          </p>
+        )}
+        <Restricted.Provider value={isRestricted}>
+          {isMissing ? (
+            <NoQueries />
+          ) : isRestricted && isAboutStore ? (
+            <Empty title="This page is only for users who see all data of the tenant." />
+          ) : (
+            <Page key={`${name} ${settings.tenant}`} place={place} />
+          )}
+        </Restricted.Provider>
       </main>
       {open && <SettingsDialog settings={settings} version={build?.data.version} onClose={() => setOpen(false)} />}
     </>

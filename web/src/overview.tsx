@@ -1,5 +1,6 @@
 /* The first page: what is wrong now. A part that cannot be loaded says so, and never counts as good. */
 import type { ComponentChildren } from "preact";
+import { useRestricted } from "./access";
 import { isProblem, loadAlerts, type Alerts } from "./alerts/active";
 import { activeText, groupAlerts, severityOf, type Alert, type AlertGroup } from "./alerts/groups";
 import { loadNotifications, probeNotifications, type Verdict } from "./alerts/notifications";
@@ -93,14 +94,16 @@ const sentences = (...texts: (string | false | undefined)[]) => texts.filter(Boo
 const alertingRules = ({ groups }: Alerts) =>
   groups?.flatMap(({ rules }) => rules).filter(({ type }) => type === "alerting");
 
-function alertsVerdict(alerts: Alerts): Verdict {
+function alertsVerdict(alerts: Alerts, isRestricted: boolean): Verdict {
   const firing = alerts.active.filter(isProblem).length;
   const failing = alerts.groups?.flatMap(({ rules }) => rules).filter((rule) => rule.health === "err").length ?? 0;
   /* A sender writes nothing about rules that are quiet, so it may as well have none. */
   if (!alertingRules(alerts)?.length && alerts.active.length === 0 && !alerts.problem && failing === 0)
     return [
       "partial",
-      alerts.groups ? "Tidemark has no alerting rules, and no sender reports an alert." : "No alert is reported.",
+      alerts.groups && !isRestricted
+        ? "Tidemark has no alerting rules, and no sender reports an alert."
+        : "No alert is reported.",
     ];
   return [
     firing > 0 ? "bad" : failing > 0 || alerts.problem ? "warn" : "good",
@@ -152,6 +155,7 @@ const SERVICE_COLUMNS: Column<Service>[] = [
 
 export function OverviewPage() {
   keepRange({ range: 3600, end: null }); /* So that its links lead to the same numbers. */
+  const isRestricted = useRestricted();
   const alerts = useLoaded(loadAlerts, [], POLL_MS);
   const firing = alerts.data?.active.filter(isProblem) ?? [];
   const loadDelivery = firing.some((alert) => alert.rule) ? loadNotifications : probeNotifications;
@@ -181,11 +185,21 @@ export function OverviewPage() {
         <Check
           title="Firing alerts"
           href="#alerts"
-          verdict={unknown(alerts.error) ?? (alerts.data && alertsVerdict(alerts.data))}
+          verdict={unknown(alerts.error) ?? (alerts.data && alertsVerdict(alerts.data, isRestricted))}
         />
-        <Check title="Service health" href={pageHref("services")} verdict={fleet && servicesVerdict(fleet)} />
-        <Check title="Incoming data" href="#activity" verdict={unknown(ingestion.error) ?? ingestion.data?.verdict} />
-        <Check title="Notifications" href="#alerts" verdict={deliveryVerdict(delivery, alerts.data)} />
+        <Check
+          title={isRestricted ? "Your services" : "Service health"}
+          href={pageHref("services")}
+          verdict={fleet && servicesVerdict(fleet)}
+        />
+        <Check
+          title="Incoming data"
+          href={isRestricted ? "#usage" : "#activity"}
+          verdict={unknown(ingestion.error) ?? ingestion.data?.verdict}
+        />
+        {!isRestricted && (
+          <Check title="Notifications" href="#alerts" verdict={deliveryVerdict(delivery, alerts.data)} />
+        )}
       </ul>
       {fleet?.problems.map((text) => (
         <Problem key={text} error={text} />

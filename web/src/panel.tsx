@@ -1,5 +1,6 @@
 /* One query with its result. */
 import { useMemo, useRef, useState } from "preact/hooks";
+import { useRestricted } from "./access";
 import { NewRuleButton } from "./alerts/button";
 import { ApiError, post, type Result, type Series } from "./api";
 import { csvOf, download } from "./export";
@@ -108,6 +109,7 @@ const AddToDashboard = later(() => import("./dashboards/add"));
 export function Panel(props: PanelProps) {
   const { panel, draft, moment } = props;
   const settings = useSettings();
+  const isRestricted = useRestricted();
   const [adding, setAdding] = useState(false);
   const { data, error } = useLoaded(
     (signal) => load(panel, moment, signal),
@@ -216,7 +218,7 @@ export function Panel(props: PanelProps) {
                 </button>
               </span>
             )}
-            {data && (
+            {data && !isRestricted && (
               <button type="button" class="wide" onClick={() => setAdding(true)}>
                 Add to dashboard
               </button>

@@ -42,7 +42,8 @@ export const present = (): number => Math.ceil(Date.now() / 1000);
 function read(): Place {
   const [named, text] = location.hash.slice(1).split(/\?(.*)/s);
   const params = new URLSearchParams(text ?? "");
-  const page = named || (params.has("g0.expr") ? "query" : "overview");
+  /* Bookmarks may still have the former name of the Usage page. */
+  const page = named.replace(/^cardinality$/, "usage") || (params.has("g0.expr") ? "query" : "overview");
   if (params.get("g0.expr") && !params.has("g0.end_input") && !params.has("g0.moment_input")) {
     params.set("g0.end_input", timeText(present(), true));
     history.replaceState({ ...history.state, live: true }, "", `#${page}?${params}`);

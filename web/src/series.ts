@@ -23,23 +23,26 @@ export function chooseStep(range: number, points: number): number {
   return steps.find((step) => step >= least) ?? Math.ceil(least / 86400) * 86400;
 }
 
+/** Each hue is the golden angle away from the one before it. */
+const hueOf = (n: number) => ((235 + n * 137.508) % 360).toFixed(0);
+
 /** Returns the colour of the n-th line. Neighbours differ as much as possible, and n decides alone, so colours stay when values change. */
-export function colourOf(n: number, dark: boolean, chroma = 0.15): string {
-  const hue = (235 + n * 137.508) % 360;
+export function colourOf(n: number, dark: boolean): string {
   const light = (dark ? 0.74 : 0.54) + (Math.floor(n / 9) % 3) * (dark ? 0.07 : -0.07);
-  return `oklch(${light.toFixed(2)} ${chroma} ${hue.toFixed(0)})`;
+  return `oklch(${light.toFixed(2)} 0.15 ${hueOf(n)})`;
 }
 
 /** So many of the first colours are easy to tell apart. */
 const DISTINCT_COLOURS = 8;
 
 /** Returns the colours of lines with these highest values. If there are more lines than distinct colours, the highest get them, because
- * these are the lines that a reader looks up in the legend. The others are paler, so that none of them looks like one of the highest. */
+ * these are the lines that a reader looks up in the legend. The others are fainter, so that none of them looks like one of the highest. */
 export function lineColours(peaks: number[], dark: boolean): string[] {
   if (peaks.length <= DISTINCT_COLOURS) return peaks.map((_, n) => colourOf(n, dark));
   const size = (n: number) => (Number.isFinite(peaks[n]) ? Math.abs(peaks[n]) : -1);
+  const faint = (n: number) => `oklch(${dark ? 0.58 : 0.68} 0.08 ${hueOf(n)})`;
   const highest = [...peaks.keys()].sort((a, b) => size(b) - size(a)).slice(0, DISTINCT_COLOURS);
-  return peaks.map((_, n) => (highest.includes(n) ? colourOf(highest.indexOf(n), dark) : colourOf(n, dark, 0.06)));
+  return peaks.map((_, n) => (highest.includes(n) ? colourOf(highest.indexOf(n), dark) : faint(n)));
 }
 
 export function linesOf(series: Series[], times: number[], dark: boolean): Line[] {

@@ -1,8 +1,9 @@
 /* What the query page shows before the first query: how to send samples to an empty store, or where to begin. */
 import { useEffect } from "preact/hooks";
+import { useRestricted } from "./access";
 import { get } from "./api";
 import { plural, seriesText, shellText } from "./format";
-import { Copyable, isLoading, Problem, useLoaded } from "./parts";
+import { Copyable, Empty, isLoading, Problem, useLoaded } from "./parts";
 import { exprHref } from "./place";
 import { remembered, useSettings } from "./settings";
 import { suggest, typeOf } from "./suggest";
@@ -101,6 +102,7 @@ export function Welcome({ onLook }: { onLook(): void }) {
     const timer = setInterval(() => isLoading() || onLook(), POLL_MS);
     return () => clearInterval(timer);
   }, []);
+  if (useRestricted()) return <Empty title="No data matches your selectors." />;
   return (
     <div class="start welcome">
       <h2>The store is empty. Send it something:</h2>

@@ -1,7 +1,8 @@
 /* Scrape targets: why one is down, and which relabeling rule has dropped or changed it. */
 import { useState } from "preact/hooks";
+import { useRestricted } from "./access";
 import { get, post, type Labels } from "./api";
-import { countText, numberText, seriesText, timeText } from "./format";
+import { countText, numberText, plural, seriesText, timeText } from "./format";
 import { Choice, Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
 import { exprHref, useParam, type Place } from "./place";
 
@@ -85,8 +86,10 @@ const JOB: Column<Discovered> = { title: "job", by: (one) => one.scrapePool, cel
 const ACTIVE: Column<Active>[] = [
   {
     title: "state",
-    by: (one) => one.health,
-    cell: (one) => <span class={one.health === "down" ? "bad" : ""}>{one.health}</span>,
+    by: (one) => (losesSamples(one) ? "losing" : one.health),
+    cell: (one) => (
+      <span class={one.lastError ? "bad" : ""}>{losesSamples(one) ? "up, loses samples" : one.health}</span>
+    ),
   },
   JOB,
   {
@@ -133,9 +136,46 @@ const DROPPED: Column<Discovered>[] = [
   },
 ];
 
+/** The resources of the Prometheus Operator, as operator/objects has them. */
+interface OperatorState {
+  kinds: { kind: string; state: string; error: string }[];
+  objects: { kind: string; namespace: string; name: string; state: string; reason: string }[];
+}
+
+const REJECTED: Column<OperatorState["objects"][0]>[] = [
+  { title: "kind", by: (one) => one.kind, cell: (one) => one.kind },
+  { title: "name", by: (one) => `${one.namespace}/${one.name}`, cell: (one) => `${one.namespace}/${one.name}` },
+  { title: "reason", cell: (one) => <span class="bad">{one.reason}</span> },
+];
+
+/** A rejected resource has no job, so nothing else on the page would say why its targets are missing. */
+function RejectedResources() {
+  const state = useLoaded((signal) => get<OperatorState>("operator/objects", {}, signal), [], POLL_MS).data?.data;
+  const rejected = state?.objects.filter((one) => one.state === "rejected") ?? [];
+  return (
+    <>
+      {state?.kinds
+        .filter((one) => one.state === "failing")
+        .map((one) => (
+          <Problem key={one.kind} what={`Cannot watch the resources of the kind ${one.kind}.`} error={one.error} />
+        ))}
+      {rejected.length > 0 && (
+        <section class="card">
+          <h2>Rejected resources of the Prometheus Operator</h2>
+          <Table label="Rejected resources" columns={REJECTED} rows={rejected} max={10} />
+        </section>
+      )}
+    </>
+  );
+}
+
+/** The store has refused samples of a target that is up, or the scrape has left some out. */
+const losesSamples = (one: Active) => one.health === "up" && Boolean(one.lastError);
+
 export function TargetsPage({ place }: { place: Place }) {
   const [state, setState] = useParam(place, "state");
   const [search, setSearch] = useParam(place, "search");
+  const isRestricted = useRestricted();
   const [opened, open] = useState<Discovered>();
   const { data, error } = useLoaded(
     (signal) => get<Listed>("targets", { state: state || "active" }, signal),
@@ -145,6 +185,7 @@ export function TargetsPage({ place }: { place: Place }) {
   if (!data) return <Problem error={error} />;
   const { activeTargets, droppedTargets, droppedTargetCounts } = data.data;
   const dropped = Object.values(droppedTargetCounts).reduce((a, b) => a + b, 0);
+  const losing = activeTargets.filter(losesSamples).length;
   const matches = (one: Discovered) => !search || JSON.stringify(one).toLowerCase().includes(search.toLowerCase());
   const details: Column<Discovered> = {
     title: "relabeling",
@@ -159,8 +200,9 @@ export function TargetsPage({ place }: { place: Place }) {
       {[error, ...(data.warnings ?? [])].map((text) => (
         <Problem error={text} />
       ))}
-      {Object.keys(droppedTargetCounts).length === 0 ? (
-        <Empty title="This tenant has no scrape jobs">
+      <RejectedResources />
+      {activeTargets.length === 0 && Object.keys(droppedTargetCounts).length === 0 ? (
+        <Empty title={isRestricted ? "Tidemark scrapes none of your targets" : "This tenant has no scrape jobs"}>
           <p>
             Start Tidemark with <code>--prometheus.config prometheus.yml</code> to scrape targets.
           </p>
@@ -168,15 +210,17 @@ export function TargetsPage({ place }: { place: Place }) {
       ) : (
         <section class="card">
           <div class="tools">
-            <Choice
-              label="State"
-              value={state}
-              onChange={setState}
-              options={[
-                ["", "Active"],
-                ["dropped", `Dropped (${countText(dropped)})`],
-              ]}
-            />
+            {!isRestricted && (
+              <Choice
+                label="State"
+                value={state}
+                onChange={setState}
+                options={[
+                  ["", "Active"],
+                  ["dropped", `Dropped (${countText(dropped)})`],
+                ]}
+              />
+            )}
             <input
               type="search"
               aria-label="Search"
@@ -204,10 +248,11 @@ export function TargetsPage({ place }: { place: Place }) {
               <p class="note">
                 {countText(activeTargets.filter((one) => one.health === "up").length)} of{" "}
                 {countText(activeTargets.length)} are up.
+                {losing > 0 && ` Of these, ${plural(losing, "loses", "lose")} samples.`}
               </p>
               <Table<Active>
                 label="Active targets"
-                columns={[...ACTIVE, details]}
+                columns={isRestricted ? ACTIVE : [...ACTIVE, details]}
                 rows={activeTargets.filter(matches)}
                 sort={0}
                 ascending

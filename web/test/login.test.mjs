@@ -1,7 +1,7 @@
 /* Logs in with a real browser. test_auth.py starts the server at ADDRESS and sets the path of a client CERTIFICATE without its extension. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { browser, TIMEOUT_MS } from "./browser.mjs";
+import { browser, loaded, TIMEOUT_MS } from "./browser.mjs";
 
 const { ADDRESS, CERTIFICATE } = process.env;
 
@@ -48,6 +48,21 @@ test("a user who may not read is told so", async () => {
   const { page, asked } = await logIn("a");
   await page.getByText('user "a" lacks the right "read"').first().waitFor();
   assert.deepEqual(asked, ["/"]);
+});
+
+test("a user with selectors sees their data, and no error about the rest", async () => {
+  const { page } = await logIn("red");
+  await page.getByText('You see only the data that matches {team="red"}.').waitFor();
+  const links = page.getByRole("navigation").getByRole("link");
+  assert.ok(!(await links.allInnerTexts()).includes("Activity"));
+  for (const name of ["Services", "Alerts", "SLOs", "Targets", "Usage", "Overview"]) {
+    await links.filter({ hasText: name }).click();
+    await page.locator("main > h1", { hasText: name }).waitFor({ state: "attached" });
+    await loaded(page);
+    assert.deepEqual(await page.locator(".problem").allTextContents(), [], name);
+    assert.doesNotMatch(await page.locator("main").innerText(), /blue|not available/i, name);
+  }
+  await page.getByRole("link", { name: "red-job" }).waitFor();
 });
 
 test("a certificate is enough", async () => {

@@ -217,9 +217,9 @@ test("from a metric to its graph, by its labels", async (t) => {
 
 test("the store's largest metrics can be dropped and deleted", async (t) => {
   await write(ALONE, Array.from({ length: 50 }, (_, n) => `too_many{n="${n}"} 1\n`).join(""));
-  const page = await open(t, ALONE + "/#cardinality");
-  await page.getByRole("button", { name: "Remove too_many" }).first().click();
-  assert.match(await page.getByLabel("Rule that drops the metric", { exact: true }).innerText(), /regex: "too_many"/);
+  const page = await open(t, ALONE + "/#cardinality"); /* The former name of the page. */
+  await page.getByRole("button", { name: "Reduce too_many" }).first().click();
+  assert.match(await page.getByLabel("Rule that drops the series", { exact: true }).innerText(), /regex: "too_many"/);
   execFileSync("sh", ["-c", await page.getByLabel("Command that deletes the samples", { exact: true }).innerText()], {
     stdio: "ignore",
   });
@@ -227,11 +227,11 @@ test("the store's largest metrics can be dropped and deleted", async (t) => {
   assert.deepEqual(data.result, []);
 });
 
-test("cardinality shows a part of the series, and metrics that nobody asks for", async (t) => {
+test("the Usage page shows a part of the series, and metrics that nobody asks for", async (t) => {
   await write(ALONE, 'unasked{piece="a"} 1\nunasked{piece="b"} 1\nasked{piece="a"} 1\n');
-  const page = await open(t, ALONE + "/#cardinality");
+  const page = await open(t, ALONE + "/#usage");
   await page.getByRole("region", { name: "Unused metrics" }).locator("tr", { hasText: "unasked" }).waitFor();
-  await checkAccess(page, "cardinality");
+  await checkAccess(page, "usage");
   await page.getByLabel("Series", { exact: true }).fill('{piece="a"}');
   await page.getByRole("button", { name: "Show", exact: true }).click();
   await page.getByText("2 series had samples").waitFor();
@@ -357,6 +357,27 @@ test("targets say why they are down or dropped", async (t) => {
   await checkAccess(page, "relabeling");
 });
 
+test("refused samples of a target that is up are shown, and so are rejected resources", async (t) => {
+  const page = await open(t, "about:blank");
+  const objects = ["accepted", "rejected"].map((state) => ({
+    kind: "PodMonitor",
+    namespace: "shop",
+    name: state,
+    state,
+    reason: "no such port",
+  }));
+  await page.route("**/operator/objects", (route) =>
+    route.fulfill({ json: { status: "success", data: { kinds: [], objects } } }),
+  );
+  const json = await (await fetch(SCRAPER + "/api/v1/targets?state=active")).json();
+  Object.assign(json.data.activeTargets[0], { health: "up", lastError: "series limit exceeded" });
+  await page.route("**/targets?*", (route) => route.fulfill({ json }));
+  await page.goto(SCRAPER + "/#targets");
+  await row(page, /up, loses samples.*series limit exceeded/);
+  await row(page, /shop\/rejected.*no such port/);
+  assert.equal(await page.getByText("shop/accepted").count(), 0);
+});
+
 test("a cluster shows who writes to another process", async (t) => {
   await write(DISTRIBUTOR, "through_another_process 1\n");
   const page = await open(t, CLUSTER + "/#activity");
@@ -371,7 +392,7 @@ test("the largest tenants are listed, and lead to their data", async (t) => {
   const isThere = async () =>
     (await (await fetch(query, { headers: { "X-Scope-OrgID": "_tidemark" } })).json()).data.result.length > 0;
   while (!(await isThere())) await new Promise((done) => setTimeout(done, 100));
-  const page = await open(t, RULER + "/#cardinality");
+  const page = await open(t, RULER + "/#usage");
   await page.getByRole("region", { name: "Tenants" }).getByRole("button", { name: "_tidemark" }).click();
   await page.getByRole("button", { name: "Settings (_tidemark)" }).waitFor();
 });

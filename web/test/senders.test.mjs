@@ -1,10 +1,11 @@
 /* The pages behind a pair of Prometheus that keeps scraping and alerting. test_web.py starts the empty process SENDERS, whose configuration
- * names the request metric thrift_calls_total. */
+ * in SENDERS_CONFIG names the request metric thrift_calls_total. */
 import assert from "node:assert/strict";
+import { appendFile } from "node:fs/promises";
 import { test } from "node:test";
 import { checkAccess, eventually, loaded, open, row, write } from "./browser.mjs";
 
-const { SENDERS } = process.env;
+const { SENDERS, SENDERS_CONFIG } = process.env;
 
 const now = () => Math.floor(Date.now() / 1000);
 const STEP = 30;
@@ -132,6 +133,51 @@ test("the alert of a pair is shown once, and leads to the pods of its service", 
 
   await page.goto(`${SENDERS}/#services?service=cart`);
   await checkRows(page, "Pods", ["cart-2 down – – –", "cart-1 up – 0.5 1 MiB"]);
+});
+
+test("growth leads to its owner, metric and label, and the proposed rule drops only these series", async (t) => {
+  const tenant = { "X-Scope-OrgID": "growing" };
+  const send = async (lines) => {
+    const response = await fetch(SENDERS + "/api/v1/import/prometheus", {
+      method: "POST",
+      headers: tenant,
+      body: lines.join("\n"),
+    });
+    assert.equal(response.status, 204);
+  };
+  /* A sample each minute, for 20 minutes around a time. */
+  const logins = (namespace, users, time) =>
+    Array.from({ length: 20 * users }, (_, n) => {
+      const ms = 1000 * (time + 60 * (Math.floor(n / users) - 12));
+      return `logins_total{namespace="${namespace}",user_id="${n % users}"} 1 ${ms}`;
+    });
+  await send([...logins("shop", 2, now() - 86400), ...logins("bank", 50, now() - 86400)]);
+  await send([...logins("shop", 40, now()), ...logins("bank", 50, now())]);
+  const page = await open(t, SENDERS + "/#usage");
+  await page.getByRole("button", { name: "Settings" }).click();
+  await page.getByLabel("Tenant", { exact: true }).fill("growing");
+  await page.getByRole("button", { name: "Close" }).click();
+  await checkRows(page, "Owners", ["bank 50 55.6 % 0", "shop 40 44.4 % +38"]);
+  await checkRows(page, "Growth", ["logins_total +38 shop +38 user_id from 2 to 40 values Reduce …"]);
+
+  await checkRows(page, "Unused metrics", ["logins_total 90 100.0 % never Reduce …"]);
+  await page.getByRole("region", { name: "Growth" }).getByRole("button").click();
+  await page.getByText("Without it, 1 of 40 series would remain.").waitFor();
+  await page.getByText("This saves 40 active series, and each day about 58k samples.").waitFor();
+  await checkAccess(page, "reduce");
+
+  await appendFile(SENDERS_CONFIG, await page.getByLabel("Rule that drops the series", { exact: true }).innerText());
+  assert.equal((await fetch(SENDERS + "/-/reload", { method: "POST" })).status, 200);
+  await send(["shop", "bank"].map((namespace) => `logins_total{namespace="${namespace}",user_id="late"} 1`));
+  const { data } = await (await fetch(SENDERS + '/api/v1/series?match[]={user_id="late"}', { headers: tenant })).json();
+  assert.deepEqual(
+    data.map((one) => one.namespace),
+    ["bank"],
+  );
+
+  await page.getByRole("button", { name: "Close" }).click();
+  await page.getByRole("region", { name: "Growth" }).getByRole("link", { name: "shop" }).click();
+  await checkRows(page, "Growth", ["logins_total +38 user_id from 2 to 40 values Reduce …"]);
 });
 
 test("the pages ask nothing that counts as a use of a metric", async () => {

@@ -153,6 +153,23 @@ test("the first page says which signals have stopped", async (t) => {
   await page.getByText(/Stopped within the last day: .*log lines, spans/).waitFor();
 });
 
+test("an owner near its limit leads to the label by which it grows", async (t) => {
+  await write(SIGNALS, Array.from({ length: 9 }, (_, n) => `visits_total{team="red",user_id="${n}"} 1\n`).join(""));
+  await eventually(async () => {
+    const { data } = await (await fetch(SIGNALS + "/api/v1/status/owners?owner=red")).json();
+    assert.deepEqual(
+      data.owners.map((one) => [one.limitedSeries, one.seriesLimit]),
+      [[9, 10]],
+    );
+  });
+  const page = await visit(t, "usage?", PHONE);
+  await page.locator(".note", { hasText: "red (90 %)" }).waitFor();
+  await row(page, /red.*90 % of 10/);
+  await check(page, "owners");
+  await page.locator(".note").getByRole("link", { name: "red" }).click();
+  await page.getByText("Its fastest-growing metric is visits_total, by the label user_id.").waitFor();
+});
+
 test("a native histogram is enough for the state of a service", async (t) => {
   const dataPoints = ["200", "500"].flatMap((status) =>
     Array.from({ length: 21 }, (_, n) => ({
@@ -186,6 +203,7 @@ test("a service without spans has the numbers of its request metrics", async (t)
 
 test("lines are completed, counted, scrolled, filtered, saved, and shown in their context", async (t) => {
   const page = await visit(t, "logs?wrap=0");
+  await page.locator("section", { hasText: "the most errors" }).getByText("bank 1 line").waitFor();
   await page.locator(".cm-content").click();
   await page.keyboard.insertText('{service_name="bat');
   await complete(page, "batch");

@@ -13,6 +13,7 @@ import {
   type AlertGroup,
   type Grouping,
 } from "./groups";
+import { useRestricted } from "../access";
 import { call, type Labels } from "../api";
 import { durationText, numberText, plural, seriesText, spanText } from "../format";
 import { logsHref, serviceHref, serviceOf } from "../links";
@@ -70,6 +71,7 @@ export function AlertsPage({ place }: { place: Place }) {
   const { data, error } = useLoaded(loadAlerts, [], POLL_MS);
   const delivery = useLoaded(loadNotifications, [], POLL_MS).data;
   const silences = useSilences();
+  const isRestricted = useRestricted();
   const [silencing, setSilencing] = useState<Labels>();
   const [history, setHistory] = useState<Labels>();
   const [search, setSearch] = useParam(place, "search");
@@ -78,7 +80,7 @@ export function AlertsPage({ place }: { place: Place }) {
   if (!data) return <Problem error={error} what="Cannot get the rules." />;
   const { active, problem } = data;
   const groups = data.groups ?? [];
-  if (data.groups?.length === 0 && active.length === 0 && !problem)
+  if (data.groups?.length === 0 && active.length === 0 && !problem && !isRestricted)
     return (
       <Empty title="There are no rules.">
         <p>
@@ -127,6 +129,7 @@ export function AlertsPage({ place }: { place: Place }) {
         {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
         {sent > 0 &&
           data.groups &&
+          !isRestricted &&
           ` Senders have evaluated ${sent === active.length ? "them" : `${sent} of them`}, and notify by themselves.`}
       </p>
       {rules.length > 0 && delivery && ["warn", "bad"].includes(delivery[0]) && (
@@ -172,7 +175,9 @@ export function AlertsPage({ place }: { place: Place }) {
           ))}
         </section>
       )}
-      <SilenceList silences={silences} onNew={() => setSilencing({})} />
+      {!isRestricted && (rules.length > 0 || silences.data) && (
+        <SilenceList silences={silences} onNew={() => setSilencing({})} />
+      )}
       {groups.length > 0 && (
         <section class="card">
           <h2>Rules</h2>
@@ -356,6 +361,7 @@ function Alerts({
 }
 
 function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: boolean }) {
+  const isRestricted = useRestricted();
   const [outcome, setOutcome] = useState("");
   const remove = () =>
     confirm(`Delete “${group.name}” for everybody?`) &&
@@ -378,7 +384,8 @@ function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: bool
       open={open}
       heading={heading}
       aside={
-        group.file === OWN_NAMESPACE && (
+        group.file === OWN_NAMESPACE &&
+        !isRestricted && (
           <>
             <span role="status">{outcome}</span>
             <Action onClick={remove}>Delete</Action>

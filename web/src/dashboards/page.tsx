@@ -1,5 +1,6 @@
 /* The page Dashboards: the list of all, or the one that the address names. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useRestricted } from "../access";
 import { ApiError } from "../api";
 import { Problem, useLoaded } from "../parts";
 import { go, useParam, type Place } from "../place";
@@ -41,6 +42,7 @@ function List({ place }: { place: Place }) {
   const { data, error, reload } = useLoaded(listDashboards, []);
   const [search, setSearch] = useParam(place, "search");
   const [failures, setFailures] = useState<[string, unknown][]>([]);
+  const isRestricted = useRestricted();
   const chooser = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => void (document.title = "Dashboards – Tidemark"), []);
 
@@ -72,9 +74,11 @@ function List({ place }: { place: Place }) {
           value={search}
           onInput={(event) => setSearch(event.currentTarget.value)}
         />
-        <button type="button" class="run" onClick={() => chooser.current!.click()}>
-          Upload Grafana JSON
-        </button>
+        {!isRestricted && (
+          <button type="button" class="run" onClick={() => chooser.current!.click()}>
+            Upload Grafana JSON
+          </button>
+        )}
         <input ref={chooser} type="file" accept=".json,application/json" multiple hidden onChange={uploadChosen} />
       </div>
       <Problem what="Cannot get the dashboards." error={error} />
@@ -103,7 +107,7 @@ function List({ place }: { place: Place }) {
           </p>
         )
       )}
-      {builtIn.length > 0 && (
+      {builtIn.length > 0 && !isRestricted && (
         <>
           <h2>About Tidemark itself</h2>
           <Cards summaries={builtIn} />

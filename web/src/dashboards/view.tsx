@@ -1,6 +1,7 @@
 /* One dashboard. Its address has `uid`, the time range, `var-NAME` for each variable that the user has set, `row` for each row that the user
  * has opened or closed, `annotation` likewise, and `panel` for one that is enlarged. */
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useRestricted } from "../access";
 import { download } from "../export";
 import { parseDuration, plural } from "../format";
 import { Empty, later, Problem, useLoaded } from "../parts";
@@ -93,6 +94,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
   const { uid, dashboard, original, source } = stored;
   const toggled = params.getAll("row");
   const [editing, setEditing] = useState(false);
+  const isRestricted = useRestricted();
   const ignored = useMemo(() => unsupportedTimes(dashboard), [dashboard]);
   const flipped = params.getAll("annotation");
   const isEnabled = ({ name, enable }: Json) => Boolean(enable) !== flipped.includes(name);
@@ -144,12 +146,12 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
         >
           Download
         </button>
-        {source === "api" && !editing && (
+        {source === "api" && !isRestricted && !editing && (
           <button type="button" onClick={() => setEditing(true)}>
             Edit
           </button>
         )}
-        {source === "api" && (
+        {source === "api" && !isRestricted && (
           <button
             type="button"
             onClick={() =>

@@ -3,7 +3,7 @@ import { useEffect } from "preact/hooks";
 import { NewRuleButton } from "../alerts/button";
 import type { Series } from "../api";
 import { laterEditor, QueryField } from "../field";
-import { bytesText, seriesText } from "../format";
+import { bytesText, plural, seriesText } from "../format";
 import { logsHref, parseTraceId } from "../links";
 import { Empty, Problem, Stages, useFresh } from "../parts";
 import { change, type Place } from "../place";
@@ -21,8 +21,38 @@ import "./page.css";
 const PAGE = 200;
 const POINTS = 400;
 const SERVICES_MAX = 300;
+const ERRORS_MAX = 8;
+const ERRORS = 'detected_level=~"error|critical|fatal"';
 
 const Editor = laterEditor(() => import("./editor"));
+
+/** The services with the most errors. Counting them reads lines, so the list of all services does not wait for it. */
+function MostErrors({ period }: { period: Period }) {
+  const count = `count_over_time(${ALL_STREAMS} | ${ERRORS} [${period.end - period.start}s])`;
+  const query = `topk(${ERRORS_MAX}, sum by (service_name) (${count}))`;
+  const { data, error } = useFresh((signal) => querySeries("query", { query, time: period.end }, signal), [], period);
+  const services = data
+    ?.map(({ metric, value }) => ({ name: metric.service_name, lines: Number(value![1]) }))
+    .sort((a, b) => b.lines - a.lines);
+  return (
+    <section class="card">
+      <h2>Services with the most errors</h2>
+      <p class="links">
+        {services?.map(({ name, lines }) => (
+          <span key={name}>
+            <a href={logsHref(`${seriesText({ service_name: name })} | ${ERRORS}`)}>{name}</a>{" "}
+            <span class="quiet">{plural(lines, "line")}</span>
+          </span>
+        ))}
+        {!services?.length && (
+          <span class="quiet">
+            {error ? `Not known: ${(error as Error).message}` : services ? "None in this range." : "…"}
+          </span>
+        )}
+      </p>
+    </section>
+  );
+}
 
 /** Without a query: the services that have logs. */
 function Start({ period }: { period: Period }) {
@@ -52,27 +82,32 @@ function Start({ period }: { period: Period }) {
     );
   }
   return (
-    <section class="card">
-      <h2>Services with logs {data.length >= SERVICES_MAX && <span class="quiet">the {SERVICES_MAX} largest</span>}</h2>
-      <p class="links">
-        <a href={logsHref(ALL_STREAMS)}>All lines</a>
-        <a href={logsHref(`${ALL_STREAMS} | detected_level=~"error|critical|fatal"`)}>All errors</a>
-      </p>
-      <ul class="log-services">
-        {data.map(({ name, bytes }) => (
-          <li key={name}>
-            <a
-              class="log-value"
-              href={logsHref(seriesText({ service_name: name }))}
-              style={{ "--share": `${(100 * bytes) / data[0].bytes}%` }}
-            >
-              {name}
-            </a>
-            <span class="quiet">{bytesText(bytes)}</span>
-          </li>
-        ))}
-      </ul>
-    </section>
+    <>
+      <MostErrors period={period} />
+      <section class="card">
+        <h2>
+          Services with logs {data.length >= SERVICES_MAX && <span class="quiet">the {SERVICES_MAX} largest</span>}
+        </h2>
+        <p class="links">
+          <a href={logsHref(ALL_STREAMS)}>All lines</a>
+          <a href={logsHref(`${ALL_STREAMS} | ${ERRORS}`)}>All errors</a>
+        </p>
+        <ul class="log-services">
+          {data.map(({ name, bytes }) => (
+            <li key={name}>
+              <a
+                class="log-value"
+                href={logsHref(seriesText({ service_name: name }))}
+                style={{ "--share": `${(100 * bytes) / data[0].bytes}%` }}
+              >
+                {name}
+              </a>
+              <span class="quiet">{bytesText(bytes)}</span>
+            </li>
+          ))}
+        </ul>
+      </section>
+    </>
   );
 }
 

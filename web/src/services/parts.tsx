@@ -97,7 +97,7 @@ export function JobTable({ label, jobs }: { label: string; jobs: Service[] }) {
       title: "metrics",
       number: true,
       cell: ({ targets: [{ job, instance }] }) => (
-        <a href={`#cardinality?${new URLSearchParams({ match: seriesText({ job, instance }) })}`}>Show metrics</a>
+        <a href={`#usage?${new URLSearchParams({ match: seriesText({ job, instance }) })}`}>Show metrics</a>
       ),
     },
   ];

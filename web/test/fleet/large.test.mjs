@@ -68,7 +68,7 @@ const PAGES = {
   traces: "9,900 root spans",
   alerts: "30 alerts firing",
   ...Object.fromEntries(
-    ["slos", "targets", "explore", "cardinality", "activity", "storage", "cluster"].map((name) => [name, "Tidemark"]),
+    ["slos", "targets", "explore", "usage", "activity", "storage", "cluster"].map((name) => [name, "Tidemark"]),
   ),
 };
 
