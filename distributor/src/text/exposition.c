@@ -214,31 +214,6 @@ static enum tide_err check_type(struct tide__lines_params *head, struct tide_dia
                                TIDE_SLICE_ARGS(type));
 }
 
-/* Decodes base64url, with or without padding. Returns false if text is none, or there is no
- * memory. */
-static bool decode_base64(struct tide_slice text, struct tide_arena *arena, struct tide_slice *out)
-{
-    uint8_t *to = tide_arena_alloc(arena, text.len);
-    uint32_t bits = 0;
-    size_t len = 0;
-
-    while (text.len > 0 && text.ptr[text.len - 1] == '=')
-        text.len--;
-    if (to == NULL || text.len % 4 == 1)
-        return false;
-    for (size_t i = 0; i < text.len; i++) {
-        const int value = tide_base64_digit(text.ptr[i]);
-
-        if (value < 0)
-            return false;
-        bits = bits << 6 | (uint32_t)value;
-        if (i % 4 != 0)
-            to[len++] = (uint8_t)(bits >> (6 - 2 * (i % 4)));
-    }
-    *out = (struct tide_slice){to, len};
-    return true;
-}
-
 /* Reads labels from the path, as a Pushgateway does: job/NAME/LABEL/VALUE…, where a value after
  * LABEL@base64 is encoded. */
 static enum tide_err read_group(struct tide__lines_params *head, struct tide_diag *diag)
@@ -262,7 +237,7 @@ static enum tide_err read_group(struct tide__lines_params *head, struct tide_dia
         value = tide_slice_split(&rest, '/');
         if (tide_slice_ends(name, coded)) {
             name.len -= coded.len;
-            if (!decode_base64(value, head->arena, &value))
+            if (tide_base64_decode(value, head->arena, &value) != TIDE_OK)
                 return tide_diag_err(diag, TIDE_ERR_INVALID,
                                      "the value of label %.*s in the path is not base64",
                                      TIDE_SLICE_ARGS(name));

@@ -27,3 +27,29 @@ int tide_base64_digit(uint32_t c)
         return (int)c - '0' + 52;
     return c == '-' || c == '+' ? 62 : c == '_' || c == '/' ? 63 : -1;
 }
+
+enum tide_err tide_base64_decode(struct tide_slice text, struct tide_arena *arena,
+                                 struct tide_slice *out)
+{
+    uint8_t *to = tide_arena_alloc(arena, text.len + 1);
+    uint32_t bits = 0;
+    size_t len = 0;
+
+    if (to == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (text.len > 0 && text.ptr[text.len - 1] == '=')
+        text.len--;
+    if (text.len % 4 == 1)
+        return TIDE_ERR_INVALID;
+    for (size_t i = 0; i < text.len; i++) {
+        const int value = tide_base64_digit(text.ptr[i]);
+
+        if (value < 0)
+            return TIDE_ERR_INVALID;
+        bits = bits << 6 | (uint32_t)value;
+        if (i % 4 != 0) /* Each digit but the first of four completes a byte. */
+            to[len++] = (uint8_t)(bits >> (6 - 2 * (i % 4)));
+    }
+    *out = (struct tide_slice){to, len};
+    return TIDE_OK;
+}
