@@ -211,8 +211,16 @@ static enum tide_err read_group(const struct tide__managed_names *names, struct 
                                                  .interval_ms = INTERVAL_MS_MIN,
                                                  .is_managed = true,
                                                  .is_logql = names->is_logql};
-    const enum tide_err err = tide__rule_file_read(text, &defaults, out, diag);
+    const struct tide_slice file = names->file;
+    enum tide_err err;
 
+    if (file.len == 0 || file.len > NAME_BYTES_MAX || !tide_slice_is_utf8(file))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the namespace must be valid UTF-8 of 1 to %u bytes", NAME_BYTES_MAX);
+    if (text.len > GROUP_BYTES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the group has more than %u bytes",
+                             GROUP_BYTES_MAX);
+    err = tide__rule_file_read(text, &defaults, out, diag);
     if (err == TIDE_OK && out->groups->name.len > NAME_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the name of the group is longer than %u bytes", NAME_BYTES_MAX);
@@ -220,6 +228,16 @@ static enum tide_err read_group(const struct tide__managed_names *names, struct 
         return tide_diag_err(diag, TIDE_ERR_INVALID, "group \"%.*s\": the shortest interval is 1s",
                              TIDE_SLICE_ARGS(out->groups->name));
     return err == TIDE_OK ? tide__rule_file_check_format(out, diag) : err;
+}
+
+enum tide_err tide__managed_check(const struct tide__managed_names *names, struct tide_slice text,
+                                  struct tide_diag *diag)
+{
+    struct tide__rule_file parsed = {.arena = NULL};
+    const enum tide_err err = read_group(names, text, &parsed, diag);
+
+    tide__rule_file_deinit(&parsed);
+    return err;
 }
 
 static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group,
@@ -246,22 +264,14 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
 enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__managed_names *names,
                                 struct tide_slice text, struct tide_diag *diag)
 {
-    const struct tide_slice file = names->file;
     struct tide__rule_file parsed = {.arena = NULL};
     Ruler__Managed group = RULER__MANAGED__INIT;
-    enum tide_err err;
+    enum tide_err err = read_group(names, text, &parsed, diag);
 
-    if (file.len == 0 || file.len > NAME_BYTES_MAX || !tide_slice_is_utf8(file))
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the namespace must be valid UTF-8 of 1 to %u bytes", NAME_BYTES_MAX);
-    if (text.len > GROUP_BYTES_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the group has more than %u bytes",
-                             GROUP_BYTES_MAX);
-    err = read_group(names, text, &parsed, diag);
     if (err == TIDE_OK) {
         group.tenant = tide_proto_bytes(names->tenant);
         group.is_logql = names->is_logql;
-        group.file = tide_proto_bytes(file);
+        group.file = tide_proto_bytes(names->file);
         group.name = tide_proto_bytes(parsed.groups->name);
         group.text = tide_proto_bytes(text);
         group.memory_bytes = parsed.memory_bytes;

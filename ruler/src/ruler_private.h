@@ -384,6 +384,9 @@ struct tide__managed_names {
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
                                                   const struct tide__managed_names *names,
                                                   struct tide_slice text, struct tide_diag *diag);
+/* Checks a group as tide__managed_put() does, except for the limits of its tenant. */
+TIDE_CHECK_RESULT enum tide_err tide__managed_check(const struct tide__managed_names *names,
+                                                    struct tide_slice text, struct tide_diag *diag);
 /* Removes a group, or all groups of a namespace if name is empty. Errors: TIDE_ERR_NOT_FOUND; those
  * of the KV store, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_remove(struct tide_ruler *ruler,

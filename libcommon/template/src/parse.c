@@ -141,6 +141,7 @@ static enum tide_err parse_word(struct parser *p, struct tide__operand *out)
                                             : tide__template_function(p->token.text);
     p->out->inputs.line = p->out->inputs.line || is_word(p, "__line__");
     p->out->inputs.timestamp = p->out->inputs.timestamp || is_word(p, "__timestamp__");
+    p->out->reads_store = p->out->reads_store || is_word(p, "query") || is_word(p, "logs");
     /* `date` takes a value that is no time for the present. */
     p->out->inputs.clock = p->out->inputs.clock || is_word(p, "now") || is_word(p, "date");
     if (out->function == NULL)

@@ -45,6 +45,11 @@ enum tide_err tide_template_new_for_logs(struct tide_slice text, struct tide_are
     return template_new(text, true, arena, out, diag);
 }
 
+bool tide_template_reads_store(const struct tide_template *t)
+{
+    return t->reads_store;
+}
+
 const struct tide_template_inputs *tide_template_inputs(const struct tide_template *t)
 {
     return &t->inputs;

@@ -82,6 +82,7 @@ struct tide_template {
     struct tide__node *root;
     struct tide__named *named;
     size_t named_count;
+    bool reads_store;                   /* It names the function query or logs. */
     bool is_for_logs;                   /* It has the functions of Loki, not those of Prometheus. */
     struct tide_template_inputs inputs; /* Only if it is for logs. */
 };

@@ -144,6 +144,24 @@ void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 bool tide_ruler_respond(struct tide_ruler *ruler, const struct tide_cluster_request *request,
                         struct tide_buf *out);
 
+/* The managed groups that one namespace shall have. */
+struct tide_ruler_namespace {
+    struct tide_slice name;
+    /* The name and the YAML of each group, both as tide_buf_bytes() writes them. */
+    struct tide_slice groups;
+    /* Set if the groups are refused. If one is invalid, the namespace is left empty. If they exceed
+     * the limits of the tenant, it keeps those that were stored. */
+    struct tide_diag error;
+};
+/* Makes namespaces of PromQL groups of a tenant equal to a list, and waits until that is stored.
+ * prefix  Unless it is empty, the namespaces that begin with it and are not listed are removed.
+ * Errors with diag: those of the KV store, and only a part may have been done. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide_ruler_namespaces_set(struct tide_ruler *ruler,
+                                                          struct tide_slice tenant,
+                                                          struct tide_ruler_namespace *list,
+                                                          size_t count, struct tide_slice prefix,
+                                                          struct tide_diag *diag);
+
 /* Keys of the KV entries with groups that clients manage begin with this and the tenant. Each value
  * is a message Managed of proto/ruler.proto. */
 #define TIDE_RULER_MANAGED_KEYS "ruler/managed/"

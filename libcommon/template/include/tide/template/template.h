@@ -77,6 +77,8 @@ struct tide_template_data {
 TIDE_CHECK_RESULT enum tide_err tide_template_new(struct tide_slice text, struct tide_arena *arena,
                                                   struct tide_template **out,
                                                   struct tide_diag *diag);
+/* Returns whether a template may call query() or logs(). */
+bool tide_template_reads_store(const struct tide_template *t);
 /* Runs a template and appends its text to `out`, which is incomplete after an error.
  * Errors: TIDE_ERR_EXECUTION with the reason in diag, such as a value of the wrong type, or a text
  * that is too long; TIDE_ERR_NO_MEMORY; TIDE_ERR_CANCELED; TIDE_ERR_TIMEOUT with diag; the errors
