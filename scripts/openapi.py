@@ -451,6 +451,11 @@ OPERATIONS = {
             data(record(steps=OBJECTS)),
             "scrapePool! targets-labels!",
         ),
+        Operation(
+            "/api/v1/operator/objects",
+            "The resources of the Prometheus Operator, with their states",
+            data(record(kinds=OBJECTS, objects=OBJECTS)),
+        ),
         Operation("/api/v1/scrape_pools", "The names of the scrape jobs", data(record(scrapePools=STRINGS))),
         Operation(
             "/api/v1/status/top_queries",

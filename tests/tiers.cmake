@@ -86,6 +86,7 @@ set(tide_asan_tests
     api/test_history
     api/test_http_clients
     api/test_oidc
+    api/test_operator
     api/test_read
     api/test_tiering)
 # In the long mode it also runs the other tests of tests/api, and these.

@@ -165,27 +165,36 @@ static enum tide_err read_period(struct tide_yaml *yaml, const struct yaml_node_
 }
 
 /* Prometheus takes KB and KiB alike for 1,024 bytes. */
-static enum tide_err read_size(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+bool tide_scrape_size_parse(struct tide_slice text, uint64_t *out_bytes)
 {
     static const char *const units[] = {"",    "B",  "KB",  "KiB", "MB",
                                         "MiB", "GB", "GiB", "TB",  "TiB"};
-    struct tide_slice text = {0};
-    const enum tide_err err = tide_yaml_string(yaml, node, &text);
     size_t digits = 0;
     double number;
 
+    *out_bytes = 0;
     while (digits < text.len && !tide_is_alpha(text.ptr[digits]))
         digits++;
-    if (err != TIDE_OK || is(text, "0"))
-        return err;
     for (unsigned i = 1; i < sizeof(units) / sizeof(units[0]); i++)
         if (is(tide_slice_from(text, digits), units[i]) &&
             tide_number_parse((struct tide_slice){text.ptr, digits}, &number) && number >= 0) {
-            if (number > 0)
-                *(uint64_t *)out = (uint64_t)fmin(ldexp(number, (int)(i / 2 * 10)), 0x1p62);
-            return TIDE_OK;
+            *out_bytes = (uint64_t)fmin(ldexp(number, (int)(i / 2 * 10)), 0x1p62);
+            return true;
         }
-    return tide_yaml_fail(yaml, node, "expected a size such as 10MB");
+    return is(text, "0");
+}
+
+static enum tide_err read_size(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+{
+    struct tide_slice text = {0};
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
+    uint64_t bytes = 0;
+
+    if (err == TIDE_OK && !tide_scrape_size_parse(text, &bytes))
+        return tide_yaml_fail(yaml, node, "expected a size such as 10MB");
+    if (bytes > 0)
+        *(uint64_t *)out = bytes;
+    return err;
 }
 
 /* Gets the finest schema whose buckets grow by at least this factor. */
@@ -568,6 +577,13 @@ size_t tide_scrape_config_job_count(const struct tide_scrape_config *config)
     return config->jobs.count;
 }
 
+struct tide_scrape_config *tide_scrape_config_ref(struct tide_scrape_config *config)
+{
+    /* Relaxed: the caller has a reference. */
+    atomic_fetch_add_explicit(&config->refs, 1, memory_order_relaxed);
+    return config;
+}
+
 void tide_scrape_config_unref(struct tide_scrape_config *config)
 {
     /* acq_rel: the last user frees it after the others have finished. */
@@ -584,8 +600,7 @@ void tide_scrape_config_unref(struct tide_scrape_config *config)
 
 const struct tide__job *tide__job_ref(const struct tide__job *job)
 {
-    /* Relaxed: the caller has a reference. */
-    atomic_fetch_add_explicit(&job->config->refs, 1, memory_order_relaxed);
+    tide_scrape_config_ref(job->config);
     return job;
 }
 

@@ -29,6 +29,7 @@ NOT_RUN = {
     r"(python3 )?bench/|tidemark bench (load|.* --(overload|history|catch-up|multiple|reset)) ": "is a benchmark that needs a quiet machine for minutes",
     r"tidemark capacity .* --costs ": "needs costs that were measured on a quiet machine; tests/api/test_capacity.py has some",
     r"helm |kubectl |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; tests/kubernetes tests the chart",
+    r"operator:\n  spec:|apiVersion: monitoring\.coreos\.com": "needs Kubernetes; tests/kubernetes/operator_cluster.py has one",
     r"receivers:|exporters:": "is the Collector's, which tests/clients runs with it",
     r'provider = "oidc"': "is oauth2-proxy's, which tests/deploy/fleet.py runs with it",
     r"mimirtool |lokitool |apiVersion: 1|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
@@ -52,6 +53,7 @@ SHORTER = {
 YAML_CHECKS = {
     "global remote_write scrape_configs": "promtool check config example.yml",
     "tls_server_config basic_auth_users users jwt": "tidemark check-config empty.yml --web.config.file example.yml",
+    "serviceMonitorSelector": "tidemark check-config --operator.config example.yml",
     "service": "tidemark slo example.yml",
     "tests": "tidemark test-rules example.yml",
     "groups": "tidemark check-config with-rules.yml",

@@ -7,6 +7,7 @@
 #include "tide/codec/yaml.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/labels/labels.h"
+#include "tide/operator/operator.h"
 #include "tide/scraper/scraper.h"
 
 #include <stdio.h>
@@ -128,11 +129,21 @@ static int check_rule_files(char **paths, int count, const struct check *options
 static void print_valid(const struct tide_config *config, size_t rule_count, size_t job_count)
 {
     const struct tide_ruler_config_source *files = &config->ruler;
+    const char *path = files->path != NULL ? files->path : files->prometheus_path;
 
-    printf("%s is valid: ", files->path != NULL ? files->path : files->prometheus_path);
+    printf("%s is valid: ", path != NULL ? path : config->operator_config_file);
     if (files->prometheus_path != NULL)
         printf("%zu job%s and ", job_count, job_count == 1 ? "" : "s");
     printf("%zu rule%s found\n", rule_count, rule_count == 1 ? "" : "s");
+}
+
+static enum tide_err check_operator(const char *path, struct tide_diag *diag)
+{
+    struct tide_operator_settings *settings = NULL;
+    const enum tide_err err = tide_operator_settings_load(path, &settings, diag);
+
+    tide_operator_settings_free(settings);
+    return err;
 }
 
 static enum tide_err check_file(const struct tide_config_flags *flags, struct check *check,
@@ -150,6 +161,8 @@ static enum tide_err check_file(const struct tide_config_flags *flags, struct ch
         err = tide_ruler_settings_load(&config.ruler, &settings, diag);
     if (err == TIDE_OK)
         err = check_rules(settings, check, diag);
+    if (err == TIDE_OK && config.operator_config_file != NULL)
+        err = check_operator(config.operator_config_file, diag);
     if (err == TIDE_OK && config.web_config_file != NULL)
         err = tide_auth_check(config.web_config_file, diag);
     if (err == TIDE_OK && config.dashboards_directory != NULL)
@@ -183,8 +196,9 @@ int check_config_cli(int argc, char **argv)
     if (tide_config_flags_read(&flags, TIDE_OPTIONS(check_usage, rows), argc, argv, &file_count,
                                &diag) != TIDE_OK)
         return tide_options_failure(argv[0], diag.text);
-    has_config =
-        flags.config_path != NULL || *tide_config_flag(&flags, "scraper.config_file") != NULL;
+    has_config = flags.config_path != NULL ||
+                 *tide_config_flag(&flags, "scraper.config_file") != NULL ||
+                 *tide_config_flag(&flags, "operator.config_file") != NULL;
     for (int i = 1; i <= file_count && !has_rules; i++)
         has_rules = ruler_key_of(argv[i], &check) != NULL;
     if (has_rules && !has_config && check.series == NULL)

@@ -77,7 +77,7 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
         if (err == TIDE_OK && process->auth != NULL)
             err = tide_auth_reload(process->auth, diag);
         if (err == TIDE_OK && process->scraper != NULL)
-            err = tide_scraper_apply(process->scraper, &jobs, 1);
+            err = process_apply_file_jobs_locked(process, jobs);
         tide_scrape_config_unref(jobs);
         if (err != TIDE_OK)
             tide_config_deinit(&config);

@@ -21,7 +21,7 @@
     (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
      TIDE_BLOCKS_API_ROUTES_MAX + TIDE_SCRAPER_ROUTES_MAX + TIDE_DASHBOARDS_ROUTES_MAX +           \
      TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX +                         \
-     TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + 48)
+     TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + TIDE_OPERATOR_ROUTES_MAX + 48)
 /* The longest body of a request that needs none. Some clients send one with each request. */
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
@@ -540,6 +540,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
     }
     if (process->scraper != NULL)
         count += tide_scraper_routes(process->scraper, &routes[count]);
+    if (process->prometheus_operator != NULL)
+        count += tide_operator_routes(process->prometheus_operator, &routes[count]);
     if (process->backup != NULL)
         count += tide_backup_api_routes(process->backup, &routes[count]);
     if (process->blocks_api.client != NULL)

@@ -15,6 +15,7 @@
 #include "tide/dashboards/dashboards.h"
 #include "tide/distributor/traces.h"
 #include "tide/ingester/ingester.h"
+#include "tide/operator/operator.h"
 #include "tide/querier/querier.h"
 #include "tide/ruler/ruler.h"
 #include "tide/ruler/self_scrape.h"
@@ -71,6 +72,11 @@ struct process {
     char scrape_queue_dir[4200];
     struct tide_scraper_watch *scraper_watch; /* For rulers. */
     struct tide_distributor *writer; /* `distributor`, or one without routes for a scraper. */
+    /* What the scraper runs: the jobs of the file, and then those of each of the operator's
+     * objects. Each is a struct tide_scrape_config * with a reference. Guarded by reload_lock. */
+    struct tide_buf job_configs;
+    struct tide_operator_settings *operator_settings; /* NULL: it watches nothing. */
+    struct tide_operator *prometheus_operator;        /* For scrapers, rulers and queriers. */
     struct tide_http_server *server;
     struct tide_self_scrape *own_metrics;     /* NULL: they are not stored. */
     struct tide_distributor *own_spans;       /* Writes them. NULL: they are not stored. */
@@ -141,6 +147,16 @@ TIDE_CHECK_RESULT enum tide_err process_load_jobs(const struct tide_config *conf
                                                   struct tide_diag *diag);
 /* Call it while `source` has only the heads. */
 TIDE_CHECK_RESULT enum tide_err process_make_scraper(struct process *process);
+/* Replaces the jobs of the file, and takes a reference. The caller holds reload_lock. */
+TIDE_CHECK_RESULT enum tide_err process_apply_file_jobs_locked(struct process *process,
+                                                               struct tide_scrape_config *jobs);
+/* Reads the settings of the operator, if the roles need them. */
+TIDE_CHECK_RESULT enum tide_err process_load_operator(struct process *process,
+                                                      struct tide_diag *diag);
+/* Call it when the scraper and the ruler exist, if the process has them. */
+TIDE_CHECK_RESULT enum tide_err process_make_operator(struct process *process);
+/* Frees the operator, the scraper and their configurations. */
+void process_free_scraper(struct process *process);
 
 /* ---- tenant_usage.c ---- */
 

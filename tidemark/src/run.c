@@ -188,6 +188,7 @@ static void stop_server(struct process *process)
 static void stop_all(struct process *process)
 {
     memory_hint_stop();
+    tide_operator_stop(process->prometheus_operator);
     tide_ruler_stop(process->ruler);
     tide_admin_stop(process->admin);
     if (process->server != NULL) {
@@ -199,7 +200,7 @@ static void stop_all(struct process *process)
     process_span_metrics_stop(process);
     tide_tracing_stop();
     tide_scraper_watch_free(process->scraper_watch);
-    tide_scraper_free(process->scraper);
+    process_free_scraper(process);
     if (process->writer != process->distributor)
         tide_distributor_free(process->writer);
     tide_distributor_free(process->own_spans);
@@ -254,6 +255,8 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
     if (err == TIDE_OK)
         err = process_load_jobs(config, &jobs, diag);
     if (err == TIDE_OK)
+        err = process_load_operator(&process, diag);
+    if (err == TIDE_OK)
         err = process_open_store(&process, diag);
     if (err == TIDE_OK)
         err = process_usage_start(&process, diag);
@@ -263,6 +266,8 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
         err = process_open_access(&process, diag);
     if (err == TIDE_OK)
         err = process_make_roles(&process, diag);
+    if (err == TIDE_OK)
+        err = process_make_operator(&process);
     if (err == TIDE_OK)
         err = process_start_server(&process, diag);
     if (err == TIDE_OK) {
@@ -274,8 +279,10 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
     if (err == TIDE_OK)
         err = process_start_backups(&process);
     if (err == TIDE_OK && process.scraper != NULL)
-        err = tide_scraper_apply(process.scraper, &jobs, 1);
+        err = process_apply_file_jobs_locked(&process, jobs); /* Nothing can reload yet. */
     tide_scrape_config_unref(jobs);
+    if (err == TIDE_OK && process.prometheus_operator != NULL)
+        err = tide_operator_start(process.prometheus_operator);
     process_reload_metrics_register();
     if (err == TIDE_OK) /* Last, so that no request meets a process that is partly started. */
         err = tide_http_server_serve(process.server, diag);

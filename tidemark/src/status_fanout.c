@@ -119,6 +119,9 @@ static void tell(void *context, const struct tide_cluster_request *asked, struct
 
     if (process->scraper != NULL && tide_scraper_respond(process->scraper, asked, out))
         return;
+    if (process->prometheus_operator != NULL &&
+        tide_operator_respond(process->prometheus_operator, asked, out))
+        return;
     if (process->ruler != NULL && tide_ruler_respond(process->ruler, asked, out))
         return;
     if (strcmp(asked->about, SENDERS) == 0)

@@ -583,6 +583,13 @@ static const struct config_key keys[] = {
      .help = "The space in `data_dir` for scraped samples that wait for the store. Beyond it, the "
              "oldest are dropped. 0 keeps them in memory only."},
 
+    /* ---- operator ---- */
+
+    {"operator.config_file", CONFIG_PATH, AT(operator_config_file), NULL, 0,
+     .help = "A file that selects ServiceMonitors, PrometheusRules and the other resources of the "
+             "Prometheus Operator. Scrapers and rulers run them for `scraper.tenant`.",
+     .flag = "--operator.config"},
+
     /* ---- self_scrape, tracing ---- */
 
     {"self_scrape.interval", CONFIG_DURATION, AT(self_scrape_interval_ms), "15s", 0,

@@ -25,8 +25,12 @@ TIDE_CHECK_RESULT enum tide_err tide_scrape_config_load(const char *path,
 TIDE_CHECK_RESULT enum tide_err tide_scrape_config_parse(struct tide_slice text,
                                                          struct tide_scrape_config **out,
                                                          struct tide_diag *diag);
+/* Returns the configuration, which has one more reference. */
+struct tide_scrape_config *tide_scrape_config_ref(struct tide_scrape_config *config);
 void tide_scrape_config_unref(struct tide_scrape_config *config); /* NULL is allowed. */
 size_t tide_scrape_config_job_count(const struct tide_scrape_config *config);
+/* Reads a size as body_size_limit has it, such as "10MB" or "0". Returns false if it is none. */
+bool tide_scrape_size_parse(struct tide_slice text, uint64_t *out_bytes);
 
 struct tide_scraper;
 

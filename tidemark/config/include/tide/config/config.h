@@ -108,6 +108,7 @@ struct tide_config {
     int64_t self_scrape_interval_ms;
     int64_t self_scrape_evaluation_interval_ms;
     const char *scraper_tenant;
+    const char *operator_config_file; /* NULL: none. */
     uint64_t scraper_buffer_bytes, scraper_disk_bytes;
 
     uint32_t tenants_max, exemplars_per_tenant_max;

@@ -1,0 +1,82 @@
+#include "fields_private.h"
+
+#include "tide/base/text.h"
+
+const struct tide_json_value *tide__field(const struct tide_json_value *value, const char *path)
+{
+    struct tide_slice rest = tide_slice_str(path);
+
+    while (value != NULL && rest.len > 0)
+        value = tide_json_member(value, tide_slice_split(&rest, '.'));
+    return tide_json_is(value, TIDE_JSON_NULL) ? NULL : value;
+}
+
+const struct tide_json_value *tide__field_list(const struct tide_json_value *value,
+                                               const char *path)
+{
+    static const struct tide_json_value empty = {.type = TIDE_JSON_ARRAY, .span = 1};
+
+    value = tide__field(value, path);
+    return tide_json_is(value, TIDE_JSON_ARRAY) ? value : &empty;
+}
+
+const struct tide_json_value *tide__field_map(const struct tide_json_value *value, const char *path)
+{
+    static const struct tide_json_value empty = {.type = TIDE_JSON_OBJECT, .span = 1};
+
+    value = tide__field(value, path);
+    return tide_json_is(value, TIDE_JSON_OBJECT) ? value : &empty;
+}
+
+struct tide_slice tide__field_text(const struct tide_json_value *value, const char *path)
+{
+    value = tide__field(value, path);
+    if (!tide_json_is(value, TIDE_JSON_STRING) || value->as.text.len == 0)
+        return TIDE_SLICE("");
+    return value->as.text;
+}
+
+int64_t tide__field_integer(const struct tide_json_value *value, const char *path)
+{
+    value = tide__field(value, path);
+    return tide_json_is(value, TIDE_JSON_INTEGER) ? value->as.integer : 0;
+}
+
+bool tide__field_bool(const struct tide_json_value *value, const char *path, bool absent)
+{
+    value = tide__field(value, path);
+    return tide_json_is(value, TIDE_JSON_BOOL) ? value->as.boolean : absent;
+}
+
+bool tide__field_is(const struct tide_json_value *value, const char *path, const char *word)
+{
+    return tide_slice_eq(tide__field_text(value, path), tide_slice_str(word));
+}
+
+bool tide__field_has(const struct tide_json_value *value, const char *path, struct tide_slice text)
+{
+    const struct tide_json_value *list = tide__field_list(value, path);
+
+    TIDE_JSON_EACH_ITEM (item, list)
+        if (item->type == TIDE_JSON_STRING && tide_slice_eq(item->as.text, text))
+            return true;
+    return false;
+}
+
+bool tide__field_is_set(const struct tide_json_value *value, const char *path)
+{
+    value = tide__field(value, path);
+    if (value == NULL)
+        return false;
+    switch (value->type) {
+    case TIDE_JSON_STRING:
+        return value->as.text.len > 0;
+    case TIDE_JSON_INTEGER:
+        return value->as.integer != 0;
+    case TIDE_JSON_ARRAY:
+    case TIDE_JSON_OBJECT:
+        return value->span > 1;
+    default:
+        return true;
+    }
+}
