@@ -63,6 +63,10 @@ export async function renderUpgrade(values, running) {
 export const configFile = (objects) =>
   objects.find((o) => o.kind === "StatefulSet").spec.template.metadata.annotations["tidemark/config"];
 
+/** Returns the text of the settings for the Operator's resources, if a pod has them. */
+export const operatorFile = (objects) =>
+  objects.map((o) => o.spec?.template?.metadata.annotations?.["tidemark/operator"]).find(Boolean);
+
 /** Returns the files of the chart's Secret with prometheus.yml, by their paths in its volume. */
 export function prometheusFiles(objects) {
   const secret = objects.find((o) => o.kind === "Secret" && o.metadata.name.endsWith("-prometheus"));
@@ -82,6 +86,7 @@ export function writeFiles(objects) {
     config: { "tidemark.yaml": configFile(objects) },
     rules: dataOf("-rules"),
     prometheus: prometheusFiles(objects),
+    operator: { "operator.yaml": operatorFile(objects) ?? "" },
   };
   for (const [volume, data] of Object.entries(files)) {
     const folder = join(dir, volume);

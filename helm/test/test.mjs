@@ -6,6 +6,7 @@ import {
   configFile,
   dir,
   helm,
+  operatorFile,
   prometheusFiles,
   render,
   renderUpgrade,
@@ -139,6 +140,7 @@ const sets = {
     config: { ruler: { alertmanagers: ["http://alertmanager:9093"] } },
   },
   scraping: { prometheus: { files: { "prometheus.yml": { scrape_configs: [{ job_name: "a" }] }, "b.yml": "{}\n" } } },
+  "the Operator's resources": { operator: { spec: { probeSelector: {}, enforcedSampleLimit: 5000000 } } },
   autoscaling: { s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled },
   "one ingester": { ingester: { replicas: 1 }, config: { cluster: { replication_factor: 1 } } },
   "nine ingesters and five replicas": {
@@ -227,6 +229,30 @@ test("scrapers and rulers have files where prometheus.yml expects them, and no C
   assert.deepEqual([mounted(own, "scraper"), prometheusFiles(own)], [{ "/etc/config": "mine" }, {}]);
   assert.match(JSON.stringify(own), /nodes\/proxy/);
   await assert.rejects(render({ prometheus: { files, secret: "mine" } }), /either/);
+});
+
+test("the Operator's resources and Secrets can be read only where the values say", async () => {
+  const rights = (objects) =>
+    Object.fromEntries(
+      objects
+        .filter((o) => o.rules && o.metadata.name.endsWith("-operator"))
+        .map((o) => [o.metadata.namespace ?? "*", o.rules.flatMap((rule) => rule.resources)]),
+    );
+  const spec = { serviceMonitorSelector: {}, serviceMonitorNamespaceSelector: {}, ruleSelector: {}, namespace: "own" };
+  const objects = await render({ operator: { spec, secretNamespaces: ["shop"] } });
+  assert.deepEqual(objects.flatMap(schemaErrors), []);
+  assert.deepEqual(rights(objects), {
+    "*": ["servicemonitors"],
+    own: ["prometheusrules"],
+    shop: ["configmaps", "secrets"],
+  });
+  assert.deepEqual(JSON.parse(operatorFile(objects)), spec);
+  const withToken = objects.filter((o) => o.spec?.template?.spec.automountServiceAccountToken);
+  assert.deepEqual(
+    withToken.map((o) => o.metadata.name),
+    ["metrics-tidemark-ruler", "metrics-tidemark-scraper"],
+  );
+  assert.deepEqual(rights(await render({ operator: { spec }, prometheus: { rbac: false } })), {});
 });
 
 test("pods use the role of the service account", async () => {

@@ -26,6 +26,11 @@ prometheus:
   nodesProxy: false          # grants nodes/proxy, which also allows commands in all pods (helm/README.md)
   rbac: true                 # lets the service account discover targets in all namespaces
 
+# ServiceMonitors, PrometheusRules and the other resources of the Prometheus Operator (docs/operator.md). With a spec, there are scrapers.
+operator:
+  spec: {}                   # fields of the resource Prometheus, such as {serviceMonitorSelector: {}, serviceMonitorNamespaceSelector: {}}
+  secretNamespaces: []       # where Secrets and ConfigMaps may be read for monitors; ["*"] for all namespaces
+
 # The name of a ConfigMap with dashboards in Grafana's JSON, one in each key that ends in .json. The web application shows them to the
 # tenant config.dashboards.tenant. Changes of the ConfigMap need no restart.
 dashboards: {configMap: ""}

@@ -45,6 +45,11 @@ join: {secret: {secretName: {{ . }}}}
 {{- if $hasRules }}{{ $_ := set $files "rules" (dict "configMap" (dict "name" (printf "%s-rules" $name))) }}{{ end -}}
 {{- $hasPrometheus := and (include "tidemark.hasPrometheusFiles" .root) (has .role (list "scraper" "ruler" "single")) -}}
 {{- $prometheusVolumes := ternary (include "tidemark.prometheusVolumes" .root | fromJsonArray) list (has .role (list "scraper" "ruler" "single")) -}}
+{{- $hasOperator := and (.root.Values.operator).spec (has .role (list "scraper" "ruler" "single")) -}}
+{{- if $hasOperator -}}
+{{- $item := dict "path" "operator.yaml" "fieldRef" (dict "fieldPath" "metadata.annotations['tidemark/operator']") -}}
+{{- $_ := set $files "operator" (dict "downwardAPI" (dict "items" (list $item))) -}}
+{{- end -}}
 {{- $hasDashboards := and .root.Values.dashboards.configMap (has .role (list "querier" "single")) -}}
 {{- if $hasDashboards }}{{ $_ := set $files "dashboards" (dict "configMap" (dict "name" .root.Values.dashboards.configMap)) }}{{ end -}}
 metadata:
@@ -60,10 +65,13 @@ metadata:
     {{- if $hasPrometheus }}
     checksum/prometheus: {{ toJson $root.Values.prometheus.files | sha256sum }}
     {{- end }}
+    {{- if $hasOperator }}
+    tidemark/operator: {{ set (deepCopy $root.Values.operator.spec) "namespace" ($root.Values.operator.spec.namespace | default $root.Release.Namespace) | toJson | toJson }}
+    {{- end }}
     {{- with $settings.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   serviceAccountName: {{ include "tidemark.serviceAccount" $root }}
-  automountServiceAccountToken: {{ not (not $hasPrometheus) }}
+  automountServiceAccountToken: {{ not (not (or $hasPrometheus $hasOperator)) }}
   {{- with $root.Values.imagePullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -104,6 +112,9 @@ spec:
         {{- end }}
         {{- if $hasPrometheus }}
         - --prometheus.config={{ include "tidemark.prometheusDirectory" $root }}/prometheus.yml
+        {{- end }}
+        {{- if $hasOperator }}
+        - --operator.config=/etc/tidemark/operator/operator.yaml
         {{- end }}
         {{- if $hasDashboards }}
         - --set=dashboards.directory=/etc/tidemark/dashboards

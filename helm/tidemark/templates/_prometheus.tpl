@@ -3,6 +3,11 @@
 {{- if or (.Values.prometheus).files (.Values.prometheus).secret }}true{{ end }}
 {{- end }}
 
+{{- /* Is not empty if there are scrapers. */ -}}
+{{- define "tidemark.scrapes" -}}
+{{- if or (include "tidemark.hasPrometheusFiles" .) (.Values.operator).spec }}true{{ end }}
+{{- end }}
+
 {{- /* An upgrade with --reuse-values does not see the defaults of new values. */ -}}
 {{- define "tidemark.prometheusDirectory" -}}
 {{- (.Values.prometheus).directory | default "/etc/tidemark/prometheus" | clean }}

@@ -1,6 +1,6 @@
 {{- if eq .Values.mode "cluster" }}
 {{- $roles := list "ingester" "distributor" "querier" "ruler" }}
-{{- if include "tidemark.hasPrometheusFiles" . }}{{ $roles = append $roles "scraper" }}{{ end }}
+{{- if include "tidemark.scrapes" . }}{{ $roles = append $roles "scraper" }}{{ end }}
 {{- range $role := $roles }}
 ---
 apiVersion: policy/v1

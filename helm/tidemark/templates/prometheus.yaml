@@ -1,4 +1,4 @@
-{{- if include "tidemark.hasPrometheusFiles" . }}
+{{- if include "tidemark.scrapes" . }}
 {{- $name := include "tidemark.fullname" $ }}
 {{- with .Values.prometheus.files }}
 {{- if $.Values.prometheus.secret }}{{ fail "set either prometheus.files or prometheus.secret" }}{{ end }}
@@ -30,7 +30,7 @@ rules:
   {{- if $.Values.prometheus.nodesProxy }}
   - {apiGroups: [""], resources: [nodes/proxy], verbs: [get]}
   {{- end }}
-  - {nonResourceURLs: [/metrics], verbs: [get]}
+  - {nonResourceURLs: [/metrics, /metrics/slis], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -1,7 +1,7 @@
 {{- if eq .Values.mode "cluster" }}
 {{- $roles := list "distributor" "querier" "ruler" }}
 {{- if include "tidemark.compactors" . }}{{ $roles = append $roles "compactor" }}{{ end }}
-{{- if include "tidemark.hasPrometheusFiles" . }}{{ $roles = append $roles "scraper" }}{{ end }}
+{{- if include "tidemark.scrapes" . }}{{ $roles = append $roles "scraper" }}{{ end }}
 {{- range $role := $roles }}
 {{- $settings := index $.Values $role }}
 {{- $name := printf "%s-%s" (include "tidemark.fullname" $) $role }}
