@@ -145,15 +145,32 @@ void tide__owners_prune(struct tenant *tenant)
 
 /* ---- Samples ---- */
 
-/* Counts a sample for each reference that has a series. */
+/* Counts samples for the owner of an item, unless that is 0. */
+static void count_run(const struct tenant *tenant, uint16_t item, size_t samples)
+{
+    if (item != 0)
+        tide_owner_count(owner_of_item(tenant, item), TIDE_SIGNAL_METRICS, samples, samples);
+}
+
+/* Counts a sample for each reference that has a series. The samples of a scrape follow each other,
+ * so their owner is updated once for all of them. */
 static void count_column(const struct tenant *tenant, const uint32_t *refs, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
-        const uint16_t *item = item_of(tenant, refs[i]);
+    const struct tide_sparse_array slots = tenant->owner_slots; /* A copy can stay in registers. */
+    uint16_t run_item = 0;
+    size_t run_first = 0;
 
-        if (item != NULL)
-            tide_owner_count(owner_of_item(tenant, *item), TIDE_SIGNAL_METRICS, 1, 1);
+    for (size_t i = 0; i < count; i++) {
+        const uint16_t *found = tide_sparse_find(&slots, refs[i], sizeof(*found));
+        const uint16_t item = found == NULL ? 0 : *found;
+
+        if (item == run_item)
+            continue;
+        count_run(tenant, run_item, i - run_first);
+        run_item = item;
+        run_first = i;
     }
+    count_run(tenant, run_item, count - run_first);
 }
 
 enum tide_err tide__owners_count_samples(struct applier *applier, const struct tenant *tenant,
