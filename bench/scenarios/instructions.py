@@ -34,6 +34,13 @@ def count(store, folder, work):
     return result, total
 
 
+def under_callgrind(folder):
+    """Returns the setup of a store whose counts go into a folder."""
+    # Valgrind runs one thread at a time, and by default a busy one can keep all others waiting.
+    options = ("--fair-sched=yes", "--instr-atstart=no", f"--callgrind-out-file={folder}/%p")
+    return {"prefix": ("valgrind", "--tool=callgrind", *options)}
+
+
 def measure(bench, store, folder, fleet, queries):
     """Returns the store and its responses."""
     # The start is not counted, and takes much longer with instrumentation.
@@ -51,9 +58,7 @@ def run(bench, series=Size(5000, 100), scrapes=Size(240, 10)):
     for query in queries:
         del query.parameters["nocache"]  # Each is sent once, and filling the cache is a part of its cost.
     with tempfile.TemporaryDirectory() as folder:
-        # Valgrind runs one thread at a time, and by default a busy one can keep all others waiting.
-        options = ("--fair-sched=yes", "--instr-atstart=no", f"--callgrind-out-file={folder}/%p")
-        prefix = ("valgrind", "--tool=callgrind", *options)
-        answers = bench.each(measure, pathlib.Path(folder), fleet, queries, prefix=prefix, settings=NO_SELF_SCRAPE)
+        setup = under_callgrind(folder)
+        answers = bench.each(measure, pathlib.Path(folder), fleet, queries, settings=NO_SELF_SCRAPE, **setup)
     for n, query in enumerate(queries):
         bench.check(query, {store: bodies[n] for store, bodies in answers})

@@ -28,6 +28,7 @@ ARGUMENTS = {
     "ingester_restart": f"--store {CLUSTER}",
     "migration": "--store tidemark --sources blocks",
     "noisy_neighbour": "--loads all --bound-ms inf",
+    "owners": "--interval-s 2",
     "recording_rules": "--store tidemark --rules small large",
     "scrape_outage": "--store cluster:ingesters=6:shards=2",
     "series_churn": "--store cluster",
@@ -36,7 +37,7 @@ ARGUMENTS = {
 # These take longest. `cluster_overhead` and `gray_failure` try the clusters of the benchmarks in the short mode, and
 # test_capacity_costs another workload of `capacity_validation`.
 LONG_ONLY = """capacity_validation changing_fleet cluster_scaling idle ingester_replacement ingester_restart
-    memory_pressure scrape_outage series_churn shard_split""".split()
+    memory_pressure scrape_outage owner_overhead owners series_churn shard_split""".split()
 
 
 class Benchmarks(unittest.TestCase):
