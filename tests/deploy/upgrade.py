@@ -222,7 +222,13 @@ class Scrapers(WithPrevious):
         server = self.enterContext(Targets(dict.fromkeys(names, "x 1\n")))
         cluster = self.cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1)
         self.switch(cluster.ingesters[0], False)  # A newer one would begin at a level that the others cannot read.
-        write_json(cluster.dir + "/prometheus.yml", {"scrape_configs": [server.job("j", *names, scrape_interval="1s")]})
+        group = {"name": "g", "interval": "1s", "rules": [{"record": "all:x", "expr": "sum(x)"}]}
+        write_json(cluster.dir + "/rules.yml", {"groups": [group]})
+        job = server.job("j", *names, scrape_interval="1s")
+        write_json(cluster.dir + "/prometheus.yml", {"scrape_configs": [job], "rule_files": ["rules.yml"]})
+        ruler = cluster.add("r", "ruler")
+        ruler.args += ["--prometheus.config", cluster.dir + "/prometheus.yml"]
+        self.switch(ruler, True)
         for newer in False, True:
             self.switch(cluster.add("q%d" % newer, "querier"), newer)
             scraper = cluster.add("s%d" % newer, "scraper")
@@ -239,6 +245,13 @@ class Scrapers(WithPrevious):
                 wait_until(lambda: scraper.metrics()["tide_scraper_peers"] == 1)
             for querier in cluster.queriers:
                 eventually(lambda: check_shared(querier))
+            # Only the newer scraper reports its progress, and only the newer ruler asks for it.
+            for newer in True, False:
+                ruler.stop()
+                self.switch(ruler, newer)
+                ruler.start()
+                fresh = "all:x == %d and timestamp(all:x) > %f" % (len(names), time.time())
+                wait_until(lambda: cluster.queriers[0].query(fresh, time.time()))
 
 
 class LabelAccess(WithPrevious):
