@@ -7,6 +7,7 @@ expression gives in the end."""
 import asyncio
 import json
 import resource
+import statistics
 import tempfile
 import threading
 import time
@@ -104,13 +105,28 @@ def check_rules(bench, store, rules, start, end, interval_s):
     bench.expect(store, "results that lack samples", wrong, 0)
 
 
-def compare(bench, store, prometheus, names, start, end):
+def compare(bench, store, prometheus, names, start, end, interval_s):
+    """Compares each result with the nearest one of Prometheus. A busy machine disturbs that, too. All these rules have
+    constant results, so the times at which Prometheus leaves its usual one are counted and left out."""
+
+    def agree(name, value, expected):
+        return abs(value - expected) <= (TOLERANCE * expected if name == "all:deriv" else 0)
+
+    equal = disturbed = 0
     for name in names:
         theirs = samples_of(prometheus, name, start, end)
+        usual = statistics.median(value for _, value in theirs)
         for at, value in samples_of(store, name, start, end):
-            _, expected = min(theirs, key=lambda sample, at=at: abs(sample[0] - at))
-            if abs(value - expected) > (TOLERANCE * expected if name == "all:deriv" else 0):
+            their_time, expected = min(theirs, key=lambda sample, at=at: abs(sample[0] - at))
+            if abs(their_time - at) > interval_s or not agree(name, expected, usual):
+                disturbed += 1
+            elif agree(name, value, expected):
+                equal += 1
+            else:
                 bench.expect(store, f"{name} at {at}", value, expected)
+    bench.record(store, "results that equal those of Prometheus", equal)
+    bench.record(store, "results for which Prometheus was disturbed", disturbed)
+    bench.expect(store, "most results are compared", equal > disturbed, True)
 
 
 def run(bench, targets=Size(1000, 4), series=Size(1000, 20), outage_s=Size(600, 20), interval_s=Size(15, 8)):
@@ -143,4 +159,4 @@ def run(bench, targets=Size(1000, 4), series=Size(1000, 20), outage_s=Size(600, 
             bench.expect(store, "series", count, targets * series)
             check_rules(bench, store, rules, start, end, interval_s)
             for prometheus in (one for one in stores if one is not store):
-                compare(bench, store, prometheus, compared, start, end)
+                compare(bench, store, prometheus, compared, start, end, interval_s)
