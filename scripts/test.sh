@@ -28,6 +28,7 @@
 #   systemd     the Debian package under a real systemd, and its upgrade from the previous release
 #   containers  the image in Docker and Podman, and the files of Docker Compose
 #   kubernetes  the Helm chart on a real Kubernetes
+#   operator    the resources of the Prometheus Operator: against its own tests, and on that Kubernetes
 #   soak        an hour of load and faults on that Kubernetes
 #   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #   seaweedfs   the tests of S3 with SeaweedFS
@@ -44,7 +45,7 @@ cd "$(dirname "$0")/.."
 
 default_steps="format unit system"
 ci_steps="$default_steps extended tooling upgrade sim asan clients tsan tidy"
-nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes soak arm64 seaweedfs clouds migration discovery fleet sources"
+nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes operator soak arm64 seaweedfs clouds migration discovery fleet sources"
 
 case $* in
 -h | --help)
@@ -319,6 +320,14 @@ step_kubernetes() {
     run_or_skip tests/kubernetes/chart.py
 }
 
+step_operator() {
+    say "The resources of the Prometheus Operator"
+    build release tidemark translate_tool
+    export TRANSLATE_TOOL="$PWD/build/release/bin/translate_tool"
+    run_or_skip tests/kubernetes/operator_configs.py
+    run_or_skip tests/kubernetes/operator_cluster.py
+}
+
 step_soak() {
     say "An hour of load and faults on a real Kubernetes"
     export SOAK_SECONDS="${SOAK_SECONDS:-3600}"
@@ -385,6 +394,7 @@ for step in $steps; do
     day) packages="$packages quickstart package" ;;
     sources | systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes | soak) packages="$packages kubernetes quickstart clients" ;;
+    operator) packages="$packages unit system kubernetes quickstart clients" ;;
     fleet) packages="$packages unit system quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
