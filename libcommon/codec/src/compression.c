@@ -4,10 +4,12 @@
 
 #include "snappy_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/binary.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
+#include "tide/codec/decompressor.h"
 
 #include <isa-l/igzip_lib.h>
 #include <lz4frame.h>
@@ -136,14 +138,30 @@ static enum tide_err more_room(struct tide_buf *out, size_t start, size_t bytes_
     return *to == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-static enum tide_err zstd_stream(ZSTD_DCtx *context, struct tide_slice body, size_t bytes_max,
-                                 struct tide_buf *out, struct tide_diag *diag)
-{
-    ZSTD_inBuffer in = {body.ptr, body.len, 0};
-    size_t start = out->len;
-    size_t left = 1; /* Expected bytes of the current frame; 0 between frames. */
+struct zstd_state {
+    ZSTD_DCtx *context;
+    ZSTD_inBuffer in;
+    size_t left; /* Expected bytes of the current frame; 0 between frames. */
+};
 
-    for (;;) {
+/* The caller frees the context, also after an error. */
+static enum tide_err zstd_init(struct tide_slice body, struct zstd_state *z)
+{
+    *z = (struct zstd_state){ZSTD_createDCtx(), {body.ptr, body.len, 0}, 1};
+    if (z->context == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (ZSTD_isError(ZSTD_DCtx_setParameter(z->context, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX)))
+        return TIDE_ERR_INTERNAL;
+    return TIDE_OK;
+}
+
+/* After TIDE_ERR_TOO_LARGE, it has appended bytes_max + 1 bytes, and another call continues. */
+static enum tide_err zstd_stream(struct zstd_state *z, size_t bytes_max, struct tide_buf *out,
+                                 struct tide_diag *diag)
+{
+    const size_t start = out->len;
+
+    while (z->in.pos < z->in.size || z->left != 0) {
         ZSTD_outBuffer to = {0};
         uint8_t *ptr = NULL;
         size_t room = 0;
@@ -153,14 +171,12 @@ static enum tide_err zstd_stream(ZSTD_DCtx *context, struct tide_slice body, siz
             return err;
         to.dst = ptr;
         to.size = room;
-        left = ZSTD_decompressStream(context, &to, &in);
-        if (ZSTD_isError(left))
+        z->left = ZSTD_decompressStream(z->context, &to, &z->in);
+        if (ZSTD_isError(z->left))
             return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is corrupt: %s",
-                                 ZSTD_getErrorName(left));
+                                 ZSTD_getErrorName(z->left));
         out->len += to.pos;
-        if (in.pos == in.size && left == 0)
-            break;
-        if (in.pos == in.size && to.pos < to.size)
+        if (z->in.pos == z->in.size && z->left != 0 && to.pos < to.size)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is truncated");
     }
     return out->len - start > bytes_max ? too_large(bytes_max, diag) : TIDE_OK;
@@ -171,21 +187,17 @@ static enum tide_err decompress_zstd(struct tide_slice body, size_t bytes_max, s
 {
     unsigned long long claimed =
         body.len == 0 ? ZSTD_CONTENTSIZE_ERROR : ZSTD_getFrameContentSize(body.ptr, body.len);
-    ZSTD_DCtx *context;
+    struct zstd_state z;
     enum tide_err err;
 
     if (claimed == ZSTD_CONTENTSIZE_ERROR)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the body is not a zstd frame");
     if (claimed != ZSTD_CONTENTSIZE_UNKNOWN && claimed > bytes_max)
         return too_large(bytes_max, diag);
-    context = ZSTD_createDCtx();
-    if (context == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    if (ZSTD_isError(ZSTD_DCtx_setParameter(context, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX)))
-        err = TIDE_ERR_INTERNAL;
-    else
-        err = zstd_stream(context, body, bytes_max, out, diag);
-    ZSTD_freeDCtx(context);
+    err = zstd_init(body, &z);
+    if (err == TIDE_OK)
+        err = zstd_stream(&z, bytes_max, out, diag);
+    ZSTD_freeDCtx(z.context);
     return err;
 }
 
@@ -204,6 +216,7 @@ static struct inflate_state *inflate_new(uint32_t wrapper, struct tide_slice bod
     return z;
 }
 
+/* After TIDE_ERR_TOO_LARGE, it has appended bytes_max + 1 bytes, and another call continues. */
 static enum tide_err gzip_stream(struct inflate_state *z, const char *name, size_t bytes_max,
                                  struct tide_buf *out, struct tide_diag *diag)
 {
@@ -297,6 +310,61 @@ static enum tide_err decompress_lz4(struct tide_slice body, size_t bytes_max, st
     err = lz4_stream(context, body, bytes_max, out, diag);
     LZ4F_freeDecompressionContext(context);
     return err;
+}
+
+/* ---- Piece by piece ---- */
+
+struct tide_decompressor {
+    struct inflate_state *gzip; /* NULL: the body is zstd. */
+    struct zstd_state zstd;
+};
+
+enum tide_err tide_decompressor_new(enum tide_write_encoding encoding, struct tide_slice body,
+                                    struct tide_decompressor **out, struct tide_diag *diag)
+{
+    struct tide_decompressor *d;
+    enum tide_err err;
+
+    TIDE_ASSERT(encoding == TIDE_ENCODING_GZIP || encoding == TIDE_ENCODING_ZSTD);
+    if (encoding == TIDE_ENCODING_GZIP && body.len > UINT32_MAX)
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the gzip body is over 4 GiB");
+    d = tide_mem_new(sizeof(*d));
+    if (d == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (encoding == TIDE_ENCODING_GZIP) {
+        d->gzip = inflate_new(ISAL_GZIP, body);
+        err = d->gzip == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    } else {
+        err = zstd_init(body, &d->zstd);
+    }
+    if (err == TIDE_OK)
+        *out = d;
+    else
+        tide_decompressor_free(d);
+    return err;
+}
+
+void tide_decompressor_free(struct tide_decompressor *d)
+{
+    if (d == NULL)
+        return;
+    tide_mem_free(d->gzip);
+    ZSTD_freeDCtx(d->zstd.context);
+    tide_mem_free(d);
+}
+
+enum tide_err tide_decompressor_read(struct tide_decompressor *d, size_t bytes,
+                                     struct tide_buf *out, struct tide_diag *diag)
+{
+    struct tide_diag why = {""};
+    enum tide_err err;
+
+    TIDE_ASSERT(bytes > 0);
+    err = d->gzip != NULL ? gzip_stream(d->gzip, "gzip", bytes - 1, out, &why)
+                          : zstd_stream(&d->zstd, bytes - 1, out, &why);
+    if (err == TIDE_ERR_TOO_LARGE)
+        return TIDE_OK;
+    return err == TIDE_OK ? TIDE_END : tide_diag_err(diag, err, "%s", why.text);
 }
 
 /* ---- Checks before decompression ---- */

@@ -10,6 +10,7 @@
 #include "support_random.h"
 
 #include "tide/base/mem.h"
+#include "tide/codec/decompressor.h"
 
 #include <lz4frame.h>
 #include <zlib.h>
@@ -251,6 +252,55 @@ static void test_decompress__frames_that_follow_each_other_are_one_body(void **s
     }
 }
 
+/* Returns the error that ends the reading. */
+static enum tide_err read_in_pieces(enum tide_write_encoding encoding, struct tide_slice body,
+                                    size_t piece_bytes, struct tide_buf *out)
+{
+    struct tide_decompressor *d = NULL;
+    enum tide_err err = tide_decompressor_new(encoding, body, &d, NULL);
+
+    tide_buf_reset(out);
+    for (size_t count = 1; err == TIDE_OK; count++) {
+        err = tide_decompressor_read(d, piece_bytes, out, NULL);
+        assert_int_equal(out->len == count * piece_bytes, err == TIDE_OK);
+    }
+    tide_decompressor_free(d);
+    return err;
+}
+
+static void test_decompress__pieces_give_the_body_back(void **state)
+{
+    static const size_t piece_bytes[] = {1, 999, 50000, 100000, 200000, 200001};
+    struct tide_buf plain = {0}, out = {0};
+
+    (void)state;
+    make_plain(&plain, 200000);
+    for (int is_gzip = 0; is_gzip < 2; is_gzip++) {
+        const enum tide_write_encoding encoding = is_gzip ? TIDE_ENCODING_GZIP : TIDE_ENCODING_ZSTD;
+        struct tide_buf body = {0};
+
+        for (size_t at = 0; at < plain.len; at += plain.len / 2) {
+            const struct tide_slice half = {plain.ptr + at, plain.len / 2};
+
+            if (is_gzip)
+                compress_gzip(half, &body);
+            else
+                compress_zstd(half, false, &body);
+        }
+        for (size_t i = 0; i < sizeof(piece_bytes) / sizeof(piece_bytes[0]); i++) {
+            assert_int_equal(read_in_pieces(encoding, tide_buf_view(&body), piece_bytes[i], &out),
+                             TIDE_END);
+            assert_true(tide_slice_eq(tide_buf_view(&out), tide_buf_view(&plain)));
+        }
+        body.len--;
+        assert_int_equal(read_in_pieces(encoding, tide_buf_view(&body), 999, &out),
+                         TIDE_ERR_INVALID);
+        tide_buf_deinit(&body);
+    }
+    tide_buf_deinit(&plain);
+    tide_buf_deinit(&out);
+}
+
 static void test_decompress__survives_each_failed_allocation(void **state)
 {
     struct tide_buf plain = {0};
@@ -349,6 +399,7 @@ int main(void)
         cmocka_unit_test(test_decompress__a_bomb_stops_at_the_bound),
         cmocka_unit_test(test_decompress__the_first_byte_reveals_garbage),
         cmocka_unit_test(test_decompress__frames_that_follow_each_other_are_one_body),
+        cmocka_unit_test(test_decompress__pieces_give_the_body_back),
         cmocka_unit_test(test_decompress__survives_each_failed_allocation),
         cmocka_unit_test(test_decompress__deflate_and_lz4_are_whole_and_bounded),
         cmocka_unit_test(test_decompress__a_snappy_stream_is_checked_and_bounded),
