@@ -10,6 +10,8 @@
 /* Integers below are seconds. As milliseconds they would mean a time before 26 January 1970. */
 #define SECONDS_BELOW (INT64_C(1) << 31)
 
+static const char no_closing_brace[] = "the labels have no closing brace";
+
 static void skip_blanks(struct tide_slice *rest)
 {
     while (rest->len > 0 && tide_is_blank(rest->ptr[0]))
@@ -63,8 +65,23 @@ static struct tide_slice cut_series(struct tide_slice *rest)
     return series;
 }
 
+/* Returns whether text ends with a quotation mark that surely closes a value, and perhaps a comma.
+ * The byte before it shows that it is not escaped, and does not open a name or a value. */
+static bool ends_with_value(struct tide_slice text)
+{
+    const size_t len = text.len - (text.len > 0 && text.ptr[text.len - 1] == ',');
+    uint8_t before;
+
+    if (len < 2 || text.ptr[len - 1] != '"')
+        return false;
+    before = text.ptr[len - 2];
+    return before != '\\' && before != '=' && before != '"' && before != ',' && before != '{' &&
+           !tide_is_blank(before);
+}
+
 /* Does the same for a scrape. Without an exemplar, the labels end at the last brace, which is found
- * much sooner. If that is wrong, tide_exposition_labels() fails. */
+ * much sooner, unless that is in a value that goes on in the next line. If the result is wrong
+ * otherwise, tide_exposition_labels() fails. */
 static struct tide_slice cut_scraped_series(struct tide_slice *rest)
 {
     size_t end = rest->len;
@@ -74,6 +91,8 @@ static struct tide_slice cut_scraped_series(struct tide_slice *rest)
         return cut_series(rest);
     while (rest->ptr[end - 1] != '}')
         end--;
+    if (!ends_with_value((struct tide_slice){rest->ptr, end - 1}))
+        return cut_series(rest);
     series = tide__cut(rest, end);
     skip_blanks(rest);
     return series;
@@ -143,7 +162,7 @@ static const char *read_sample(enum tide_exposition_syntax syntax, struct tide_s
 
     out->series = syntax == TIDE_EXPOSITION_LENIENT ? cut_series(&line) : cut_scraped_series(&line);
     if (out->series.len == 0)
-        return "the labels have no closing brace";
+        return no_closing_brace;
     if (syntax == TIDE_EXPOSITION_OPENMETRICS && !has_single_spaces(out->series, end))
         return spacing;
     why = read_point(syntax, &line, &out->bits, &out->ts_ms, &out->has_time);
@@ -161,6 +180,35 @@ static const char *read_sample(enum tide_exposition_syntax syntax, struct tide_s
     why = read_point(syntax, &line, &out->exemplar_bits, &out->exemplar_ts_ms,
                      &out->exemplar_has_time);
     return why != NULL || line.len == 0 ? why : "unexpected text after the exemplar";
+}
+
+/* Cuts a sample off *rest, up to the first line break that is not between quotation marks. As in
+ * Prometheus, one after a backslash ends it, too, and in OpenMetrics one in a value. */
+static struct tide_slice cut_sample_lines(enum tide_exposition_syntax syntax,
+                                          struct tide_slice *rest)
+{
+    struct tide_slice lines;
+    bool quoted = false, escaped = false, allows_break = false;
+    size_t len = 0;
+
+    if (syntax == TIDE_EXPOSITION_TEXT)
+        skip_blanks(rest);
+    for (; len < rest->len; len++) {
+        const uint8_t byte = rest->ptr[len];
+
+        if (byte == '\n' && (!allows_break || escaped))
+            break;
+        if (byte == '"' && !escaped) {
+            const bool is_value = len > 0 && rest->ptr[len - 1] == '=';
+
+            quoted = !quoted;
+            allows_break = quoted && (syntax == TIDE_EXPOSITION_TEXT || !is_value);
+        }
+        escaped = quoted && !escaped && byte == '\\';
+    }
+    lines = tide__cut(rest, len);
+    *rest = tide_slice_from(*rest, rest->len > 0);
+    return lines;
 }
 
 /* ---- Metadata ---- */
@@ -286,6 +334,51 @@ static enum tide_err give_metadata(struct tide_exposition *in, struct tide_expos
     return TIDE_OK;
 }
 
+/* Ends a piece of the body: copies what the metadata borrows from it. */
+static enum tide_err wait_for_more(struct tide_exposition *in)
+{
+    struct tide_slice *const texts[] = {&in->metadata.metric, &in->metadata.help,
+                                        &in->metadata.unit};
+    struct tide_buf copy = {0};
+    size_t at = 0;
+
+    if (in->metadata.metric.len == 0)
+        return TIDE_END;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
+        tide_buf_slice(&copy, *texts[i]);
+    if (copy.failed) {
+        tide_buf_deinit(&copy);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        texts[i]->ptr = copy.ptr + at;
+        at += texts[i]->len;
+    }
+    tide_buf_deinit(&in->kept);
+    in->kept = copy;
+    return TIDE_END;
+}
+
+/* Reads a sample whose first line has no closing brace, because a value may have line breaks. */
+static enum tide_err read_sample_lines(struct tide_exposition *in, struct tide_exposition_item *out,
+                                       const char **why)
+{
+    struct tide_slice rest = in->rest;
+    const struct tide_slice lines = cut_sample_lines(in->syntax, &rest);
+
+    *why = NULL;
+    if (in->has_more && rest.len == 0)
+        return wait_for_more(in);
+    in->rest = rest;
+    in->line++;
+    *why = read_sample(in->syntax, lines, out);
+    if (*why != NULL) /* The error names the first line. */
+        return TIDE_ERR_INVALID;
+    for (size_t i = 0; i < lines.len; i++)
+        in->line += lines.ptr[i] == '\n';
+    return TIDE_OK;
+}
+
 enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_exposition_item *out,
                                    const char **why)
 {
@@ -300,19 +393,26 @@ enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_expos
                                      : tide_slice_split(&rest, '\n');
         bool is_sample;
 
+        /* Even a whole last line waits, because `# EOF` counts only at the end of the body. */
+        if (in->has_more && rest.len == 0)
+            break;
         if (in->syntax == TIDE_EXPOSITION_TEXT)
             skip_blanks(&line);
         is_sample = line.len > 0 && line.ptr[0] != '#';
         in->has_ended = rest.len == 0 && tide_slice_eq(line, TIDE_SLICE("# EOF"));
         if (is_sample ? in->metadata.metric.len > 0 : !add_comment(in, line, why))
             return give_metadata(in, out);
-        in->rest = rest;
-        in->line++;
         if (is_sample)
             *why = read_sample(in->syntax, line, out);
+        if (*why == no_closing_brace && in->syntax != TIDE_EXPOSITION_LENIENT)
+            return read_sample_lines(in, out, why);
+        in->rest = rest;
+        in->line++;
         if (is_sample || *why != NULL)
             return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
     }
+    if (in->has_more)
+        return wait_for_more(in);
     if (in->syntax == TIDE_EXPOSITION_OPENMETRICS && !in->has_ended) {
         in->has_ended = true;
         *why = "the data does not end with # EOF";

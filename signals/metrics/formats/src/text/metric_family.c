@@ -6,6 +6,9 @@
 
 #include <math.h>
 
+/* A stream passes its text on when it has this size, which fits into the processor's cache. */
+#define PIECE_BYTES ((size_t)256 << 10)
+
 /* ---- Text ---- */
 
 /* The state of a conversion. The first error ends it. */
@@ -22,7 +25,9 @@ struct printer {
     const struct tide_native_histogram_sink *natives;
     struct tide__native_side sides[2];
     bool is_gauge_histogram;
-    enum tide_err err; /* Of native histograms. */
+    const struct tide_family_text_sink *sink; /* NULL: all text stays in `out`. */
+    size_t metric_bytes_max;                  /* With a sink. */
+    enum tide_err err;                        /* Of native histograms, and of the sink. */
 };
 
 static bool add_label(struct printer *p, struct tide_slice message, struct tide_buf *out)
@@ -304,6 +309,21 @@ static bool put_comment(struct printer *p, const char *word, struct tide_slice t
     return !is_too_large(p);
 }
 
+/* Is called between metrics. Passes the text on if there is a sink and at least bytes_min of it.
+ * Returns false after an error. */
+static bool pass_text(struct printer *p, size_t bytes_min)
+{
+    if (p->sink == NULL)
+        return true;
+    p->err = tide_buf_ok(p->out);
+    if (p->err == TIDE_OK && p->out->len >= bytes_min) {
+        p->err = p->sink->take(p->sink->context, tide_buf_view(p->out));
+        p->out->len = 0;
+    }
+    p->end = p->out->len + p->metric_bytes_max;
+    return p->err == TIDE_OK;
+}
+
 static bool put_family(struct printer *p, struct tide_slice message)
 {
     struct tide_wire w = tide_wire_of(message);
@@ -329,9 +349,34 @@ static bool put_family(struct printer *p, struct tide_slice message)
         return false;
     w = tide_wire_of(message);
     while (next_field(&w, &f))
-        if (f.tag == BYTES(4) && !put_metric(p, f.bytes))
+        if (f.tag == BYTES(4) && (!put_metric(p, f.bytes) || !pass_text(p, PIECE_BYTES)))
             return false;
     return true;
+}
+
+/* Converts all messages, and frees the printer's memory. */
+static enum tide_err print(struct printer *p, struct tide_slice messages, const char **why)
+{
+    struct tide_wire w = tide_wire_of(messages);
+    struct tide_slice message;
+    bool ok = true;
+
+    while (ok && w.at != w.end)
+        ok = tide_wire_bytes(&w, &message) && put_family(p, message) && pass_text(p, PIECE_BYTES);
+    if (ok)
+        pass_text(p, 1);
+    tide_buf_deinit(&p->labels);
+    tide_buf_deinit(&p->exemplar_labels);
+    for (size_t i = 0; i < 2; i++) {
+        tide_buf_deinit(&p->sides[i].spans);
+        tide_buf_deinit(&p->sides[i].counts);
+    }
+    *why = w.why != NULL ? w.why : p->why;
+    if (*why != NULL)
+        return TIDE_ERR_CORRUPT;
+    if (p->err != TIDE_OK)
+        return p->err;
+    return p->too_large ? TIDE_ERR_TOO_LARGE : tide_buf_ok(p->out);
 }
 
 enum tide_err tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
@@ -339,25 +384,21 @@ enum tide_err tide_metric_families_print(struct tide_slice messages, size_t byte
                                          struct tide_buf *out, const char **why)
 {
     struct printer p = {.out = out, .end = out->len + bytes_max, .natives = natives};
-    struct tide_wire w = tide_wire_of(messages);
-    struct tide_slice message;
-    bool ok = true;
 
-    while (ok && w.at != w.end) {
-        ok = tide_wire_bytes(&w, &message);
-        if (ok)
-            ok = put_family(&p, message);
-    }
-    tide_buf_deinit(&p.labels);
-    tide_buf_deinit(&p.exemplar_labels);
-    for (size_t i = 0; i < 2; i++) {
-        tide_buf_deinit(&p.sides[i].spans);
-        tide_buf_deinit(&p.sides[i].counts);
-    }
-    *why = w.why != NULL ? w.why : p.why;
-    if (*why != NULL)
-        return TIDE_ERR_CORRUPT;
-    if (p.err != TIDE_OK)
-        return p.err;
-    return p.too_large ? TIDE_ERR_TOO_LARGE : tide_buf_ok(out);
+    return print(&p, messages, why);
+}
+
+enum tide_err tide_metric_families_stream(struct tide_slice messages, size_t bytes_max,
+                                          const struct tide_native_histogram_sink *natives,
+                                          const struct tide_family_text_sink *text,
+                                          const char **why)
+{
+    struct printer p = {.out = text->buffer,
+                        .end = bytes_max,
+                        .natives = natives,
+                        .sink = text,
+                        .metric_bytes_max = bytes_max};
+
+    tide_buf_reset(text->buffer);
+    return print(&p, messages, why);
 }

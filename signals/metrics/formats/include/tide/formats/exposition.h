@@ -14,14 +14,20 @@ enum tide_exposition_syntax {
     TIDE_EXPOSITION_OPENMETRICS
 };
 
-/* Reads a body line by line. Set syntax, rest to the body, and the others to 0. */
+/* Reads a body line by line. Set syntax, rest to the body, and the others to 0.
+ *
+ * A body can also be read in pieces. While has_more is set, tide_exposition_next() returns TIDE_END
+ * at the last line of `rest`, which may be incomplete. The caller then replaces `rest` by those
+ * bytes and the ones that follow. Nothing is borrowed from the piece before. */
 struct tide_exposition {
     enum tide_exposition_syntax syntax;
+    bool has_more;                 /* The body goes on after `rest`. */
     bool has_ended;                /* The end of OpenMetrics was read, or reported as missing. */
     struct tide_slice rest;        /* Not read yet. */
     uint32_t line;                 /* The number of the line read last, from 1. */
     struct tide_metadata metadata; /* Gathered from the lines of one metric family. */
     struct tide_buf help;          /* Its text, if it has escapes. Freed by the caller. */
+    struct tide_buf kept; /* Its texts from earlier pieces. Freed by a caller that sets has_more. */
 };
 
 /* A sample, or the metadata of a metric family. Borrows from the body. */
@@ -41,7 +47,9 @@ struct tide_exposition_item {
 
 /* Reads the next item. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that one line is
  * malformed, as the static text *why says; the next call continues after it. Labels are not
- * parsed. Errors: TIDE_ERR_NO_MEMORY. */
+ * parsed. In a scrape, a quoted name may have line breaks, and so may a value in
+ * TIDE_EXPOSITION_TEXT. Errors: TIDE_ERR_NO_MEMORY.
+ */
 TIDE_CHECK_RESULT enum tide_err tide_exposition_next(struct tide_exposition *in,
                                                      struct tide_exposition_item *out,
                                                      const char **why);

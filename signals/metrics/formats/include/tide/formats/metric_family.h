@@ -27,4 +27,19 @@ tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
                            const struct tide_native_histogram_sink *natives, struct tide_buf *out,
                            const char **why);
 
+/* Receives the text in pieces. */
+struct tide_family_text_sink {
+    void *context;
+    /* Called with whole lines, which are borrowed. An error ends the conversion. */
+    enum tide_err (*take)(void *context, struct tide_slice text);
+    struct tide_buf *buffer; /* Memory for a piece. */
+};
+
+/* Does the same, but passes the text on before it gets large. bytes_max limits the text of one
+ * metric. Errors: the same, and those of the sinks. */
+TIDE_CHECK_RESULT enum tide_err
+tide_metric_families_stream(struct tide_slice messages, size_t bytes_max,
+                            const struct tide_native_histogram_sink *natives,
+                            const struct tide_family_text_sink *text, const char **why);
+
 #endif
