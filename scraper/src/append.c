@@ -9,8 +9,11 @@
 
 #include <math.h>
 
-/* The store's own limit is lower, but relabeling may still drop labels. */
-#define LABELS_MAX 512u
+/* The limits are checked after so much work. A sample counts as its text plus SAMPLE_WORK_BYTES. */
+#define CHECK_BYTES ((size_t)1 << 20)
+#define SAMPLE_WORK_BYTES 32
+/* A label takes at least so many bytes of text, as in a="". */
+#define LABEL_TEXT_BYTES_MIN 4
 #define QUOTED_BYTES_MAX 200
 #define NAME TIDE_SLICE(TIDE_LABEL_METRIC)
 
@@ -23,21 +26,59 @@ static enum tide_err invalid(struct tide__appender *a, struct tide_slice series,
     return TIDE_ERR_INVALID;
 }
 
+/* ---- Limits ---- */
+
+static enum tide_err too_much_memory(struct tide__appender *a)
+{
+    return tide_diag_err(a->diag, TIDE_ERR_LIMIT,
+                         "the response needs more memory than scraper.max_scrape_memory");
+}
+
+/* Compresses the records if they have become large, and checks the limits of memory and time. */
+static enum tide_err check_limits(struct tide__appender *a)
+{
+    const size_t bytes = a->earlier.bytes + a->request.len + a->metadata.len + a->exemplars.len +
+                         a->classic.buckets.len + a->body->rest.len +
+                         tide__series_cache_bytes(&a->cache);
+
+    a->unchecked_bytes = 0;
+    if (bytes > a->in.bytes_max)
+        return too_much_memory(a);
+    if (a->request.len > a->in.plain_bytes_max / 4 &&
+        tide__packed_list_add(&a->earlier, &a->request) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    return a->body->check != NULL ? a->body->check(a->body->context, a->diag) : TIDE_OK;
+}
+
+static enum tide_err count_work(struct tide__appender *a, size_t bytes)
+{
+    a->unchecked_bytes += bytes;
+    /* A short text can make a long record, because the target's labels are added to it. */
+    if (a->unchecked_bytes < CHECK_BYTES && a->request.len <= a->in.plain_bytes_max / 4)
+        return TIDE_OK;
+    return check_limits(a);
+}
+
 /* ---- Labels ---- */
 
 enum tide_err tide__append_parse_labels(struct tide__appender *a, struct tide_slice text,
                                         struct tide_labels *out)
 {
-    struct tide_label *pairs = tide_arena_alloc(a->arena, LABELS_MAX * sizeof(*pairs));
+    /* There is no other limit than memory, because relabeling may still drop labels. */
+    const size_t pairs_max = text.len / LABEL_TEXT_BYTES_MIN + 2;
+    struct tide_label *pairs;
     const char *why = NULL;
     size_t count = 0;
     enum tide_err err;
 
+    if (pairs_max * sizeof(*pairs) > a->in.bytes_max)
+        return too_much_memory(a);
+    pairs = tide_arena_alloc(a->arena, pairs_max * sizeof(*pairs));
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (!tide_slice_is_utf8(text))
         return invalid(a, text, "it is not valid UTF-8");
-    err = tide_exposition_labels(a->syntax, text, a->arena, pairs, LABELS_MAX, &count, &why);
+    err = tide_exposition_labels(a->syntax, text, a->arena, pairs, pairs_max, &count, &why);
     if (err != TIDE_OK)
         return err == TIDE_ERR_INVALID ? invalid(a, text, why) : err;
     tide_labels_sort(pairs, count);
@@ -64,13 +105,12 @@ static struct tide_slice normalized(const struct tide__appender *a, struct tide_
                              isfinite(number) && strpbrk(text, ".e") == NULL ? ".0" : "");
 }
 
-static void add_target_labels(const struct tide__appender *a, struct tide_labels scraped,
-                              struct tide_label_builder *b)
+/* Adds the scraped labels to a builder that has those of the target. */
+static void add_scraped_labels(const struct tide__appender *a, struct tide_labels scraped,
+                               struct tide_label_builder *b)
 {
     const struct tide_labels target = a->in.target;
 
-    for (size_t i = 0; i < target.count; i++)
-        tide_label_builder_set(b, target.pairs[i].name, target.pairs[i].value);
     for (size_t i = 0; i < scraped.count; i++)
         if (a->in.job->honor_labels || tide_labels_get(target, scraped.pairs[i].name).len == 0)
             tide_label_builder_set(b, scraped.pairs[i].name, normalized(a, b, scraped.pairs[i]));
@@ -124,7 +164,7 @@ static const char *check_labels(const struct tide__job *job, struct tide_labels 
 static enum tide_err make_labels(struct tide__appender *a, struct tide_slice text,
                                  struct tide_labels *out)
 {
-    struct tide_label_builder b = {.arena = a->arena};
+    struct tide_label_builder b;
     struct tide_labels scraped = {0};
     enum tide_err err = tide__append_parse_labels(a, text, &scraped);
     const char *why;
@@ -132,7 +172,9 @@ static enum tide_err make_labels(struct tide__appender *a, struct tide_slice tex
     for (size_t i = 1; i < scraped.count; i++)
         if (tide_slice_eq(scraped.pairs[i - 1].name, scraped.pairs[i].name))
             return invalid(a, text, "a label is repeated");
-    add_target_labels(a, scraped, &b);
+    if (!tide_label_builder_init(a->in.target, scraped.count, a->arena, &b))
+        return TIDE_ERR_NO_MEMORY;
+    add_scraped_labels(a, scraped, &b);
     *out = tide_label_builder_view(&b);
     if (err != TIDE_OK || b.failed)
         return b.failed ? TIDE_ERR_NO_MEMORY : err;
@@ -151,42 +193,51 @@ static enum tide_err make_labels(struct tide__appender *a, struct tide_slice tex
 
 /* ---- Series ---- */
 
-static enum tide_err add_series(struct tide__appender *a, uint64_t key, struct tide_labels labels,
-                                struct tide_labels defaults, struct tide__cached_series **out)
+/* Returns the labels of the series that was found last. They are empty if a rule drops it. */
+static struct tide_slice labels_of(const struct tide__appender *a,
+                                   const struct tide__cached_series *s)
 {
-    const size_t offset = a->cache.records.len;
+    return s->is_cold ? tide_buf_view(&a->labels) : tide__series_labels(&a->cache, s);
+}
+
+/* Encodes the labels of a series, and adds it to the cache if *series is NULL. */
+static enum tide_err set_labels(struct tide__appender *a, uint64_t key, struct tide_labels labels,
+                                struct tide_labels defaults, struct tide__cached_series **series)
+{
     struct tide_label_builder b;
 
     tide_label_builder_init(labels, defaults.count, a->arena, &b);
     if (labels.count > 0)
         tide_label_builder_fill(&b, defaults);
-    tide_write_encode_labels(&a->cache.records, tide_label_builder_view(&b));
-    *out = b.failed ? NULL : tide__series_cache_add(&a->cache, key, offset);
-    return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    tide_buf_reset(&a->labels);
+    tide_write_encode_labels(&a->labels, tide_label_builder_view(&b));
+    if (b.failed || a->labels.failed)
+        return TIDE_ERR_NO_MEMORY;
+    if (*series == NULL)
+        *series = tide__series_cache_add(&a->cache, key, tide_buf_view(&a->labels));
+    return *series == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 static enum tide_err find_series(struct tide__appender *a, struct tide_slice text,
                                  struct tide__cached_series **out)
 {
-    /* A series also takes memory in the cache's tables, even if it is dropped. */
-    const size_t overhead_bytes = 100;
     const uint64_t key = tide_hash64(text, a->seed);
     struct tide_labels labels = {0};
-    enum tide_err err;
+    enum tide_err err = count_work(a, text.len + SAMPLE_WORK_BYTES);
 
-    *out = tide__series_cache_find(&a->cache, key);
-    if (a->request.len > a->in.bytes_max ||
-        a->cache.records.len + a->cache.count * overhead_bytes >
-            a->in.bytes_max + 2 * (size_t)a->in.state->series.unpacked_len)
-        return invalid(a, text, "the series of this scrape exceed scraper.buffer_size");
-    if (*out != NULL)
-        return TIDE_OK;
-    tide_arena_reset(a->arena);
-    err = make_labels(a, text, &labels);
     if (err != TIDE_OK)
         return err;
-    a->added += labels.count > 0 && !exceeds(a->kept + 1, a->in.job->samples_max);
-    return add_series(a, key, labels, a->in.job->external_labels, out);
+    *out = tide__series_cache_find(&a->cache, key);
+    if (*out != NULL && !(*out)->is_cold)
+        return TIDE_OK;
+    tide_arena_reset(a->arena);
+    if (*out == NULL || (*out)->len > 0) /* A series that was dropped is dropped again. */
+        err = make_labels(a, text, &labels);
+    if (err != TIDE_OK)
+        return err;
+    if (*out == NULL)
+        a->added += labels.count > 0 && !exceeds(a->kept + 1, a->in.job->samples_max);
+    return set_labels(a, key, labels, a->in.job->external_labels, out);
 }
 
 /* ---- Samples ---- */
@@ -201,11 +252,18 @@ static int64_t time_of(const struct tide__appender *a, const struct tide_exposit
     return item->has_time && a->in.job->honor_timestamps ? item->ts_ms : a->in.ts_ms;
 }
 
+/* The store accepts samples out of order, so without this a target could rewrite the past. */
+static bool is_too_old(const struct tide__appender *a, const struct tide_exposition_item *item)
+{
+    return a->in.age_ms_max > 0 && time_of(a, item) < a->in.ts_ms - a->in.age_ms_max;
+}
+
 static enum tide_err append_exemplar(struct tide__appender *a, const struct tide__cached_series *s,
                                      const struct tide_exposition_item *item)
 {
     const struct tide_buf *last = &a->in.state->exemplars;
-    const uint64_t point[] = {s->key, item->exemplar_bits, (uint64_t)item->exemplar_ts_ms};
+    const uint64_t point[] = {tide__series_key(&a->cache, s), item->exemplar_bits,
+                              (uint64_t)item->exemplar_ts_ms};
     const uint64_t hash = tide_hash64(item->exemplar, tide_hash64(TIDE_MAP_KEY(point), 0));
     struct tide_exemplar exemplar = {.bits = item->exemplar_bits,
                                      .ts_ms = item->exemplar_has_time ? item->exemplar_ts_ms
@@ -213,14 +271,14 @@ static enum tide_err append_exemplar(struct tide__appender *a, const struct tide
     enum tide_err err;
 
     tide_buf_add(&a->exemplars, &hash, sizeof(hash));
-    if (s->len == 0 || (last->len > 0 && bsearch(&hash, last->ptr, last->len / sizeof(hash),
-                                                 sizeof(hash), compare_hashes) != NULL))
+    if (labels_of(a, s).len == 0 ||
+        (last->len > 0 &&
+         bsearch(&hash, last->ptr, last->len / sizeof(hash), sizeof(hash), compare_hashes) != NULL))
         return TIDE_OK;
     tide_arena_reset(a->arena);
     err = tide__append_parse_labels(a, item->exemplar, &exemplar.labels);
     if (err == TIDE_OK)
-        tide_write_encode_run(&a->request, tide__series_labels(&a->cache, s), NULL, 0, &exemplar,
-                              1);
+        tide_write_encode_run(&a->request, labels_of(a, s), NULL, 0, &exemplar, 1);
     return err;
 }
 
@@ -230,7 +288,7 @@ enum tide_err tide__append_exemplar(struct tide__appender *a,
     struct tide__cached_series *s = NULL;
     const enum tide_err err = find_series(a, item->series, &s);
 
-    return err == TIDE_OK ? append_exemplar(a, s, item) : err;
+    return err == TIDE_OK && !is_too_old(a, item) ? append_exemplar(a, s, item) : err;
 }
 
 /* Merges buckets until the histogram is within the limits of the job. */
@@ -254,7 +312,7 @@ static enum tide_err append_histogram(struct tide__appender *a, const struct tid
         if (h.positive == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    tide_write_encode_histogram_run(&a->request, tide__series_labels(&a->cache, s),
+    tide_write_encode_histogram_run(&a->request, labels_of(a, s),
                                     &(struct tide_write_histograms){&ts_ms, &h, 1, false});
     return TIDE_OK;
 }
@@ -264,6 +322,7 @@ enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_ex
 {
     const struct tide__job *job = a->in.job;
     const bool has_time = item->has_time && job->honor_timestamps;
+    const bool is_dropped = has_time && is_too_old(a, item);
     struct tide__cached_series *s = NULL;
     enum tide_err err = find_series(a, item->series, &s);
     bool is_repeated;
@@ -272,13 +331,18 @@ enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_ex
     if (err != TIDE_OK)
         return err;
     is_repeated = s->is_tracked && !has_time; /* The first value stays. */
-    tide__series_cache_see(&a->cache, s, !has_time || job->track_timestamps_staleness);
-    if (s->len == 0 || exceeds(++a->kept, job->samples_max) || is_repeated)
+    tide__series_cache_see(&a->cache, s,
+                           !has_time || (job->track_timestamps_staleness && !is_dropped));
+    if (labels_of(a, s).len == 0 || exceeds(++a->kept, job->samples_max) || is_repeated)
         return TIDE_OK;
+    if (is_dropped) {
+        a->too_old++;
+        return TIDE_OK;
+    }
     if (histogram != NULL)
         err = append_histogram(a, s, item, *histogram);
     else
-        tide_write_encode_sample(&a->request, tide__series_labels(&a->cache, s),
+        tide_write_encode_sample(&a->request, labels_of(a, s),
                                  (struct tide_sample){time_of(a, item), item->bits});
     return err == TIDE_OK && item->exemplar.len > 0 ? append_exemplar(a, s, item) : err;
 }
@@ -288,8 +352,24 @@ enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_ex
 static enum tide_err append_native(void *context, const struct tide_exposition_item *item,
                                    const struct tide_histogram *histogram)
 {
-    return histogram != NULL ? tide__append_sample(context, item, histogram)
-                             : tide__append_exemplar(context, item);
+    struct tide__appender *a = context;
+    const enum tide_metric_kind kind = a->family.kind;
+    enum tide_err err;
+
+    a->family.kind = TIDE_KIND_UNKNOWN; /* The family is that of some text before this item. */
+    err = histogram != NULL ? tide__append_sample(a, item, histogram)
+                            : tide__append_exemplar(a, item);
+    a->family.kind = kind;
+    return err;
+}
+
+/* The name must outlive the part of the body that has it. Returns false if there is no memory. */
+static bool keep_family_name(struct tide__appender *a, struct tide_slice name)
+{
+    tide_buf_reset(&a->family_name);
+    tide_buf_slice(&a->family_name, name);
+    a->family.metric = tide_buf_view(&a->family_name);
+    return !a->family_name.failed;
 }
 
 static enum tide_err append_item(struct tide__appender *a, const struct tide_exposition_item *item)
@@ -297,7 +377,9 @@ static enum tide_err append_item(struct tide__appender *a, const struct tide_exp
     enum tide_err err = TIDE_END;
 
     if (item->is_metadata) {
-        a->family = item->metadata;
+        a->family.kind = item->metadata.kind;
+        if (a->in.settings.convert_classic && !keep_family_name(a, item->metadata.metric))
+            return TIDE_ERR_NO_MEMORY;
         tide_write_encode_metadata(&a->metadata, &item->metadata);
         return tide__classic_flush(a);
     }
@@ -308,50 +390,115 @@ static enum tide_err append_item(struct tide__appender *a, const struct tide_exp
     return err;
 }
 
-static enum tide_err append_text(struct tide__appender *a, struct tide_slice text)
+/* Appends the items of the text that `in` has now. */
+static enum tide_err append_items(struct tide__appender *a, struct tide_exposition *in)
 {
-    struct tide_exposition in = {.rest = text, .syntax = a->syntax};
     struct tide_exposition_item item;
     const char *why = NULL;
     enum tide_err err;
 
     do {
-        err = tide_exposition_next(&in, &item, &why);
+        err = tide_exposition_next(in, &item, &why);
         if (err == TIDE_ERR_INVALID)
-            tide_diag_set(a->diag, "line %u: %s", in.line, why);
+            tide_diag_set(a->diag, "line %u: %s", in->line, why);
         if (err == TIDE_OK)
             err = append_item(a, &item);
     } while (err == TIDE_OK);
-    tide_buf_deinit(&in.help);
-    return err == TIDE_END ? tide__classic_flush(a) : err;
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
-static enum tide_err append_protobuf(struct tide__appender *a, struct tide_slice body)
+static enum tide_err read_more(struct tide__appender *a)
 {
-    const struct tide_native_histogram_sink sink = {a, append_native,
-                                                    a->in.settings.always_classic};
-    const char *why = "their text exceeds scraper.buffer_size";
-    const char *malformed = NULL;
+    const enum tide_err err = a->body->read_more(a->body, a->diag);
+
+    if (err != TIDE_OK) /* Prometheus would not have begun to parse such a response. */
+        a->scraped = a->kept = a->added = 0;
+    return err == TIDE_OK ? count_work(a, a->body->rest.len) : err;
+}
+
+static enum tide_err append_text(struct tide__appender *a)
+{
+    struct tide_exposition in = {.syntax = a->syntax};
     enum tide_err err;
 
-    tide_buf_reset(&a->text);
-    err = tide_metric_families_print(body, a->in.bytes_max,
-                                     a->in.settings.native_histograms ? &sink : NULL, &a->text,
-                                     &malformed);
-    if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_TOO_LARGE)
-        return invalid(a, TIDE_SLICE("invalid protobuf messages"),
-                       malformed != NULL ? malformed : why);
-    return err == TIDE_OK ? append_text(a, tide_buf_view(&a->text)) : err;
+    do {
+        in.rest = a->body->rest;
+        in.has_more = a->body->has_more;
+        err = append_items(a, &in);
+        a->body->rest = in.rest;
+        if (err == TIDE_OK && in.has_more)
+            err = read_more(a);
+    } while (err == TIDE_OK && in.has_more);
+    tide_buf_deinit(&in.help);
+    tide_buf_deinit(&in.kept);
+    return err;
+}
+
+/* Appends a piece of the text that protobuf messages are converted to. */
+static enum tide_err append_converted(void *context, struct tide_slice text)
+{
+    struct tide__appender *a = context;
+    struct tide_exposition in = {.rest = text, .syntax = a->syntax};
+    const enum tide_err err = append_items(a, &in);
+
+    tide_buf_deinit(&in.help);
+    return err == TIDE_OK ? count_work(a, text.len) : err;
+}
+
+/* Returns the length of the whole messages with which the bytes begin. */
+static size_t whole_messages_len(struct tide_slice bytes)
+{
+    struct tide_reader r = tide_reader(bytes);
+    size_t len = 0;
+
+    while (r.rest.len > 0 && !r.failed) {
+        (void)tide_get_bytes(&r);
+        if (!r.failed)
+            len = bytes.len - r.rest.len;
+    }
+    return len;
+}
+
+/* A message is a whole metric family, whose name and type may come last. So the window grows to the
+ * size of the largest family. */
+static enum tide_err append_protobuf(struct tide__appender *a)
+{
+    const struct tide_native_histogram_sink natives = {a, append_native,
+                                                       a->in.settings.always_classic};
+    const struct tide_family_text_sink text = {a, append_converted, &a->text};
+    struct tide__body *body = a->body;
+
+    for (;;) {
+        const size_t len = body->has_more ? whole_messages_len(body->rest) : body->rest.len;
+        const char *why = NULL;
+        enum tide_err err = tide_metric_families_stream(
+            (struct tide_slice){body->rest.ptr, len}, a->in.bytes_max,
+            a->in.settings.native_histograms ? &natives : NULL, &text, &why);
+
+        if (err == TIDE_ERR_CORRUPT && why != NULL)
+            return invalid(a, TIDE_SLICE("invalid protobuf messages"), why);
+        if (err == TIDE_ERR_TOO_LARGE)
+            return too_much_memory(a);
+        if (err != TIDE_OK || !body->has_more)
+            return err;
+        body->rest = tide_slice_from(body->rest, len);
+        err = read_more(a);
+        if (err != TIDE_OK)
+            return err;
+    }
 }
 
 static void roll_back(struct tide__appender *a)
 {
+    tide__packed_list_deinit(&a->earlier);
     tide_buf_reset(&a->request);
     tide_buf_reset(&a->metadata);
     tide_buf_reset(&a->exemplars);
     tide_buf_reset(&a->classic.series);
-    tide__series_cache_load(&a->cache, &a->in.state->series);
+    tide_buf_reset(&a->classic.buckets);
+    tide__series_cache_load(&a->cache, &a->in.state->series, a->in.plain_bytes_max);
     a->family.kind = TIDE_KIND_UNKNOWN;
+    a->too_old = a->unchecked_bytes = 0;
     a->has_body = false;
 }
 
@@ -370,14 +517,18 @@ enum tide_err tide__append_begin(struct tide__appender *a, const struct tide__sc
 
 enum tide_err tide__append_body(struct tide__appender *a,
                                 const struct tide__scrape_protocol *protocol,
-                                struct tide_slice body, struct tide_diag *diag)
+                                struct tide__body *body, struct tide_diag *diag)
 {
     enum tide_err err;
 
     a->diag = diag;
     a->syntax = protocol->syntax;
     a->has_body = true;
-    err = a->syntax == TIDE_EXPOSITION_LENIENT ? append_protobuf(a, body) : append_text(a, body);
+    a->body = body;
+    err = a->syntax == TIDE_EXPOSITION_LENIENT ? append_protobuf(a) : append_text(a);
+    if (err == TIDE_OK)
+        err = tide__classic_flush(a);
+    a->body = NULL;
     if (err == TIDE_OK && exceeds(a->kept, a->in.job->samples_max))
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "sample limit exceeded: %llu samples, and sample_limit is %u",
@@ -422,16 +573,16 @@ enum tide_err tide__append_report(struct tide__appender *a, bool is_up, double d
         struct tide__cached_series *s = tide__series_cache_find(&a->cache, a->seed + i);
         struct tide_label_builder b;
 
-        if (s == NULL) {
+        if (s == NULL || s->is_cold) {
             tide_label_builder_init(a->in.target, 1, a->arena, &b);
             tide_label_builder_set(&b, NAME, tide_slice_str(report[i].name));
-            if (b.failed || add_series(a, a->seed + i, tide_label_builder_view(&b),
+            if (b.failed || set_labels(a, a->seed + i, tide_label_builder_view(&b),
                                        a->in.job->external_labels, &s) != TIDE_OK)
                 return TIDE_ERR_NO_MEMORY;
         }
         tide__series_cache_see(&a->cache, s, true);
         tide_write_encode_sample(
-            &a->reports, tide__series_labels(&a->cache, s),
+            &a->reports, labels_of(a, s),
             (struct tide_sample){a->in.ts_ms, tide_value_bits(report[i].value)});
     }
     return tide_buf_ok(&a->reports);
@@ -440,10 +591,10 @@ enum tide_err tide__append_report(struct tide__appender *a, bool is_up, double d
 enum tide_err tide__append_stored(struct tide__appender *a, struct tide_labels labels,
                                   bool needs_marker)
 {
-    struct tide__cached_series *s;
+    struct tide__cached_series *s = NULL;
 
     tide_arena_reset(a->arena);
-    if (add_series(a, 0, labels, (struct tide_labels){0}, &s) != TIDE_OK)
+    if (set_labels(a, 0, labels, (struct tide_labels){0}, &s) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     s->was_tracked = needs_marker;
     if (!needs_marker)
@@ -454,9 +605,10 @@ enum tide_err tide__append_stored(struct tide__appender *a, struct tide_labels l
 enum tide_err tide__append_commit(struct tide__appender *a)
 {
     struct tide__scrape_state *state = a->in.state;
+    const struct tide__marker_sink markers = {a->in.ts_ms, &a->request, &a->earlier};
     /* A target that is down will probably come back with the same series. */
-    const enum tide_err err = tide__series_cache_commit(&a->cache, a->in.ts_ms, !a->has_body,
-                                                        &a->request, &state->series);
+    const enum tide_err err =
+        tide__series_cache_commit(&a->cache, &markers, !a->has_body, &state->series);
 
     if (err == TIDE_OK && a->has_body) {
         tide_sort(a->exemplars.ptr, a->exemplars.len / sizeof(uint64_t), sizeof(uint64_t),
@@ -469,8 +621,7 @@ enum tide_err tide__append_commit(struct tide__appender *a)
 
 void tide__scrape_state_deinit(struct tide__scrape_state *state)
 {
-    tide_mem_free(state->series.bytes);
-    state->series = (struct tide__packed_cache){0};
+    tide__packed_cache_deinit(&state->series);
     tide_buf_deinit(&state->exemplars);
 }
 
@@ -479,10 +630,12 @@ void tide__appender_deinit(struct tide__appender *a)
     struct tide_buf *const buffers[] = {
         &a->request,         &a->metadata,       &a->text,
         &a->exemplars,       &a->classic.series, &a->classic.next_series,
-        &a->classic.buckets, &a->reports};
+        &a->classic.buckets, &a->labels,         &a->family_name,
+        &a->reports};
 
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
         tide_buf_deinit(buffers[i]);
+    tide__packed_list_deinit(&a->earlier);
     tide__series_cache_deinit(&a->cache);
     tide_arena_free(a->arena);
     a->arena = NULL;

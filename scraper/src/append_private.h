@@ -1,5 +1,8 @@
 /* Turns the response of a target into the body of a remote write request: its samples, the series
- * that report on the scrape, and stale markers. It reads no clock and does no I/O. */
+ * that report on the scrape, and stale markers. It reads no clock and does no I/O.
+ *
+ * A scrape that fails at its last line stores nothing, so all records wait here until the end.
+ * Those of a large scrape wait compressed. docs/design/scrape-parsing.md has the whole picture. */
 #ifndef TIDE_SCRAPER_APPEND_PRIVATE_H
 #define TIDE_SCRAPER_APPEND_PRIVATE_H
 
@@ -21,7 +24,21 @@ struct tide__scrape_input {
     struct tide__scrape_settings settings;
     struct tide__scrape_state *state;
     int64_t ts_ms;
-    size_t bytes_max; /* For the request, and for the labels of all series. */
+    int64_t age_ms_max; /* Samples whose own timestamp is older are dropped. 0: none are. */
+    size_t bytes_max;   /* For all memory that grows with the response. */
+    /* So many bytes of labels are kept uncompressed, and a quarter as many of records. */
+    size_t plain_bytes_max;
+};
+
+/* A decompressed response, of which only a part need be in memory. */
+struct tide__body {
+    struct tide_slice rest; /* What is in memory, and not parsed yet. */
+    bool has_more;
+    /* Replaces `rest` by the same bytes and some that follow. Only called if has_more is set. */
+    enum tide_err (*read_more)(struct tide__body *body, struct tide_diag *diag);
+    /* Is called after about each MiB of work, and ends that by an error. May be NULL. */
+    enum tide_err (*check)(void *context, struct tide_diag *diag);
+    void *context;
 };
 
 /* The buckets of a classic histogram that becomes a native one. */
@@ -35,7 +52,10 @@ struct tide__classic_histogram {
 
 /* A zeroed one is ready. It keeps its memory for the next scrape. */
 struct tide__appender {
-    struct tide_buf request;  /* The samples and the stale markers. */
+    /* The samples and the stale markers: the pieces of `earlier`, and then `request`. Each has
+     * whole records. */
+    struct tide__packed_list earlier;
+    struct tide_buf request;
     struct tide_buf reports;  /* `up` and the other series about the scrape. */
     struct tide_buf metadata; /* The records of all metric families, which are not in `request`. */
 
@@ -43,11 +63,17 @@ struct tide__appender {
     struct tide__series_cache cache;
     struct tide_arena *arena; /* For one series. */
     struct tide_buf text, exemplars;
+    struct tide_buf labels; /* Of the series that was found last, if that is cold. */
+    struct tide__body *body;
+    size_t unchecked_bytes; /* The work since the last check of the limits. */
     struct tide__classic_histogram classic;
-    struct tide_metadata family; /* Only its name and kind are valid. */
+    struct tide_metadata
+        family; /* Only its kind is valid, and its name if histograms are converted. */
+    struct tide_buf family_name;
     enum tide_exposition_syntax syntax;
     uint64_t seed;
     uint64_t scraped, kept, added;
+    uint64_t too_old; /* Samples that were dropped for their age. */
     struct tide_diag *diag;
     bool has_body;
 };
@@ -56,10 +82,11 @@ void tide__appender_deinit(struct tide__appender *a);
 /* Errors of all these: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__append_begin(struct tide__appender *a,
                                                    const struct tide__scrape_input *in);
-/* Appends all samples of a decompressed response, or none. Errors with diag: TIDE_ERR_INVALID. */
+/* Appends all samples of a response, or none. Errors with diag: TIDE_ERR_INVALID; TIDE_ERR_LIMIT,
+ * it needs more than bytes_max; those of the body's functions. */
 TIDE_CHECK_RESULT enum tide_err tide__append_body(struct tide__appender *a,
                                                   const struct tide__scrape_protocol *protocol,
-                                                  struct tide_slice body, struct tide_diag *diag);
+                                                  struct tide__body *body, struct tide_diag *diag);
 /* Takes back the samples of a body that was good, because the store does not admit them. The target
  * keeps the series that it had, and none of them gets a stale marker. */
 void tide__append_discard(struct tide__appender *a);

@@ -16,6 +16,11 @@
 #define TOLERANCE_MS_MIN 500
 /* If a timeout is noticed so much too late, this process was not running. */
 #define STALL_MS 1000
+/* Responses that are not parsed yet may take this part of scraper.max_scrape_memory. */
+#define RESPONSES_PART 4
+/* A plain response is compressed when it exceeds this size, or this part of the room for all. */
+#define PLAIN_BYTES_MAX ((size_t)8 << 20)
+#define PLAIN_PART 8
 /* Responses are read after so many requests have been started. */
 #define STARTS_MAX 64
 
@@ -107,43 +112,72 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
 
 /* ---- Requests ---- */
 
-size_t tide__body_bytes_max(const struct tide__scrape *scrape)
+void tide__scrape_drop_response(struct tide__scrape *scrape)
 {
-    const size_t half = scrape->scraper->options.buffer_bytes_max / 2;
-
-    return scrape->job->body_bytes_max > 0 && scrape->job->body_bytes_max < half
-               ? scrape->job->body_bytes_max
-               : half;
+    atomic_fetch_sub(&scrape->scraper->body_bytes, tide__scrape_response_bytes(&scrape->response));
+    tide__scrape_response_deinit(&scrape->response);
 }
 
-enum tide_err tide__body_too_large(const struct tide__scrape *scrape, struct tide_diag *diag)
+/* Counts what a response has grown or shrunk by since it had old_bytes. */
+static void count_response(const struct tide__scrape *scrape, size_t old_bytes)
 {
-    const size_t bytes_max = tide__body_bytes_max(scrape);
+    const size_t bytes = tide__scrape_response_bytes(&scrape->response);
 
+    if (bytes >= old_bytes)
+        atomic_fetch_add(&scrape->scraper->body_bytes, bytes - old_bytes);
+    else
+        atomic_fetch_sub(&scrape->scraper->body_bytes, old_bytes - bytes);
+}
+
+/* Drops the largest response that is still arriving, so that an endless one costs only its own
+ * target. One within an equal share stays: the room is then taken by those that wait for a parser.
+ */
+static void evict_largest(struct tide_scraper *s, size_t total_max)
+{
+    size_t bytes_max = total_max / atomic_load(&s->scrape_count);
+    struct tide__scrape *largest = NULL;
+
+    for (struct tide_list_node *node = s->receiving.first; node != NULL; node = node->next) {
+        struct tide__scrape *scrape = TIDE_CONTAINER_OF(node, struct tide__scrape, node);
+
+        if (tide__scrape_response_bytes(&scrape->response) > bytes_max) {
+            bytes_max = tide__scrape_response_bytes(&scrape->response);
+            largest = scrape;
+        }
+    }
+    if (largest == NULL)
+        return;
+    largest->is_evicted = true;
+    tide__scrape_drop_response(largest);
+}
+
+static enum tide_err evicted(struct tide_diag *diag)
+{
     return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
-                         "body size limit exceeded: the response has more than %zu bytes (%s)",
-                         bytes_max,
-                         bytes_max == scrape->job->body_bytes_max ? "body_size_limit"
-                                                                  : "half of scraper.buffer_size");
+                         "the responses of all targets exceed a quarter of "
+                         "scraper.max_scrape_memory, and this was the largest");
 }
 
 static enum tide_err on_body(void *context, struct tide_slice bytes, struct tide_diag *diag)
 {
     struct tide__scrape *scrape = context;
     struct tide_scraper *s = scrape->scraper;
-    const size_t len = scrape->body.len + bytes.len, total_max = s->options.buffer_bytes_max;
+    const uint64_t limit = scrape->job->body_bytes_max;
+    const size_t total_max = s->options.scrape_bytes_max / RESPONSES_PART;
+    const size_t plain_max = total_max / PLAIN_PART;
+    const size_t old_bytes = tide__scrape_response_bytes(&scrape->response);
+    enum tide_err err;
 
-    if (len > tide__body_bytes_max(scrape))
-        return tide__body_too_large(scrape, diag);
-    /* Each scrape may have an equal share, so that endless responses cannot displace the others. */
-    if (atomic_load(&s->body_bytes) > total_max && len > total_max / atomic_load(&s->scrape_count))
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
-                             "the responses of all targets exceed scraper.buffer_size, and this is "
-                             "one of the largest");
-    tide_buf_slice(&scrape->body, bytes);
-    if (!scrape->body.failed)
-        atomic_fetch_add(&s->body_bytes, bytes.len);
-    return tide_buf_ok(&scrape->body);
+    if (scrape->is_evicted)
+        return evicted(diag);
+    if (limit > 0 && scrape->response.received_bytes + bytes.len > limit)
+        return tide__scrape_response_too_large(limit, diag);
+    err = tide__scrape_response_add(&scrape->response, bytes,
+                                    plain_max < PLAIN_BYTES_MAX ? plain_max : PLAIN_BYTES_MAX);
+    count_response(scrape, old_bytes);
+    if (atomic_load(&s->body_bytes) > total_max)
+        evict_largest(s, total_max);
+    return err;
 }
 
 static void pass_to_parser(struct tide__scrape *scrape)
@@ -162,18 +196,22 @@ static void pass_to_parser(struct tide__scrape *scrape)
 static void read_headers(struct tide__scrape *scrape, struct tide_http_client *client)
 {
     struct tide_slice header = tide_slice_str(tide_http_client_header(client, "Content-Encoding"));
+    const size_t old_bytes = tide__scrape_response_bytes(&scrape->response);
+    enum tide_write_encoding encoding;
     struct tide_slice type;
 
-    scrape->encoding = tide_equal_fold_str(header, "gzip")   ? TIDE_ENCODING_GZIP
-                       : tide_equal_fold_str(header, "zstd") ? TIDE_ENCODING_ZSTD
-                                                             : TIDE_ENCODING_IDENTITY;
+    encoding = tide_equal_fold_str(header, "gzip")   ? TIDE_ENCODING_GZIP
+               : tide_equal_fold_str(header, "zstd") ? TIDE_ENCODING_ZSTD
+                                                     : TIDE_ENCODING_IDENTITY;
+    scrape->err = tide__scrape_response_complete(&scrape->response, encoding, &scrape->diag);
+    count_response(scrape, old_bytes);
     header = tide_slice_str(tide_http_client_header(client, "Content-Type"));
     type = tide_slice_trim(tide_slice_split(&header, ';'));
     scrape->protocol = scrape->job->fallback;
     for (size_t i = 0; i < TIDE__SCRAPE_PROTOCOLS; i++)
         if (tide_equal_fold_str(type, tide__scrape_protocols[i].media_type))
             scrape->protocol = &tide__scrape_protocols[i];
-    if (scrape->protocol == NULL && scrape->body.len > 0)
+    if (scrape->protocol == NULL && scrape->response.received_bytes > 0)
         scrape->err = tide_diag_err(&scrape->diag, TIDE_ERR_INVALID,
                                     "the Content-Type \"%.*s\" is not a format of metrics: set "
                                     "fallback_scrape_protocol in the job",
@@ -185,6 +223,7 @@ void tide__fetch_done(void *context, enum tide_err err, const struct tide_diag *
 {
     struct tide__scrape *scrape = context;
 
+    tide_list_remove(&scrape->scraper->receiving, &scrape->node);
     scrape->duration_s = (double)(tide_clock_mono_ns() - scrape->started_ns) / 1e9;
     scrape->err = err;
     scrape->diag = *diag;
@@ -194,8 +233,12 @@ void tide__fetch_done(void *context, enum tide_err err, const struct tide_diag *
     else if (err == TIDE_OK && status != 200)
         scrape->err = tide_diag_err(&scrape->diag, TIDE_ERR_INVALID,
                                     "server returned HTTP status %d", status);
+    else if (err == TIDE_OK && scrape->is_evicted)
+        scrape->err = evicted(&scrape->diag);
     else if (err == TIDE_OK)
         read_headers(scrape, client);
+    if (scrape->err != TIDE_OK)
+        tide__scrape_drop_response(scrape);
     pass_to_parser(scrape);
 }
 
@@ -225,6 +268,7 @@ static void start(struct tide__scrape *scrape)
     scrape->headers[0] = scrape->job->accept;
     scrape->headers[1] = scrape->job->enable_compression ? "Accept-Encoding: gzip" : NULL;
     scrape->headers[2] = scrape->timeout_header;
+    tide_list_push_back(&scrape->scraper->receiving, &scrape->node);
     tide_http_client_loop_start(scrape->scraper->http, &request);
 }
 

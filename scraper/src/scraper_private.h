@@ -5,6 +5,7 @@
 #include "append_private.h"
 #include "messages_private.h"
 #include "queue/queue_private.h"
+#include "response_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/worker.h"
@@ -81,7 +82,9 @@ struct tide__target {
     char *last_error; /* NULL: none. */
     struct tide__metadata_set *metadata;
 
-    struct tide__scrape_state state; /* For the thread that has its scrape. */
+    /* For the thread that has its scrape. */
+    struct tide__scrape_state state;
+    bool was_large; /* Its last response had to be parsed as a large one. */
 };
 
 /* A removed target stays until its stale markers are written. */
@@ -112,8 +115,8 @@ struct tide__scrape {
 
     const char *headers[3];
     char timeout_header[80];
-    struct tide_buf body;
-    enum tide_write_encoding encoding;
+    struct tide__scrape_response response;
+    bool is_evicted; /* The response was dropped while it arrived, to make room for others. */
     const struct tide__scrape_protocol *protocol; /* NULL: the content type is unknown. */
     double duration_s;
     enum tide_err
@@ -133,6 +136,8 @@ struct tide_scraper {
     _Atomic size_t body_bytes;     /* Of all scrapes. */
     _Atomic size_t scrape_count;   /* Scrapes that exist. */
     _Atomic int64_t read_after_ms; /* The store is not read before, because that has failed. */
+
+    struct tide_list receiving; /* Scrapes whose request is running. For the fetcher alone. */
 
     pthread_mutex_t sync_lock; /* Held with `lock` to change pools, and enough to read them. */
     struct tide_map feeds;     /* Guarded by sync_lock alone. */
@@ -174,9 +179,8 @@ void tide__fetch_done(void *scrape, enum tide_err err, const struct tide_diag *d
 int64_t tide__slot_at(const struct tide__target *t, int64_t wall_ms);
 /* Puts a target into the schedule for the slot after slot_ms. */
 void tide__target_schedule_locked(struct tide_scraper *s, struct tide__target *t);
-/* Returns the limit for the decompressed body of a scrape, and reports that it is exceeded. */
-size_t tide__body_bytes_max(const struct tide__scrape *scrape);
-enum tide_err tide__body_too_large(const struct tide__scrape *scrape, struct tide_diag *diag);
+/* Frees the response of a scrape, and makes its room available. */
+void tide__scrape_drop_response(struct tide__scrape *scrape);
 
 /* ---- scrape.c ---- */
 

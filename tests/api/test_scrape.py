@@ -4,6 +4,7 @@ import itertools
 import json
 import pathlib
 import queue
+import random
 import ssl
 import subprocess
 import tempfile
@@ -18,6 +19,11 @@ from tidemark import PROGRAM
 from waiting import eventually, wait_until
 
 DROP_ALL = [{"action": "drop"}]
+
+
+def packed(body):
+    body = body.encode() if isinstance(body, str) else body
+    return Response(gzip.compress(body, 1), headers={"Content-Encoding": "gzip"})
 
 
 class Test(unittest.TestCase):
@@ -109,10 +115,13 @@ class Configuration(Test):
 
 class Scrapes(Test):
     def test_a_bad_target_costs_only_its_own_scrape(self):
+        noise = random.Random(1).randbytes(1 << 21)
         bad = {
             "hangs": (Handler.hang, "timed out"),
-            "endless": (lambda handler: handler.stream(itertools.repeat(b"x 1\n" * 65536)), "scraper.buffer_size"),
-            "bomb": (Response(gzip.compress(bytes(1 << 24)), headers={"Content-Encoding": "gzip"}), "body size limit"),
+            "endless": (lambda handler: handler.stream(itertools.repeat(noise)), "this was the largest"),
+            "many": (packed("".join("x%d 1\n" % n for n in range(300000))), "more memory than scraper.max_scrape"),
+            "bomb": (packed(bytes(1 << 24)), "body size limit"),
+            "cut": (Response(packed("x 1\n" * 200000).body[:-9], headers={"Content-Encoding": "gzip"}), "cut off"),
             "trailers": (
                 Response(b"0\r\n" + b"X: %1000d\r\n" % 1 * 1100, headers={"Transfer-Encoding": "chunked"}),
                 "trailers",
@@ -122,7 +131,8 @@ class Scrapes(Test):
             "fails": (Response("x 1\n", status=503), "HTTP status 503"),
         }
         self.scripts |= {name: script for name, (script, _) in bad.items()}
-        self.start(self.server.job("all", "a", *bad), args=["--set", "scraper.buffer_size=16MiB"])
+        job = self.server.job("all", "a", *bad, body_size_limit="8MB")
+        self.start(job, args=["--set", "scraper.max_scrape_memory=16MiB"])
         for name, (_, says) in bad.items():
             eventually(
                 lambda: self.assertIn(
@@ -135,12 +145,37 @@ class Scrapes(Test):
 
     def test_large_responses_take_turns(self):
         body = b"#" + b"-" * (17 << 20) + b"\nx 3\n"
-        packed = Response(gzip.compress(body, 1), headers={"Content-Encoding": "gzip"})
-        self.scripts |= {"plain": body, "gzip-1": packed, "gzip-2": packed}
+        self.scripts |= {"plain": body, "gzip-1": packed(body), "gzip-2": packed(body)}
         job = self.server.job("all", "a", "plain", "gzip-1", "gzip-2", scrape_interval="3s")
-        self.start(job, args=["--set", "scraper.buffer_size=64MiB"])
+        self.start(job, args=["--set", "scraper.max_scrape_memory=128MiB"])
         self.expect(lambda: self.tide.now("max_over_time(x[1h])"), {"a": 1, "plain": 3, "gzip-1": 3, "gzip-2": 3})
         self.assertEqual(self.tide.stop(), 0)
+
+    def test_a_response_larger_than_its_memory_is_stored_whole_or_not_at_all(self):
+        def pods(first, value):
+            lines = ('pod{n="%d",pad="%s"} %d\n' % (n, "x" * 2000, value) for n in range(first, 10000))
+            return "".join(lines)
+
+        # Each step is served until the store shows its result.
+        self.scripts["a"] = pods(0, 1)
+        job = self.server.job("a", scrape_interval="2s")
+        self.start(job, args=["--set", "scraper.max_scrape_memory=16MiB"])
+        self.expect(lambda: self.tide.now("sum(pod)"), {None: 10000})
+        self.scripts["a"] = packed(pods(0, 7) + "last one\n")
+        wait_until(lambda: "line 10001: " in targets_of(self.tide)[0]["lastError"])
+        self.scripts["a"] = packed(pods(6000, 2))
+        self.expect(lambda: self.tide.now("count(pod == 2) + count(pod)"), {None: 8000})
+        self.assertEqual(self.tide.now("max(max_over_time(pod[1h]))"), {None: 2})
+
+    def test_a_target_cannot_change_the_past(self):
+        now = int(time.time())
+        self.scripts["a"] = "".join('x{hours="%d"} 1 %d000\n' % (n, now - n * 3600) for n in (0, 2, 48))
+        for args, stored in ((), {"0"}), (("--set", "scraper.max_sample_age=1d"), {"0", "2"}):
+            self.start(self.server.job("a"), args=args)
+            self.expect(lambda: set(self.tide.now("last_over_time(x[3d])", "hours")), stored)
+            says = "older than scraper.max_sample_age"
+            self.expect(lambda: [(t["health"], says in t["lastError"]) for t in targets_of(self.tide)], [("up", True)])
+            self.assertRegex(self.tide.get("/metrics").body, rb"\ntide_scraper_refused_samples_total [1-9]")
 
     def test_a_replaced_target_marks_only_the_series_that_end(self):
         def job(path):

@@ -25,6 +25,8 @@ enum tide_err process_make_scraper(struct process *process)
         .source = process->source,
         .view = process->member == NULL ? NULL : member_view(process->member),
         .tenant_of = tide_tenants_of,
+        .sample_age_ms_max = c->scraper_sample_age_ms_max,
+        .scrape_bytes_max = c->scraper_scrape_bytes_max,
         .threads = c->query_threads < 2 ? 2 : c->query_threads,
         .buffer_bytes_max = c->scraper_buffer_bytes,
         .queue_dir = (c->roles & TIDE_CONFIG_ROLE_SCRAPER) != 0 ? process->scrape_queue_dir : NULL,

@@ -50,6 +50,8 @@ static void set_computed_defaults(struct tide_config *c)
     c->logs_share.memory_bytes_max =
         memory / 16 < BULK_HEAD_BYTES_MAX ? memory / 16 : BULK_HEAD_BYTES_MAX;
     c->traces_share.memory_bytes_max = c->logs_share.memory_bytes_max;
+    c->scraper_scrape_bytes_max =
+        (uint64_t)tide_min_i64(tide_max_i64((int64_t)(memory / 3), 128 << 20), INT64_C(2) << 30);
     c->scraper_buffer_bytes =
         (uint64_t)tide_min_i64(tide_max_i64((int64_t)(memory / 16), 32 << 20), 512 << 20);
     c->blocks_compaction_concurrency = compaction_cores();

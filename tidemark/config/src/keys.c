@@ -572,12 +572,18 @@ static const struct config_key keys[] = {
     {"scraper.tenant", CONFIG_STRING, AT(scraper_tenant), "anonymous", 0,
      .help = "The tenant of scraped samples. With a Prometheus configuration, it is also the "
              "default of `ruler.tenant`."},
+    {"scraper.max_sample_age", CONFIG_DURATION, AT(scraper_sample_age_ms_max), "1h", 0,
+     .help = "A scraped sample whose own timestamp is older is dropped, so that a target cannot "
+             "change the past. 0s means no limit."},
+    {"scraper.max_scrape_memory", CONFIG_SIZE, AT(scraper_scrape_bytes_max), NULL, 0,
+     .help = "The memory for parsing one response: about 200 bytes for each series. The responses "
+             "that are being received may take a quarter as much again.",
+     .min = 16 * MIB, .default_help = "1/3 of the memory, from 128MiB to 2GiB"},
     {"scraper.store_external_labels", CONFIG_BOOL, AT(scraper_stores_external_labels), "false",
      CONFIG_RELOADS,
      .help = "Adds the `external_labels` to scraped series, as Prometheus' remote write does."},
     {"scraper.buffer_size", CONFIG_SIZE, AT(scraper_buffer_bytes), NULL, 0,
-     .help = "The memory for samples that wait for the store, and as much again for responses that "
-             "are being received. One response may have half of it.",
+     .help = "The memory for samples that wait for the store.",
      .min = 16 * MIB, .default_help = "1/16 of the memory, from 32MiB to 512MiB"},
     {"scraper.queue_disk_size", CONFIG_SIZE, AT(scraper_disk_bytes), "4GiB", 0,
      .help = "The space in `data_dir` for scraped samples that wait for the store. Beyond it, the "

@@ -43,8 +43,11 @@ struct tide_scraper_options {
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant_of)(const struct tide_http_exchange *x, struct tide_slice *out,
                                struct tide_diag *diag);
+    int64_t sample_age_ms_max; /* Samples whose own timestamp is older are dropped. 0: none are. */
+    /* The limit for parsing one response. All that are not parsed yet may take a quarter of it. */
+    size_t scrape_bytes_max;
     uint32_t threads; /* They parse responses. At least 2. */
-    /* The limit for all responses that are not parsed yet, and the same for the queue. */
+    /* The limit for the queue. */
     size_t buffer_bytes_max;
     /* The folder for samples that have to wait. It is created when it is needed, and no other
      * process may use it. NULL: they stay in memory. */

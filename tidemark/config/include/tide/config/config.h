@@ -107,6 +107,8 @@ struct tide_config {
     double tracing_sampling_fraction;
     int64_t self_scrape_interval_ms;
     int64_t self_scrape_evaluation_interval_ms;
+    int64_t scraper_sample_age_ms_max;
+    uint64_t scraper_scrape_bytes_max;
     const char *scraper_tenant;
     const char *operator_config_file; /* NULL: none. */
     uint64_t scraper_buffer_bytes, scraper_disk_bytes;
