@@ -54,11 +54,12 @@ static void write_link(const struct tide_ruler_settings *settings, struct tide_s
  * name, and after alert_relabel_configs, which see the tenant, too. */
 static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
                                  const struct tide__alertmanager_config *config,
-                                 struct tide_slice tenant, struct tide_labels labels,
+                                 const struct tide__group *group, struct tide_labels labels,
                                  struct tide_arena *arena, struct tide_labels *out)
 {
     const struct tide_relabel *relabels[] = {settings->relabel,
                                              config == NULL ? NULL : config->alert_relabel};
+    const struct tide_slice tenant = group->tenant;
     const struct tide_labels more = settings->external_labels;
     struct tide_label_builder edit;
 
@@ -79,6 +80,10 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     if (!tide_label_builder_init(*out, 1, arena, &edit))
         return TIDE_ERR_NO_MEMORY;
     tide_label_builder_set(&edit, TIDE_SLICE(TIDE__RELABEL_TENANT), (struct tide_slice){0});
+    /* Without this label, the alerts about two source tenants would be one for Alertmanager. */
+    if (edit.count > 0 && group->sources.len > 0)
+        tide_label_builder_set(&edit, TIDE_SLICE(TIDE__RELABEL_TENANT),
+                               tide_labels_get(labels, TIDE_SLICE(TIDE__RELABEL_TENANT)));
     /* Last, so that no rule can forge it. */
     if (edit.count > 0)
         tide_label_builder_set(&edit, TIDE_SLICE(TIDE__TENANT_LABEL),
@@ -108,7 +113,7 @@ static void write_alert(const struct tide_ruler_settings *settings, const struct
 }
 
 void tide__alert_send(const struct tide_ruler *ruler, struct tide__alert_origin origin,
-                      struct tide_slice tenant, const struct tide__rule *rule,
+                      const struct tide__group *group, const struct tide__rule *rule,
                       const struct tide__alert *alert)
 {
     const struct tide__alertmanager_configs *configs = &ruler->settings->alertmanagers;
@@ -122,14 +127,14 @@ void tide__alert_send(const struct tide_ruler *ruler, struct tide__alert_origin 
         struct tide_labels labels;
 
         if ((config != NULL && config->alert_relabel == NULL) ||
-            sent_labels(ruler->settings, config, tenant, alert->labels, arena, &labels) !=
-                TIDE_OK ||
+            sent_labels(ruler->settings, config, group, alert->labels, arena, &labels) != TIDE_OK ||
             labels.count == 0)
             continue;
         write_alert(ruler->settings, rule, alert, labels, &json);
         if (!json.failed)
             tide__notifier_add(ruler->notifier, config, origin,
-                               tide_labels_identity(tenant, labels, 0), tide_buf_view(&json));
+                               tide_labels_identity(group->tenant, labels, 0),
+                               tide_buf_view(&json));
         tide_buf_deinit(&json);
     }
     tide_arena_free(arena);

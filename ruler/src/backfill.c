@@ -297,7 +297,7 @@ static enum tide_err fill_rule(struct fill *r, int64_t first_ms, size_t steps)
 {
     const int64_t interval_ms = r->group->interval_ms;
     const struct tide_engine_params params = {.expr = r->rule->query,
-                                              .tenant = r->group->tenant,
+                                              .tenant = tide__read_tenants(r->group),
                                               .instant = steps == 1,
                                               .start_ms = first_ms,
                                               .end_ms =
@@ -372,7 +372,7 @@ enum tide_err tide__backfill_batch(struct tide__backfill *backfill, struct tide_
     const int64_t first_ms = tide__data_ms(group, before_ns + group->interval_ms * 1000000);
     struct fill r = {.backfill = backfill, .env = env, .group = group, .diag = diag};
     size_t steps = backfill->steps > 0 ? backfill->steps : 1;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = tide__sources_check(group, env, diag);
 
     for (size_t i = 0; i < group->rule_count && steps > 1; i++)
         if (is_selected(backfill, &group->rules[i]) && needs_single_steps(backfill, group, i))

@@ -49,6 +49,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
 {
     static const struct tide_yaml_key keys[] = {
         {"tenant", tide_yaml_string, AT(tenant)},
+        {"tenant_federation", tide_yaml_bool, AT(tenant_federation)},
         {"rule_files", tide_yaml_globs, AT(rule_files)},
         {"logql_rule_files", tide_yaml_globs, AT(logql_files)},
         {"slo_files", tide_yaml_globs, AT(slo_files)},

@@ -16,6 +16,7 @@ struct tide_ruler_settings {
     atomic_uint uses;
     struct tide_arena *arena; /* Owns all texts. */
     bool given;               /* The configuration has a section `ruler`. */
+    bool tenant_federation;   /* Managed groups may read other tenants. */
     struct tide_slice tenant;
     struct tide_yaml_strings rule_files;  /* Patterns of paths. */
     struct tide_yaml_strings logql_files; /* The same for rule files whose expressions are LogQL. */

@@ -358,7 +358,7 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
      * Prometheus. */
     e->queries = (struct tide__template_queries){
         .env = &of_templates,
-        .tenant = e->group->tenant,
+        .tenant = tide__read_tenants(e->group),
         .time_ms = e->eval_time_ns / 1000000,
         .logs = {.logql = e->rule->logql, .data_ms = e->data_ms},
         .arena =
@@ -440,8 +440,10 @@ static enum tide_err query(const struct evaluation *e, struct tide_engine_result
 static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **result,
                               struct tide_query_limits *limits)
 {
-    const enum tide_err err = query(e, result, limits);
+    enum tide_err err = tide__sources_check(e->group, e->env, e->diag);
 
+    if (err == TIDE_OK)
+        err = query(e, result, limits);
     if (err != TIDE_OK)
         return err;
     if ((*result)->kind != TIDE_RESULT_VECTOR && (*result)->kind != TIDE_RESULT_SCALAR)

@@ -13,6 +13,8 @@
 
 #include <stdatomic.h>
 
+struct tide_auth;
+struct tide_identity;
 struct tide_logs_engine;
 struct tide_ruler;
 
@@ -29,6 +31,8 @@ struct tide__eval_context {
     const struct tide_source *source;
     struct tide_logs_engine *logs; /* For the lines in alerts. May be NULL. */
     struct tide__appender store;
+    struct tide_auth *auth; /* The users. May be NULL. */
+    bool tenant_federation; /* Managed groups may read other tenants. */
     struct tide_labels external_labels;
     struct tide_slice external_url;
     int64_t timeout_ms;        /* For one query, and for all templates of a rule. */
@@ -139,6 +143,27 @@ void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_r
 /* Returns whether an evaluation that failed with this error may succeed soon, because a part of the
  * cluster is unavailable. */
 bool tide__rule_error_is_transient(enum tide_err err);
+
+/* ---- source_tenants.c. Errors with diag: TIDE_ERR_FORBIDDEN. ---- */
+
+/* Returns whether a group reads another tenant than its own. */
+bool tide__reads_other_tenants(const struct tide__group *group);
+/* Checks that a group may read its source tenants now. */
+TIDE_CHECK_RESULT enum tide_err tide__sources_check(const struct tide__group *group,
+                                                    const struct tide__eval_context *env,
+                                                    struct tide_diag *diag);
+/* Checks that a client may upload a group that reads other tenants, and gets the name of its
+ * author, which borrows from the client. client is NULL if there are no users. */
+TIDE_CHECK_RESULT enum tide_err tide__sources_check_upload(const struct tide__group *group,
+                                                           const struct tide__eval_context *env,
+                                                           const struct tide_identity *client,
+                                                           struct tide_slice *author,
+                                                           struct tide_diag *diag);
+/* Checks that a client may backfill a group. */
+TIDE_CHECK_RESULT enum tide_err tide__sources_check_backfill(const struct tide__group *group,
+                                                             const struct tide__eval_context *env,
+                                                             const struct tide_identity *client,
+                                                             struct tide_diag *diag);
 
 /* ---- backfill.c ---- */
 

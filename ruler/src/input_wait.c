@@ -79,9 +79,13 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
 static int64_t span_metrics_delay_ms(const struct tide_ruler *ruler,
                                      const struct tide__group *group)
 {
-    const int64_t interval_ms =
-        tide_limits_get(ruler->options.tenant_limits, group->tenant).span_metrics_interval_ms;
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    int64_t interval_ms = 0;
 
+    while (tide_tenant_next(&rest, &tenant))
+        interval_ms = tide_max_i64(
+            interval_ms,
+            tide_limits_get(ruler->options.tenant_limits, tenant).span_metrics_interval_ms);
     /* A search in the text also finds the names in regular expressions. */
     for (size_t i = 0; interval_ms > 0 && i < group->rule_count; i++)
         if (tide_slice_find(group->rules[i].expr, TIDE_SLICE("traces_span")) != SIZE_MAX ||
@@ -97,8 +101,11 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
     const int64_t min_ms = max_ms > 0 ? span_metrics_delay_ms(ruler, group) : 0;
     /* Shards do not measure the delay of logs, which most senders batch for some seconds. */
     int64_t wait_ms = group->reads_logs ? max_ms : 0;
-    uint64_t delays = wait_ms == max_ms ? 0 : delays_of(ruler, group->tenant).delays;
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    uint64_t delays = 0;
 
+    while (wait_ms != max_ms && tide_tenant_next(&rest, &tenant))
+        delays |= delays_of(ruler, tenant).delays;
     *is_incomplete = false;
     for (int64_t delay_ms = TIDE_DELAY_MS; delays != 0; delays >>= 1, delay_ms += TIDE_DELAY_MS) {
         if ((delays & 1) != 0 && delay_ms <= max_ms)
@@ -116,9 +123,9 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
  * they would be used up after a long outage, just when the scrapers begin to write their backlog.
  */
 
-static bool may_read_scrapes(const struct tide__group *group)
+static bool may_read_scrapes(const struct tide__group *group, struct tide_slice tenant)
 {
-    if (tide_slice_eq(group->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
+    if (tide_slice_eq(tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
         return false;
     for (size_t i = 0; i < group->rule_count; i++)
         if (group->rules[i].metric_count > 0 || group->rules[i].any_metric)
@@ -126,8 +133,9 @@ static bool may_read_scrapes(const struct tide__group *group)
     return false;
 }
 
-enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct tide__group *group,
-                                       int64_t eval_time_ns, int64_t waited_ms)
+static enum tide__scrapes check_tenant(struct tide_ruler *ruler, const struct tide__group *group,
+                                       struct tide_slice tenant, int64_t eval_time_ns,
+                                       int64_t waited_ms)
 {
     const struct tide_ruler_scrapers *scrapers = &ruler->options.scrapers;
     const int64_t max_ms = ruler->settings->wait_ms > 0 ? ruler->settings->scraper_wait_ms : 0;
@@ -136,11 +144,11 @@ enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct ti
     int64_t available_ms;
     bool is_stalled = false;
 
-    if (scrapers->are_pending == NULL || max_ms == 0 || !may_read_scrapes(group))
+    if (scrapers->are_pending == NULL || max_ms == 0 || !may_read_scrapes(group, tenant))
         return TIDE__SCRAPES_WRITTEN;
-    shards = delays_of(ruler, group->tenant);
+    shards = delays_of(ruler, tenant);
     available_ms = shards.is_unavailable ? 0 : tide_clock_mono_ms() - shards.available_ms;
-    if (!scrapers->are_pending(scrapers->context, group->tenant, tide__data_ms(group, eval_time_ns),
+    if (!scrapers->are_pending(scrapers->context, tenant, tide__data_ms(group, eval_time_ns),
                                available_ms >= patience_ms ? patience_ms : INT64_MAX, &is_stalled))
         return is_stalled ? TIDE__SCRAPES_LATE : TIDE__SCRAPES_WRITTEN;
     if (shards.is_unavailable)
@@ -148,6 +156,23 @@ enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct ti
                                                              : TIDE__SCRAPES_UNAVAILABLE;
     return tide_min_i64(waited_ms, available_ms) < max_ms ? TIDE__SCRAPES_PENDING
                                                           : TIDE__SCRAPES_LATE;
+}
+
+enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct tide__group *group,
+                                       int64_t eval_time_ns, int64_t waited_ms)
+{
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    enum tide__scrapes all = TIDE__SCRAPES_WRITTEN;
+
+    while (tide_tenant_next(&rest, &tenant)) {
+        const enum tide__scrapes one = check_tenant(ruler, group, tenant, eval_time_ns, waited_ms);
+
+        if (one == TIDE__SCRAPES_PENDING || one == TIDE__SCRAPES_UNAVAILABLE)
+            return one;
+        if (one == TIDE__SCRAPES_LATE)
+            all = one;
+    }
+    return all;
 }
 
 /* ---- Other groups ---- */
@@ -188,23 +213,31 @@ static bool may_read(const struct tide__group *group, const struct tide__rule *r
                                                               tide__rule_label(other, id)));
 }
 
-struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
-                                                 const struct tide__group *group)
+/* Adds the other groups of a tenant whose results a group may read. */
+static void add_inputs(const struct tide__rule_set *set, const struct tide__group *group,
+                       struct tide_slice tenant, struct tide__state_keys *inputs)
 {
-    const struct tide__rule_set *set = &ruler->set;
-    struct tide__group_progress all = {.next_ns = INT64_MAX, .is_backfilled = true}, one;
-    struct tide__state_keys inputs = {.count = 0};
     size_t end;
 
-    tide__ruler_read_begin(ruler);
     for (const struct tide__rule *rule = group->rules; rule < group->rules + group->rule_count;
          rule++)
         for (size_t m = 0; m < rule->metric_count; m++)
-            for (size_t i = tide__rule_set_named(set, group->tenant, rule->metrics[m], &end);
-                 i < end; i++)
+            for (size_t i = tide__rule_set_named(set, tenant, rule->metrics[m], &end); i < end; i++)
                 if (set->groups[set->named[i].group] != group &&
                     may_read(group, rule, set->named[i].rule))
-                    tide__state_keys_add(&inputs, set->groups[set->named[i].group]);
+                    tide__state_keys_add(inputs, set->groups[set->named[i].group]);
+}
+
+struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
+                                                 const struct tide__group *group)
+{
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    struct tide__group_progress all = {.next_ns = INT64_MAX, .is_backfilled = true}, one;
+    struct tide__state_keys inputs = {.count = 0};
+
+    tide__ruler_read_begin(ruler);
+    while (tide_tenant_next(&rest, &tenant))
+        add_inputs(&ruler->set, group, tenant, &inputs);
     tide__ruler_read_end(ruler);
     for (size_t i = 0; i < inputs.count; i++) {
         if (tide__group_progress_read(ruler, inputs.keys[i], &one, NULL) != TIDE_OK)

@@ -260,6 +260,7 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
     if (settings->external_url.len == 0)
         settings->external_url = tide_slice_str(ruler->options.url);
     ruler->environment.external_labels = settings->external_labels;
+    ruler->environment.tenant_federation = settings->tenant_federation;
     ruler->environment.external_url = settings->external_url;
     if (tide__discovery_apply_config(ruler->discovery, settings) != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "ruler",

@@ -95,6 +95,8 @@ void tide__rule_batch_advance(struct tide__rule_batch *batch, size_t first,
     batch->end = first + 1;
     if (env->lacks_shards != NULL) /* The group would wait for missing shards twice. */
         return;
+    if (tide__sources_check(group, env, NULL) != TIDE_OK)
+        return;
     if (batch->data_ms < batch->state->batch_retry_ms || !is_small(batch->state, first))
         return;
     while (batch->end < group->rule_count && batch->end - first < TIDE_PUSHDOWN_BATCH_MAX &&
@@ -103,8 +105,8 @@ void tide__rule_batch_advance(struct tide__rule_batch *batch, size_t first,
         batch->end++;
     if (batch->end == first + 1)
         return;
-    batch->requests =
-        tide_pushdown_batch_new(env->engine, env->source, group->tenant, &batch->limits);
+    batch->requests = tide_pushdown_batch_new(env->engine, env->source, tide__read_tenants(group),
+                                              &batch->limits);
     if (batch->requests == NULL)
         return;
     outer_consumer = tide_memory_work_for(env->consumer);

@@ -9,7 +9,7 @@ struct tide_engine_params tide__rule_params(const struct tide__group *group, siz
                                             int64_t data_ms)
 {
     return (struct tide_engine_params){.expr = group->rules[i].query,
-                                       .tenant = group->tenant,
+                                       .tenant = tide__read_tenants(group),
                                        .instant = true,
                                        .start_ms = data_ms};
 }

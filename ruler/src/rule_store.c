@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/http/identity.h"
 #include "tide/proto/proto.h"
 
 #include <stdio.h>
@@ -224,6 +225,10 @@ static enum tide_err read_group(const struct tide__managed_names *names, struct 
     if (err == TIDE_OK && out->groups->name.len > NAME_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the name of the group is longer than %u bytes", NAME_BYTES_MAX);
+    if (err == TIDE_OK && names->upload == NULL && tide__reads_other_tenants(out->groups))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "group \"%.*s\": source_tenants needs a rule file or the ruler's API",
+                             TIDE_SLICE_ARGS(out->groups->name));
     if (err == TIDE_OK && out->groups->interval_ms < INTERVAL_MS_MIN)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "group \"%.*s\": the shortest interval is 1s",
                              TIDE_SLICE_ARGS(out->groups->name));
@@ -237,6 +242,22 @@ enum tide_err tide__managed_check(const struct tide__managed_names *names, struc
     const enum tide_err err = read_group(names, text, &parsed, diag);
 
     tide__rule_file_deinit(&parsed);
+    return err;
+}
+
+/* Records who uploads a group that reads other tenants, if that client may do so. */
+static enum tide_err set_author(struct tide_ruler *ruler, const struct tide_http_exchange *upload,
+                                const struct tide__group *group, Ruler__Managed *out,
+                                struct tide_diag *diag)
+{
+    struct tide_slice author = {0};
+    enum tide_err err;
+
+    tide__ruler_read_begin(ruler);
+    err = tide__sources_check_upload(group, &ruler->environment, tide_http_identity(upload),
+                                     &author, diag);
+    tide__ruler_read_end(ruler);
+    out->author = tide_proto_bytes(author);
     return err;
 }
 
@@ -268,6 +289,8 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
     Ruler__Managed group = RULER__MANAGED__INIT;
     enum tide_err err = read_group(names, text, &parsed, diag);
 
+    if (err == TIDE_OK && tide__reads_other_tenants(parsed.groups))
+        err = set_author(ruler, names->upload, parsed.groups, &group, diag);
     if (err == TIDE_OK) {
         group.tenant = tide_proto_bytes(names->tenant);
         group.is_logql = names->is_logql;

@@ -9,6 +9,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
+#include "tide/model/tenant_federation.h"
 #include "tide/proto/proto.h"
 
 #include <stdio.h>
@@ -276,7 +277,7 @@ static void end_outgoing(const struct tide_ruler *ruler, struct tide__group_stat
             struct tide__alert *alert = &state->rules[i].alerts.list[k];
 
             if (alert->is_outgoing && sends)
-                tide__alert_send(ruler, origin, group->tenant, &group->rules[i], alert);
+                tide__alert_send(ruler, origin, group, &group->rules[i], alert);
             else if (alert->is_outgoing)
                 alert->sent_ns = 0;
             alert->is_outgoing = false;
@@ -768,9 +769,11 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     pthread_mutex_init(&ruler->lock, NULL);
     pthread_mutex_init(&ruler->orphans.lock, NULL);
     pthread_cond_init(&ruler->idle, NULL);
+    ruler->source = tide_tenant_federation_source(options->source);
     ruler->environment =
         (struct tide__eval_context){.engine = options->engine,
-                                    .source = options->source,
+                                    .source = &ruler->source,
+                                    .auth = options->auth,
                                     .logs = options->logs,
                                     .store = {options->sink, options->identity_seed},
                                     .timeout_ms = options->query_timeout_ms,

@@ -128,6 +128,7 @@ struct tide__peer {
 
 struct tide_ruler {
     struct tide_ruler_options options;
+    struct tide_source source; /* That of the options, for several tenants, too. */
     struct tide__notifier *notifier;
     struct tide__discovery *discovery;
     struct tide__silence_relay *relay; /* NULL: no other process calls this one. */
@@ -375,11 +376,14 @@ struct tide__managed_names {
     bool is_logql;          /* The groups of Loki's API, instead of those of Mimir's. */
     struct tide_slice file; /* The namespace. Empty: all, as with name. */
     struct tide_slice name;
+    /* The request that uploads a group. NULL: there is none, and it cannot read other tenants. */
+    const struct tide_http_exchange *upload;
 };
 
 /* Stores a group in a namespace, in place of one with the same name. text is YAML from a client.
  * After success, diag has a warning for the client or is empty.
  * Errors with diag: TIDE_ERR_INVALID, which names the place of the error, or the limit;
+ * TIDE_ERR_FORBIDDEN, the client may not read the source tenants;
  * those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
                                                   const struct tide__managed_names *names,
@@ -431,7 +435,7 @@ void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns);
 /* Queues an alert for all Alertmanagers whose alert_relabel_configs do not drop it. If there is no
  * memory, it is sent after the resend delay. */
 void tide__alert_send(const struct tide_ruler *ruler, struct tide__alert_origin origin,
-                      struct tide_slice tenant, const struct tide__rule *rule,
+                      const struct tide__group *group, const struct tide__rule *rule,
                       const struct tide__alert *alert);
 
 #endif

@@ -51,7 +51,11 @@ enum tide__partial_strategy {
 
 struct tide__group {
     struct tide_slice tenant;
-    struct tide_slice file; /* The path that the user wrote, or the namespace. */
+    /* Its source_tenants as in "a|b", or empty. A single one is there twice, so that its series get
+     * the label __tenant_id__, too. Use tide__read_tenants(). */
+    struct tide_slice sources;
+    struct tide_slice author; /* Of a managed group: see source_tenants.c. */
+    struct tide_slice file;   /* The path that the user wrote, or the namespace. */
     struct tide_slice name;
     /* Its expressions were written in LogQL. This identifies a group together with the three names,
      * so Loki's clients and Mimir's never change each other's groups. */
@@ -72,6 +76,12 @@ struct tide__group {
     bool is_builtin;    /* It is a part of the program, and watches Tidemark itself. */
 };
 
+/* Returns the tenants that the expressions of a group read. Its results belong to its own. */
+static inline struct tide_slice tide__read_tenants(const struct tide__group *group)
+{
+    return group->sources.len > 0 ? group->sources : group->tenant;
+}
+
 struct tide__rule_file {
     struct tide_arena *arena;
     struct tide__group *groups;
@@ -86,13 +96,14 @@ struct tide__rule_file {
 struct tide__rule_defaults {
     struct tide_slice tenant;
     struct tide_slice file;
+    struct tide_slice author;
     int64_t interval_ms;
     int64_t offset_ms;
     bool is_managed;          /* The text is a single group, which a client manages over HTTP. */
     bool is_slo;              /* The text was made from an SLO file. */
     bool is_logql;            /* Its expressions are LogQL. */
     bool is_builtin;          /* The text is that of the built-in rules. */
-    bool ignores_file_tenant; /* `tenant` applies even if the text names another one. */
+    bool ignores_file_tenant; /* `tenant` applies even if the text names others. */
     /* Rules with these names are left out, and so are built-in groups without other rules. Each
      * name is preceded by its length, as tide_buf_bytes() writes it. */
     struct tide_slice omitted_names;

@@ -45,6 +45,33 @@ class Ruler(unittest.TestCase):
             ) as cluster:
                 self.run_with(cluster, manager)
 
+    def test_a_group_reads_its_source_tenants_through_the_ingesters(self):
+        more = "ruler: {tenant_federation: true}"
+        cluster = self.enterContext(
+            Cluster(ingesters=0, distributors=0, queriers=1, all_roles=1, shards=2, replication=1, more=more)
+        )
+        node, querier = cluster.nodes["a1"], cluster.queriers[0]
+        now_ms = int(time.time() * 1000)
+        for tenant, count in (("a", 3), ("b", 5), ("c", 7)):
+            body = b"".join(v1_series({"__name__": "x", "n": str(n)}, [(now_ms, 1.0)]) for n in range(count))
+            wait_until(lambda: node.write(body, tenant=tenant).status == 204)
+        rules = [
+            {"record": "x:" + name, "expr": "%s by (__tenant_id__) (last_over_time(x[1h]))" % name}
+            for name in ("sum", "count")
+        ]
+        for name, sources in (("two", ["a", "b"]), ("one", ["c"])):
+            group = json.dumps({"name": name, "interval": "1s", "source_tenants": sources, "rules": rules})
+            wait_until(lambda: querier.request("POST", "/config/v1/rules/n", group).status == 202)
+
+        def check():
+            # The later results come from requests that were sent together.
+            result = querier.query("(x:sum + x:count) and count_over_time(x:count[1h]) > 2", time.time())
+            self.assertEqual(
+                {r["metric"]["__tenant_id__"]: r["value"][1] for r in result}, {"a": "6", "b": "10", "c": "14"}
+            )
+
+        eventually(check)
+
     def test_only_rulers_publish_files_and_a_missing_ruler_is_an_alarm(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         path = os.path.join(folder, "rules.yml")

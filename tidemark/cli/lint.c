@@ -13,7 +13,7 @@
 
 struct store {
     const char *url;
-    char tenant[TIDE_TENANT_BYTES_MAX + 1]; /* That of the client. */
+    char tenant[TIDE_TENANTS_MAX * (TIDE_TENANT_BYTES_MAX + 1)]; /* Those of the client. */
     struct tide_client *client;
     struct tide_buf request, answer;
 };

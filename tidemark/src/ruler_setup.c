@@ -57,6 +57,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .stale_rules_kv = is_shared ? &process->stale_kv : NULL,
         .cache_path = is_shared && (c->roles & TIDE_CONFIG_ROLE_RULER) != 0 ? cache_path : NULL,
         .cluster = is_shared ? member_view(process->member) : NULL,
+        .auth = process->auth,
         .is_shared = is_shared,
         .evaluates = (c->roles & TIDE_CONFIG_ROLE_RULER) != 0,
         .builtin_interval_ms = builtin_interval_ms(process),

@@ -553,6 +553,27 @@ enum tide_err tide_auth_login(struct tide_auth *auth, const struct tide_credenti
 
 /* ---- What else the file says ---- */
 
+enum tide_err tide_auth_find_user(struct tide_auth *auth, struct tide_slice name,
+                                  struct tide_identity **out, struct tide_diag *diag)
+{
+    struct state *state = auth == NULL ? NULL : current(auth);
+    const bool has_logins =
+        state != NULL && (state->users.count > 0 || state->settings.jwt_count > 0);
+    const struct tide__user *user =
+        has_logins && name.len > 0 ? tide__users_by_name(&state->users, name) : NULL;
+
+    *out = user == NULL ? NULL : tide__identity_ref(user->identity);
+    state_unref(state);
+    if (name.len == 0 && has_logins)
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "there were no users then, but now there are");
+    if (name.len > 0 && *out == NULL)
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "user \"%.*s\" is not in the web configuration of this process",
+                             TIDE_SLICE_ARGS(name));
+    return TIDE_OK;
+}
+
 const char *tide_auth_challenge(struct tide_auth *auth)
 {
     struct state *state = current(auth);

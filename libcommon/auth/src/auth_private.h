@@ -10,6 +10,7 @@
 #ifndef TIDE_AUTH_AUTH_PRIVATE_H
 #define TIDE_AUTH_AUTH_PRIVATE_H
 
+#include "tide/auth/delegation.h"
 #include "tide/auth/label_policy.h"
 #include "tide/auth/oidc.h"
 #include "tide/codec/yaml.h"
@@ -30,6 +31,7 @@ struct tide_identity {
     uint32_t rights;
     enum tide_policy_header policy_header;
     bool all_tenants;
+    bool is_user; /* It is in the file, and not from a signed token. */
     struct tide_slice name;
     struct tide_slice policy;   /* Encoded by tide_policy_encode(), or empty. */
     struct tide_slice *tenants; /* The texts follow in the same memory. */
@@ -215,7 +217,9 @@ TIDE_CHECK_RESULT enum tide_err tide__users_new(const struct tide__settings *set
                                                 struct tide_arena *arena, struct tide__users *out,
                                                 struct tide_diag *diag);
 void tide__users_deinit(struct tide__users *users);
-/* Return the user with a token or a certificate, or NULL. */
+/* Return the user with a name, a token or a certificate, or NULL. */
+const struct tide__user *tide__users_by_name(const struct tide__users *users,
+                                             struct tide_slice name);
 const struct tide__user *tide__users_by_token(const struct tide__users *users,
                                               struct tide_slice token);
 const struct tide__user *tide__users_by_certificate(const struct tide__users *users,

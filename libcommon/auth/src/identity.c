@@ -6,6 +6,23 @@
 #include "tide/base/text.h"
 #include "tide/tenant/tenant.h"
 
+static const struct {
+    const char *name;
+    enum tide_right right;
+} right_names[] = {{"read", TIDE_RIGHT_READ},
+                   {"write", TIDE_RIGHT_WRITE},
+                   {"rules", TIDE_RIGHT_RULES},
+                   {"dashboards", TIDE_RIGHT_DASHBOARDS},
+                   {"admin", TIDE_RIGHT_ADMIN}};
+
+static const char *right_name(enum tide_right right)
+{
+    for (size_t i = 0; i < sizeof(right_names) / sizeof(right_names[0]); i++)
+        if (right_names[i].right == right)
+            return right_names[i].name;
+    return "";
+}
+
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
                                          const struct tide_yaml_strings *tenants,
                                          struct tide_slice policy)
@@ -112,20 +129,33 @@ enum tide_err tide_auth_tenant(const struct tide_identity *identity, struct tide
     return TIDE_OK;
 }
 
+bool tide_identity_is_user(const struct tide_identity *identity)
+{
+    return identity->is_user;
+}
+
+enum tide_err tide_identity_check(const struct tide_identity *identity, enum tide_right right,
+                                  struct tide_slice tenants, struct tide_diag *diag)
+{
+    struct tide_slice same;
+
+    TIDE_ASSERT(tenants.len > 0);
+    if (identity == NULL)
+        return TIDE_OK;
+    if (identity->policy.len > 0 || identity->policy_header == TIDE_POLICY_HEADER_REQUIRED)
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN, "user \"%.*s\" is restricted by selectors",
+                             TIDE_SLICE_ARGS(identity->name));
+    if (!tide_identity_has_right(identity, right))
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN, "user \"%.*s\" lacks the permission \"%s\"",
+                             TIDE_SLICE_ARGS(identity->name), right_name(right));
+    return tide_auth_tenant(identity, tenants, false, &same, diag);
+}
+
 bool tide__right_add(struct tide_slice name, uint32_t *rights)
 {
-    static const struct {
-        const char *name;
-        enum tide_right right;
-    } known[] = {{"read", TIDE_RIGHT_READ},
-                 {"write", TIDE_RIGHT_WRITE},
-                 {"rules", TIDE_RIGHT_RULES},
-                 {"dashboards", TIDE_RIGHT_DASHBOARDS},
-                 {"admin", TIDE_RIGHT_ADMIN}};
-
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
-        if (tide_slice_eq(name, tide_slice_str(known[i].name))) {
-            *rights |= known[i].right;
+    for (size_t i = 0; i < sizeof(right_names) / sizeof(right_names[0]); i++)
+        if (tide_slice_eq(name, tide_slice_str(right_names[i].name))) {
+            *rights |= right_names[i].right;
             return true;
         }
     return false;

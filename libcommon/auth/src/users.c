@@ -75,6 +75,7 @@ enum tide_err tide__users_new(const struct tide__settings *settings, struct tide
             return TIDE_ERR_NO_MEMORY;
         user->identity->policy_header = from->label_policy_header;
         out->count++;
+        user->identity->is_user = true;
         /* The token was validated when the file was read, or is empty. */
         (void)tide_hex_decode(from->bearer_token, user->token, sizeof(user->token));
         if (from->password.len > 0) {
@@ -104,6 +105,17 @@ static const struct tide__user *search(const struct tide__user *wanted,
         count == 0 ? NULL : bsearch(&wanted, index, count, sizeof(void *), compare);
 
     return found == NULL ? NULL : *found;
+}
+
+const struct tide__user *tide__users_by_name(const struct tide__users *users,
+                                             struct tide_slice name)
+{
+    const struct tide__user_settings wanted = {.username = name};
+    const struct tide__user key = {.settings = &wanted};
+
+    return users->count == 0
+               ? NULL
+               : bsearch(&key, users->list, users->count, sizeof(*users->list), by_name);
 }
 
 /* How long the search takes depends on digests, which a client cannot choose. */
@@ -151,11 +163,7 @@ static bool matches(const char *password, const char *hash)
 const struct tide__user *tide__users_by_password(const struct tide__users *users,
                                                  struct tide_slice name, struct tide_slice password)
 {
-    const struct tide__user_settings wanted = {.username = name};
-    const struct tide__user key = {.settings = &wanted};
-    const struct tide__user *user =
-        users->count == 0 ? NULL
-                          : bsearch(&key, users->list, users->count, sizeof(*users->list), by_name);
+    const struct tide__user *user = tide__users_by_name(users, name);
     const bool exists = user != NULL && user->settings->password.len > 0;
     const bool is_valid = password.len <= PASSWORD_BYTES_MAX &&
                           (password.len == 0 || memchr(password.ptr, '\0', password.len) == NULL);

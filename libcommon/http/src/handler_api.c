@@ -7,6 +7,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
+#include "tide/http/identity.h"
 #include "tide/tenant/tenant.h"
 
 #include <stdarg.h>
@@ -167,6 +168,11 @@ struct tide_slice tide__http_billed_tenant(const struct tide_http_exchange *x)
 
     (void)tide_tenant_next(&rest, &first);
     return first;
+}
+
+const struct tide_identity *tide_http_identity(const struct tide_http_exchange *x)
+{
+    return x->identity;
 }
 
 struct tide_slice tide_http_user(const struct tide_http_exchange *x)

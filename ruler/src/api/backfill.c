@@ -8,6 +8,7 @@
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
 #include "tide/http/api.h"
+#include "tide/http/identity.h"
 
 #define NS_MS INT64_C(1000000)
 /* A step takes no further evaluation times after this time. */
@@ -18,6 +19,7 @@
 /* What a call selects. An empty name selects all. */
 struct request {
     struct tide_slice tenant, file, group, rule;
+    const struct tide_identity *client;
     bool is_logql; /* For a step: a LogQL group may have the names of a PromQL group. */
     struct tide_diag diag;
 };
@@ -27,7 +29,7 @@ static enum tide_err read_request(const struct tide_ruler *ruler,
 {
     enum tide_err err;
 
-    *out = (struct request){.file = {0}};
+    *out = (struct request){.client = tide_http_identity(x)};
     (void)tide_http_param(x, "file", &out->file);
     (void)tide_http_param(x, "group", &out->group);
     (void)tide_http_param(x, "rule", &out->rule);
@@ -208,6 +210,10 @@ static enum tide_err step(struct tide_ruler *ruler, struct request *request,
     if (at == SIZE_MAX || !selects_group(request, ruler->set.groups[at]))
         return tide_diag_err(&request->diag, TIDE_ERR_NOT_FOUND,
                              "there is no such group with recording rules");
+    err = tide__sources_check_backfill(ruler->set.groups[at], &ruler->environment, request->client,
+                                       &request->diag);
+    if (err != TIDE_OK)
+        return err;
     err = tide__rule_group_state_init(&state, ruler->set.groups[at]);
     if (err == TIDE_OK)
         err = fill(ruler, request, ruler->runs[at]->quota, &state, &backfill);

@@ -161,7 +161,7 @@ void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
 void tide__handle_group_post(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
-    struct names names = {.of.file = {0}};
+    struct names names = {.of.upload = x};
     enum tide_err err = read_names(ruler, x, false, &names);
 
     if (err == TIDE_OK)

@@ -8,6 +8,7 @@
 #include "tide/labels/policy.h"
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 /* ---- Parts ---- */
 
@@ -326,6 +327,17 @@ static bool shows_group(const struct tide__rules_filter *filter, const struct st
            filter->name_count == 0 && filter->selector_count == 0 && !states->policy.restricts;
 }
 
+static void write_sources(struct tide_json *json, struct tide_slice sources)
+{
+    struct tide_slice tenant, previous = {0};
+
+    tide_json_field_array(json, "sourceTenants");
+    for (; tide_tenant_next(&sources, &tenant); previous = tenant)
+        if (!tide_slice_eq(tenant, previous))
+            tide_json_string(json, tenant);
+    tide_json_array_end(json);
+}
+
 static void write_group(struct tide_json *json, const struct state_entry *entry,
                         const struct tide__rules_filter *filter, const struct states *states)
 {
@@ -343,6 +355,8 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
     tide_json_array_end(json);
     tide_json_field_number(json, "interval", (double)group->interval_ms / 1000);
     tide_json_field_u64(json, "limit", group->limit);
+    if (group->sources.len > 0)
+        write_sources(json, group->sources);
     tide_json_field_number(json, "evaluationTime",
                            entry->state == NULL ? 0 : (double)entry->state->took_ns / 1e9);
     tide__json_field_time(json, "lastEvaluation",

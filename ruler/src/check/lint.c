@@ -67,8 +67,8 @@ static enum tide_err ask(struct lint *l, struct tide_lint_result *out, struct ti
 
     *out = (struct tide_lint_result){.count = 0};
     if (err == TIDE_OK)
-        err = l->store->query(l->store->context, l->group->tenant, tide_buf_view(&l->expr),
-                              l->arena, out, why);
+        err = l->store->query(l->store->context, tide__read_tenants(l->group),
+                              tide_buf_view(&l->expr), l->arena, out, why);
     tide_buf_reset(&l->expr);
     if (err != TIDE_OK && err != TIDE_ERR_EXECUTION && l->err == TIDE_OK) {
         l->err = err;

@@ -44,9 +44,9 @@ struct reader {
     struct tide_yaml yaml;
     const struct tide__rule_defaults *defaults;
     struct tide__rule_file *out;
-    struct tide_slice tenant, file; /* Copies that live as long as the groups. */
-    size_t rule_count;              /* In the whole file. */
-    size_t rule_number;             /* In its group, from 1. */
+    struct tide_slice tenant, file, author; /* Copies that live as long as the groups. */
+    size_t rule_count;                      /* In the whole file. */
+    size_t rule_number;                     /* In its group, from 1. */
     struct tide_slice group;
     size_t other_bytes; /* Memory that counts besides the arena. */
     size_t memory_bytes_max;
@@ -363,7 +363,7 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
 /* ---- Groups ---- */
 
 struct group_node {
-    struct tide_slice name;
+    struct tide_slice name, sources;
     int64_t interval_ms, offset_ms;
     int64_t phase_ms; /* -1: it is not given. */
     bool is_aligned;
@@ -406,6 +406,30 @@ static enum tide_err read_partial_strategy(struct tide_yaml *yaml, const struct 
     return TIDE_OK;
 }
 
+/* Reads a list of tenants into the form of tide__group.sources. */
+static enum tide_err read_sources(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+{
+    struct tide_yaml_strings tenants = {0};
+    struct tide_diag why = {{0}};
+    struct tide_buf joined = {0};
+    const enum tide_err err = tide_yaml_list(yaml, node, &tenants);
+
+    if (err != TIDE_OK || tenants.count == 0)
+        return err;
+    if (tenants.count > TIDE_TENANTS_MAX)
+        return tide_yaml_fail(yaml, node, "source_tenants has more than %d tenants",
+                              TIDE_TENANTS_MAX);
+    for (size_t i = 0; i < tenants.count; i++)
+        if (tide_tenant_check("source_tenants", tenants.list[i], &why) != TIDE_OK)
+            return tide_yaml_fail(yaml, node, "%s", why.text);
+    tide_buf_slice(&joined, tenants.list[0]);
+    for (size_t i = tenants.count == 1 ? 0 : 1; i < tenants.count; i++) {
+        tide_buf_byte(&joined, '|');
+        tide_buf_slice(&joined, tenants.list[i]);
+    }
+    return tide__text_keep(&joined, yaml->arena, out);
+}
+
 /* In vmalert, the type selects the query language. */
 static enum tide_err read_type(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
@@ -446,6 +470,7 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         {"eval_alignment", tide_yaml_bool, offsetof(struct group_node, is_aligned)},
         {"eval_offset", tide_yaml_duration, offsetof(struct group_node, phase_ms)},
         {"eval_delay", tide_yaml_duration, offsetof(struct group_node, offset_ms)},
+        {"source_tenants", read_sources, offsetof(struct group_node, sources)},
         {"type", read_type, 0},
         {"concurrency", ignore, 0},
         {"debug", ignore, 0},
@@ -470,6 +495,8 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
                               MANAGED_RULES_MAX);
     *out = (struct tide__group){
         .tenant = r->tenant,
+        .sources = r->defaults->ignores_file_tenant ? (struct tide_slice){0} : from.sources,
+        .author = r->author,
         .file = r->file,
         .name = from.name,
         .is_logql = r->defaults->is_logql,
@@ -617,7 +644,10 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
         return TIDE_ERR_NO_MEMORY;
     r.file = tide_arena_copy(r.yaml.arena, defaults->file);
     r.tenant = tide_arena_copy(r.yaml.arena, defaults->tenant);
-    if (r.file.len != defaults->file.len || r.tenant.len != defaults->tenant.len)
+    if (defaults->author.len > 0)
+        r.author = tide_arena_copy(r.yaml.arena, defaults->author);
+    if (r.author.len != defaults->author.len || r.file.len != defaults->file.len ||
+        r.tenant.len != defaults->tenant.len)
         return TIDE_ERR_NO_MEMORY;
     r.memory_bytes_max =
         MEMORY_BYTES_MAX + (defaults->is_managed ? 0 : MEMORY_BYTES_EACH * text.len);

@@ -40,6 +40,7 @@ static struct tide_hash128 digest_of(struct tide_slice text,
     tide_buf_bytes(&all, defaults->partial_group);
     tide_buf_bytes(&all, defaults->tenant);
     tide_buf_bytes(&all, defaults->file);
+    tide_buf_bytes(&all, defaults->author);
     tide_buf_u64(&all, (uint64_t)defaults->interval_ms);
     tide_buf_u64(&all, (uint64_t)defaults->offset_ms);
     tide_buf_slice(&all, text);
@@ -176,6 +177,7 @@ static enum tide_err add_managed(struct tide__rule_set *set, const struct tide__
         const Ruler__Managed *group = managed->list[i];
         const struct tide__rule_defaults defaults = {.tenant = tide_proto_slice(group->tenant),
                                                      .file = tide_proto_slice(group->file),
+                                                     .author = tide_proto_slice(group->author),
                                                      .interval_ms = set->interval_ms,
                                                      .offset_ms = set->offset_ms,
                                                      .is_managed = true,

@@ -11,6 +11,7 @@
 #include "tide/base/metrics.h"
 #include "tide/base/text.h"
 #include "tide/logengine/engine.h"
+#include "tide/tenant/tenant.h"
 
 /* Maximum number of rules whose input is looked at for one alerting rule. */
 #define INPUTS_MAX 64u
@@ -191,7 +192,7 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
     const struct tide__group_state *state = check->state;
     const int64_t start_ms = outage_at(check, state->outage_count - 1).from_ms;
     const struct tide_select select = {
-        .tenant = state->group->tenant,
+        .tenant = tide__read_tenants(state->group),
         .matchers = selector->matchers,
         .matcher_count = selector->matcher_count,
         .mint_ms = start_ms - MISSED_MAX * tide_engine_lookback_ms(check->env->engine),
@@ -225,7 +226,7 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
 static enum tide_err find_line(const struct check *check, struct tide_slice selector,
                                int64_t from_ms, bool *found)
 {
-    const struct tide_logs_params params = {.tenant = check->state->group->tenant,
+    const struct tide_logs_params params = {.tenant = tide__read_tenants(check->state->group),
                                             .expr = selector,
                                             .start_ns = from_ms > 0 ? from_ms * TIDE_NS_PER_MS : 0,
                                             .end_ns = INT64_MAX,
@@ -372,10 +373,10 @@ static bool is_new_input(const struct input *reader, const struct tide_selector 
     return !rule->alerts;
 }
 
-/* Appends the rules that record what a selector reads. Raises *delay_ms to the longest time by
- * which their results are usually behind. */
-static enum tide_err add_recorders(struct check *check, const struct input *reader,
-                                   const struct tide_selector *selector,
+/* Appends the rules of a tenant that record what a selector reads. Raises *delay_ms to the longest
+ * time by which their results are usually behind. */
+static enum tide_err add_recorders(struct check *check, struct tide_slice tenant,
+                                   const struct input *reader, const struct tide_selector *selector,
                                    const struct tide__influence *influence, int64_t *delay_ms)
 {
     struct tide_ruler *ruler = check->env->ruler;
@@ -386,7 +387,7 @@ static enum tide_err add_recorders(struct check *check, const struct input *read
     if (!tide__selector_metric(selector, &metric))
         return TIDE_OK;
     tide__ruler_read_begin(ruler);
-    for (size_t i = tide__rule_set_named(&ruler->set, check->state->group->tenant, metric, &end);
+    for (size_t i = tide__rule_set_named(&ruler->set, tenant, metric, &end);
          i < end && check->input_count < INPUTS_MAX && err == TIDE_OK; i++) {
         const struct tide__group *group = ruler->set.groups[ruler->set.named[i].group];
         const int64_t behind_ms =
@@ -423,9 +424,11 @@ static enum tide_err check_expr(struct check *check, const struct input *input,
         return TIDE_OK;
     }
     if (expr->kind == TIDE_EXPR_SELECTOR) {
+        struct tide_slice rest = tide__read_tenants(check->state->group), tenant;
         int64_t behind_ms = 0;
 
-        err = add_recorders(check, input, &expr->u.selector, influence, &behind_ms);
+        while (err == TIDE_OK && tide_tenant_next(&rest, &tenant))
+            err = add_recorders(check, tenant, input, &expr->u.selector, influence, &behind_ms);
         raise_to(&behind_ms, expr->u.selector.shift.offset_ms);
         scan.time_ms = check->data_ms - behind_ms;
         if (check->unread != 0 || check_series(&scan, &expr->u.selector) != TIDE_OK)

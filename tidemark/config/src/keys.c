@@ -838,6 +838,9 @@ static const struct config_key keys[] = {
      .help = "Labels that are added to alerts that lack them, such as `{region: eu}`."},
     {"ruler.alert_relabel_configs", CONFIG_YAML, NO_MEMBER, NULL, RULER,
      .help = "Relabeling rules that are applied to alerts before they are sent, as in Prometheus."},
+    {"ruler.tenant_federation", CONFIG_BOOL, NO_MEMBER, "false", RULER,
+     .help = "Lets rule groups from the API read other tenants by `source_tenants`, with the rights "
+             "of the user who uploads them. Leave it off if a proxy keeps the tenants apart."},
     {"ruler.tenant", CONFIG_STRING, NO_MEMBER, "anonymous", RULER,
      .help = "The tenant whose data the rules of these files read and write, unless a file names "
              "another one."},

@@ -97,6 +97,8 @@ struct tide_ruler_options {
     const char *cache_path;
     struct tide_limits *tenant_limits; /* For the interval of span metrics. May be NULL. */
     struct tide_cluster_view *cluster; /* For requests to other rulers. May be NULL. */
+    /* The users, whose rights decide whether managed groups may read other tenants. May be NULL. */
+    struct tide_auth *auth;
     bool is_shared; /* Other processes have rulers, too: they share the groups. */
     bool evaluates; /* If not, the ruler only serves the API. */
     /* The interval of the built-in rules, which watch Tidemark's own metrics. 0: there are none. */
