@@ -147,27 +147,26 @@ static bool note_matcher(struct tide_metric_usage *usage, const struct asking *a
 }
 
 /* Grafana's Metrics Drilldown draws every metric, and adds __ignore_usage__="" to say so. */
-static bool is_browsing(const struct tide_selector *selector)
+static bool is_browsing(const struct tide_matcher *matchers, size_t count)
 {
-    for (size_t i = 0; i < selector->matcher_count; i++)
-        if (tide_slice_eq(selector->matchers[i].name, TIDE_SLICE("__ignore_usage__")))
+    for (size_t i = 0; i < count; i++)
+        if (tide_slice_eq(matchers[i].name, TIDE_SLICE("__ignore_usage__")))
             return true;
     return false;
 }
 
-void tide_metric_usage_record(void *context, struct tide_slice tenants,
-                              const struct tide_selector *selector)
+void tide__metric_usage_record(struct tide_metric_usage *usage, struct tide_slice tenants,
+                               const struct tide_matcher *matchers, size_t count)
 {
-    struct tide_metric_usage *usage = context;
     /* If there are several, it is not known which of them have the series that were read. */
     struct asking asking = {.has_data = memchr(tenants.ptr, '|', tenants.len) == NULL};
 
-    if (is_browsing(selector))
+    if (usage == NULL || is_browsing(matchers, count))
         return;
     while (tide_tenant_next(&tenants, &asking.tenant)) {
         asking.tenant = tide_policy_tenant_name(asking.tenant);
-        for (size_t i = 0; i < selector->matcher_count; i++) {
-            const struct tide_matcher *m = &selector->matchers[i];
+        for (size_t i = 0; i < count; i++) {
+            const struct tide_matcher *m = &matchers[i];
 
             /* A selector that matches all metrics does not count as a use of any. */
             if (!tide_slice_eq(m->name, TIDE_SLICE(TIDE_LABEL_METRIC)) ||
@@ -179,6 +178,12 @@ void tide_metric_usage_record(void *context, struct tide_slice tenants,
                 (void)note(usage, &asking, 0, (struct tide_slice){NULL, 0}, 2 * (size_t)USES_MAX);
         }
     }
+}
+
+void tide_metric_usage_record(void *usage, struct tide_slice tenant,
+                              const struct tide_selector *selector)
+{
+    tide__metric_usage_record(usage, tenant, selector->matchers, selector->matcher_count);
 }
 
 void tide__metric_usage_begin(struct tide_metric_usage *usage, struct tide_slice tenant)

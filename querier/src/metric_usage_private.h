@@ -21,4 +21,8 @@ void tide__metric_usage_begin(struct tide_metric_usage *usage, struct tide_slice
  * Threads: one at a time, the worker included. */
 void tide__metric_usage_write(struct tide_metric_usage *usage);
 
+/* Is like tide_metric_usage_record(), for what reads samples without the engine. Does nothing if
+ * usage is NULL. */
+void tide__metric_usage_record(struct tide_metric_usage *usage, struct tide_slice tenants,
+                               const struct tide_matcher *matchers, size_t count);
 #endif

@@ -10,6 +10,7 @@
 #include "metric_usage_private.h"
 #include "support_querier.h"
 
+#include "tide/base/clock.h"
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
 
@@ -247,6 +248,30 @@ static void test_unused_metrics__begins_with_those_without_queries(void **state)
     tide_buf_deinit(&w.value);
 }
 
+/* Another Prometheus depends on what it federates, although it sends no query. */
+static void test_unused_metrics__federation_is_a_use(void **state)
+{
+    static const struct tide_label x[] = {{TEXT("__name__"), TEXT("x")}};
+    const int64_t time_ms = tide_clock_wall_ms() - 1000;
+    const double value = 1;
+    const struct memory_series series = {x, 1, &time_ms, &value, 1};
+    struct world w = {0};
+    struct memory_source memory;
+    struct service service;
+    struct tide_metric_usage *usage = begin(&w);
+
+    (void)state;
+    memory_source_init(&memory, &series, 1);
+    service_start(&service, &memory,
+                  (struct tide_querier_options){.usage = usage, .bounds.lookback_ms = 300000});
+    service_expect_part(&service, "/federate?match[]=x&match[]=missing", 200, "x{");
+    tide__metric_usage_write(usage);
+    expect(usage, "=x ");
+    service_stop(&service);
+    tide_metric_usage_free(usage);
+    tide_buf_deinit(&w.value);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +280,7 @@ int main(void)
         cmocka_unit_test(test_metric_usage__tenants_without_data_get_no_document),
         cmocka_unit_test(test_metric_usage__says_if_the_list_lacks_some),
         cmocka_unit_test(test_unused_metrics__begins_with_those_without_queries),
+        cmocka_unit_test(test_unused_metrics__federation_is_a_use),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
  * the text format, or protobuf messages if it requests them. Only protobuf carries native
  * histograms. */
 #include "federate_protobuf_private.h"
+#include "metric_usage_private.h"
 #include "querier_private.h"
 
 #include "tide/base/ascii.h"
@@ -163,6 +164,9 @@ static enum tide_err gather(struct list *items, struct tide_select *select)
     err = source->select(source->context, select, &call->limits, &set, &call->diag);
     if (err != TIDE_OK)
         return err;
+    if (set->count > 0)
+        tide__metric_usage_record(call->querier->options.usage, call->tenant, select->matchers,
+                                  select->matcher_count);
     err = read_set(items, set, select->mint_ms, select->maxt_ms);
     set->ops->free(set);
     return err;

@@ -1,5 +1,6 @@
 /* Remote read: responds with series and their samples, for another Prometheus. Series are in the
  * order of their labels, which its readers rely on. */
+#include "metric_usage_private.h"
 #include "series_list_private.h"
 
 #include "tide/base/mem.h"
@@ -215,6 +216,9 @@ static enum tide_err read_query(struct reading *r, size_t query)
             tide__call_explain_memory(call);
             return err;
         }
+        if (set->count > 0)
+            tide__metric_usage_record(call->querier->options.usage, call->tenant, select.matchers,
+                                      select.matcher_count);
         err = read_series(r, set, query);
         set->ops->free(set);
     }
