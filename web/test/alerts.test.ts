@@ -57,7 +57,7 @@ test("an alert in ALERTS counts once for a pair, and not at all if it is Tidemar
       series("ALERTS", { job: "own", alertstate: "firing" }),
       series("ALERTS", { job: "own", alertstate: "firing", cluster: "eu" }),
     ],
-    [{ labels: { alertname: "Down", job: "own" } }],
+    [{ labels: { alertname: "Down", job: "own" }, state: "firing" }],
   );
   assert.deepEqual(
     found.map(({ labels, state, activeAt }) => [labels, state, activeAt]),
@@ -167,4 +167,16 @@ test("an Alertmanager that is down is noticed before an alert fires", async (t) 
   assert.equal(await probe(), "warn");
   silences = {};
   assert.equal(await probe(), "good");
+});
+
+test("an alert that is pending in Tidemark does not hide the same one that fires in a sender", () => {
+  const labels = { alertname: "Down" };
+  const sent = (more: object, state: string) =>
+    sentAlerts([{ metric: { __name__: "ALERTS", alertstate: "firing", ...labels, ...more } }], [{ labels, state }]);
+  assert.deepEqual(
+    [sent({ cluster: "eu" }, "pending"), sent({ cluster: "eu" }, "firing"), sent({}, "pending")].map(
+      (one) => one.length,
+    ),
+    [1, 0, 0],
+  );
 });

@@ -55,15 +55,21 @@ function alertLabels({ __name__, alertstate, ...labels }: Labels): Labels {
 }
 
 /** Returns each alert of these series once, except those in `own`. Tidemark's rules write the same series, and a sender that evaluates the
- * same rule only adds its external labels. Of a pair, the replica that fires counts, and the earlier beginning. */
-export function sentAlerts(series: Series[], own: Pick<Alert, "labels">[]): Alert[] {
+ * same rule only adds its external labels. But the sender's alert is kept if it fires while Tidemark's is only pending, as it is after the
+ * rule was copied. Of a pair, the replica that fires counts, and the earlier beginning. */
+export function sentAlerts(series: Series[], own: { labels: Labels; state: string }[]): Alert[] {
   const beginnings = new Map<string, number>();
   for (const { metric, value } of series.filter((one) => one.metric.__name__ === "ALERTS_FOR_STATE")) {
     const key = seriesText(alertLabels(metric));
     beginnings.set(key, Math.min(beginnings.get(key) ?? Infinity, Number(value?.[1])));
   }
-  const ownPairs = own.map(({ labels }) => Object.entries(labels));
-  const isOwn = (metric: Labels) => ownPairs.some((pairs) => pairs.every(([name, value]) => metric[name] === value));
+  const ownPairs = own.map(({ labels, state }) => ({ pairs: Object.entries(labels), state }));
+  const isOwn = ({ __name__, alertstate, ...labels }: Labels) =>
+    ownPairs.some(
+      ({ pairs, state }) =>
+        pairs.every(([name, value]) => labels[name] === value) &&
+        (state === "firing" || alertstate !== "firing" || Object.keys(labels).length === pairs.length),
+    );
   const alerts = new Map<string, Alert>();
   for (const { metric } of series.filter((one) => one.metric.__name__ === "ALERTS" && !isOwn(one.metric))) {
     const labels = alertLabels(metric);
