@@ -25,7 +25,7 @@ RULES = """groups:
   - {alert: Always, expr: "vector(3) > 2", annotations: {summary: "The value is {{ $value }}"}}
   - {record: "pages:one", expr: "vector(1)"}
 """
-REQUEST_METRICS = """services:
+SENDERS_CONFIG = """services:
   request_metrics:
     - requests: thrift_calls_total{side="server",}
       status_label: result
@@ -33,6 +33,9 @@ REQUEST_METRICS = """services:
       duration: thrift_call_milliseconds
       duration_unit: milliseconds
       service_label: handler
+limits:
+  tenants:
+    - {name: large, max_fetched_series_per_query: 100}
 """
 
 
@@ -66,7 +69,7 @@ class Pages(unittest.TestCase):
                     config="limits: {cost_attribution_label: team, owners: [{name: red, max_global_series: 10}]}"
                 ) as signals,
                 Tidemark() as dashboards,
-                Tidemark(config=REQUEST_METRICS) as senders,
+                Tidemark(config=SENDERS_CONFIG) as senders,
                 mock.patch.dict(os.environ, SENDERS_CONFIG=str(senders.config_path)),
             ):
                 run_in_browser(

@@ -39,7 +39,7 @@ export class ApiError extends Error {
   }
 }
 
-type Params = Record<string, string | number | string[] | undefined>;
+export type Params = Record<string, string | number | string[] | undefined>;
 
 function encode(params: Params): string {
   const out = new URLSearchParams();

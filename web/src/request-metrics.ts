@@ -48,7 +48,8 @@ const istio = (reporter: string): Convention => ({
 /** Port 4191 is the proxy's own, for probes and scrapes. */
 const LINKERD_INBOUND = '{direction="inbound", target_port!="4191"}';
 /** These listeners serve Envoy's own statistics and probes, or the calls that leave a pod. */
-const ENVOY_INBOUND = '{envoy_http_conn_manager_prefix!~"admin|agent|stats|eg-(ready|stats).*|outbound.*|upstream.*"}';
+const ENVOY_INBOUND =
+  '{envoy_http_conn_manager_prefix!~"admin|agent|stats|eg-(ready|stats).*|egress.*|outbound.*|upstream.*"}';
 
 /** For each service, only the first of these that it has counts, because they count the same requests. A mesh is first, because it also
  * sees the requests that a service has not answered. Envoy is last, because its metrics lack the status of gRPC. */

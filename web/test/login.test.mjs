@@ -60,7 +60,7 @@ test("a user with selectors sees their data, and no error about the rest", async
     await page.locator("main > h1", { hasText: name }).waitFor({ state: "attached" });
     await loaded(page);
     assert.deepEqual(await page.locator(".problem").allTextContents(), [], name);
-    assert.doesNotMatch(await page.locator("main").innerText(), /blue|not available/i, name);
+    assert.doesNotMatch(await page.locator("main").innerText(), /blue|not available|Reduce/i, name);
   }
   await page.getByRole("link", { name: "red-job" }).waitFor();
 });

@@ -1,7 +1,7 @@
 /* The pages behind a pair of Prometheus that keeps scraping and alerting. test_web.py starts the empty process SENDERS, whose configuration
- * in SENDERS_CONFIG names the request metric thrift_calls_total. */
+ * in SENDERS_CONFIG names the request metric thrift_calls_total, and lets a query of the tenant "large" read 100 series. */
 import assert from "node:assert/strict";
-import { appendFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { test } from "node:test";
 import { checkAccess, eventually, loaded, open, row, write } from "./browser.mjs";
 
@@ -54,6 +54,7 @@ const COUNTERS = [
   [`envoy_http_downstream_rq_xx{${envoy("ingress_http", 'envoy_response_code_class="2"')}}`, 49],
   [`envoy_http_downstream_rq_xx{${envoy("ingress_http", 'envoy_response_code_class="5"')}}`, 1],
   [`envoy_http_downstream_rq_xx{${envoy("admin", 'envoy_response_code_class="2"')}}`, 100],
+  [`envoy_http_downstream_rq_xx{${envoy("egress_http", 'envoy_response_code_class="2"')}}`, 100],
   ['thrift_calls_total{job="legacy",side="server",handler="search",result="ok"}', 2],
   ['thrift_calls_total{job="legacy",side="server",handler="search",result="timeout"}', 3],
   ['thrift_calls_total{job="legacy",side="client",handler="search",result="ok"}', 100],
@@ -67,6 +68,7 @@ const GAUGES = [
   ['up{job="envoy-stats",instance="envoy-stats:1",namespace="shop"}', 1],
   ['up{job="linkerd-proxy",instance="emoji:4191",namespace="shop",deployment="emoji"}', 1],
   ['up{job="node",instance="a"}', 0],
+  ['queue_length{job="shop/batch"}', 3],
   [`process_resident_memory_bytes{${pod("cart")}}`, 2 ** 20],
   ['container_memory_working_set_bytes{namespace="shop",pod="email-1",container="app"}', 2 ** 30],
   ['ALERTS{alertname="Watchdog",alertstate="firing",severity="none"}', 1],
@@ -90,6 +92,14 @@ async function visit(t, address) {
   return open(t, `${SENDERS}/#${address}`);
 }
 
+/** Opens a page as a tenant. Choosing it in the settings would first load the page of another. */
+async function visitAs(t, tenant, address) {
+  const page = await open(t, SENDERS + "/ready");
+  await page.evaluate((tenant) => localStorage.setItem("tidemark.settings", JSON.stringify({ tenant })), tenant);
+  await page.goto(`${SENDERS}/#${address}`);
+  return page;
+}
+
 const rowsOf = async (page, label) =>
   (await page.getByRole("region", { name: label, exact: true }).locator("tbody tr").allInnerTexts()).map((text) =>
     text.replace(/\s+/g, " ").trim(),
@@ -111,6 +121,7 @@ test("the requests of gRPC, meshes and configured metrics count once, and other 
   await checkRows(page, "Jobs without known request metrics", [
     "node node 1 1 Show metrics",
     "worker shop pods 1 0 Show metrics",
+    "batch shop shop/batch 0 0 Show metrics",
   ]);
   await checkAccess(page, "services of a sender");
   await page.getByRole("link", { name: "payment shop" }).click();
@@ -122,7 +133,7 @@ test("the requests of gRPC, meshes and configured metrics count once, and other 
 test("the alert of a pair is shown once, and leads to the pods of its service", async (t) => {
   const page = await visit(t, "overview");
   await page.getByText("1 alert firing.").waitFor();
-  await page.getByText("1 other job has targets down. 1 job or service has no known requests.").waitFor();
+  await page.getByText("1 other job has targets down. 2 jobs or services have no known requests.").waitFor();
   await page.getByRole("link", { name: "TargetDown" }).click();
   await page.getByText("2 alerts firing, 0 pending. Senders have evaluated them").waitFor();
   await row(page, /email.*2h/);
@@ -153,20 +164,24 @@ test("growth leads to its owner, metric and label, and the proposed rule drops o
     });
   await send([...logins("shop", 2, now() - 86400), ...logins("bank", 50, now() - 86400)]);
   await send([...logins("shop", 40, now()), ...logins("bank", 50, now())]);
-  const page = await open(t, SENDERS + "/#usage");
-  await page.getByRole("button", { name: "Settings" }).click();
-  await page.getByLabel("Tenant", { exact: true }).fill("growing");
-  await page.getByRole("button", { name: "Close" }).click();
+  const page = await visitAs(t, "growing", "usage");
   await checkRows(page, "Owners", ["bank 50 55.6 % 0", "shop 40 44.4 % +38"]);
   await checkRows(page, "Growth", ["logins_total +38 shop +38 user_id from 2 to 40 values Reduce …"]);
 
   await checkRows(page, "Unused metrics", ["logins_total 90 100.0 % never Reduce …"]);
   await page.getByRole("region", { name: "Growth" }).getByRole("button").click();
   await page.getByText("Without it, 1 of 40 series would remain.").waitFor();
-  await page.getByText("This saves 40 active series, and each day about 58k samples.").waitFor();
+  /* The sentence goes on with bytes once the old samples are in a block. */
+  await page.getByText("This saves 40 active series, and each day about 58k samples").waitFor();
+  await page.getByText("Queries have been recorded for less than 35 days").waitFor();
   await checkAccess(page, "reduce");
 
-  await appendFile(SENDERS_CONFIG, await page.getByLabel("Rule that drops the series", { exact: true }).innerText());
+  const rule = await page.getByLabel("Rule that drops the series", { exact: true }).innerText();
+  const head = "limits:\n  tenants:\n";
+  await writeFile(
+    SENDERS_CONFIG,
+    (await readFile(SENDERS_CONFIG, "utf8")).replace(head, () => rule + "\n"),
+  );
   assert.equal((await fetch(SENDERS + "/-/reload", { method: "POST" })).status, 200);
   await send(["shop", "bank"].map((namespace) => `logins_total{namespace="${namespace}",user_id="late"} 1`));
   const { data } = await (await fetch(SENDERS + '/api/v1/series?match[]={user_id="late"}', { headers: tenant })).json();
@@ -178,6 +193,19 @@ test("growth leads to its owner, metric and label, and the proposed rule drops o
   await page.getByRole("button", { name: "Close" }).click();
   await page.getByRole("region", { name: "Growth" }).getByRole("link", { name: "shop" }).click();
   await checkRows(page, "Growth", ["logins_total +38 user_id from 2 to 40 values Reduce …"]);
+});
+
+test("a store with more series than a query may read has statistics, and the last of many labels counts", async (t) => {
+  const labels = Array.from({ length: 55 }, (_, n) => `a${n}="x"`);
+  const lines = Array.from({ length: 300 }, (_, n) => (n < 3 ? `wide{${labels},z="${n}"} 1` : `many{n="${n}"} 1`));
+  const request = { method: "POST", headers: { "X-Scope-OrgID": "large" }, body: lines.join("\n") };
+  assert.equal((await fetch(SENDERS + "/api/v1/import/prometheus", request)).status, 204);
+  const page = await visitAs(t, "large", "usage");
+  await page.getByText("Cannot count the active series.").waitFor();
+  await row(page, /__name__=many.*297/);
+  await page.getByRole("link", { name: "__name__=wide" }).click();
+  await page.getByText("3 series had samples").waitFor();
+  await eventually(async () => assert.equal((await rowsOf(page, "Labels with the most values"))[0], "z 3"));
 });
 
 test("the pages ask nothing that counts as a use of a metric", async () => {

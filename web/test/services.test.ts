@@ -32,6 +32,7 @@ const NOTHING: Sources = {
   failedCalls: [],
   targets: [],
   reporters: [],
+  jobsWithoutRequests: [],
   alerts: [],
   slos: [],
   names: [],
@@ -166,6 +167,22 @@ test("targets belong to the service of their namespace, and spans outweigh a fai
   assert.deepEqual(
     [services, jobs].map((list) => list.map((one) => `${one.name}/${one.namespace} ${one.health}`)),
     [["api/a down", "traced/ degraded", "api/b healthy"], ["api/c down"]],
+  );
+});
+
+test("a job without `up` is listed, unless it is a service with requests", () => {
+  const { jobs } = fleetOf({
+    ...NOTHING,
+    rates: rate("traced", 9, 0),
+    targets: [{ metric: { job: "pods", instance: "1", app: "worker" }, value: [0, "1"] }],
+    jobsWithoutRequests: ["pods", "shop/traced", "shop/batch"],
+  });
+  assert.deepEqual(
+    jobs.map((one) => [one.name, one.namespace, one.pushedJob]),
+    [
+      ["worker", "", undefined],
+      ["batch", "shop", "shop/batch"],
+    ],
   );
 });
 

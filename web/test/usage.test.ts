@@ -9,6 +9,7 @@ import {
   growing,
   ofMetric,
   retentionRule,
+  riskOfDropping,
   scopeOf,
   selectorOf,
   useOfMetrics,
@@ -34,6 +35,19 @@ test("only a selector of equal labels is a scope for a rule", () => {
     ['{a="b"}', 'x{a="b"}'].map((selector) => ofMetric(selector, "x")),
     ['{a="b", __name__="x"}', 'x{a="b"}'],
   );
+});
+
+test("a value is read as PromQL reads it, or gives no rule", () => {
+  assert.deepEqual(["{a='x'}", "{a=`x`}", String.raw`{a="\x41"}`].map(scopeOf), [null, null, null]);
+  for (const team of ["it's", 'a"b', "a\\x.*", "`\n"]) assert.deepEqual(scopeOf(selectorOf({ team })), { team });
+});
+
+test("dropping is a risk if a metric is used, or if queries have not been recorded for long", () => {
+  const useOf = (name: string) => ({ text: "2026-03-01", isUnused: name === "idle" });
+  const now = 40 * 86400;
+  assert.match(riskOfDropping(["idle", "busy"], useOf, 0, now), /^busy may be in use.*2026-03-01/);
+  assert.match(riskOfDropping(["idle"], useOf, now - 3600, now), /less than 35 days/);
+  assert.equal(riskOfDropping(["idle"], useOf, 0, now), "");
 });
 
 test("a metric is unused without a recent query, unless the pages need it", () => {

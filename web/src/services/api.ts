@@ -1,6 +1,6 @@
 /* Loads what the pages of services show. */
 import { loadAlertSeries, sentAlerts } from "../alerts/active";
-import { ApiError, browse, call, get, post, unlessForbidden, type Series } from "../api";
+import { ApiError, browse, call, get, post, unlessForbidden, type Params, type Series } from "../api";
 import { labelValues } from "../loki/api";
 import type { Period } from "../range";
 import { loadConventions, metricsOf } from "../request-metrics";
@@ -38,12 +38,25 @@ export const ranged = async (
 ): Promise<Series[]> =>
   query ? (await post<{ result: Series[] }>("query_range", { query, ...params, browse: 1 }, signal)).data.result : [];
 
-/** Returns the queries on those request metrics that have samples in a period, or in the window before it. */
-async function loadRequestQueries({ start, end }: Period, signal: AbortSignal): Promise<RequestQueries> {
+/** Returns the queries on those request metrics that have samples in a period, or in the window before it, and the jobs that have only other
+ * metrics at its end. Lists of label values answer that without a query over all series. */
+async function loadRequestMetrics(period: Period, signal: AbortSignal) {
   const conventions = await loadConventions(signal);
   const selector = `{__name__=~"${[...new Set(conventions.flatMap(metricsOf))].join("|")}"}`;
-  const params = { "match[]": selector, start: start - WINDOW_MAX, end };
-  return requestQueries(conventions, new Set((await get<string[]>("label/__name__/values", params, signal)).data));
+  /* A later end than that of `up` would make a job that has just begun to be scraped look pushed. */
+  const end = Math.min(period.end, lastComplete());
+  const values = async (label: string, params: Params) =>
+    (await get<string[]>(`label/${label}/values`, params, signal)).data;
+  const ofRequests = { "match[]": selector, start: period.start - WINDOW_MAX, end: period.end };
+  const [names, jobs, jobsWithRequests] = await Promise.all([
+    values("__name__", ofRequests),
+    values("job", { start: end - WINDOW_MAX, end }),
+    values("job", ofRequests).then((list) => new Set(list)),
+  ]);
+  return {
+    queries: requestQueries(conventions, new Set(names)),
+    jobsWithoutRequests: jobs.filter((job) => !jobsWithRequests.has(job)),
+  };
 }
 
 export interface LoadedFleet extends Fleet {
@@ -67,9 +80,9 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
       what,
       unlessForbidden(list).then((items) => items ?? []),
     );
-  const queries = await loadRequestQueries(period, signal).catch((error) => {
+  const { queries, jobsWithoutRequests } = await loadRequestMetrics(period, signal).catch((error) => {
     problems.add(`Cannot get the request metrics: ${error.message}`);
-    return requestQueries([], new Set());
+    return { queries: requestQueries([], new Set()), jobsWithoutRequests: [] };
   });
   const window = windowOf(period);
   const metrics = (query: string) => optional("span metrics", instant(query, period, signal));
@@ -113,6 +126,7 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
     databaseLatencies: metrics(DATABASES.latency(0.95, window)),
     targets: optional("targets", instant(TARGETS_QUERY, period, signal)),
     reporters: requests(queries.reporters(whole)),
+    jobsWithoutRequests,
     alerts,
     slos: allowed("SLOs", loadSlos(signal)),
     names: joined(

@@ -63,6 +63,8 @@ export interface Service extends Identity {
   /** The 95th percentile in seconds. */
   latency?: number;
   targets: Target[];
+  /** The label `job` of its series, if it sends them without being scraped. */
+  pushedJob?: string;
   /** Those that are firing. */
   alerts: Alert[];
   /** The share of each error budget that remains, the lowest first. */
@@ -74,7 +76,7 @@ export interface Service extends Identity {
 export interface Fleet {
   /** The worst first. */
   services: Service[];
-  /** What is scraped, but has neither spans nor known request metrics, the worst first. One with logs or alerts is a service, too. */
+  /** What is scraped or sends samples, but has neither spans nor known request metrics, the worst first. One with logs or alerts is a service, too. */
   jobs: Service[];
   calls: Call[];
   databases: Database[];
@@ -100,6 +102,8 @@ export interface Sources {
   /** The value of `up` for each target, and the services whose requests a target has reported in the range. */
   targets: Series[];
   reporters: Series[];
+  /** The values of the label `job` that have samples, but none of a known request metric. */
+  jobsWithoutRequests: string[];
   alerts: Alert[];
   slos: Pick<Objective, "service" | "name" | "labels" | "budgetRemaining">[];
   /** Services that have logs or spans. */
@@ -277,7 +281,7 @@ function healthWithTargets(service: Service): Health {
   return down > 0 && !isUnwell(service) ? "degraded" : service.health;
 }
 
-/** Gives each target to its services, and returns the jobs of the targets that belong to no service with requests. */
+/** Gives each target to its services, and returns the jobs that belong to no service with requests. */
 function assignTargets(sources: Sources, named: (name: string) => Service[]): Service[] {
   const targetKey = ({ job, instance }: Labels) => JSON.stringify([job, instance]);
   const reportsOf = indexBy(sources.reporters, ({ metric }) => targetKey(metric));
@@ -286,6 +290,11 @@ function assignTargets(sources: Sources, named: (name: string) => Service[]): Se
     named(identity.name).filter((one) => overlaps(one, one.isTraced ? { ...identity, namespace: "" } : identity));
   const isMeasured = (one: Service) => Boolean(one.traffic) || one.usualRate > 0;
   const jobs = new Map<string, Service>();
+  const addJob = (identity: Identity) => {
+    const job = jobs.get(keyOf(identity)) ?? matching(identity)[0] ?? unmeasured(identity);
+    jobs.set(keyOf(identity), job);
+    return job;
+  };
   for (const series of sources.targets) {
     const { metric } = series;
     const identity = identityOf(metric);
@@ -295,10 +304,7 @@ function assignTargets(sources: Sources, named: (name: string) => Service[]): Se
       owners = reportsOf(targetKey(metric))
         .flatMap((report) => matching(identityOf(report.metric)))
         .filter(isMeasured);
-    if (owners.length === 0 && identity.name) {
-      owners = [jobs.get(keyOf(identity)) ?? matching(identity)[0] ?? unmeasured(identity)];
-      jobs.set(keyOf(identity), owners[0]);
-    }
+    if (owners.length === 0 && identity.name) owners = [addJob(identity)];
     const target: Target = {
       job: metric.job ?? "",
       instance: metric.instance ?? "",
@@ -307,6 +313,12 @@ function assignTargets(sources: Sources, named: (name: string) => Service[]): Se
       isUp: numberOf(series) > 0,
     };
     for (const owner of new Set(owners)) owner.targets.push(target);
+  }
+  /* What arrives by OTLP or through a Pushgateway has no `up`. */
+  const scraped = new Set(sources.targets.map(({ metric }) => metric.job));
+  for (const job of sources.jobsWithoutRequests.filter((name) => !scraped.has(name))) {
+    const identity = identityOf({ job });
+    if (identity.name && !matching(identity).some(isMeasured)) addJob(identity).pushedJob = job;
   }
   return [...new Set(jobs.values())];
 }

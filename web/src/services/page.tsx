@@ -84,8 +84,8 @@ const Jobs = ({ jobs }: { jobs: Service[] }) => (
   <section class="card service-overview">
     <h2>Jobs without known request metrics</h2>
     <p class="quiet">
-      Only their scrapes are known, and not whether their requests fail. If one of them counts requests, name its metric
-      in the setting <code>services.request_metrics</code>. <code>docs/web.md</code> has an example.
+      It is not known whether their requests fail. If one of them counts requests, name its metric in the setting{" "}
+      <code>services.request_metrics</code>. <code>docs/web.md</code> has an example.
     </p>
     <JobTable label="Jobs without known request metrics" jobs={jobs} />
   </section>

@@ -82,7 +82,10 @@ export const redColumns = <T extends Pick<Service, "traffic" | "latency">>(): Co
 ];
 
 export function JobTable({ label, jobs }: { label: string; jobs: Service[] }) {
-  const namesOf = ({ targets }: Service) => [...new Set(targets.map(({ job }) => job))].join(", ");
+  const namesOf = ({ targets, pushedJob }: Service) =>
+    [...new Set([...targets.map(({ job }) => job), pushedJob])].filter(Boolean).join(", ");
+  const selectorOf = ({ targets: [first], pushedJob = "" }: Service) =>
+    seriesText(first ? { job: first.job, instance: first.instance } : { job: pushedJob });
   const columns: Column<Service>[] = [
     { title: "name", by: (one) => one.name, cell: (one) => <ServiceLink service={one} /> },
     { title: "job", by: namesOf, cell: namesOf },
@@ -96,9 +99,7 @@ export function JobTable({ label, jobs }: { label: string; jobs: Service[] }) {
     {
       title: "metrics",
       number: true,
-      cell: ({ targets: [{ job, instance }] }) => (
-        <a href={`#usage?${new URLSearchParams({ match: seriesText({ job, instance }) })}`}>Show metrics</a>
-      ),
+      cell: (one) => <a href={`#usage?${new URLSearchParams({ match: selectorOf(one) })}`}>Show metrics</a>,
     },
   ];
   return <Table label={label} columns={columns} rows={jobs} max={10} />;

@@ -57,7 +57,11 @@ export const ofMetric = (selector: string, name: string): string =>
 /** Returns the labels that a selector requires, besides the metric. Null if it has other conditions, which a single rule for relabeling
  * cannot express. */
 export function scopeOf(selector: string): Labels | null {
-  const matchers = parseMatchers(splitSelector(selector).matchers)?.filter(({ name }) => name !== "__name__");
+  const text = splitSelector(selector).matchers;
+  /* PromQL has further quotes and escapes, which parseMatchers() would take for a part of the value. */
+  if (/['`]/.test(text.replace(/"(?:\\.|[^"\\])*"/g, "")) || /\\[^"nrtu]/.test(text.replaceAll("\\\\", "")))
+    return null;
+  const matchers = parseMatchers(text)?.filter(({ name }) => name !== "__name__");
   if (!matchers || matchers.some(({ operator }) => operator !== "=")) return null;
   return Object.fromEntries(matchers.map(({ name, value }) => [name, value]));
 }
@@ -94,6 +98,15 @@ export function useOfMetrics({ metrics }: Uses, conventions: Convention[], now: 
     if (ofRequests.has(name) || READ_BY_PAGES.test(name)) return { text: "only these pages", isUnused: false };
     return { text: day ?? "never", isUnused: true };
   };
+}
+
+/** Says why it may be wrong to drop some metrics. `since` is the time from which queries are known. */
+export function riskOfDropping(names: string[], useOf: (name: string) => Use, since: number, now: number): string {
+  const used = names.filter((name) => !useOf(name).isUnused);
+  if (used.length > 0) return `${used[0]} may be in use. Its last query: ${useOf(used[0]).text}.`;
+  return since > now - UNUSED_DAYS * DAY
+    ? `Queries have been recorded for less than ${UNUSED_DAYS} days, so a dashboard or a report may still need these series.`
+    : "";
 }
 
 /* ---- Configuration ---- */

@@ -1,12 +1,24 @@
 /* Loads what the Usage page shows. None of its queries counts as a use of a metric. */
 import { ApiError, browse, get, post, unlessForbidden, type Series } from "../api";
 import { parseDuration } from "../format";
+import { matcherText } from "../matchers";
 import { present } from "../place";
 import { loadConventions } from "../request-metrics";
-import { compared, DAY, partSelector, useOfMetrics, type Count, type Part, type Use, type Uses } from "./advice";
+import {
+  compared,
+  DAY,
+  narrowed,
+  partSelector,
+  useOfMetrics,
+  type Count,
+  type Part,
+  type Use,
+  type Uses,
+} from "./advice";
 
-/** Limits the length of the query that counts the values of labels. */
-const LABELS_MAX = 50;
+/** Limit the length of the queries that count the values of labels, and their number. */
+const LABELS_PER_QUERY = 50;
+const LABELS_MAX = 1000;
 const LOOKBACK = 300;
 /** Prometheus' default, for series that have only one sample so far. */
 const USUAL_INTERVAL = 60;
@@ -56,13 +68,30 @@ export const labelNames = async (match: string, time: number, signal: AbortSigna
     (name) => name !== "__name__",
   );
 
-/** Counts the values of each label among the series of a selector. */
+/** Evaluates the counts of several labels in one query. That selects a series once for each of its labels, so it can exceed a limit which
+ * each count alone keeps. */
+async function compareAll(counts: string[], when: Comparison, signal: AbortSignal): Promise<Count[]> {
+  try {
+    return await compare(counts.join(" or "), "label", when, signal);
+  } catch (error) {
+    if (!(error instanceof ApiError && error.status === 422) || counts.length === 1) throw error;
+  }
+  const found: Count[] = [];
+  for (const count of counts) found.push(...(await compare(count, "label", when, signal)));
+  return found;
+}
+
+/** Counts the values of each label among the series of a selector. Each count reads only the series that have its label, so rare labels cost
+ * little. */
 export async function valuesByLabel(match: string, when: Comparison, signal: AbortSignal): Promise<Count[]> {
   const counts = (await labelNames(match, when.time, signal)).slice(0, LABELS_MAX).map((name) => {
-    const values = `count by (${quote(name)}) (${match}) unless on (${quote(name)}) vector(1)`;
+    const values = `count by (${quote(name)}) (${narrowed(match, matcherText({ name, operator: "!=", value: "" }))})`;
     return `label_replace(count(${values}), "label", ${quote(name.replaceAll("$", "$$$$"))}, "", "")`;
   });
-  return counts.length > 0 ? compare(counts.join(" or "), "label", when, signal) : [];
+  const found: Count[] = [];
+  for (let first = 0; first < counts.length; first += LABELS_PER_QUERY)
+    found.push(...(await compareAll(counts.slice(first, first + LABELS_PER_QUERY), when, signal)));
+  return found.sort((a, b) => b.now - a.now);
 }
 
 export interface MetricUses {

@@ -1,5 +1,6 @@
 /* The metrics of a selector: which have grown and why, which are the largest, and which are unused. */
 import { useState } from "preact/hooks";
+import { useRestricted } from "../access";
 import { countText, percentText, plural, timeText } from "../format";
 import { matcherText } from "../matchers";
 import { Problem, Table, useFresh, useLoaded, type Column } from "../parts";
@@ -44,10 +45,10 @@ export interface MetricsProps {
 }
 
 /** Returns a column with a button for each metric, and the dialog that it opens. `selectorOf` can narrow the series of a row. A selector that
- * no rule can express has no buttons. */
+ * no rule can express has no buttons. Neither has a user with selectors: the rule would also drop the series that they cannot see. */
 function useReduce(match: string, selectorOf: (row: Count) => string = () => match) {
   const [part, setPart] = useState<Part>();
-  const isPossible = scopeOf(match) !== null;
+  const isPossible = !useRestricted() && scopeOf(match) !== null;
   const open = (names: string[], selector: string) => setPart({ names, scope: scopeOf(selector)! });
   const column: Column<Count> = {
     title: "what to do",
@@ -184,7 +185,7 @@ export function Metrics({ match, when, metrics, inLastDay }: MetricsProps & { in
           <p>
             No query or rule in Tidemark uses {plural(unused.length, "metric")} with {countText(totalOf(unused).now)}{" "}
             series, which is <b>{percentText(totalOf(unused).now / total)}</b> of all. Browsing does not count as use,
-            and queries that still go to Prometheus are not known.{" "}
+            nor does a selector that names no metric. The queries and rules of a Prometheus that stays are not known.{" "}
             {reduce.isPossible && unused.length > 1 && (
               <button type="button" onClick={() => reduce.open(dropped, match)}>
                 Reduce {dropped.length < unused.length ? `the ${dropped.length} largest` : "all of them"} …

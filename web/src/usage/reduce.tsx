@@ -4,8 +4,8 @@ import { bytesText, countText, numberText, plural, shellText } from "../format";
 import { Copyable, Dialog, Problem, useLoaded } from "../parts";
 import { present } from "../place";
 import { settings } from "../settings";
-import { dropRule, partSelector, retentionRule, type Part } from "./advice";
-import { loadCost, valuesByLabel, type Cost } from "./api";
+import { dropRule, partSelector, retentionRule, riskOfDropping, type Part } from "./advice";
+import { loadCost, loadUses, valuesByLabel, type Cost } from "./api";
 
 const SHORT_RETENTION_DAYS = 7;
 /** An application cannot leave these out: they tell targets apart, or the parts of a histogram or a summary. */
@@ -37,6 +37,13 @@ function WithoutLabel({ selector, cost }: { selector: string; cost: Cost }) {
   );
 }
 
+/** The dialog is also opened for the largest metrics, which are often the most used ones. */
+function Risk({ names }: { names: string[] }) {
+  const { data: uses, error } = useLoaded(loadUses, []);
+  const risk = uses && riskOfDropping(names, uses.of, uses.since, present());
+  return risk ? <p class="verdict warn">{risk}</p> : <Problem error={error} what="Cannot tell what is in use." />;
+}
+
 function retentionSaving({ bytesPerDay, samplesPerDay, retentionDays }: Cost): string {
   const amount = (days: number) =>
     bytesPerDay ? bytesText(roughly(days * bytesPerDay)) : `${numberText(roughly(days * samplesPerDay))} samples`;
@@ -53,6 +60,7 @@ export function Reduce({ part, onClose }: { part: Part; onClose(): void }) {
   const isOne = part.names.length === 1;
   return (
     <Dialog title={`Reduce ${isOne ? selector : plural(part.names.length, "metric")}`} onClose={onClose}>
+      <Risk names={part.names} />
       <Problem error={error} what="Cannot estimate the savings." />
       {cost && isOne && <WithoutLabel selector={selector} cost={cost} />}
       <h3>Stop storing {isOne ? "it" : "them"}</h3>
@@ -74,7 +82,10 @@ export function Reduce({ part, onClose }: { part: Part; onClose(): void }) {
           <h3>Or keep the samples for {SHORT_RETENTION_DAYS} days</h3>
           <p>
             <b>{retentionSaving(cost)}</b> It saves no memory, and deletes the older samples. In a cluster, change it
-            with <code>tidemark cluster set</code>.{tenant && " The list of a tenant replaces the global one."}
+            with <code>tidemark cluster set</code>, which replaces the whole list.{" "}
+            {tenant
+              ? "The list of a tenant replaces the global one, so repeat what it keeps for longer."
+              : "In this form it applies to all tenants that have no list of their own."}
           </p>
           <Copyable label="Shorter retention" text={retentionRule(part, tenant, SHORT_RETENTION_DAYS)} />
         </>
