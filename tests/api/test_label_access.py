@@ -11,7 +11,7 @@ from label_access import CONFIG, ROOT, USERS, Stores, account, bearer, content, 
 from tail import Tail
 from targets import write_json
 from test_auth import KEY, jwt
-from tidemark import PROGRAM, Tidemark, v1_series
+from tidemark import PROGRAM, Tidemark, v1_metadata, v1_series
 from traces import S, Span
 from waiting import wait_until
 
@@ -129,6 +129,15 @@ class Policies(unittest.TestCase):
         connection.putheader("x-prom-label-policy", 'anonymous:{ team="a" }')
         connection.endheaders()
         self.assertIn(b'["a","c"]', connection.getresponse().read())
+
+    def test_the_help_text_of_a_shared_metric_is_hidden(self):
+        self.start()
+        body = v1_series({"__name__": "x", "team": "c"}, [(NOW * 1000 + 1, 1.0)]) + v1_metadata("x", 2, "Of team c")
+        self.assertEqual(self.tide.write(body).status, 204)
+        metadata = get("/api/v1/metadata")
+        self.assertEqual(metadata(self.tide, ROOT).json()["data"]["x"][0]["help"], "Of team c")
+        for tenants in "anonymous", "anonymous|shop":
+            self.assertEqual(metadata(self.tide, bearer("ann", X_Scope_OrgID=tenants)).json()["data"], {})
 
     def test_a_tail_is_filtered_and_ends_when_the_selectors_change(self):
         self.start()

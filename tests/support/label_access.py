@@ -85,6 +85,7 @@ def series_of(owners, half, word):
     """Returns a write request. `word` is in the names and values that only these owners have."""
     times = [second * 1000 for second in seconds_of(half)]
     body = v1_metadata(word + "_total", 1, "Help for " + word) + v1_metadata(word + "_seconds", 3, "Help for " + word)
+    body += v1_metadata("requests_total", 1, "Help for " + word)  # All owners have this metric.
     for n, owner in enumerate(owners, len(word)):
         growing = [(ms, (ms / 1000 - START) * n) for ms in times]
         constant = [(ms, float(n)) for ms in times]
@@ -327,7 +328,6 @@ PROBES = {
         get("/api/v1/label/zone/values", match="lag"),
         get("/api/v1/label/__tenant_id__/values", match="secret_total"),
     ],
-    "/api/v1/metadata": [get("/api/v1/metadata"), get("/api/v1/metadata", metric="secret_total")],
     "/api/v1/status/tsdb": [get("/api/v1/status/tsdb", limit=100, **RANGE), get("/api/v1/status/tsdb", end=END)],
     "/api/v1/slos": [get("/api/v1/slos", time=INSTANT)],
     "/api/v1/rules": [get("/api/v1/rules"), get("/api/v1/rules", group_limit=1, exclude_alerts="true")],
@@ -384,7 +384,7 @@ PROBES = {
 }
 
 # These show rules and scrapes, which may fail for a moment on a busy machine. Their comparison is repeated.
-LIVE = {"/api/v1/rules", "/api/v1/alerts", "/api/v1/targets", "/api/v1/metadata"}
+LIVE = {"/api/v1/rules", "/api/v1/alerts", "/api/v1/targets"}
 # Fields that differ between any two processes: when they have done something, and their addresses.
 VOLATILE = {"activeAt", "lastEvaluation", "lastScrape", "lastScrapeDuration", "scraper"}
 # Fields that restricted users do not get, or get as 0, by the beginning of the path.

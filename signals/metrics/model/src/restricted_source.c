@@ -5,7 +5,6 @@
 
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
-#include "tide/base/number.h"
 #include "tide/labels/policy.h"
 #include "tide/model/concat.h"
 #include "tide/signal/query_memory.h"
@@ -121,11 +120,10 @@ struct restricted_request {
     struct tide_response_sink sink;
     struct tide_diag *diag;
 
-    /* For counts and metadata. The entries of the table are in `memory`. */
+    /* For counts. The entries of the table are in `memory`. */
     struct tide_query_memory memory;
     struct tide_map table;
     struct tide_buf key;
-    enum tide_err err; /* The first error of a sink. */
 };
 
 struct entry {
@@ -134,10 +132,9 @@ struct entry {
 };
 
 /* Sends a request whose responses come from the selected series, once for each selector. */
-static enum tide_err request_each(const struct restricted_request *r,
-                                  const struct tide_source_request *request,
-                                  struct tide_response_sink sink)
+static enum tide_err request_each(const struct restricted_request *r)
 {
+    const struct tide_source_request *request = r->request;
     struct tide_policy policy;
     enum tide_err err = tide_policy_init(&policy, request->select.tenant, r->diag);
 
@@ -146,20 +143,19 @@ static enum tide_err request_each(const struct restricted_request *r,
 
         err = narrow(&request->select, &policy, i, &one.select);
         if (err == TIDE_OK)
-            err = r->source->request(r->source->context, &one, r->limits, sink, r->diag);
+            err = r->source->request(r->source->context, &one, r->limits, r->sink, r->diag);
     }
     tide_policy_deinit(&policy);
     return err;
 }
 
 /* Sends the request for the whole tenant. */
-static enum tide_err request_unfiltered(const struct restricted_request *r,
-                                        struct tide_response_sink sink)
+static enum tide_err request_unfiltered(const struct restricted_request *r)
 {
     struct tide_source_request whole = *r->request;
 
     whole.select.tenant = tide_policy_tenant_name(whole.select.tenant);
-    return r->source->request(r->source->context, &whole, r->limits, sink, r->diag);
+    return r->source->request(r->source->context, &whole, r->limits, r->sink, r->diag);
 }
 
 /* ---- Cardinality. Heads and blocks have only totals, so the visible series are counted. ---- */
@@ -239,70 +235,6 @@ static enum tide_err request_counts(struct restricted_request *r)
     return err;
 }
 
-/* ---- Metadata. It has no labels, so it is visible where a series of its metric is. ---- */
-
-static bool add_metric(void *context, const union tide_source_response *response)
-{
-    struct restricted_request *r = context;
-
-    if (r->err == TIDE_OK)
-        (void)tide_query_memory_entry(&r->memory, &r->table, response->text, sizeof(struct entry),
-                                      &r->err);
-    return r->err == TIDE_OK;
-}
-
-/* Returns what a series that each metric of a kind has may add to the name of its metadata. */
-static const char *suffix_of(enum tide_metric_kind kind)
-{
-    switch (kind) {
-    case TIDE_KIND_COUNTER:
-        return "_total";
-    case TIDE_KIND_HISTOGRAM:
-    case TIDE_KIND_GAUGE_HISTOGRAM:
-        return "_bucket";
-    case TIDE_KIND_SUMMARY:
-        return "_count";
-    case TIDE_KIND_INFO:
-        return "_info";
-    default:
-        return "";
-    }
-}
-
-static bool pass_visible_metadata(void *context, const union tide_source_response *response)
-{
-    struct restricted_request *r = context;
-    const struct tide_metadata *metadata = &response->metadata;
-
-    tide_buf_reset(&r->key);
-    tide_buf_slice(&r->key, metadata->metric);
-    tide_buf_str(&r->key, suffix_of(metadata->kind));
-    if (r->key.failed) {
-        r->err = TIDE_ERR_NO_MEMORY;
-        return false;
-    }
-    if (tide_map_get(&r->table, metadata->metric) == NULL &&
-        tide_map_get(&r->table, tide_buf_view(&r->key)) == NULL)
-        return true;
-    return r->sink.take(r->sink.context, response);
-}
-
-static enum tide_err request_metadata(struct restricted_request *r)
-{
-    struct tide_source_request names = {.kind = TIDE_REQUEST_LABELS,
-                                        .select = r->request->select,
-                                        .name = TIDE_SLICE(TIDE_LABEL_METRIC)};
-    enum tide_err err;
-
-    names.select.mint_ms = -TIDE_TIME_MS_MAX;
-    names.select.maxt_ms = TIDE_TIME_MS_MAX;
-    names.select.present = true;
-    err = request_each(r, &names, (struct tide_response_sink){r, add_metric});
-    if (err == TIDE_OK && r->err == TIDE_OK)
-        err = request_unfiltered(r, (struct tide_response_sink){r, pass_visible_metadata});
-    return err == TIDE_OK ? r->err : err;
-}
-
 /* ---- All kinds ---- */
 
 /* There is no default, so that the compiler asks about a new kind. */
@@ -311,14 +243,16 @@ static enum tide_err dispatch(struct restricted_request *r)
     switch (r->request->kind) {
     case TIDE_REQUEST_LABELS:
     case TIDE_REQUEST_EXEMPLARS:
-        return request_each(r, r->request, r->sink);
+        return request_each(r);
     case TIDE_REQUEST_STATS:
     case TIDE_REQUEST_PAIRS:
         return request_counts(r);
     case TIDE_REQUEST_METADATA:
-        return request_metadata(r);
+        /* A name has one help text, that of whoever has sent it last. To show it for the names that
+         * no hidden series has would tell which those are. */
+        return TIDE_OK;
     case TIDE_REQUEST_DELAYS: /* They tell the engine that the tenant exists, and no user. */
-        return request_unfiltered(r, r->sink);
+        return request_unfiltered(r);
     case TIDE_REQUEST_SERIES:
     case TIDE_REQUEST_PUSHDOWN:
         break;
