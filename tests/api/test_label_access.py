@@ -130,6 +130,18 @@ class Policies(unittest.TestCase):
         connection.endheaders()
         self.assertIn(b'["a","c"]', connection.getresponse().read())
 
+    def test_an_empty_header_does_not_hide_that_of_an_untrusted_proxy(self):
+        """The client has sent the first, and the proxy believes that the second restricts it."""
+        self.start()
+        connection = self.tide.connect(180)
+        self.addCleanup(connection.close)
+        connection.putrequest("GET", "/api/v1/label/team/values")
+        connection.putheader("Authorization", "Bearer root")
+        connection.putheader("X-Prom-Label-Policy", "")
+        connection.putheader("X-Prom-Label-Policy", policy_header(['{team="c"}']))
+        connection.endheaders()
+        self.assertEqual(connection.getresponse().status, 400)
+
     def test_the_help_text_of_a_shared_metric_is_hidden(self):
         self.start()
         body = v1_series({"__name__": "x", "team": "c"}, [(NOW * 1000 + 1, 1.0)]) + v1_metadata("x", 2, "Of team c")

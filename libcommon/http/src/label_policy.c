@@ -36,6 +36,17 @@ static bool join_headers(const struct tide_http_exchange *x, struct tide_buf *ou
     return has_one;
 }
 
+/* Returns whether one such header is not empty. The first may be an empty one of the client. */
+static bool has_filled_header(const struct tide_http_exchange *x)
+{
+    struct tide_slice fields = x->head.fields, name, value;
+
+    while (tide__http_field_next(&fields, &name, &value))
+        if (value.len > 0 && tide_equal_fold(name, TIDE_SLICE(HEADER)))
+            return true;
+    return false;
+}
+
 /* Decodes a selector of the header into arena. */
 static enum tide_err decode_selector(struct tide_slice encoded, struct tide_arena *arena,
                                      struct tide_slice *out, struct tide_diag *diag)
@@ -159,9 +170,8 @@ void tide__http_authorize_labels(struct tide_http_exchange *x)
 
 void tide__http_refuse_untrusted_policy(struct tide_http_exchange *x)
 {
-    if (tide_http_header(x, HEADER).len > 0 &&
-        (x->identity == NULL ||
-         tide_identity_policy_header(x->identity) == TIDE_POLICY_HEADER_REFUSED))
+    if (has_filled_header(x) && (x->identity == NULL || tide_identity_policy_header(x->identity) ==
+                                                            TIDE_POLICY_HEADER_REFUSED))
         tide__http_refuse(x, 400,
                           "the header " HEADER " is only accepted from users with "
                           "label_policy_header in the web configuration file");
