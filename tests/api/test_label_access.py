@@ -151,6 +151,17 @@ class Policies(unittest.TestCase):
         for tenants in "anonymous", "anonymous|shop":
             self.assertEqual(metadata(self.tide, bearer("ann", X_Scope_OrgID=tenants)).json()["data"], {})
 
+    def test_a_similar_attribute_does_not_override_that_of_the_collector(self):
+        self.start(users=[account("cart", selectors=['{k8s_namespace_name="cart"}'])])
+        resources = {
+            "agrees": {"k8s.namespace.name": "cart", "k8s_namespace_name": "cart"},
+            "earlier": {"k8s-namespace-name": "cart", "k8s.namespace.name": "billing"},
+            "later": {"k8s.namespace.name": "billing", "k8s_namespace_name": "cart"},
+        }
+        spans = [Span(1, n, NOW * S, service=name, resource=resources[name]) for n, name in enumerate(resources, 1)]
+        traces.store(self.tide, spans)
+        self.assertEqual(get("/jaeger/api/services")(self.tide, bearer("cart")).json()["data"], ["agrees"])
+
     def test_a_tail_is_filtered_and_ends_when_the_selectors_change(self):
         self.start()
         with Tail(self.tide, '{app="x"}', bearer("ann")) as tail:

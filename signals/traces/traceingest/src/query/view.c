@@ -185,18 +185,24 @@ static bool names_attribute(struct tide_slice label, struct tide_slice key)
 }
 
 /* Implements tide_policy_test. A value that is no string fails each matcher, also a negative one.
- */
+ * If the label stands for several attributes, all must match. Otherwise an application could
+ * override the k8s.namespace.name of its collector by sending k8s-namespace-name. */
 static bool test_resource(const void *item, const struct tide_matcher *matcher)
 {
     const struct tide_span_resource *resource = item;
     struct tide_reader attributes = tide_reader(resource->attributes);
     struct tide_attribute attribute;
+    bool has_one = false;
 
-    while (tide_attribute_next(&attributes, &attribute))
-        if (names_attribute(matcher->name, attribute.key))
-            return attribute.value.type == TIDE_ATTRIBUTE_STRING &&
-                   tide_matcher_match(matcher, attribute.value.bytes);
-    return tide_matcher_matches_empty(matcher);
+    while (tide_attribute_next(&attributes, &attribute)) {
+        if (!names_attribute(matcher->name, attribute.key))
+            continue;
+        if (attribute.value.type != TIDE_ATTRIBUTE_STRING ||
+            !tide_matcher_match(matcher, attribute.value.bytes))
+            return false;
+        has_one = true;
+    }
+    return has_one || tide_matcher_matches_empty(matcher);
 }
 
 bool tide__view_allows(const struct view *view, const struct tide_span_resource *resource)
