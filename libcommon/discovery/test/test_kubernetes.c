@@ -66,6 +66,19 @@ static void test_kubernetes__lists_again_if_resuming_cannot_help(void **state)
     LISTS_AGAIN_AFTER("{\"type\":", true);
 }
 
+static void test_kubernetes__lists_again_after_a_long_outage_but_not_under_load(void **state)
+{
+#define FIVE(text) text text text text text
+#define RESUMED LIST WATCH("9", "60") FIVE(WATCH("9", "1"))
+    (void)state;
+    check_requests(CONFIG REFRESH EMPTY_LIST("9") THEN "HTTP 504" FIVE(REFRESH "HTTP 504")
+                       REFRESH EMPTY_LIST("2"),
+                   RESUMED LIST WATCH("2", "60"), true);
+    check_requests(CONFIG REFRESH EMPTY_LIST("9") THEN "HTTP 429" FIVE(REFRESH "HTTP 429")
+                       REFRESH ERROR("429") REFRESH EVENT("ADDED", "10"),
+                   RESUMED WATCH("9", "1") WATCH("9", "1") WATCH("10", "60"), true);
+}
+
 static void test_kubernetes__does_not_watch_after_half_a_list(void **state)
 {
     (void)state;
@@ -141,6 +154,7 @@ int main(void)
         cmocka_unit_test(test_kubernetes__resumes_after_one_cut_without_a_failure),
         cmocka_unit_test(test_kubernetes__resumes_after_failures),
         cmocka_unit_test(test_kubernetes__lists_again_if_resuming_cannot_help),
+        cmocka_unit_test(test_kubernetes__lists_again_after_a_long_outage_but_not_under_load),
         cmocka_unit_test(test_kubernetes__does_not_watch_after_half_a_list),
         cmocka_unit_test(test_kubernetes__keeps_any_objects_as_json),
     };

@@ -11,6 +11,9 @@
  * version (410), it refuses the watch, or it sends an event that we cannot read. Objects that were
  * deleted in between are missing from that list, and the sweep after it removes them.
  *
+ * A long outage ends with a list, too. The cluster may have been restored from a backup or created
+ * again, so that our version is in its future. A watch from there fails each time, or stays silent.
+ *
  * Source: Kubernetes documentation, "API Concepts", "Efficient detection of changes". */
 #include "kubernetes_private.h"
 
@@ -32,6 +35,8 @@
 #define UNDEFINED_PAUSE_MS 5000
 /* For a proxy that ends each watch at once. */
 #define WATCH_PAUSE_MS 200
+/* After so many failures in a row, the next one ends the attempts to resume. */
+#define RESUMES_MAX 5u
 #define NAMESPACE_BYTES_MAX 256u
 
 struct watch {
@@ -278,6 +283,10 @@ static enum tide_err watch_once(struct watch *w, struct tide_diag *diag)
 /* Returns whether a watch that has failed with this error can be continued from its version. */
 static bool can_resume(const struct tide__provider *p, enum tide_err err)
 {
+    if (p->response.status == 429 || err == TIDE_ERR_LIMIT) /* A list would add to the load. */
+        return true;
+    if (p->failure_count >= RESUMES_MAX)
+        return false;
     if (p->response.status != 0) /* After 401, the file has probably got a new token. */
         return p->response.status == 401 || tide_http_status_is_retryable(p->response.status);
     return err != TIDE_END && err != TIDE_ERR_INVALID && err != TIDE_ERR_TOO_LARGE;
