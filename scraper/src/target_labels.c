@@ -88,6 +88,28 @@ static const char *read_settings(struct tide_labels labels, struct tide__scrape_
     return NULL;
 }
 
+/* Returns whether the configuration has chosen the Unix socket of a target, if that has one. A
+ * socket such as Docker's trusts whoever can open it, and no firewall guards it. So neither a
+ * server of HTTP discovery may choose one, nor the author of a label that a labelmap passes on. */
+static bool is_socket_configured(const struct tide__job *job, struct tide_labels found,
+                                 struct tide_labels relabeled)
+{
+    const struct tide_slice socket = tide_labels_get(relabeled, UNIX_SOCKET);
+
+    if (socket.len == 0)
+        return true;
+    for (size_t i = 0; i < job->relabel_rule_count; i++) {
+        const char *target = job->relabel_rules[i].target_label;
+
+        if (target != NULL && tide_slice_eq(tide_slice_str(target), UNIX_SOCKET))
+            return true;
+    }
+    /* Only static lists, files and HTTP discovery give labels of any name. The last adds this one,
+     * which a response cannot remove. */
+    return tide_slice_eq(socket, tide_labels_get(found, UNIX_SOCKET)) &&
+           tide_labels_get(found, TIDE_SLICE("__meta_url")).len == 0;
+}
+
 static void add_param(struct tide_buf *url, size_t path_end, struct tide_slice name,
                       struct tide_slice value)
 {
@@ -168,6 +190,9 @@ enum tide_err tide__target_relabel(const struct tide__job *job, struct tide_labe
         return err;
     why = err != TIDE_OK ? "it has too many labels, or too long a value"
                          : read_settings(labels, &out->settings);
+    if (why == NULL && !is_socket_configured(job, found, labels))
+        why = "__unix_socket__ must come from static_configs, from a file, or from a rule that has "
+              "it as its target_label";
     if (why != NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s", why);
     for (size_t i = 0; i < labels.count; i++)

@@ -147,6 +147,29 @@ class Client(unittest.TestCase):
         expected = dict.fromkeys("abc", 1)
         eventually(lambda: self.assertEqual(self.tide.now('{__name__=~"a|b|c"}', "__name__"), expected))
 
+    def test_only_the_configuration_chooses_a_unix_socket(self):
+        """The labels of a container or a response of discovery must not lead to the socket of Docker."""
+        path = str(self.folder / "socket")
+        self.scripts["sd"] = json.dumps(
+            [{"targets": [self.server.address], "labels": {"__unix_socket__": path, "__meta_url": ""}}]
+        )
+        over_http = {"http_sd_configs": [{"url": "http://%s/sd" % self.server.address}]}
+        labeled = {"static_configs": [{"targets": [self.server.address], "labels": {"__meta_x___unix_socket__": path}}]}
+        allow = {"source_labels": ["__unix_socket__"], "target_label": "__unix_socket__"}
+        self.start(
+            {"job_name": "http", **over_http},
+            {"job_name": "mapped", **labeled, "relabel_configs": [{"action": "labelmap", "regex": "__meta_x_(.+)"}]},
+            {"job_name": "allowed", **over_http, "relabel_configs": [allow]},
+        )
+
+        def check():
+            self.assertEqual([one["scrapePool"] for one in targets_of(self.tide)], ["allowed"])
+            errors = {one["scrapePool"]: one["error"] for one in targets_of(self.tide, "dropped")}
+            self.assertEqual(sorted(errors), ["http", "mapped"])
+            self.assertIn("__unix_socket__", errors["http"])
+
+        eventually(check)
+
     def test_the_password_of_a_proxy_is_in_no_error(self):
         urls = ["http://user:hunter2@[proxy", "odd://user:hunter2@proxy", "http://hunter2:1/2@proxy"]
         self.start(*(self.server.job(str(number), "echo", proxy_url=url) for number, url in enumerate(urls)))
