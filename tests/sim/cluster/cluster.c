@@ -35,6 +35,13 @@ void cluster_configure(const char *format, ...)
     memcpy(settings[place], setting, strlen(setting) + 1);
 }
 
+void cluster_configure_owners(void)
+{
+    /* Each series and stream is its own owner, so the tables overflow, and the shards disagree. */
+    cluster_configure("limits.cost_attribution_label=id");
+    cluster_configure("limits.max_cost_attribution_cardinality=%d", (int)sim_between(1, 40));
+}
+
 void cluster_change_setting(const char *setting)
 {
     const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;

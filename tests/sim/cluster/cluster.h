@@ -22,6 +22,8 @@ extern int ingester_count;
 
 /* Adds KEY=VALUE to the configuration of all processes that start from now on. */
 void cluster_configure(const char *format, ...) TIDE_PRINTF(1, 2);
+/* Turns cost attribution on. Call it before the cluster is created. */
+void cluster_configure_owners(void);
 /* Changes a setting of a running cluster, and of the processes that start from now on. */
 void cluster_change_setting(const char *setting);
 /* Appends the options for the configured keys that begin with a prefix. */

@@ -62,6 +62,8 @@ static void create(int ingesters, bool needs_hot_bucket)
         cluster_configure("cluster.split_series=0");
         cluster_configure("cluster.dead_node_timeout=20s");
     }
+    if (sim_one_in(3))
+        cluster_configure_owners();
     cluster_create(ingesters, false);
     add_clients();
 }

@@ -24,6 +24,8 @@ static void create_random_cluster(int ingesters)
         cluster_configure("cluster.dead_node_timeout=%" PRId64 "s", sim_between(5, 20));
     if (sim_one_in(3))
         cluster_configure("cluster.split_series=%" PRId64, sim_between(30, 100));
+    if (sim_one_in(3))
+        cluster_configure_owners();
     cluster_create(ingesters, sim_one_in(3));
 }
 
