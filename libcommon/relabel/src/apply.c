@@ -8,6 +8,10 @@
 #include <openssl/evp.h>
 #include <pthread.h>
 
+/* Limits all texts that rules make for one series, and the text that one rule works on. A rule can
+ * repeat a value any number of times, and each of many rules can store it. */
+#define WORK_BYTES_MAX ((size_t)4 * TIDE_RELABEL_VALUE_BYTES_MAX)
+
 /* The labels between two rules: those that the series came with, then those that rules have set, in
  * the order of being set. A label with an empty value is deleted. */
 struct work {
@@ -15,6 +19,7 @@ struct work {
     struct tide_label *pairs;
     size_t count, capacity;
     size_t given;           /* The first pairs came with the series. */
+    size_t copied_bytes;    /* Of all names and values that rules have set. */
     struct tide_buf source; /* The values of a rule's source labels, joined. */
     struct tide_buf text;   /* The new name or value. */
     struct tide_buf target;
@@ -74,6 +79,9 @@ static enum tide_err set(struct work *w, struct tide_slice name, struct tide_sli
         unset(w, name);
         return TIDE_OK;
     }
+    w->copied_bytes += name.len + value.len;
+    if (w->copied_bytes > WORK_BYTES_MAX)
+        return TIDE_ERR_TOO_LARGE;
     copy.value = tide_arena_copy(w->arena, value);
     if (copy.value.ptr == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -99,14 +107,32 @@ static enum tide_err join_sources(struct work *w, const struct tide__rule *rule)
         if (i > 0)
             tide_buf_slice(&w->source, rule->separator);
         tide_buf_slice(&w->source, get(w, rule->source_labels[i]));
+        if (w->source.len > WORK_BYTES_MAX)
+            return TIDE_ERR_TOO_LARGE;
     }
     return tide_buf_ok(&w->source);
+}
+
+/* Returns whether a text matches, and the references in a template could repeat too much of it. */
+static bool expands_too_much(const struct tide__rule *rule, struct tide_slice text,
+                             struct tide_slice template_text)
+{
+    uint64_t references = 0;
+
+    if ((uint64_t)template_text.len * text.len <= WORK_BYTES_MAX) /* Nearly always. */
+        return false;
+    for (size_t i = 0; i < template_text.len; i++)
+        references += template_text.ptr[i] == '$';
+    return references * text.len > WORK_BYTES_MAX && tide_regex_match(rule->regex, text);
 }
 
 static enum tide_err replace(struct work *w, const struct tide__rule *rule)
 {
     const struct tide_slice source = tide_buf_view(&w->source);
 
+    if (expands_too_much(rule, source, rule->target_label) ||
+        expands_too_much(rule, source, rule->replacement))
+        return TIDE_ERR_TOO_LARGE;
     tide_buf_reset(&w->target);
     tide_buf_reset(&w->text);
     if (tide_regex_expand(rule->regex, source, rule->target_label, SIZE_MAX, &w->target) &&
@@ -175,9 +201,12 @@ static enum tide_err map_labels(struct work *w, const struct tide__rule *rule)
         return TIDE_ERR_NO_MEMORY;
     memcpy(before, w->pairs, count * sizeof(*before));
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        if (before[i].value.len == 0)
+            continue;
+        if (expands_too_much(rule, before[i].name, rule->replacement))
+            return TIDE_ERR_TOO_LARGE;
         tide_buf_reset(&w->text);
-        if (before[i].value.len == 0 ||
-            !tide_regex_expand(rule->regex, before[i].name, rule->replacement, SIZE_MAX, &w->text))
+        if (!tide_regex_expand(rule->regex, before[i].name, rule->replacement, SIZE_MAX, &w->text))
             continue;
         err = tide_buf_ok(&w->text);
         if (err == TIDE_OK)

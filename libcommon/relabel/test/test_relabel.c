@@ -140,6 +140,31 @@ static void test_relabel__growth_is_bounded(void **state)
     expect_all(rules, 30, "TOO_LARGE");
 }
 
+/* None of these rules sets a value that is too long by itself. */
+static void test_relabel__repetition_is_bounded(void **state)
+{
+    static char large[100000], references[201], *jobs[100];
+    struct tide_relabel_rule rules[100];
+
+    (void)state;
+    memset(large, 'x', sizeof(large) - 1);
+    for (size_t i = 0; i < 100; i++) {
+        memcpy(references + 2 * i, "$1", 2);
+        jobs[i] = "job";
+        rules[i] = RULE(.target_label = "job", .replacement = large);
+    }
+    expect_all(rules, 100, "TOO_LARGE");
+    rules[1] = RULE(FROM(jobs), .regex = "none", .action = "keep");
+    expect_all(rules, 2, "TOO_LARGE");
+    rules[1] = RULE(FROM(job), .target_label = references, .replacement = "a");
+    expect_all(rules, 2, "TOO_LARGE");
+
+    /* A rule that does not match repeats nothing. */
+    rules[1].regex = "(none)";
+    rules[2] = RULE(.action = "drop");
+    expect_all(rules, 3, "dropped");
+}
+
 static void test_relabel_new__names_rule_and_fault(void **state)
 {
     static const struct {
@@ -338,6 +363,7 @@ int main(void)
         cmocka_unit_test(test_relabel__names_and_letters),
         cmocka_unit_test(test_relabel__rules_follow_each_other),
         cmocka_unit_test(test_relabel__growth_is_bounded),
+        cmocka_unit_test(test_relabel__repetition_is_bounded),
         cmocka_unit_test(test_relabel_new__names_rule_and_fault),
         cmocka_unit_test(test_relabel__md5_and_letters_of_all_lengths),
         cmocka_unit_test(test_tenant_relabel__tenants_have_rules_of_their_own),
