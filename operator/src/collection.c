@@ -88,19 +88,28 @@ static void remove_unlisted(struct tide__collection *collection)
     }
 }
 
-/* Reads the status of the watch, and returns whether its objects can be believed. */
-static bool check_watch(struct tide__collection *collection, struct tide_discovery *discovery,
-                        int64_t now_ms)
+bool tide__collection_take_status(struct tide__collection *collection,
+                                  const struct tide_discovery_status *status, int64_t now_ms)
 {
-    const struct tide_discovery_status *status = &collection->status;
-    const bool was_undefined = status->is_undefined;
+    /* A watch that fails after a 404 is still undefined, but that time proves nothing. */
+    const bool was_undefined = tide__collection_state(collection) == TIDE__NOT_INSTALLED;
 
-    collection->status = tide_kubernetes_status(discovery, &collection->watch);
+    collection->status = *status;
     if (status->is_undefined && !was_undefined)
         collection->undefined_since_ms = now_ms;
     if (status->is_pending || status->error.text[0] != '\0')
         return false;
     return !status->is_undefined || now_ms - collection->undefined_since_ms >= UNDEFINED_GRACE_MS;
+}
+
+/* Reads the status of the watch, and returns whether its objects can be believed. */
+static bool check_watch(struct tide__collection *collection, struct tide_discovery *discovery,
+                        int64_t now_ms)
+{
+    const struct tide_discovery_status status =
+        tide_kubernetes_status(discovery, &collection->watch);
+
+    return tide__collection_take_status(collection, &status, now_ms);
 }
 
 enum tide_err tide__collection_update(struct tide__collection *collection,

@@ -57,6 +57,9 @@ struct tide__collection {
 TIDE_CHECK_RESULT enum tide_err tide__collection_update(struct tide__collection *collection,
                                                         struct tide_discovery *discovery,
                                                         int64_t now_ms);
+/* Records the status of the watch, and returns whether its objects can be believed. */
+bool tide__collection_take_status(struct tide__collection *collection,
+                                  const struct tide_discovery_status *status, int64_t now_ms);
 /* Adds or changes an object. It implements tide_kubernetes_visitor. Errors: TIDE_ERR_NO_MEMORY. */
 enum tide_err tide__collection_put(void *collection, const struct tide_kubernetes_object *from);
 /* Returns the state of the kind. */

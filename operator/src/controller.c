@@ -173,7 +173,7 @@ static enum tide_err update_kind(struct tide__controller *c, enum tide__kind kin
                                  bool have_namespaces_changed)
 {
     struct tide__collection *collection = &c->collections[kind];
-    bool ok = tide__collection_update(collection, c->discovery, tide_clock_mono_ms()) == TIDE_OK;
+    bool ok = true;
 
     TIDE_MAP_EACH (struct tide__object, object, &collection->objects) {
         object->is_outdated |= tide__references_require(c, object) || have_namespaces_changed;
@@ -192,9 +192,13 @@ static enum tide_err update_kind(struct tide__controller *c, enum tide__kind kin
 static enum tide_err update_all(struct tide__controller *c)
 {
     struct tide__collection *namespaces = &c->collections[TIDE__NAMESPACES];
-    bool ok = !namespaces->is_watched ||
-              tide__collection_update(namespaces, c->discovery, tide_clock_mono_ms()) == TIDE_OK;
+    const int64_t now_ms = tide_clock_mono_ms();
+    bool ok = true;
 
+    /* These watches come first, because those for Secrets could use up the limit of watches. */
+    for (size_t i = 0; i < TIDE__COLLECTIONS; i++)
+        if (c->collections[i].is_watched)
+            ok &= tide__collection_update(&c->collections[i], c->discovery, now_ms) == TIDE_OK;
     for (enum tide__kind kind = 0; kind < TIDE__KINDS; kind++)
         if (c->collections[kind].is_watched)
             ok &= update_kind(c, kind, namespaces->has_changed) == TIDE_OK;
