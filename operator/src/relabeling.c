@@ -11,6 +11,8 @@
 #include "tide/base/text.h"
 
 #define META "__meta_kubernetes_"
+/* For all jobs of an object. The scraper needs some KiB for each rule, however short it is. */
+#define RULES_MAX 10000u
 
 /* A rule that the translation adds. Members that are NULL have their defaults. */
 struct rule {
@@ -19,6 +21,28 @@ struct rule {
     const char *regex, *target, *replacement;
 };
 
+/* Counts a rule against the limits of the object. `pattern` is NULL or "" for the default. */
+static void count_rule(struct tide__translation *t, const char *pattern)
+{
+    struct tide_regex *regex = NULL;
+    struct tide_diag why = {""};
+    enum tide_err err;
+
+    if (++t->relabel_rule_count > RULES_MAX)
+        TIDE__REJECT(t, "its jobs would have more than %u relabeling rules", RULES_MAX);
+    if (t->err != TIDE_OK || pattern == NULL || pattern[0] == '\0')
+        return;
+    err = tide_regex_new(tide_slice_str(pattern), &regex, &why);
+    if (err == TIDE_ERR_NO_MEMORY) {
+        t->err = err;
+    } else if (err != TIDE_OK) {
+        TIDE__REJECT(t, "the regex \"%.60s\" is invalid: %s", pattern, why.text);
+    } else {
+        tide__translation_count_regex(t, regex);
+        tide_regex_free(regex);
+    }
+}
+
 static void write_rule(struct tide__translation *t, const struct rule *rule)
 {
     const char *const keys[] = {"action", "regex", "target_label", "replacement"};
@@ -26,6 +50,7 @@ static void write_rule(struct tide__translation *t, const struct rule *rule)
 
     if (!tide__translation_has_room(t))
         return;
+    count_rule(t, rule->regex);
     tide_json_object_begin(&t->json);
     if (rule->sources[0] != NULL) {
         tide_json_field_array(&t->json, "source_labels");
@@ -147,6 +172,7 @@ static void write_list(struct tide__translation *t, const struct tide_json_value
     const struct tide_json_value *rules = tide__field_list(from, path);
 
     TIDE_JSON_EACH_ITEM (rule, rules) {
+        count_rule(t, tide__string_at(t, rule, "regex"));
         tide_json_object_begin(&t->json);
         tide__write_fields(t, rule, fields);
         tide_json_object_end(&t->json);

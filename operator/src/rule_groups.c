@@ -71,6 +71,17 @@ static bool confine(const struct tide__translation *t, struct tide_arena *tree,
     return true;
 }
 
+static void count_regexes(struct tide__translation *t, const struct tide_promql *query)
+{
+    for (size_t i = 0; i < query->selector_count; i++) {
+        const struct tide_selector *selector = &query->selectors[i]->u.selector;
+
+        for (size_t k = 0; k < selector->matcher_count; k++)
+            if (selector->matchers[k].regex != NULL && !selector->matchers[k].borrows_regex)
+                tide__translation_count_regex(t, selector->matchers[k].regex);
+    }
+}
+
 static void write_confined_expr(struct tide__translation *t, struct tide_slice text)
 {
     struct tide_arena *tree = tide_arena_new(TREE_BYTES_MAX);
@@ -80,6 +91,8 @@ static void write_confined_expr(struct tide__translation *t, struct tide_slice t
     enum tide_err err =
         tree == NULL ? TIDE_ERR_NO_MEMORY : tide_promql_parse(text, tree, &query, &why);
 
+    if (err == TIDE_OK)
+        count_regexes(t, &query);
     if (err == TIDE_OK && reads_without_selector(query.root))
         TIDE__REJECT(t, "info() and logql() are not allowed with enforcedNamespaceLabel");
     for (size_t i = 0; err == TIDE_OK && i < query.selector_count; i++)

@@ -11,6 +11,7 @@
 #include "fields_private.h"
 #include "kinds_private.h"
 
+#include "tide/base/regex.h"
 #include "tide/codec/json.h"
 
 /* Limits the text of one object. A selector or a Secret is repeated for each endpoint, so a small
@@ -56,6 +57,8 @@ struct tide__translation {
     const char *enforced_label; /* It gets the namespace as its value. "": none does. */
     bool may_read_files;
     size_t source_count; /* Namespaces, URLs and names that its discovery needs. */
+    size_t relabel_rule_count;
+    size_t regex_instructions; /* Of all its regular expressions. */
 
     struct tide_arena *arena;
     struct tide_buf text;
@@ -79,6 +82,8 @@ const char *tide__translation_checked(struct tide__translation *t, const char *t
     tide__translation_fail(t, TIDE_ERR_INVALID, TIDE__FORMAT(t, __VA_ARGS__))
 /* Returns whether the text is within its limit. If not, rejects the object. */
 bool tide__translation_has_room(struct tide__translation *t);
+/* Counts a regular expression, and rejects the object if all of them together are too large. */
+void tide__translation_count_regex(struct tide__translation *t, const struct tide_regex *regex);
 /* Moves the text to the end of `out`, and begins a new one. */
 void tide__translation_take(struct tide__translation *t, struct tide_buf *out);
 

@@ -5,6 +5,10 @@
 
 /* No field that is copied is nested deeper than a list of objects with lists. */
 #define COPY_DEPTH_MAX 4
+/* A pattern of ten bytes can need a hundred thousand instructions, so the limit of the text does
+ * not cover them. Compiling this many takes up to half a second, during which other objects wait.
+ */
+#define REGEX_INSTRUCTIONS_MAX 500000u
 
 /* ---- Failures ---- */
 
@@ -33,6 +37,13 @@ bool tide__translation_has_room(struct tide__translation *t)
     TIDE__REJECT(t, "its configuration would have more than %zu MiB",
                  TIDE__TRANSLATION_BYTES_MAX >> 20);
     return false;
+}
+
+void tide__translation_count_regex(struct tide__translation *t, const struct tide_regex *regex)
+{
+    t->regex_instructions += tide_regex_instructions(regex);
+    if (t->regex_instructions > REGEX_INSTRUCTIONS_MAX)
+        TIDE__REJECT(t, "its regular expressions are too large in total");
 }
 
 /* JSON allows the control characters from U+007F to U+009F in a string. YAML rejects them, or takes

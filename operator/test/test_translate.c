@@ -153,15 +153,40 @@ static void test_translate__an_object_has_a_bounded_cost(void **state)
     tide_buf_add(&spec, "]}]}", 5);
     expect("", "ScrapeConfig", (const char *)spec.ptr, TIDE_ERR_INVALID, "more than 200");
     tide_buf_reset(&spec);
-    tide_buf_str(&spec, "{'targetLabels':['a'");
-    for (int i = 0; i < 1000; i++)
-        tide_buf_str(&spec, ",'a'");
-    tide_buf_str(&spec, "],'endpoints':[{}");
+    tide_buf_printf(&spec, "{'targetLabels':['%050000d'],'endpoints':[{}", 0);
     for (int i = 0; i < 90; i++)
         tide_buf_str(&spec, ",{}");
     tide_buf_add(&spec, "]}", 3);
     expect("", "ServiceMonitor", (const char *)spec.ptr, TIDE_ERR_INVALID, "more than 4 MiB");
     tide_buf_deinit(&spec);
+}
+
+/* Checks that a spec is rejected whose list has an item so many times. */
+static void expect_too_many(const char *kind, const char *before, const char *item, int count,
+                            const char *after, const char *reason)
+{
+    struct tide_buf spec = {0};
+
+    tide_buf_str(&spec, before);
+    for (int i = 0; i < count; i++)
+        tide_buf_printf(&spec, "%s%s", i > 0 ? "," : "", item);
+    tide_buf_add(&spec, after, strlen(after) + 1);
+    expect(ENFORCED, kind, (const char *)spec.ptr, TIDE_ERR_INVALID, reason);
+    tide_buf_deinit(&spec);
+}
+
+static void test_translate__short_texts_cannot_cost_much(void **state)
+{
+    (void)state;
+    expect_too_many("ScrapeConfig", "{'relabelings':[", "{'targetLabel':'a'}", 10000, "]}",
+                    "more than 10000 relabeling rules");
+    expect_too_many("ScrapeConfig", "{'metricRelabelings':[", "{'regex':'[^a]{1000}'}", 1000, "]}",
+                    "too large in total");
+    expect_too_many("PrometheusRule", "{'groups':[{'name':'g','rules':[",
+                    "{'alert':'A','expr':'x{a=~`[^a]{1000}`}'}", 1000, "]}]}",
+                    "too large in total");
+    expect("", "PodMonitor", "{'podMetricsEndpoints':[{'port':'('}]}", TIDE_ERR_INVALID,
+           "the regex '(' is invalid");
 }
 
 static void test_translate__settings_are_checked(void **state)
@@ -262,6 +287,7 @@ int main(void)
         cmocka_unit_test(test_translate__rules_read_only_their_namespace),
         cmocka_unit_test(test_translate__control_characters_survive_yaml),
         cmocka_unit_test(test_translate__an_object_has_a_bounded_cost),
+        cmocka_unit_test(test_translate__short_texts_cannot_cost_much),
         cmocka_unit_test(test_translate__settings_are_checked),
         cmocka_unit_test(test_translate__selectors_match_as_in_kubernetes),
         cmocka_unit_test(test_translate__is_whole_or_fails_without_memory),

@@ -8,6 +8,10 @@
 #include "tide/base/search.h"
 #include "tide/proto/proto.h"
 
+/* A third of what a tenant may use, so that one namespace leaves room for others. It also limits
+ * the time for parsing its groups, during which the other namespaces wait. */
+#define NAMESPACE_MEMORY_BYTES_MAX ((uint64_t)32 << 20)
+
 /* Gets the next group of a tide_ruler_namespace. Returns false at the end. */
 static bool next_group(struct tide_reader *groups, struct tide_slice *name, struct tide_slice *text)
 {
@@ -32,12 +36,14 @@ static struct tide__managed_groups groups_in(const struct tide__managed_groups *
     return (struct tide__managed_groups){all->list + first, end - first};
 }
 
-static bool is_stored(const struct tide__managed_groups *stored, struct tide_slice text)
+/* Returns the group with this text, or NULL. */
+static const Ruler__Managed *find_stored(const struct tide__managed_groups *stored,
+                                         struct tide_slice text)
 {
     for (size_t i = 0; i < stored->count; i++)
         if (tide_slice_eq(tide_proto_slice(stored->list[i]->text), text))
-            return true;
-    return false;
+            return stored->list[i];
+    return NULL;
 }
 
 static bool is_wanted(struct tide_slice groups, struct tide_slice wanted)
@@ -58,19 +64,44 @@ static bool is_refusal(enum tide_err err)
            err == TIDE_ERR_LIMIT;
 }
 
-/* Checks the groups that are not stored yet, or stores them. */
+/* Checks the groups that are not stored yet, and the memory that all of them need. */
+static enum tide_err check_groups(const struct tide__managed_names *names,
+                                  const struct tide__managed_groups *stored,
+                                  struct tide_slice groups, struct tide_diag *diag)
+{
+    struct tide_reader r = tide_reader(groups);
+    struct tide_slice name, text;
+    uint64_t total_bytes = 0;
+
+    while (next_group(&r, &name, &text)) {
+        const Ruler__Managed *same = find_stored(stored, text);
+        uint64_t bytes = same != NULL ? same->memory_bytes : 0;
+        const enum tide_err err =
+            same != NULL ? TIDE_OK : tide__managed_check(names, text, &bytes, diag);
+
+        if (err != TIDE_OK)
+            return err;
+        total_bytes += bytes;
+        if (total_bytes > NAMESPACE_MEMORY_BYTES_MAX)
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "its groups together need more than %u MiB of memory",
+                                 (unsigned)(NAMESPACE_MEMORY_BYTES_MAX >> 20));
+    }
+    return TIDE_OK;
+}
+
+/* Stores the groups that are not stored yet. */
 static enum tide_err put_new(struct tide_ruler *ruler, const struct tide__managed_names *names,
                              const struct tide__managed_groups *stored, struct tide_slice groups,
-                             bool only_checks, struct tide_diag *diag)
+                             struct tide_diag *diag)
 {
     struct tide_reader r = tide_reader(groups);
     struct tide_slice name, text;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && next_group(&r, &name, &text))
-        if (!is_stored(stored, text))
-            err = only_checks ? tide__managed_check(names, text, diag)
-                              : tide__managed_put(ruler, names, text, diag);
+        if (find_stored(stored, text) == NULL)
+            err = tide__managed_put(ruler, names, text, diag);
     return err;
 }
 
@@ -93,10 +124,10 @@ static enum tide_err set_namespace(struct tide_ruler *ruler, struct tide_slice t
     const struct tide__managed_groups stored = groups_in(all, wanted->name);
     struct tide_slice kept = wanted->groups;
     struct tide_diag why = {""};
-    enum tide_err err = put_new(ruler, &names, &stored, wanted->groups, true, &why);
+    enum tide_err err = check_groups(&names, &stored, wanted->groups, &why);
 
     if (err == TIDE_OK)
-        err = put_new(ruler, &names, &stored, wanted->groups, false, &why);
+        err = put_new(ruler, &names, &stored, wanted->groups, &why);
     else
         kept.len = 0;
     if (is_refusal(err))

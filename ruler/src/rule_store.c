@@ -236,11 +236,12 @@ static enum tide_err read_group(const struct tide__managed_names *names, struct 
 }
 
 enum tide_err tide__managed_check(const struct tide__managed_names *names, struct tide_slice text,
-                                  struct tide_diag *diag)
+                                  uint64_t *memory_bytes, struct tide_diag *diag)
 {
     struct tide__rule_file parsed = {.arena = NULL};
     const enum tide_err err = read_group(names, text, &parsed, diag);
 
+    *memory_bytes = parsed.memory_bytes;
     tide__rule_file_deinit(&parsed);
     return err;
 }

@@ -148,11 +148,15 @@ class Operator(unittest.TestCase):
     def test_a_bad_object_costs_only_itself(self):
         pathlib.Path(self.path + ".token").write_text("own", encoding="ascii")
         address, token = self.server.address, {"bearerTokenFile": self.path + ".token"}
+        # Each of these groups is allowed, but they would leave little to the other rules of the tenant.
+        inherited = {"labels": {"l": "x" * 10000}, "rules": [{"record": "r", "expr": "1"}] * 1000}
+        large = {"groups": [{"name": "g%d" % n, **inherited} for n in range(4)]}
         bad = {
             "regex": ("ScrapeConfig", static(address, relabelings=[{"regex": "(", "targetLabel": "a"}]), "regex"),
             "timeout": ("ScrapeConfig", static(address, scrapeTimeout="1h"), "scrape_timeout is longer"),
             "cloud": ("ScrapeConfig", {"ec2SDConfigs": [{}]}, "ec2SDConfigs is not supported"),
             "token": ("ServiceMonitor", {"endpoints": [{}, token]}, "endpoints[1]: bearerTokenFile would use"),
+            "large": ("PrometheusRule", large, "together need more than 32 MiB"),
             "syntax": ("PrometheusRule", rules(ALWAYS, {"alert": "A", "expr": "sum("}), 'group "g", rule 2'),
         }
         self.api.put("ScrapeConfig", "a", "good", spec=static(address))
