@@ -134,8 +134,11 @@ static void report_pushes(const struct write_request *request)
         /* The failure of another shard has ended the request before it could follow a split. */
         const bool is_cut_short =
             push->err == TIDE_ERR_STALE_ROUTING && request->err != TIDE_ERR_STALE_ROUTING;
+        /* A shard takes no exempt samples of a time that it is flushing, but all others. */
+        const bool awaits_flush = push->err == TIDE_ERR_LIMIT && write->is_exempt;
+        const bool shard_works = push->err == TIDE_OK || is_final || is_cut_short || awaits_flush;
 
-        if (push->err == TIDE_OK || is_final || is_cut_short)
+        if (shard_works)
             tide_shard_set_add(&write->answered, push->shard);
         if (push->err == TIDE_OK)
             continue;
@@ -146,7 +149,7 @@ static void report_pushes(const struct write_request *request)
             continue;
         write->lacks_extras |= push->metadata_count > 0 || push->exemplar_count > 0;
         tide_shard_set_add(&write->unstored, push->shard);
-        if (!push->is_skipped && !is_cut_short)
+        if (!push->is_skipped && !shard_works)
             tide_shard_set_add(&write->failed, push->shard);
     }
 }

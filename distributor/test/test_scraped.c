@@ -158,6 +158,19 @@ static void test_scraped__only_exempt_records_pass_the_limits_of_labels(void **s
     assert_int_equal(w.kind, TIDE_PUSH_GENERATED);
 }
 
+static void test_scraped__an_exempt_push_that_waits_for_a_flush_pauses_no_shard(void **state)
+{
+    (void)state;
+    w.results[1].err = TIDE_ERR_LIMIT;
+    write_body(0, true);
+    assert_in_range(rejected(TIDE_ERR_UNAVAILABLE), 1, SERIES - 1);
+    assert_int_equal(w.write.answered.words[0], 3);
+    assert_int_equal(w.write.unstored.words[0], 2);
+    assert_int_equal(w.write.failed.words[0], 0);
+    write_body(0, false);
+    assert_int_equal(w.write.failed.words[0], 2);
+}
+
 static void test_scraped__its_kind_of_push_waits_for_the_format_level(void **state)
 {
     (void)state;
@@ -196,6 +209,7 @@ int main(void)
         TEST(test_scraped__names_the_records_of_failed_and_skipped_shards),
         TEST(test_scraped__new_series_under_memory_pressure_are_not_retried),
         TEST(test_scraped__only_exempt_records_pass_the_limits_of_labels),
+        TEST(test_scraped__an_exempt_push_that_waits_for_a_flush_pauses_no_shard),
         TEST(test_scraped__its_kind_of_push_waits_for_the_format_level),
         TEST(test_scraped__the_rate_limit_spares_small_targets_and_backlogs),
     };

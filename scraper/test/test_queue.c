@@ -44,6 +44,9 @@ static struct world {
     _Atomic uint64_t refused; /* A bit for each record that exceeds a limit. */
     _Atomic int stored[RECORDS], failed[RECORDS];
     _Atomic int exempt_count;
+    _Atomic uint64_t sealed; /* A bit for each record whose exempt write waits for a flush. */
+    _Atomic int write_ms;    /* The duration of a write that stores something. */
+    _Atomic int skip_count;  /* Writes that have left a shard out. */
 } * w;
 
 static uint32_t number_of(struct tide_slice series)
@@ -72,6 +75,11 @@ static enum tide_err store(struct tide_scraped_write *write, uint32_t number)
     tide_shard_set_add(&write->answered, shard);
     if (!write->is_exempt && (w->refused >> number & 1) != 0)
         return TIDE_ERR_SERIES_LIMIT;
+    if (write->is_exempt && (w->sealed >> number & 1) != 0) {
+        tide_shard_set_add(&write->unstored, shard);
+        w->failed[number]++;
+        return TIDE_ERR_UNAVAILABLE;
+    }
     w->exempt_count += write->is_exempt;
     w->stored[number]++;
     return TIDE_OK;
@@ -90,6 +98,9 @@ static void write_records(void *context, struct tide_scraped_write *write)
         if (reject.why != TIDE_OK)
             tide_buf_add(&write->rejects, &reject, sizeof(reject));
     }
+    w->skip_count += write->skipped.words[0] != 0;
+    if (write->answered.words[0] != 0)
+        tide_clock_sleep_ms(w->write_ms);
     has_failed = write->failed.words[0] != 0;
     w->hanging += has_failed;
     while (has_failed && w->hangs)
@@ -262,6 +273,27 @@ static void test_queue__follows_a_split_of_a_shard_with_a_backlog(void **state)
     assert_int_equal(stored_count(0, 8), 8);
 }
 
+/* Scrapes go on meanwhile, and join the backlog for as long as there is one. */
+static void test_queue__a_slow_store_catches_up(void **state)
+{
+    int quiet_ms = 0;
+
+    (void)state;
+    w->write_ms = 800;
+    w->down = 1;
+    open_queue();
+    for (int waited_ms = 0; w->down != 0 || quiet_ms < 1500; waited_ms += 20) {
+        const int skip_count = w->skip_count;
+
+        assert_true(waited_ms < 120000);
+        if (skip_count >= 3)
+            w->down = 0;
+        add(0, 1, 8);
+        tide_clock_sleep_ms(20);
+        quiet_ms = w->skip_count == skip_count ? quiet_ms + 20 : 0;
+    }
+}
+
 /* ---- Files ---- */
 
 static void test_queue__a_batch_is_saved_while_its_write_hangs(void **state)
@@ -385,6 +417,31 @@ static void test_queue__a_full_disk_leaves_the_samples_in_memory(void **state)
     assert_in_range(survivors(RECORDS), 4, 16 * MIB / LARGE_BYTES);
 }
 
+static void test_queue__a_full_disk_loses_nothing_that_is_in_a_file(void **state)
+{
+    const uint32_t end = 24;
+
+    (void)state;
+    w->down = 3;
+    open_queue();
+    for (uint32_t number = 0; number < end; number += 2)
+        add(number, number + 2, LARGE_BYTES);
+    close_queue();
+
+    /* One shard is back, so the batches shrink. Their halves fit neither the disk nor the memory.
+     */
+    w->options.disk_free_bytes_min = UINT64_MAX / 2;
+    w->options.buffer_bytes_max = 4 * MIB;
+    w->down = 2;
+    open_queue();
+    for (uint32_t number = 0; number < end; number += 2)
+        WAIT_UNTIL(w->stored[number] > 0);
+    add(end, end + 1, 8);
+    recover();
+    for (uint32_t number = 1; number < end; number += 2)
+        assert_int_equal(w->stored[number], 1);
+}
+
 static void test_queue__the_files_stay_within_their_limit(void **state)
 {
     (void)state;
@@ -438,6 +495,32 @@ static void test_queue__a_refusal_shows_at_its_target_and_spares_reports(void **
         tide_buf_deinit(&records[i]);
 }
 
+static void add_report(uint32_t number)
+{
+    struct tide_buf report = {0};
+
+    encode(number, 8, &report);
+    tide__queue_add(w->queue, &(struct tide__scraped){.reports = tide_buf_view(&report)});
+    tide_buf_deinit(&report);
+}
+
+static void test_queue__a_report_that_waits_for_a_flush_delays_nothing_else(void **state)
+{
+    (void)state;
+    w->refused = 1 << 0 | 1 << 2;
+    w->sealed = 1 << 0;
+    open_queue();
+    add_report(0);
+    WAIT_UNTIL(w->failed[0] > 1);
+    add_report(2);
+    add(4, 5, 8);
+    WAIT_UNTIL(w->stored[2] == 1 && w->stored[4] == 1);
+    assert_int_equal(w->skip_count, 0);
+    w->sealed = 0;
+    recover();
+    assert_int_equal(w->stored[0], 1);
+}
+
 static void test_refusals__exemptions_are_bounded_and_expire(void **state)
 {
     const uint64_t first = 0, places = TIDE__EXEMPT_BYTES_MAX / (8 + TIDE__EXEMPT_SERIES_BYTES);
@@ -457,6 +540,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_queue__a_shard_that_is_away_delays_no_other),
         TEST(test_queue__follows_a_split_of_a_shard_with_a_backlog),
+        TEST(test_queue__a_slow_store_catches_up),
         TEST(test_queue__a_batch_is_saved_while_its_write_hangs),
         TEST(test_queue__a_stop_leaves_what_is_not_stored),
         TEST(test_queue__removes_torn_files_and_leaves_foreign_ones),
@@ -464,9 +548,11 @@ int main(void)
         TEST(test_queue__the_disk_takes_what_exceeds_the_memory),
         TEST(test_queue__without_a_disk_the_oldest_are_dropped),
         TEST(test_queue__a_full_disk_leaves_the_samples_in_memory),
+        TEST(test_queue__a_full_disk_loses_nothing_that_is_in_a_file),
         TEST(test_queue__the_files_stay_within_their_limit),
         TEST(test_queue__a_large_scrape_displaces_no_others),
         TEST(test_queue__a_refusal_shows_at_its_target_and_spares_reports),
+        TEST(test_queue__a_report_that_waits_for_a_flush_delays_nothing_else),
         TEST(test_refusals__exemptions_are_bounded_and_expire),
     };
 

@@ -130,6 +130,7 @@ static enum tide_err add_file_locked(void *queue, const struct tide__batch_file 
     b->added_ms = tide_clock_mono_ms() - tide_max_i64(now_ms - b->header.ts_ms, TIDE__SPILL_MS);
     b->is_saved = true;
     b->file_bytes = file->bytes;
+    b->file_record_count = b->header.record_count;
     b->is_backlog = tide__shard_set_next(&b->header.shards, 0) < TIDE_SHARDS_MAX;
     insert_locked(q, b);
     count_backlog_locked(q, b, true);
@@ -214,6 +215,18 @@ void tide__batch_return_locked(struct tide__queue *q, struct tide__batch *b,
     b->is_taken = false;
     count_backlog_locked(q, b, true);
     trim_locked(q, b);
+}
+
+void tide__batch_defer_locked(struct tide__queue *q, struct tide__batch *b)
+{
+    TIDE_ASSERT(!b->is_taken);
+    TIDE_ASSERT(!b->is_spilling);
+    count_backlog_locked(q, b, false);
+    tide_list_remove(list_of(q, b), &b->node);
+    b->header.shards = (struct tide_shard_set){{0}};
+    b->is_backlog = false;
+    b->is_deferred = true;
+    insert_locked(q, b);
 }
 
 void tide__batch_remove_locked(struct tide__queue *q, struct tide__batch *b)
@@ -322,6 +335,7 @@ static void save_locked(struct tide__queue *q, struct tide__batch *b)
     }
     q->disk_bytes -= b->file_bytes;
     b->file_bytes = content.len;
+    b->file_record_count = b->header.record_count;
     b->is_saved = true;
     tide_list_remove(&q->unsaved, &b->unsaved_node);
 }
@@ -379,6 +393,24 @@ static struct tide__batch *find_spillable_locked(const struct tide__queue *q)
     return NULL;
 }
 
+/* Frees the memory of a batch that has shrunk since it was saved. Its file has the same records,
+ * and some that will now be sent twice. Returns false if there is no such batch. */
+static bool revert_one_locked(struct tide__queue *q)
+{
+    for (struct tide_list_node *node = q->unsaved.first; node != NULL; node = node->next) {
+        struct tide__batch *b = unsaved_of(node);
+
+        if (b->file_bytes == 0 || b->is_taken || b->is_spilling)
+            continue;
+        tide_list_remove(&q->unsaved, &b->unsaved_node);
+        b->is_saved = true;
+        b->header.record_count = b->file_record_count;
+        trim_locked(q, b);
+        return true;
+    }
+    return false;
+}
+
 void tide__queue_make_room_locked(struct tide__queue *q)
 {
     while (q->memory_bytes > q->options->buffer_bytes_max) {
@@ -388,7 +420,7 @@ void tide__queue_make_room_locked(struct tide__queue *q)
             continue;
         if (b == NULL && q->spilling_count > 0)
             pthread_cond_wait(&q->has_spilled, &q->lock);
-        else if (!drop_one_locked(q, SHORT_OF_MEMORY))
+        else if (!revert_one_locked(q) && !drop_one_locked(q, SHORT_OF_MEMORY))
             break;
     }
     while (q->batch_count > BATCHES_MAX && drop_one_locked(q, SHORT_OF_BATCHES))

@@ -24,9 +24,11 @@ struct tide__batch {
     struct tide_buf content; /* That of a file, while the disk does not take it. */
     bool is_saved;           /* They are in its file. */
     uint64_t file_bytes;     /* Of its file, which may still have stored records. 0: it has none. */
+    uint32_t file_record_count;
 
     uint32_t read_failures; /* Of its file. For the writer that has taken it. */
     bool is_open;           /* It takes more scrapes. */
+    bool is_deferred;       /* It is fresh, but waits for the queue's deferred_ms. */
     bool is_backlog, is_taken, is_spilling;
 };
 
@@ -59,8 +61,9 @@ struct tide__queue {
     struct tide_shard_set paused;     /* Those whose last write has failed. */
     uint32_t replay_count;            /* Writers that have a batch of the backlog. */
     bool is_probing;
-    uint32_t failures; /* Consecutive writes that have failed as a whole, */
-    int64_t retry_ms;  /* and the time before which no other one begins. */
+    int64_t deferred_ms; /* When the batches that are deferred are tried again. */
+    uint32_t failures;   /* Consecutive writes that have failed as a whole, */
+    int64_t retry_ms;    /* and the time before which no other one begins. */
 };
 
 static inline struct tide__batch *tide__batch_of(struct tide_list_node *node)
@@ -84,6 +87,8 @@ void tide__batch_take_locked(struct tide__queue *q, struct tide__batch *b);
  * `rest` is NULL, it takes these records over in place of its own. */
 void tide__batch_return_locked(struct tide__queue *q, struct tide__batch *b,
                                const struct tide_shard_set *shards, struct tide__records *rest);
+/* Takes a batch that is neither taken nor spilling out of all backlogs, and defers it. */
+void tide__batch_defer_locked(struct tide__queue *q, struct tide__batch *b);
 /* Removes a batch that is not spilling. */
 void tide__batch_remove_locked(struct tide__queue *q, struct tide__batch *b);
 /* Counts samples that are lost. */

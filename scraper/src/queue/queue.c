@@ -22,6 +22,7 @@
 #define WRITERS 4u
 #define BACKOFF_MS_MIN 100
 #define BACKOFF_MS_MAX 2000
+#define DEFERRED_MS 1000
 /* A file is given up after so many I/O errors, which take about half a minute. */
 #define READ_FAILURES_MAX 20u
 
@@ -136,24 +137,48 @@ static struct tide__batch *oldest_for_locked(const struct tide__queue *q,
     return b;
 }
 
+/* Returns the shards that work, and for which batches wait. */
+static struct tide_shard_set replayable_locked(const struct tide__queue *q)
+{
+    struct tide_shard_set ready;
+
+    for (size_t i = 0; i < TIDE_SHARD_SET_WORDS; i++)
+        ready.words[i] = q->backlogged.words[i] & ~q->paused.words[i];
+    return ready;
+}
+
+/* Returns how long the open batch waits for more scrapes. During a replay it will join the backlog,
+ * which only ends if the store takes batches faster than they are made. */
+static int64_t batch_ms_locked(const struct tide__queue *q)
+{
+    const struct tide_shard_set ready = replayable_locked(q);
+
+    if (tide__shard_set_next(&ready, 0) < TIDE_SHARDS_MAX)
+        return TIDE__SPILL_MS;
+    return tide__shard_set_next(&q->paused, 0) < TIDE_SHARDS_MAX ? PAUSED_BATCH_MS : BATCH_MS;
+}
+
 /* The three functions below each choose a batch for an attempt. If they have none yet, they return
  * when they will, or INT64_MAX. */
 
 static int64_t choose_fresh_locked(const struct tide__queue *q, int64_t now_ms, struct attempt *a)
 {
-    const bool has_paused = tide__shard_set_next(&q->paused, 0) < TIDE_SHARDS_MAX;
+    const int64_t batch_ms = batch_ms_locked(q);
     int64_t due_ms = INT64_MAX;
 
     for (struct tide_list_node *node = q->fresh.first; node != NULL; node = node->next) {
         struct tide__batch *b = tide__batch_of(node);
-        const int64_t full_ms = b->added_ms + (has_paused ? PAUSED_BATCH_MS : BATCH_MS);
+        const int64_t full_ms = b->added_ms + batch_ms;
 
         if (b->is_open && now_ms < full_ms) {
-            due_ms = full_ms;
+            due_ms = tide_min_i64(due_ms, full_ms);
+        } else if (b->is_deferred && now_ms < q->deferred_ms) {
+            due_ms = tide_min_i64(due_ms, q->deferred_ms);
         } else if (!b->is_taken) {
             a->batch = b;
-            for (size_t i = 0; i < TIDE_SHARD_SET_WORDS; i++)
-                a->write.skipped.words[i] = q->paused.words[i] | q->backlogged.words[i];
+            a->write.skipped = q->paused;
+            for (size_t i = 0; i < TIDE_SHARD_SET_WORDS && !b->is_deferred; i++)
+                a->write.skipped.words[i] |= q->backlogged.words[i];
             break;
         }
     }
@@ -191,10 +216,8 @@ static int64_t choose_probe_locked(const struct tide__queue *q, int64_t now_ms, 
 
 static int64_t choose_replay_locked(const struct tide__queue *q, struct attempt *a)
 {
-    struct tide_shard_set ready;
+    const struct tide_shard_set ready = replayable_locked(q);
 
-    for (size_t i = 0; i < TIDE_SHARD_SET_WORDS; i++)
-        ready.words[i] = q->backlogged.words[i] & ~q->paused.words[i];
     if (tide__shard_set_next(&ready, 0) < TIDE_SHARDS_MAX) {
         a->batch = oldest_for_locked(q, &ready);
         a->write.skipped = q->paused;
@@ -317,6 +340,14 @@ static void settle_locked(struct tide__queue *q, struct attempt *a, int64_t now_
     add_exempt_locked(q, a);
     if (a->unstored.body.len == 0) {
         tide__batch_remove_locked(q, a->batch);
+        return;
+    }
+    /* A shard that works has put exempt records off until it has written its blocks. That may take
+     * hours, in which they must not stand in front of its other samples. */
+    if (write->is_exempt && intersect(&write->unstored, &write->answered)) {
+        tide__batch_return_locked(q, a->batch, NULL, has_shrunk ? &a->unstored : NULL);
+        tide__batch_defer_locked(q, a->batch);
+        q->deferred_ms = now_ms + DEFERRED_MS;
         return;
     }
     /* A record can be left although its shard was tried and has not failed, as after a split. */
