@@ -139,7 +139,9 @@ static void set_peer_locked(struct tide_scraper *s, const Scraper__Claims *claim
     peer->id = id;
     peer->leave_ms = claims->leave_ms;
     peer->backlog_ms = INT64_MAX;
-    if (claims->progress != NULL && claims->progress->queued_ms >= TIDE__SPILL_MS)
+    /* Markers wait for this backlog, and rules for them. That of another tenant has no bearing. */
+    if (claims->progress != NULL && claims->progress->queued_ms >= TIDE__SPILL_MS &&
+        tide_slice_eq(tide_proto_slice(claims->progress->tenant), s->options.tenant))
         peer->backlog_ms = tide_clock_mono_ms() - claims->progress->queued_ms;
     peer->claim_count = claims->n_claims;
     for (size_t i = 0; i < claims->n_claims; i++) {
