@@ -336,6 +336,17 @@ test("the queue of a scraper outlives its pod, and is not taken for the data of 
   await renderUpgrade({}, [scrapers]);
 });
 
+test("scrapers get the storage class of the ingesters, since there may be no default one", async () => {
+  const classOf = async (persistence) => {
+    const values = { prometheus: { files: { "prometheus.yml": "{}\n" } }, ingester: { persistence: { storageClass: "fast" } } };
+    const objects = await render({ ...values, scraper: { persistence } });
+    const scrapers = objects.find((o) => o.kind === "StatefulSet" && o.metadata.name.endsWith("-scraper"));
+    return scrapers.spec.volumeClaimTemplates[0].spec.storageClassName;
+  };
+  assert.equal(await classOf({}), "fast");
+  assert.equal(await classOf({ storageClass: "cheap" }), "cheap");
+});
+
 test("TLS and the join token are turned on and off one step at a time", async () => {
   const step = (mode, optional) => ({ tls: { ...secrets.tls, mode }, joinToken: { ...secrets.joinToken, optional } });
   const [off, first, second, last] = [{}, step("allow", true), step("prefer", false), step("require", false)];

@@ -110,6 +110,7 @@ ruler:
 scraper:
   replicas: 2
   # For samples that wait for the store. It needs 512Mi more than config.scraper.queue_disk_size.
+  # The default storageClass is that of the ingesters.
   persistence: {size: 5Gi, storageClass: "", annotations: {}}
   autoscaling: {enabled: false, minReplicas: 2, maxReplicas: 6, targetCPUUtilizationPercentage: 70}
   resources: {requests: {cpu: 200m, memory: 512Mi}, limits: {memory: 2Gi}}

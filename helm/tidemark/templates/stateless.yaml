@@ -52,7 +52,7 @@ spec:
         {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with $persistence.storageClass }}
+        {{- with $persistence.storageClass | default $.Values.ingester.persistence.storageClass }}
         storageClassName: {{ . }}
         {{- end }}
         resources: {requests: {storage: {{ $persistence.size | default "5Gi" }}}}
