@@ -457,6 +457,23 @@ static void test_queue__a_large_scrape_displaces_no_others(void **state)
     assert_true(stored_count(0, RECORDS) < (int)RECORDS);
 }
 
+static void test_queue__parts_whose_writes_hang_displace_no_others(void **state)
+{
+    (void)state;
+    w->options.queue_dir = NULL;
+    w->options.buffer_bytes_max = 9 * MIB;
+    w->down = 3;
+    w->hangs = true;
+    open_queue();
+    add(0, 16, LARGE_BYTES);
+    WAIT_UNTIL(w->hanging > 0);
+    for (uint32_t number = 16; number < 22; number++)
+        add(number, number + 1, LARGE_BYTES);
+    w->hangs = false;
+    recover();
+    assert_int_equal(stored_count(16, 22), 6);
+}
+
 /* ---- Refusals ---- */
 
 static bool is_refused(uint64_t target)
@@ -551,6 +568,7 @@ int main(void)
         TEST(test_queue__a_full_disk_loses_nothing_that_is_in_a_file),
         TEST(test_queue__the_files_stay_within_their_limit),
         TEST(test_queue__a_large_scrape_displaces_no_others),
+        TEST(test_queue__parts_whose_writes_hang_displace_no_others),
         TEST(test_queue__a_refusal_shows_at_its_target_and_spares_reports),
         TEST(test_queue__a_report_that_waits_for_a_flush_delays_nothing_else),
         TEST(test_refusals__exemptions_are_bounded_and_expire),

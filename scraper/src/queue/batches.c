@@ -277,6 +277,22 @@ static struct tide__batch *better_victim(struct tide__batch *best, struct tide__
     return b->added_ms < best->added_ms ? b : best;
 }
 
+/* Returns the memory of the parts of large scrapes that writers have. */
+static size_t taken_part_bytes_locked(const struct tide__queue *q)
+{
+    const struct tide_list *const lists[] = {&q->fresh, &q->backlog};
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < 2; i++)
+        for (struct tide_list_node *node = lists[i]->first; node != NULL; node = node->next) {
+            const struct tide__batch *b = tide__batch_of(node);
+
+            if (b->header.is_part && b->is_taken)
+                bytes += b->body.capacity + b->content.capacity;
+        }
+    return bytes;
+}
+
 /* Drops one batch. Returns false if all that would help are in use. */
 static bool drop_one_locked(struct tide__queue *q, enum shortage shortage)
 {
@@ -287,6 +303,10 @@ static bool drop_one_locked(struct tide__queue *q, enum shortage shortage)
     for (struct tide_list_node *node = q->fresh.first; node != NULL; node = node->next)
         victim = better_victim(victim, tide__batch_of(node), shortage);
     if (victim == NULL)
+        return false;
+    /* Those parts can be dropped when they come back, so other scrapes do not go in their place. */
+    if (shortage == SHORT_OF_MEMORY && !victim->header.is_part &&
+        q->memory_bytes - taken_part_bytes_locked(q) <= q->options->buffer_bytes_max)
         return false;
     tide__queue_drop_locked(q, victim->header.record_count);
     tide__batch_remove_locked(q, victim);
