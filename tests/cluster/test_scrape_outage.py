@@ -29,7 +29,7 @@ class ScrapeOutage(unittest.TestCase):
         self.scraper, self.ruler = self.cluster.add("s1", "scraper"), self.cluster.add("r1", "ruler")
         for node in (self.scraper, self.ruler):
             node.args += ["--prometheus.config", self.cluster.dir + "/prometheus.yml"]
-            node.start()
+        self.scraper.start()
 
     def respond(self, request):
         name = request.path[1:]
@@ -48,22 +48,23 @@ class ScrapeOutage(unittest.TestCase):
         return [sample for series in self.query(name + "[1h]") for sample in series["values"]]
 
     def test_nothing_is_lost_and_rules_wait(self):
-        wait_until(lambda: len(self.query("serial")) == SERIES * len(NAMES) and self.recorded("all:serial"))
+        wait_until(lambda: len(self.query("serial")) == SERIES * len(NAMES))
         # Shard 0 has the state of the rules.
         homes = [shard["replicas"][0]["node"] for shard in self.cluster.wait_settled()["shards"]]
         away = self.cluster.by_number(next(home for home in homes if home != homes[0]))
         healthy = self.cluster.by_number(homes[0])
-        began = time.time()
         away.kill()
 
         wait_until(lambda: self.scraper.metrics()["tide_scraper_write_retries_total"])
         applied = healthy.metrics()["tide_ingester_samples_applied_total"]
         wait_until(lambda: healthy.metrics()["tide_ingester_samples_applied_total"] > applied)
-        waited = self.ruler.metrics()[WAITED]
         # A target is only scraped again when its last scrape is queued.
         kept = self.served.copy()
         self.wait_for_scrapes(1)
-        wait_until(lambda: self.ruler.metrics()[WAITED] > waited + 2000)
+        # An earlier ruler could be at a time whose scrapes are all stored. It would retry that, and not wait.
+        self.ruler.start()
+        wait_until(lambda: self.ruler.metrics().get(WAITED, 0) > 2000)
+        began = time.time()
         wait_until(lambda: self.scraper.metrics()["tide_scraper_queue_bytes"] == 0)
         self.scraper.kill()
 
@@ -75,7 +76,7 @@ class ScrapeOutage(unittest.TestCase):
         self.scraper.start()
         self.wait_for_scrapes(1)
         ended = time.time()
-        wait_until(lambda: self.recorded("all:serial")[-1][0] > ended)
+        wait_until(lambda: any(at > ended for at, _ in self.recorded("all:serial")))
 
         series = self.query("serial[1h]")
         self.assertEqual(len(series), SERIES * len(NAMES))
@@ -84,7 +85,7 @@ class ScrapeOutage(unittest.TestCase):
             self.assertLessEqual(set(range(1, kept[one["metric"]["instance"]] + 1)), serials, one["metric"])
         self.assertEqual(self.query("ends"), [])
         for name, expr in RULES.items():
-            results = [(at, value) for at, value in self.recorded(name) if began < at < ended]
+            results = [(at, value) for at, value in self.recorded(name) if at < ended]
             self.assertGreaterEqual(len(results), int(ended - began) - 1)
             self.assertEqual(results, [(at, self.query(expr, at)[0]["value"][1]) for at, _ in results], name)
         wait_until(lambda: self.scraper.metrics()["tide_scraper_queue_disk_bytes"] == 0)
