@@ -14,6 +14,14 @@
 #define SAMPLE_WORK_BYTES 32
 /* A label takes at least so many bytes of text, as in a="". */
 #define LABEL_TEXT_BYTES_MIN 4
+/* No limit is checked while the labels of a series are sorted and relabeled, which takes minutes
+ * for millions of them. This is far more than the store takes, since relabeling may drop some. */
+#define LABELS_MAX ((size_t)16384)
+/* A line or a message may take this part of the memory: the window doubles to find its end, and
+ * several copies are made of its texts. */
+#define ITEM_PART 8
+/* Metadata stays in memory between scrapes, so what exceeds this size is left out. */
+#define METADATA_BYTES_MAX ((size_t)4 << 20)
 #define QUOTED_BYTES_MAX 200
 #define NAME TIDE_SLICE(TIDE_LABEL_METRIC)
 
@@ -64,14 +72,14 @@ static enum tide_err count_work(struct tide__appender *a, size_t bytes)
 enum tide_err tide__append_parse_labels(struct tide__appender *a, struct tide_slice text,
                                         struct tide_labels *out)
 {
-    /* There is no other limit than memory, because relabeling may still drop labels. */
-    const size_t pairs_max = text.len / LABEL_TEXT_BYTES_MIN + 2;
+    const size_t pairs_in_text = text.len / LABEL_TEXT_BYTES_MIN + 2;
+    const size_t pairs_max = pairs_in_text < LABELS_MAX ? pairs_in_text : LABELS_MAX;
     struct tide_label *pairs;
     const char *why = NULL;
     size_t count = 0;
     enum tide_err err;
 
-    if (pairs_max * sizeof(*pairs) > a->in.bytes_max)
+    if (text.len > a->in.bytes_max / ITEM_PART)
         return too_much_memory(a);
     pairs = tide_arena_alloc(a->arena, pairs_max * sizeof(*pairs));
     if (pairs == NULL)
@@ -372,6 +380,12 @@ static bool keep_family_name(struct tide__appender *a, struct tide_slice name)
     return !a->family_name.failed;
 }
 
+static void append_metadata(struct tide__appender *a, const struct tide_metadata *m)
+{
+    if (a->metadata.len + m->metric.len + m->help.len + m->unit.len <= METADATA_BYTES_MAX)
+        tide_write_encode_metadata(&a->metadata, m);
+}
+
 static enum tide_err append_item(struct tide__appender *a, const struct tide_exposition_item *item)
 {
     enum tide_err err = TIDE_END;
@@ -380,7 +394,7 @@ static enum tide_err append_item(struct tide__appender *a, const struct tide_exp
         a->family.kind = item->metadata.kind;
         if (a->in.settings.convert_classic && !keep_family_name(a, item->metadata.metric))
             return TIDE_ERR_NO_MEMORY;
-        tide_write_encode_metadata(&a->metadata, &item->metadata);
+        append_metadata(a, &item->metadata);
         return tide__classic_flush(a);
     }
     if (a->in.settings.convert_classic && a->family.kind == TIDE_KIND_HISTOGRAM)
@@ -409,7 +423,9 @@ static enum tide_err append_items(struct tide__appender *a, struct tide_expositi
 
 static enum tide_err read_more(struct tide__appender *a)
 {
-    const enum tide_err err = a->body->read_more(a->body, a->diag);
+    const enum tide_err err = a->body->rest.len > a->in.bytes_max / ITEM_PART
+                                  ? too_much_memory(a)
+                                  : a->body->read_more(a->body, a->diag);
 
     if (err != TIDE_OK) /* Prometheus would not have begun to parse such a response. */
         a->scraped = a->kept = a->added = 0;
@@ -472,7 +488,7 @@ static enum tide_err append_protobuf(struct tide__appender *a)
         const size_t len = body->has_more ? whole_messages_len(body->rest) : body->rest.len;
         const char *why = NULL;
         enum tide_err err = tide_metric_families_stream(
-            (struct tide_slice){body->rest.ptr, len}, a->in.bytes_max,
+            (struct tide_slice){body->rest.ptr, len}, a->in.bytes_max / ITEM_PART,
             a->in.settings.native_histograms ? &natives : NULL, &text, &why);
 
         if (err == TIDE_ERR_CORRUPT && why != NULL)

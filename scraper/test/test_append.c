@@ -342,7 +342,7 @@ static void test_append__a_large_response_needs_little_memory(void **state)
     tide_buf_deinit(&messages);
 }
 
-static void test_append__only_label_limit_refuses_many_labels(void **state)
+static void test_append__label_limit_counts_only_labels_with_values(void **state)
 {
     struct tide_buf text = {0};
     struct target t;
@@ -358,6 +358,61 @@ static void test_append__only_label_limit_refuses_many_labels(void **state)
     assert_non_null(strstr(t.diag.text, "label_limit exceeded"));
     t.job.labels_max = 1002;
     assert_int_equal(scrape_text(&t, tide_buf_view(&text)), TIDE_OK);
+    target_deinit(&t);
+    tide_buf_deinit(&text);
+}
+
+static void test_append__refuses_labels_that_take_too_long_to_sort(void **state)
+{
+    struct tide_buf text = {0};
+    struct target t;
+
+    (void)state;
+    tide_buf_str(&text, "m{");
+    for (int i = 0; i < 20000; i++)
+        tide_buf_printf(&text, "l%d=\"\",", i);
+    tide_buf_str(&text, "} 1\n");
+    target_init(&t, 1 << 20);
+    assert_int_equal(scrape_text(&t, tide_buf_view(&text)), TIDE_ERR_INVALID);
+    assert_non_null(strstr(t.diag.text, "too many labels"));
+    target_deinit(&t);
+    tide_buf_deinit(&text);
+}
+
+static void test_append__a_long_line_leaves_memory_for_its_copies(void **state)
+{
+    struct tide__response_reader reader = {0};
+    struct tide__scrape_response response = {0};
+    struct tide_buf text = {0};
+    struct target t;
+
+    (void)state;
+    tide_buf_printf(&text, "# HELP m \\n%3000000d\nm 1\n", 1);
+    assert_int_equal(tide__scrape_response_add(&response, tide_buf_view(&text), 0), TIDE_OK);
+    target_init(&t, 1 << 20);
+    t.in.bytes_max = 4 << 20;
+    assert_int_equal(tide__scrape_response_open(&response, 0, &reader, NULL), TIDE_OK);
+    assert_int_equal(scrape(&t, TEXT, &reader.body), TIDE_ERR_LIMIT);
+    tide__scrape_response_close(&reader);
+    assert_true(reader.window.len <= t.in.bytes_max / 4);
+    target_deinit(&t);
+    tide_buf_deinit(&reader.window);
+    tide__scrape_response_deinit(&response);
+    tide_buf_deinit(&text);
+}
+
+static void test_append__too_much_metadata_costs_no_samples(void **state)
+{
+    struct tide_buf text = {0};
+    struct target t;
+
+    (void)state;
+    for (int n = 0; n < 100; n++)
+        tide_buf_printf(&text, "# HELP m a%100000d\nm{n=\"%d\"} 1\n", n, n);
+    target_init(&t, 1 << 20);
+    assert_int_equal(scrape_text(&t, tide_buf_view(&text)), TIDE_OK);
+    assert_int_equal(t.appender.kept, 100);
+    assert_in_range(t.appender.metadata.len, 3 << 20, 4 << 20);
     target_deinit(&t);
     tide_buf_deinit(&text);
 }
@@ -393,7 +448,10 @@ int main(void)
         cmocka_unit_test(test_append__reads_each_format_in_pieces),
         cmocka_unit_test(test_append__a_value_may_have_line_breaks),
         cmocka_unit_test(test_append__a_large_response_needs_little_memory),
-        cmocka_unit_test(test_append__only_label_limit_refuses_many_labels),
+        cmocka_unit_test(test_append__label_limit_counts_only_labels_with_values),
+        cmocka_unit_test(test_append__refuses_labels_that_take_too_long_to_sort),
+        cmocka_unit_test(test_append__a_long_line_leaves_memory_for_its_copies),
+        cmocka_unit_test(test_append__too_much_metadata_costs_no_samples),
         cmocka_unit_test(test_append__drops_samples_that_are_too_old),
     };
 

@@ -120,7 +120,7 @@ class Scrapes(Test):
             "hangs": (Handler.hang, "timed out"),
             "endless": (lambda handler: handler.stream(itertools.repeat(noise)), "this was the largest"),
             "many": (packed("".join("x%d 1\n" % n for n in range(300000))), "more memory than scraper.max_scrape"),
-            "bomb": (packed(bytes(1 << 24)), "body size limit"),
+            "bomb": (packed(b"#%1022d\n" % 1 * (1 << 14)), "body size limit"),
             "cut": (Response(packed("x 1\n" * 200000).body[:-9], headers={"Content-Encoding": "gzip"}), "cut off"),
             "trailers": (
                 Response(b"0\r\n" + b"X: %1000d\r\n" % 1 * 1100, headers={"Transfer-Encoding": "chunked"}),
