@@ -19,12 +19,12 @@
 struct tide_slice tide__records_cut(struct tide_slice *rest, size_t bytes_min, uint32_t *count)
 {
     struct tide_wire w = tide_wire_of(*rest);
-    struct tide_slice cut = {rest->ptr, 0};
+    struct tide_slice cut = {rest->ptr, 0}, record = {0};
     uint32_t tag = 0;
 
     *count = 0;
     while (cut.len < rest->len && cut.len < bytes_min) {
-        const bool is_whole = tide_wire_tag(&w, &tag) && tide_wire_skip(&w, tag);
+        const bool is_whole = tide_wire_tag(&w, &tag) && tide_wire_bytes(&w, &record);
 
         *count += TIDE_WIRE_FIELD(tag) == FIELD_SERIES;
         cut.len = is_whole ? (size_t)(w.at - rest->ptr) : rest->len;

@@ -1,3 +1,4 @@
+#define _GNU_SOURCE /* memrchr() */
 #include "tide/formats/exposition.h"
 
 #include "scan_private.h"
@@ -24,7 +25,8 @@ static struct tide_slice cut_word(struct tide_slice *rest)
     size_t len = 0;
     struct tide_slice word;
 
-    while (len < rest->len && !tide_is_blank(rest->ptr[len]))
+    /* The first comparison decides for nearly all bytes. */
+    while (len < rest->len && (rest->ptr[len] > ' ' || !tide_is_blank(rest->ptr[len])))
         len++;
     word = tide__cut(rest, len);
     skip_blanks(rest);
@@ -84,16 +86,13 @@ static bool ends_with_value(struct tide_slice text)
  * otherwise, tide_exposition_labels() fails. */
 static struct tide_slice cut_scraped_series(struct tide_slice *rest)
 {
-    size_t end = rest->len;
+    const uint8_t *brace = memrchr(rest->ptr, '}', rest->len);
     struct tide_slice series;
 
-    if (memchr(rest->ptr, '}', rest->len) == NULL || memchr(rest->ptr, '#', rest->len) != NULL)
+    if (brace == NULL || memchr(rest->ptr, '#', rest->len) != NULL ||
+        !ends_with_value((struct tide_slice){rest->ptr, (size_t)(brace - rest->ptr)}))
         return cut_series(rest);
-    while (rest->ptr[end - 1] != '}')
-        end--;
-    if (!ends_with_value((struct tide_slice){rest->ptr, end - 1}))
-        return cut_series(rest);
-    series = tide__cut(rest, end);
+    series = tide__cut(rest, (size_t)(brace + 1 - rest->ptr));
     skip_blanks(rest);
     return series;
 }
