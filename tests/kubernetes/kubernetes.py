@@ -188,7 +188,9 @@ class Kubernetes:
             "--kubeconfig=" + os.environ["KUBECONFIG"],
         )
         certificates.authority(authority, "kubernetes")
-        certificates.certificate(str(self.folder / "api"), authority, 1, "api", f"IP:{ROUTER},IP:{API_SERVICE},DNS:kubernetes")
+        certificates.certificate(
+            str(self.folder / "api"), authority, 1, "api", f"IP:{ROUTER},IP:{API_SERVICE},DNS:kubernetes"
+        )
         self.write("tokens.csv", token + ",admin,admin,system:masters\n")
         server = "https://%s:%d" % (ROUTER, API_PORT)
         self.write(
