@@ -138,7 +138,16 @@ def flood_with_pair(bench, store, fleet, pair, limit):
     end_s = time.time()
     wait_until(lambda: all(has_sent(process, end_s + 3 * fleet.interval_s) for process in pair))
     bench.record(store, "series of the flood in Prometheus", Client(pair[0].port).number(CREATED, end_s + 1))
-    return end_s, set.intersection(*(calm_samples(process, end_s) for process in pair))
+    return end_s, [calm_samples(process, end_s) for process in pair]
+
+
+def print_lost(lost, holders):
+    """Prints a few lost samples, each with the times at which every holder has samples of its series, relative to it."""
+    for *labels, at in sorted(lost)[:5]:
+        print("lost:", dict(labels), at)
+        for name, samples in holders.items():
+            near = sorted(other - at for *series, other in samples if series == labels and abs(other - at) <= 60)
+            print(f"  {name}: {near}")
 
 
 def measure(bench, store, series, flood, limit, interval_s):
@@ -147,12 +156,14 @@ def measure(bench, store, series, flood, limit, interval_s):
     with contextlib.ExitStack() as stack:
         targets = stack.enter_context(Targets({"calm": fleet.calm, "flood": fleet.flood}))
         pair = [stack.enter_context(prometheus(store, targets, replica, interval_s)) for replica in "ab"]
-        end_s, scraped = flood_with_pair(bench, store, fleet, pair, limit)
+        end_s, (in_a, in_b) = flood_with_pair(bench, store, fleet, pair, limit)
         for process in pair:
             process.stop()  # It sends what it has queued.
 
+    scraped, stored = in_a & in_b, calm_samples(reader, end_s)
+    print_lost(scraped - stored, {"a": in_a, "b": in_b, "Tidemark": stored})
     bench.record(store, "samples of the others", len(scraped))
-    bench.expect(store, "lost samples of the others", len(scraped - calm_samples(reader, end_s)), 0)
+    bench.expect(store, "lost samples of the others", len(scraped - stored), 0)
     owners = usage(reader)
     bench.record(store, "series of the flood in Tidemark", owners["flood"]["activeSeries"])
     bench.expect(store, "series of the flood", owners["flood"]["activeSeries"], limit)
