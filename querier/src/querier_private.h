@@ -27,10 +27,10 @@ struct endpoint {
     const char *methods; /* NULL ends a table. */
     const char *path;
     enum tide_http_permission needs;
+    enum tide_http_restricted restricted;
     /* Runs as a query. It responds, or returns an error that is explained in call->diag. */
     enum tide_err (*serve)(struct call *call);
     void (*handler)(void *querier, struct tide_http_exchange *x);
-    enum tide_http_restricted restricted;
 };
 
 /* The context of a route that has endpoint.serve. */
