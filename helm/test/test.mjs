@@ -338,7 +338,10 @@ test("the queue of a scraper outlives its pod, and is not taken for the data of 
 
 test("scrapers get the storage class of the ingesters, since there may be no default one", async () => {
   const classOf = async (persistence) => {
-    const values = { prometheus: { files: { "prometheus.yml": "{}\n" } }, ingester: { persistence: { storageClass: "fast" } } };
+    const values = {
+      prometheus: { files: { "prometheus.yml": "{}\n" } },
+      ingester: { persistence: { storageClass: "fast" } },
+    };
     const objects = await render({ ...values, scraper: { persistence } });
     const scrapers = objects.find((o) => o.kind === "StatefulSet" && o.metadata.name.endsWith("-scraper"));
     return scrapers.spec.volumeClaimTemplates[0].spec.storageClassName;
