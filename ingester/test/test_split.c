@@ -36,15 +36,18 @@ static struct {
     const char *_Atomic link; /* NULL: it has no block. */
     _Atomic bool is_marked;   /* The link has a deletion mark that is not due. */
 } child_catalog;
+static const char *_Atomic parent_mark; /* A block of which the parent has a mark, or NULL. */
 
-static enum tide_err list_child(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
+static enum tide_err list_shard(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
                                 const struct tide_catalog_sink *marks, uint32_t *epoch,
                                 struct tide_diag *diag)
 {
-    const char *link = child_catalog.link;
+    const char *link = child_catalog.link, *marked = parent_mark;
 
     (void)context, (void)diag;
-    *epoch = shard == CHILD ? child_catalog.epoch : 0;
+    *epoch = shard == CHILD ? child_catalog.epoch : shard == PARENT ? CHILD : 0;
+    if (shard == PARENT && marked != NULL && marks != NULL)
+        marks->block(marks->context, &(struct tide_block_entry){.name = tide_slice_str(marked)});
     if (child_catalog.is_marked)
         sink = marks;
     if (shard == CHILD && link != NULL && sink != NULL)
@@ -62,7 +65,7 @@ static int setup(void **unused)
     free_memory = UINT64_MAX;
     for (uint32_t node = 1; node <= 3; node++) {
         c->members[node - 1].options.memory_room = memory_room;
-        c->members[node - 1].self.list_blocks = list_child;
+        c->members[node - 1].self.list_blocks = list_shard;
         cluster_open(c, node);
     }
     for (int n = 0; n < 40; n++)
@@ -360,14 +363,19 @@ static void test_split__a_compaction_is_rejected_only_if_it_was_not_made(void **
 
 /* ---- Links ---- */
 
-static enum link_use use_of_target(uint32_t parent_epoch)
+static enum link_use use_of(const char *name, uint32_t shard, uint32_t epoch)
 {
     const _Atomic bool stop = false;
     struct links *links = tide__links_new(ingester_of(1), &stop);
-    const enum link_use use = tide__links_find(links, PARENT, parent_epoch, "a/0/x.block");
+    const enum link_use use = tide__links_find(links, shard, epoch, name);
 
     tide__links_free(links);
     return use;
+}
+
+static enum link_use use_of_target(uint32_t parent_epoch)
+{
+    return use_of("a/0/x.block", PARENT, parent_epoch);
 }
 
 static bool is_unlinked(struct cluster *unused, void *context)
@@ -402,15 +410,36 @@ static void test_split__a_target_stays_unless_it_surely_has_no_link(void **unuse
                      tide_tenant_hash(TIDE_SLICE(".a@")));
 }
 
+static void test_split__a_block_stays_for_a_parent_that_has_given_its_tenant_away(void **unused)
+{
+    static char name[32];
+    unsigned n = 0;
+
+    (void)unused;
+    do /* The new shard gets all of a tenant that has a higher hash. */
+        snprintf(name, sizeof(name), "t%u/0/x.block", n++);
+    while (tide_block_name_tenant_hash(name) <= tide_tenant_hash(TENANT));
+    child_catalog.link = NULL;
+    split();
+    c->map.is_splitting = false;
+    cluster_map_next(c);
+    cluster_wait(c, is_unlinked, NULL, "the split is complete");
+    assert_int_equal(use_of(name, CHILD, 0), LINK_UNUSED);
+    parent_mark = name;
+    assert_int_equal(use_of(name, CHILD, 0), LINK_PENDING);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_split__##name, setup, teardown)
-    const struct CMUnitTest tests[] = {TEST(a_compaction_is_rejected_only_if_it_was_not_made),
-                                       TEST(a_leader_that_cannot_split_steps_down),
-                                       TEST(copies_that_were_made_ahead_give_the_same_halves),
-                                       TEST(a_target_stays_unless_it_surely_has_no_link),
-                                       TEST(a_replica_reports_that_it_has_no_room),
-                                       TEST(the_parent_takes_a_checkpoint_when_it_is_complete)};
+    const struct CMUnitTest tests[] = {
+        TEST(a_compaction_is_rejected_only_if_it_was_not_made),
+        TEST(a_leader_that_cannot_split_steps_down),
+        TEST(copies_that_were_made_ahead_give_the_same_halves),
+        TEST(a_target_stays_unless_it_surely_has_no_link),
+        TEST(a_block_stays_for_a_parent_that_has_given_its_tenant_away),
+        TEST(a_replica_reports_that_it_has_no_room),
+        TEST(the_parent_takes_a_checkpoint_when_it_is_complete)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,8 +3,8 @@
  * only that object, so the last shard that gives it up deletes it.
  *
  * Nothing is counted. Only a split creates a link, and only from an entry of the parent. So if no
- * shard of the tenant has one, and none of them has been split meanwhile, there will never be one
- * again. If a shard cannot be listed, the block stays. */
+ * present or former shard of the tenant has one, and none of them has been split meanwhile, there
+ * will never be one again. If a shard cannot be listed, the block stays. */
 #include "history_private.h"
 
 #include "tide/base/clock.h"
@@ -120,6 +120,22 @@ static bool has_other_user(uint32_t user, uint32_t shard)
     return user != 0 && user != shard + 1;
 }
 
+/* Lists a shard and its ancestors, except `asker`, and returns whether all have responded. Only
+ * `origin`, which has written the object, and its descendants can have it. An ancestor may have no
+ * key of the tenant any more, but it keeps a mark until its manifests no longer list the block. */
+static bool list_lineage(struct links *links, uint32_t shard, uint32_t origin, uint32_t asker)
+{
+    for (; shard >= origin; shard = tide_routing_split(&links->routing, shard).parent) {
+        if (shard != asker && links->listings[shard] == NOT_LISTED)
+            links->listings[shard] = list_shard(links, shard);
+        if (shard != asker && links->listings[shard] != LISTED)
+            return false;
+        if (shard < links->routing.initial_count)
+            break;
+    }
+    return true;
+}
+
 enum link_use tide__links_find(struct links *links, uint32_t shard, uint32_t routing_epoch,
                                const char *name)
 {
@@ -131,15 +147,9 @@ enum link_use tide__links_find(struct links *links, uint32_t shard, uint32_t rou
         !tide_block_name_shard(name, &origin))
         return LINK_PENDING;
     count = tide_routing_tenant_shards(&links->routing, tide_block_name_tenant_hash(name), shards);
-    for (uint32_t i = 0; i < count; i++) {
-        /* Only the shard that has written it and its descendants can have it. */
-        if (shards[i] < origin || shards[i] == shard)
-            continue;
-        if (links->listings[shards[i]] == NOT_LISTED)
-            links->listings[shards[i]] = list_shard(links, shards[i]);
-        if (links->listings[shards[i]] != LISTED)
+    for (uint32_t i = 0; i < count; i++)
+        if (!list_lineage(links, shards[i], origin, shard))
             return LINK_PENDING;
-    }
     target = tide_map_get(&links->targets, tide_slice_str(name));
     if (target != NULL && has_other_user(target->live_user, shard))
         return LINK_LIVE;
