@@ -270,6 +270,23 @@ static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **sta
     merge_deinit(&merge, &own, &foreign);
 }
 
+static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives(void **state)
+{
+    struct history own = {.live.last = 0}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+
+    (void)state;
+    put(&foreign.live, "cold-0000000000000000-raw", 19, live);
+    put(&foreign.live, "gone-downsampled", 19, live);
+    put(&foreign.marked, "cold-0000000000000000-older-downsampled", 5, compacted);
+    foreign.live.list[1]->entry.level = foreign.marked.list[0]->entry.level = 5u << 16;
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_non_null(find(&merge.lost, "gone-downsampled"));
+    assert_non_null(find(&merge.merged.marked, "cold-0000000000000000-older-downsampled"));
+    assert_int_equal(merge.merged.live.count, 1);
+    merge_deinit(&merge, &own, &foreign);
+}
+
 static void test_merge__a_block_that_both_copies_have_moved_is_listed_once(void **state)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 20};
@@ -326,6 +343,7 @@ int main(void)
         cmocka_unit_test(test_merge__an_older_copy_does_not_repeat_a_deletion),
         cmocka_unit_test(test_tombstones__one_that_no_block_needs_is_remembered),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
+        cmocka_unit_test(test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives),
         cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),
         cmocka_unit_test(test_merge__a_reader_waits_for_blocks_that_have_not_arrived),

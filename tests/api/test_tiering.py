@@ -14,11 +14,13 @@ import object_store
 import tiers
 from clocks import MINUTE, PASSED_TIME, Clock
 from moving import hours_pass
+from noise import write_noise
 from tidemark import Tidemark, block_paths
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, sweep_until, write
 from waiting import TIMEOUT_S, wait_until
 
 ONE_SHARD = "shards: 1\nself_scrape: {interval: 0s}\n"
+DOWNSAMPLE = "blocks: {downsample: true}\n"
 S3 = "s3: {endpoint: 'http://127.0.0.1:%d', access_key_id: 'test:tester', secret_access_key: testing}"
 
 
@@ -217,6 +219,26 @@ class Tiering(unittest.TestCase):
         self.reload(tide, tiers.config(self.folder()))
         tide.wait_for_log("cannot move an unreadable block")
         wait_until(lambda: block_paths(hot) == [str(path)])
+
+    def test_downsampled_blocks_stay_as_long_as_their_raw_block(self):
+        tide = self.enterContext(Tidemark(config=ONE_SHARD + DOWNSAMPLE))
+        cold = self.folder()
+        write_noise(tide, OLD_MS, 24, 5000, "a")
+        admin(tide, "compact?wait=true")
+        raw, *downsampled = sorted(map(pathlib.Path, tide.block_files()), key=lambda path: -path.stat().st_size)
+        self.assertEqual(len(downsampled), 2)
+        raw.write_bytes(flipped(raw.read_bytes()))
+        self.reload(tide, DOWNSAMPLE + tiers.config(cold))
+        tide.wait_for_log("cannot move an unreadable block")
+        write(tide, OLD_MS, "b")  # Blocks move in the order in which they were found.
+        flush(tide)
+        await_cold(tide, "b")
+        self.assertIsNone(tide.block_stats("a").get("coldBlocks"))
+
+        raw.write_bytes(flipped(raw.read_bytes()))
+        tide.stop()
+        tide.start()
+        self.assertEqual(await_cold(tide), 3)
 
     def test_a_bucket_that_corrupts_hangs_and_is_cached(self):
         proxy, config = self.bucket()

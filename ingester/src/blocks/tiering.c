@@ -142,6 +142,25 @@ static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *
     return term;
 }
 
+/* Returns whether a block is downsampled, and its raw block has not moved yet. If it went first and
+ * the hot store were lost, it would hide the samples of the older cold blocks that come back. */
+static bool waits_for_raw_block(struct tide_ingester *ingester, const struct due_block *block)
+{
+    struct shard_state *state = tide__history_led_state(ingester, block->shard);
+    const struct tide_block_entry *entry, *raw;
+    bool waits;
+
+    if (state == NULL)
+        return false;
+    pthread_rwlock_rdlock(&state->lock);
+    entry = tide__catalog_find(&state->blocks, block->node.key);
+    raw = entry == NULL ? NULL : tide__catalog_raw_block(&state->blocks, entry);
+    waits = raw != NULL && tide__tier_of(raw->name) != TIER_COLD;
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return waits;
+}
+
 /* Errors: TIDE_ERR_CONFLICT, it surely was not published; after others it may have been. */
 static enum tide_err publish(struct tide_ingester *ingester, const struct due_block *block,
                              const char *cold_name, uint64_t upload, struct tide_diag *diag)
@@ -262,6 +281,10 @@ static enum tide_err move_next(struct tiering *tiering, struct tide_diag *diag)
         block = tide_map_next(block);
     if (block == NULL)
         return TIDE_END;
+    if (waits_for_raw_block(tiering->ingester, block)) {
+        block->ready_ms = tiering->scanned_ms + 1; /* It is tried again after the next scan. */
+        return TIDE_OK;
+    }
     err = move(tiering, block, &upload, diag);
     tide_upload_deinit(&upload);
     if (err == TIDE_OK)

@@ -70,11 +70,17 @@ static enum tide_err take_live(struct merge *merge, const struct tide_block_entr
                                     : TIDE_ERR_UNAVAILABLE;
 }
 
+/* Returns whether a marked block may have data that is lost otherwise. A downsampled block whose
+ * raw block has survived is no loss, because it is made again. */
 static bool overlaps_lost(const struct merge *merge, const struct tide_block_entry *entry)
 {
-    for (size_t i = 0; i < merge->lost.count; i++)
-        if (tide__blocks_overlap(entry, tide__catalog_at(&merge->lost, i)))
+    for (size_t i = 0; i < merge->lost.count; i++) {
+        const struct tide_block_entry *lost = tide__catalog_at(&merge->lost, i);
+
+        if (tide__blocks_overlap(entry, lost) &&
+            tide__catalog_raw_block(&merge->merged.live, lost) == NULL)
             return true;
+    }
     return false;
 }
 
@@ -125,19 +131,6 @@ static bool has_twin(const struct merge *merge, struct tide_slice name,
            (merge->tier == TIER_HOT && tide__catalog_has(&merge->merged.live, hot_name));
 }
 
-/* Returns whether a catalog has the raw block of a downsampled one. */
-static bool has_raw_block(const struct catalog *blocks, const struct tide_block_entry *rows)
-{
-    for (size_t i = 0; i < blocks->count; i++) {
-        const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
-
-        if (!is_downsampled(entry) && entry->index == rows->index &&
-            tide__blocks_overlap(entry, rows))
-            return true;
-    }
-    return false;
-}
-
 static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entry,
                                const struct tide_map *moved)
 {
@@ -164,8 +157,8 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
     if (!is_published || collides(merge, &entry))
         entry.index = shifted(merge, entry.index);
     /* Queries would read a downsampled block without its raw block in place of the samples. */
-    if (is_downsampled(&entry) && has_raw_block(&merge->own->live, &own) &&
-        !has_raw_block(&merge->merged.live, &entry))
+    if (tide__catalog_raw_block(&merge->own->live, &own) != NULL &&
+        tide__catalog_raw_block(&merge->merged.live, &entry) == NULL)
         return tide__catalog_put(&merge->merged.marked, &own, surplus_mark);
     return tide__catalog_put(&merge->merged.live, &entry, no_mark);
 }

@@ -278,6 +278,18 @@ static bool is_made_of(const struct tide_block_entry *rows, const struct tide_bl
            tide_slice_eq(rows->tenant, block->tenant);
 }
 
+const struct tide_block_entry *tide__catalog_raw_block(const struct catalog *blocks,
+                                                       const struct tide_block_entry *entry)
+{
+    for (size_t i = 0; is_downsampled_block(entry) && i < blocks->count; i++) {
+        const struct tide_block_entry *raw = &blocks->list[i]->entry;
+
+        if (is_made_of(entry, raw) && tide__blocks_overlap(entry, raw))
+            return raw;
+    }
+    return NULL;
+}
+
 void tide__catalog_replace(struct catalog *blocks, struct tide_slice name, enum mark_reason reason)
 {
     const size_t at = place_of(blocks, name);

@@ -139,6 +139,10 @@ bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name);
  * tenant could have. */
 bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice tenant,
                              struct tide_slice name, uint64_t index);
+/* Returns the block that `entry` was downsampled from; NULL if it is not there, or `entry` is raw.
+ */
+const struct tide_block_entry *tide__catalog_raw_block(const struct catalog *blocks,
+                                                       const struct tide_block_entry *entry);
 /* Removes only this block, without a mark. Returns whether it was there. */
 bool tide__catalog_remove(struct catalog *blocks, struct tide_slice name);
 /* Removes only this block, which exists, and marks it. */
