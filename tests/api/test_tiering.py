@@ -7,6 +7,7 @@ import shutil
 import tempfile
 import threading
 import unittest
+import urllib.parse
 
 import backups
 import history
@@ -135,6 +136,35 @@ class Tiering(unittest.TestCase):
             sweep_until(old, [], lambda: not names(copy + "/blocks"))
             self.assertEqual([counts(old, tenant=tenant) for tenant in "ab"], [ALL] * 2)
             self.assertEqual(names(cold), before)
+
+    def test_an_old_copy_deletes_by_a_search_only_when_it_has_the_cold_blocks(self):
+        cold, copy = self.folder() + "/cold", self.folder() + "/data"
+        config = tiers.config(cold)
+        os.mkdir(cold)
+        tide, hot = self.start()
+        self.reload(tide, config)
+        await_cold(tide)
+        tide.stop()
+        shutil.copytree(tide.data_dir, copy)
+        tide.start()
+        write(tide, OLD_MS, "b")
+        flush(tide)
+        await_cold(tide, "b")
+        wait_until(lambda: not names(hot))
+        history.await_manifest(tide, cold)
+        tide.stop()
+
+        def delete(path, query):
+            params = urllib.parse.urlencode({"query": query, "start": OLD_MS // 1000 - 1})
+            return old.request("POST", path + "?" + params, headers={"X-Scope-OrgID": "b"}).status
+
+        deletions = ("/loki/api/v1/delete", '{app="a"} |~ "l.ne"'), ("/api/v1/admin/traces/delete", "{}")
+        os.rename(cold, cold + "-unmounted")
+        with Tidemark(data_dir=copy, config=ONE_SHARD + config) as old:
+            self.assertNotIn(204, [delete(*deletion) for deletion in deletions])
+            os.rename(cold + "-unmounted", cold)
+            self.assertEqual([delete(*deletion) for deletion in deletions], [204, 204])
+            self.assertEqual(counts(old, tenant="b"), (COUNT, 0, 0))
 
     def test_a_foreign_store_that_is_set_during_a_check_is_not_changed(self):
         proxy, config = self.bucket()

@@ -204,6 +204,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         if (request->tombstone == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the delete request has no tombstone");
         return handle_delete(ingester, request, diag);
+    case SHARD__REQUEST__METHOD__AWAIT_ADOPTION:
+        return tide__history_check_current(ingester, TIER_COLD, request->shard, diag);
     case SHARD__REQUEST__METHOD__CATALOG:
         if (request->wants_retention)
             return handle_retention(ingester, request, list, response);
@@ -267,6 +269,7 @@ static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Requ
 
     if (request->ask != SHARD__REQUEST__METHOD__FLUSH &&
         request->ask != SHARD__REQUEST__METHOD__DELETE &&
+        request->ask != SHARD__REQUEST__METHOD__AWAIT_ADOPTION &&
         request->ask != SHARD__REQUEST__METHOD__CATALOG &&
         request->ask != SHARD__REQUEST__METHOD__UNDELETE &&
         request->ask != SHARD__REQUEST__METHOD__PURGE &&

@@ -97,10 +97,15 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
                                     uint32_t ids_max, const struct tide_tombstone *fallback)
 {
     struct call *call = deletion->call;
+    const struct tide_querier_admin *admin = call->querier->options.admin;
     struct tide_matches matches;
     struct tide_diag diag;
-    enum tide_err err;
+    /* The ids would lack the items of blocks that a shard adopts after the search. */
+    enum tide_err err =
+        admin->await_adoption(admin->context, call->limits.deadline_mono_ms, &call->diag);
 
+    if (err != TIDE_OK)
+        return err;
     for (;;) {
         diag.text[0] = '\0';
         tide__list_empty(&deletion->warnings);

@@ -63,6 +63,8 @@ static enum tide_err broadcast_call(const struct broadcast *b, const Shard__Requ
     if (err == TIDE_OK)
         *count = tide_shard_count_after(response, *count);
     tide_arena_free(arena);
+    if (err == TIDE_ERR_UNSUPPORTED && request->ask == SHARD__REQUEST__METHOD__AWAIT_ADOPTION)
+        return TIDE_OK; /* The leader is of 0.2.0, which has no manifests to adopt. */
     return err;
 }
 
@@ -286,6 +288,12 @@ static enum tide_err delete_series(void *context, const struct tide_tombstone *t
     return err;
 }
 
+static enum tide_err await_adoption(void *context, int64_t deadline_ms, struct tide_diag *diag)
+{
+    return broadcast_all(context, SHARD__REQUEST__METHOD__AWAIT_ADOPTION, NULL, 1, deadline_ms,
+                         diag);
+}
+
 static enum tide_err clean_tombstones(void *context, int64_t deadline_ms, struct tide_diag *diag)
 {
     const enum tide_err err = need_store(context, diag);
@@ -328,6 +336,7 @@ enum tide_err tide_admin_new(const struct tide_admin_options *options, struct ti
     admin->calls = (struct tide_querier_admin){.context = admin,
                                                .compact = compact,
                                                .delete_series = delete_series,
+                                               .await_adoption = await_adoption,
                                                .clean_tombstones = clean_tombstones};
     if (options->ingester != NULL) {
         admin->catalog = *tide_ingester_catalog(options->ingester);

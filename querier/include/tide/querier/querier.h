@@ -28,6 +28,9 @@ struct tide_querier_admin {
      */
     enum tide_err (*delete_series)(void *context, const struct tide_tombstone *tombstone,
                                    int64_t deadline_ms, struct tide_diag *diag);
+    /* Waits until each shard has adopted the blocks of the object store that it lacks, as it does
+     * after a restore of its volume or a recovery. Until then, queries do not find their items. */
+    enum tide_err (*await_adoption)(void *context, int64_t deadline_ms, struct tide_diag *diag);
     /* Erases deleted samples from the blocks. */
     enum tide_err (*clean_tombstones)(void *context, int64_t deadline_ms, struct tide_diag *diag);
 };
