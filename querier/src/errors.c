@@ -88,11 +88,26 @@ void tide_querier_respond_timed_out(struct tide_http_exchange *x)
     tide__respond_error(x, TIDE_ERR_TIMEOUT, "query timed out in query queue");
 }
 
+/* Adds to the text of a timeout the unavailable shard on which the call has spent its time. */
+static void explain_retries(struct call *call)
+{
+    const struct tide_diag timeout = call->diag;
+
+    if (call->retry_reason.text[0] == '\0')
+        return;
+    call->diag.text[0] = '\0';
+    tide_diag_set(&call->diag, "%s; the previous attempt failed: %s",
+                  timeout.text[0] != '\0' ? timeout.text : tide_err_text(TIDE_ERR_TIMEOUT),
+                  call->retry_reason.text);
+}
+
 void tide__call_fail(struct call *call, enum tide_err err)
 {
     err = tide_query_memory_explain(&call->limits, err, "the querier", &call->diag);
     if (err == TIDE_ERR_LIMIT)
         tide__limits_explain(call);
+    if (err == TIDE_ERR_TIMEOUT)
+        explain_retries(call);
     /* A source that could not charge a response has nothing to say about it. */
     if (err == TIDE_ERR_LIMIT && atomic_load(&call->limits.refused_bytes) > 0 &&
         (call->diag.text[0] == '\0' || strcmp(call->diag.text, tide_err_text(err)) == 0)) {

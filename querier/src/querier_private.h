@@ -81,7 +81,8 @@ struct call {
     struct tide_read_consistency read_consistency;
     struct share *share; /* The tenant's. */
     struct tide_diag diag;
-    uint32_t retries; /* How often the call was evaluated again. */
+    uint32_t retries;              /* How often the call was evaluated again. */
+    struct tide_diag retry_reason; /* Why that was last done, which names the shard; or empty. */
 
     const char *refused_by; /* The limit of the tenant that the call has exceeded, as its key in
                                limits.tenants. NULL: none. */
@@ -198,8 +199,9 @@ TIDE_CHECK_RESULT enum tide_err tide__call_partial(struct call *call);
 bool tide__call_retry_partial(struct call *call, enum tide_err err);
 /* Returns whether the caller must retry the whole call: it failed for a shard that has no leader
  * now, there is time left, and nothing of the response has been sent. Then this function has waited
- * and reset the counts. If it returns false, *err is the result of the call. */
-bool tide__call_retry(struct call *call, enum tide_err *err);
+ * and reset the counts. If it returns false, *err is the result of the call.
+ * why  Explains *err. It may be call->diag. */
+bool tide__call_retry(struct call *call, enum tide_err *err, const struct tide_diag *why);
 void tide__missing_forget(struct call *call);
 bool tide__missing_any(const struct call *call);
 /* Writes an array with a warning for each missing shard. */

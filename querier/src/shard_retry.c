@@ -42,7 +42,7 @@ static void forget(struct call *call)
     tide__missing_forget(call);
 }
 
-bool tide__call_retry(struct call *call, enum tide_err *err)
+bool tide__call_retry(struct call *call, enum tide_err *err, const struct tide_diag *why)
 {
     enum tide_err waited;
     int64_t delay_ms;
@@ -61,6 +61,7 @@ bool tide__call_retry(struct call *call, enum tide_err *err)
     }
     if (waited != TIDE_OK)
         return false;
+    call->retry_reason = *why;
     forget(call);
     tide_metric_add(&again, 1);
     return true;

@@ -120,7 +120,7 @@ static enum tide_err enter(struct memory_source *memory, const struct tide_selec
     err = memory->err;
     memory->calls++;
     if (memory->failures > 0 && --memory->failures == 0)
-        memory->err = TIDE_OK;
+        memory->err = memory->later_err;
     missing_count = memory->missing_count;
     memcpy(missing, memory->missing, sizeof(missing));
     pthread_mutex_unlock(&memory->lock);

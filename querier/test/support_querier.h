@@ -31,11 +31,12 @@ struct memory_source {
     size_t metadata_count;
     const struct tide_exemplar *exemplars; /* Exemplars of series 0. */
     size_t exemplar_count;
-    pthread_mutex_t lock; /* Guards the fields up to the blank line. */
-    enum tide_err err;    /* Error that calls return, or TIDE_OK. */
-    unsigned failures;    /* So often, then no more; 0: always. */
-    unsigned calls;       /* So far. */
-    uint32_t missing[4];  /* Shards that do not respond, the first of them twice. */
+    pthread_mutex_t lock;    /* Guards the fields up to the blank line. */
+    enum tide_err err;       /* Error that calls return, or TIDE_OK. */
+    unsigned failures;       /* So often; 0: always. */
+    enum tide_err later_err; /* What they return after those failures. */
+    unsigned calls;          /* So far. */
+    uint32_t missing[4];     /* Shards that do not respond, the first of them twice. */
     size_t missing_count;
     struct tide_select asked;
     struct tide_slice asked_name; /* The label of the last call for values; in asked_text. */

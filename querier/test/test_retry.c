@@ -108,6 +108,26 @@ static void test_retry__no_longer_than_the_deadline(void **state)
                 memory.calls <= 9); /* The pause grows: 10, 20, 40, 80, … ms. */
 }
 
+/* The last attempt may begin just before the deadline, and then fails for lack of time. */
+static void test_retry__a_timeout_tells_why_the_query_was_retried(void **state)
+{
+    static const struct {
+        const char *path;
+        const char *part;
+    } calls[] = {CALLS};
+
+    (void)state;
+    memory.later_err = TIDE_ERR_TIMEOUT;
+    for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
+        refuse(TIDE_ERR_UNAVAILABLE, 1);
+        service_expect_part(&service, calls[i].path, 503,
+                            "; the previous attempt failed: the source says no\"");
+        assert_non_null(strstr(service.body, "\"errorType\":\"timeout\""));
+        service_expect_part(&service, calls[i].path, 503, "\"errorType\":\"timeout\"");
+        assert_null(strstr(service.body, "attempt"));
+    }
+}
+
 static void *cancel(void *context)
 {
     struct service *with = context;
@@ -188,6 +208,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_retry__until_the_source_answers, setup, teardown),
         cmocka_unit_test_setup_teardown(test_retry__not_after_other_errors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_retry__no_longer_than_the_deadline, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_retry__a_timeout_tells_why_the_query_was_retried,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_retry__ends_when_it_is_canceled, setup, teardown),
         cmocka_unit_test_setup_teardown(test_partial__answers_name_the_shards_that_are_missing,
                                         setup, teardown),

@@ -90,7 +90,8 @@ static enum tide_err apply_ids(const struct deletion *deletion, uint8_t *ids, si
 
 bool tide__deletion_retry(const struct deletion *deletion, enum tide_err *err)
 {
-    return tide_clock_mono_ms() < deletion->retry_until_ms && tide__call_retry(deletion->call, err);
+    return tide_clock_mono_ms() < deletion->retry_until_ms &&
+           tide__call_retry(deletion->call, err, &deletion->call->diag);
 }
 
 enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_search search,

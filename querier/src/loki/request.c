@@ -19,6 +19,6 @@ enum tide_err tide__loki_run(struct call *call, const struct loki_request *reque
     do {
         diag.text[0] = '\0';
         err = request->run(call, request, out, &diag);
-    } while (tide__call_retry(call, &err));
+    } while (tide__call_retry(call, &err, &diag));
     return err == TIDE_OK ? TIDE_OK : tide__evaluation_error(call, err, &diag);
 }

@@ -179,7 +179,7 @@ static enum tide_err subscribe(struct call *call, struct tail *tail, struct tide
         return err;
     do
         err = poll_tail(call, tail, message, &diag);
-    while (tide__call_retry(call, &err));
+    while (tide__call_retry(call, &err, &diag));
     return err == TIDE_OK ? tide_http_subscribe(call->x, tail, tail_free, &call->diag)
                           : tide__evaluation_error(call, err, &diag);
 }

@@ -384,7 +384,7 @@ void tide__handle_federate(void *context, struct tide_http_exchange *x)
         return;
     do
         err = gather_all(&items);
-    while (tide__call_retry(&call, &err));
+    while (tide__call_retry(&call, &err, &call.diag));
     if (err == TIDE_END) {
         tide__list_sort(&items, compare, true);
         response(&items);

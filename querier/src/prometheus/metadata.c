@@ -75,7 +75,7 @@ void tide__handle_metadata(void *context, struct tide_http_exchange *x)
         do {
             tide__list_empty(&list);
             err = tide__list_fetch(&list, &source_request, take_metadata);
-        } while (tide__call_retry(&call, &err));
+        } while (tide__call_retry(&call, &err, &call.diag));
     }
     if (err == TIDE_OK)
         write_metadata(&list, limit, per_metric);
@@ -190,7 +190,7 @@ void tide__handle_exemplars(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = gather_exemplars(&query, start_ms, end_ms, &list);
-        while (tide__call_retry(&call, &err));
+        while (tide__call_retry(&call, &err, &call.diag));
     }
     if (err == TIDE_OK)
         write_exemplars(&list);

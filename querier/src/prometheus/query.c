@@ -164,7 +164,7 @@ enum tide_err tide__promql_run(struct call *call, struct tide_engine_params *par
         diag->text[0] = '\0';
         err = tide_engine_query(call->querier->options.engine, params,
                                 call->querier->options.source, &call->limits, out, diag);
-    } while (tide__call_retry(call, &err));
+    } while (tide__call_retry(call, &err, diag));
     return err;
 }
 

@@ -116,7 +116,7 @@ void tide__handle_series(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = gather_all(start_ms, end_ms, limit, &series);
-        while (tide__call_retry(&call, &err));
+        while (tide__call_retry(&call, &err, &call.diag));
     }
     if (err == TIDE_END)
         err = tide__series_list_sort(&series);
@@ -190,7 +190,7 @@ static void respond_strings(struct call *call, struct tide_slice name)
         /* Clients complete queries from the lists of all times, which one block must not fail. */
         do
             err = gather_strings(name, start_ms, end_ms, limit, &strings);
-        while (tide__call_retry(call, &err) ||
+        while (tide__call_retry(call, &err, &call->diag) ||
                (tide__param_text(call, "start").len == 0 && tide__call_retry_partial(call, err)));
     }
     if (err == TIDE_END)

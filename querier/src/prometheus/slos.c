@@ -207,7 +207,7 @@ static enum tide_err ask(struct call *call, struct tide_engine_result **out)
         call->diag.text[0] = '\0';
         err = tide_engine_query(options->engine, &params, options->source, &call->limits, out,
                                 &call->diag);
-    } while (tide__call_retry(call, &err));
+    } while (tide__call_retry(call, &err, &call->diag));
     return err;
 }
 

@@ -263,7 +263,7 @@ void tide__handle_tsdb(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = respond_tsdb(&call, limit == 0 ? 10 : limit);
-        while (tide__call_retry(&call, &err));
+        while (tide__call_retry(&call, &err, &call.diag));
     }
     if (err != TIDE_OK)
         tide__call_fail(&call, err);

@@ -224,7 +224,7 @@ void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = gather(&call, &metrics, &since_ms);
-        while (tide__call_retry(&call, &err));
+        while (tide__call_retry(&call, &err, &call.diag));
     }
     if (err == TIDE_OK)
         write_metrics(&call, &metrics, limit, since_ms);

@@ -144,7 +144,7 @@ enum tide_err tide__traces_run(struct call *call, struct traces_request *request
     do {
         diag.text[0] = '\0';
         err = run_once(call, request, out, &diag);
-    } while (tide__call_retry(call, &err));
+    } while (tide__call_retry(call, &err, &diag));
     if (err != TIDE_OK)
         return tide__evaluation_error(call, err, &diag);
     observe(request, *out, tide_clock_mono_ns() - begun_ns);
