@@ -471,6 +471,15 @@ static void defer_results(struct evaluation *e)
     e->has_deferred = true;
 }
 
+/* Keeps the time of the newest results. A renamed group has other evaluation times, and may begin
+ * before the results of an evaluation that was canceled. A time in the future is from a wrong
+ * clock. */
+static void note_stored(struct tide__rule_state *state, int64_t eval_time_ns)
+{
+    if (state->stored_ns < eval_time_ns || state->stored_ns > tide_clock_wall_ms() * 1000000)
+        state->stored_ns = eval_time_ns;
+}
+
 /* Stores the results that wait for it. Errors: those of pushes, with diag. */
 static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
 {
@@ -487,7 +496,7 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
         err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant,
                                   e->data_ms, true, &refused, diag);
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
-        e->waiting[i]->stored_ns = e->eval_time_ns;
+        note_stored(e->waiting[i], e->eval_time_ns);
     /* A group that goes on without some shards does not wait to write to them either. */
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED && err != TIDE_ERR_NO_MEMORY &&
         !e->has_deferred && tide__rule_lacks_shards(e->env)) {
@@ -579,6 +588,9 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
         tide__outputs_abort(&e->state->outputs);
     }
     tide__rule_query_end(&limits, result);
+    e->diag = NULL;
+    if (err == TIDE_ERR_CANCELED) /* That says nothing about the health of the rule. */
+        return err;
     (void)snprintf(e->state->error, sizeof(e->state->error), "%s",
                    err == TIDE_OK        ? ""
                    : why.text[0] != '\0' ? why.text
@@ -587,7 +599,6 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     e->state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns + correction_ns);
     tide_metric_add(&evaluations, 1);
     tide_metric_add(&evaluation_failures, err != TIDE_OK);
-    e->diag = NULL;
     return stored;
 }
 

@@ -112,6 +112,32 @@ static void pause_runs(struct tide_ruler *ruler)
     pthread_mutex_unlock(&ruler->lock);
 }
 
+/* Returns whether an evaluation has stored results, and was then canceled or has failed. */
+static bool has_unfinished_results(const struct tide__group_state *state)
+{
+    for (size_t i = 0; i < state->group->rule_count; i++)
+        if (state->rules[i].stored_ns > state->eval_time_ns)
+            return true;
+    return false;
+}
+
+/* Stores the states of the ending runs that have such results. The runs that continue their rules
+ * must know the last results, or their staleness markers would come before them. All groups wait
+ * meanwhile, so this gives up at the first error. */
+static void save_unfinished(struct tide_ruler *ruler)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_OK;
+
+    TIDE_ASSERT(ruler->paused);
+    for (size_t i = 0; i < ruler->set.group_count && err == TIDE_OK; i++) {
+        struct tide__run *run = ruler->runs[i];
+
+        if (!run->kept && run->owned && run->loaded && has_unfinished_results(&run->state))
+            err = tide__run_save(ruler, run, &diag);
+    }
+}
+
 static void resume_runs(struct tide_ruler *ruler)
 {
     pthread_mutex_lock(&ruler->lock);
@@ -144,6 +170,14 @@ static bool has_rule(const struct tide__rule_set *set, const struct tide__group 
             return true;
     }
     return false;
+}
+
+static bool has_all_rules(const struct tide__rule_set *set, const struct tide__group *group)
+{
+    for (size_t i = 0; i < group->rule_count; i++)
+        if (!has_rule(set, group, &group->rules[i]))
+            return false;
+    return true;
 }
 
 /* Marks the state of a group that the set no longer has. Removes that of a managed group, because
@@ -201,10 +235,18 @@ static void retire_rules(struct tide_ruler *ruler, struct tide__run *const *runs
     enum tide_err err = TIDE_OK;
 
     for (size_t g = 0; g < count && err == TIDE_OK; g++) {
-        if (runs[g] == NULL || !runs[g]->owned || !runs[g]->loaded)
+        struct tide__run *run = runs[g];
+        struct tide_diag diag = {{0}};
+        bool adopted;
+
+        if (run == NULL || !run->owned ||
+            (!run->loaded && has_all_rules(&ruler->set, run->state.group)))
             continue;
-        err = end_series(ruler, &runs[g]->state);
-        retire_state(ruler, runs[g]);
+        /* A run that has had no turn yet may have series from before the previous reload. */
+        if (!run->loaded && tide__run_read(ruler, run, &adopted, &diag) != TIDE_OK)
+            return;
+        err = end_series(ruler, &run->state);
+        retire_state(ruler, run);
     }
 }
 
@@ -318,8 +360,10 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
         err = make_runs(ruler, &set, settings == NULL, &runs);
     if (err == TIDE_OK && !is_same) {
         pause_runs(ruler);
-        if (has_rules)
+        if (has_rules) {
+            save_unfinished(ruler);
             swap_rules(ruler, &set, &runs);
+        }
         if (files != NULL) {
             atomic_store(&ruler->orphans.is_invalid, true);
             /* For all queries of the process, as in Prometheus. */

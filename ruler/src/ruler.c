@@ -94,18 +94,15 @@ static void plan_backfill(const struct tide_ruler *ruler, struct tide__group_sta
                 (struct tide__time_range){next_ms - ruler->settings->backfill_window_ms, next_ms};
 }
 
-/* Gets the state of the group from its KV entry, if there is one, and from those of groups that had
- * its rules before. */
-static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struct tide_diag *diag)
+enum tide_err tide__run_read(struct tide_ruler *ruler, struct tide__run *run, bool *adopted,
+                             struct tide_diag *diag)
 {
     const struct tide__group *group = run->state.group;
     struct tide__kv_copy entry;
     char key[TIDE__STATE_KEY_BYTES];
-    bool adopted = false;
     enum tide_err err;
 
-    if (run->failures == 0)
-        run->tried_ns = tide_clock_mono_ns();
+    *adopted = false;
     tide__rule_group_state_deinit(&run->state);
     err = tide__rule_group_state_init(&run->state, group);
     if (err != TIDE_OK)
@@ -118,10 +115,21 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
         err = tide__rule_group_read(&run->state, tide_buf_view(&entry.value));
     tide_buf_deinit(&entry.value);
     if (err == TIDE_OK)
-        err = group->is_managed ? tide__moved_alerts_adopt(ruler, run, &adopted, diag)
-                                : tide__orphans_adopt(ruler, &run->state, &adopted, diag);
-    if (err == TIDE_ERR_CORRUPT)
-        err = reset_state(run);
+        err = group->is_managed ? tide__moved_alerts_adopt(ruler, run, adopted, diag)
+                                : tide__orphans_adopt(ruler, &run->state, adopted, diag);
+    return err == TIDE_ERR_CORRUPT ? reset_state(run) : err;
+}
+
+/* Reads the state of a group, and prepares it for evaluations. */
+static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struct tide_diag *diag)
+{
+    const struct tide__group *group = run->state.group;
+    bool adopted;
+    enum tide_err err;
+
+    if (run->failures == 0)
+        run->tried_ns = tide_clock_mono_ns();
+    err = tide__run_read(ruler, run, &adopted, diag);
     if (err != TIDE_OK)
         return err;
     if (run->state.eval_time_ns == 0 || run->state.is_retired) {
@@ -465,7 +473,9 @@ static bool waits_for_scrapers(struct tide_ruler *ruler, struct tide__run *run,
 }
 
 /* Returns whether a group that catches up would overtake one whose results it reads. The group
- * with the oldest evaluation time never waits, so groups may read each other. */
+ * with the oldest evaluation time never waits, so groups may read each other. For the same reason,
+ * no group waits for an evaluation at its own time or later, even if both results get the same
+ * millisecond. It may then read the previous result, as it may when it is on time. */
 static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
                              int64_t now_ns)
 {

@@ -191,6 +191,11 @@ void tide__run_skip_missed(struct tide__run *run, int64_t now_ns);
  * clients of one tenant manage may take a quarter of the room that a shard has for those of all. */
 bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, size_t bytes);
 
+/* Gets the state of a group from its KV entry, if there is one, and from those of groups that had
+ * its rules before. *adopted says whether any had. Stores nothing. Errors with diag: those of the
+ * KV store; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__run_read(struct tide_ruler *ruler, struct tide__run *run,
+                                               bool *adopted, struct tide_diag *diag);
 /* Stores the state of a group. Errors with diag: those of the KV store; TIDE_ERR_CONFLICT, another
  * ruler has stored one since. */
 TIDE_CHECK_RESULT enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,

@@ -16,6 +16,7 @@
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/http/client.h"
+#include "tide/proto/proto.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,11 +39,13 @@ struct world {
     struct kv_entry kv[DOCUMENTS_MAX];
     size_t document_count;
     uint64_t versions;
-    int slow, quick;    /* Queries of each tenant that have begun. */
-    bool released;      /* The slow ones may end. */
-    int failures;       /* States that are not stored yet because a shard is away. */
-    int told;           /* Requests to the Alertmanager. */
-    bool is_shard_away; /* Reads fail, unless they allow partial responses. */
+    int slow, quick;                  /* Queries of each tenant that have begun. */
+    bool released;                    /* The slow ones may end. */
+    int failures;                     /* States that are not stored yet because a shard is away. */
+    int told;                         /* Requests to the Alertmanager. */
+    bool is_shard_away;               /* Reads fail, unless they allow partial responses. */
+    int64_t marker_ms;                /* The time of the last staleness marker that was pushed. */
+    struct tide_query_limits *doomed; /* The next read cancels them, as a reload would. */
     /* The rest is constant. */
     enum tide_err push_err;
     /* The only series, or NULL. It has had a sample each minute, but none in the last one. */
@@ -155,6 +158,9 @@ static enum tide_err query(void *context, const struct tide_select *select,
     while (is_slow && !w->released)
         pthread_cond_wait(&w->changed, &w->lock);
     is_shard_away = w->is_shard_away;
+    if (w->doomed != NULL)
+        atomic_store(&w->doomed->canceled, true);
+    w->doomed = NULL;
     pthread_mutex_unlock(&w->lock);
     if (is_shard_away && limits->missing == NULL)
         return TIDE_ERR_UNAVAILABLE;
@@ -186,9 +192,19 @@ static struct tide_routing routing(void *context)
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
-    const struct tide_push_result result = {.err = ((const struct world *)context)->push_err};
+    struct world *w = context;
+    const struct tide_push_result result = {.err = w->push_err};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_push decoded;
 
     (void)shard;
+    assert_int_equal(tide_push_decode(tide_buf_view(bytes), arena, &decoded), TIDE_OK);
+    pthread_mutex_lock(&w->lock);
+    for (uint32_t i = 0; i < decoded.sample_count; i++)
+        if (decoded.bits[i] == TIDE_STALE_BITS)
+            w->marker_ms = decoded.times_ms[i];
+    pthread_mutex_unlock(&w->lock);
+    tide_arena_free(arena);
     tide_buf_deinit(bytes);
     done(done_context, &result);
 }
@@ -478,6 +494,128 @@ static void test_ruler__a_group_with_partial_responses_has_a_grace_period(void *
     (void)state;
     tide_format_set(TIDE_FORMAT_LAST);
     run_with_alertmanager(&w, shard_comes_back);
+}
+
+#define GROUP_WITH(name, rules) "groups: [{name: " name ", interval: 1s, rules: [" rules "]}]"
+/* The result of the first rule is stored before the second one reads it. */
+#define CHAINED_RULES "{record: r, expr: vector(1)}, {alert: A, expr: r > 1}"
+
+static void reload(struct tide_ruler *ruler, const char *text)
+{
+    Ruler__Files__File file = RULER__FILES__FILE__INIT, *list[] = {&file};
+    Ruler__Files files = RULER__FILES__INIT;
+
+    file.path = tide_proto_bytes(TIDE_SLICE("file"));
+    file.text = tide_proto_bytes(tide_slice_str(text));
+    files.files = list;
+    files.n_files = 1;
+    files.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    files.interval_ms = 1000;
+    assert_int_equal(tide__ruler_apply(ruler, &files, NULL, NULL, NULL), TIDE_OK);
+}
+
+/* Evaluates the only group, and adds its result to the data. Returns the time of that result. */
+static int64_t evaluate_next(struct world *w, struct tide_ruler *ruler, enum tide_err expected)
+{
+    struct tide__run *only = ruler->runs[0];
+    const struct tide__eval_context env = tide__run_eval_context(ruler, only);
+    const int64_t time_ms = only->state.eval_time_ns / 1000000 + 1000;
+    struct tide_diag diag = {{0}};
+
+    assert_int_equal(tide__rule_group_evaluate(&only->state, &env, time_ms * 1000000, &diag),
+                     expected);
+    support_series_append(support_source_series(w->data, "r"), time_ms, 1);
+    return time_ms;
+}
+
+/* Makes the group `g`, with one result and a stored state, and returns the time of that result. The
+ * threads of the ruler are stopped, so that the test decides what happens between reloads. */
+static int64_t begin_group(struct world *w, struct tide_ruler *ruler)
+{
+    struct tide_diag diag = {{0}};
+    int64_t time_ms;
+
+    tide_worker_stop(ruler->worker);
+    tide_worker_stop(ruler->spares);
+    reload(ruler, GROUP_WITH("g", CHAINED_RULES));
+    ruler->runs[0]->loaded = true;
+    ruler->runs[0]->state.eval_time_ns = (tide_clock_wall_ms() - 10000) * 1000000;
+    time_ms = evaluate_next(w, ruler, TIDE_OK);
+    assert_int_equal(tide__run_save(ruler, ruler->runs[0], &diag), TIDE_OK);
+    return time_ms;
+}
+
+static void rename_and_remove(struct world *w, struct tide_ruler *ruler)
+{
+    const int64_t result_ms = begin_group(w, ruler);
+
+    reload(ruler, GROUP_WITH("h", CHAINED_RULES));
+    assert_int_equal(w->marker_ms, 0);
+    reload(ruler, "groups: []");
+    assert_int_equal(w->marker_ms, result_ms + 1);
+}
+
+static void test_reload__series_end_if_a_renamed_group_is_removed_before_its_turn(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&w, "", rename_and_remove);
+}
+
+static void cancel_and_remove(struct world *w, struct tide_ruler *ruler)
+{
+    int64_t result_ms;
+
+    begin_group(w, ruler);
+    w->doomed = &ruler->runs[0]->limits;
+    result_ms = evaluate_next(w, ruler, TIDE_ERR_CANCELED);
+    assert_string_equal(ruler->runs[0]->state.rules[1].error, "");
+    reload(ruler, GROUP_WITH("g", CHAINED_RULES ", {record: other, expr: m}"));
+    reload(ruler, "groups: []");
+    assert_int_equal(w->marker_ms, result_ms + 1);
+}
+
+static void test_reload__series_end_after_the_results_of_a_canceled_evaluation(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&w, "", cancel_and_remove);
+}
+
+/* A renamed group has other evaluation times, so its first result may be older than the last one.
+ */
+static void cancel_and_shift(struct world *w, struct tide_ruler *ruler)
+{
+    struct tide__eval_context env;
+    struct tide_diag diag = {{0}};
+    int64_t result_ms;
+    bool adopted;
+
+    begin_group(w, ruler);
+    w->doomed = &ruler->runs[0]->limits;
+    result_ms = evaluate_next(w, ruler, TIDE_ERR_CANCELED);
+    reload(ruler, GROUP_WITH("h", CHAINED_RULES));
+    assert_int_equal(tide__run_read(ruler, ruler->runs[0], &adopted, &diag), TIDE_OK);
+    ruler->runs[0]->loaded = true;
+    env = tide__run_eval_context(ruler, ruler->runs[0]);
+    assert_int_equal(
+        tide__rule_group_evaluate(&ruler->runs[0]->state, &env, (result_ms - 500) * 1000000, &diag),
+        TIDE_OK);
+    reload(ruler, "groups: []");
+    assert_int_equal(w->marker_ms, result_ms + 1);
+}
+
+static void test_reload__series_end_after_the_newest_result_of_either_name(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&w, "", cancel_and_shift);
 }
 
 /* Plays a ruler that has just started, and that ends while it evaluates a group, unless `ends`. */
@@ -817,6 +955,9 @@ int main(void)
         cmocka_unit_test(test_ruler__builtin_alerts_go_on_without_a_shard),
         cmocka_unit_test(test_ruler__builtin_alerts_do_not_end_because_of_a_missing_shard),
         cmocka_unit_test(test_ruler__a_group_with_partial_responses_has_a_grace_period),
+        cmocka_unit_test(test_reload__series_end_if_a_renamed_group_is_removed_before_its_turn),
+        cmocka_unit_test(test_reload__series_end_after_the_results_of_a_canceled_evaluation),
+        cmocka_unit_test(test_reload__series_end_after_the_newest_result_of_either_name),
         cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
         cmocka_unit_test(test_ruler__a_group_that_has_crashed_is_quarantined_at_once),
         cmocka_unit_test(test_ruler__more_slow_tenants_than_threads_stop_no_others),

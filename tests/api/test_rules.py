@@ -104,9 +104,6 @@ class Rules(unittest.TestCase):
         self.assertEqual(self.tide.get("/api/v1/rules").json()["data"]["groups"][0]["name"], "h")
         self.until(lambda: self.tide.get("/api/v1/rules").json()["data"]["groups"][0]["rules"][0]["health"] == "ok")
         self.assertTrue(self.tide.query("load:double", time.time()))
-        # That health may be the old group's, whose last result may be newer than the state that the new one has taken.
-        renamed = time.time()
-        self.until(lambda: self.tide.query("timestamp(load:double) > %f" % renamed, time.time()))
         self.rules("groups: []")
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.query("load:double", time.time()), [])  # It ends at once, not after the lookback.
