@@ -62,7 +62,11 @@ uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard
     return leader.node;
 }
 
-/* A relay sends only the last state of a shard. So if that has no leader, it also ends the
+/* The highest term wins, unless the shard has been without a leader for longer than an election
+ * takes. Terms follow the wall clock, and that of a lost leader may have been far ahead. A
+ * recovered shard then continues with a lower term.
+ *
+ * A relay sends only the last state of a shard. So if that has no leader, it also ends the
  * leadership of other nodes in earlier terms. */
 static void set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
                            uint64_t term, bool leads, bool is_relayed)
@@ -74,7 +78,7 @@ static void set_leadership(struct tide_cluster_view *view, uint32_t shard, uint3
     pthread_mutex_lock(&view->lock);
     leader = &view->leaders[leader_slot(shard)];
     next = *leader;
-    if (leads && term >= leader->term)
+    if (leads && (term >= leader->term || tide_cluster_view_is_leaderless(view, shard)))
         next = (struct leader){.node = node, .term = term};
     else if (!leads &&
              (leader->node == node ? term >= leader->term : is_relayed && term > leader->term))

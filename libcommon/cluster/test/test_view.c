@@ -102,6 +102,29 @@ static void offer(struct tide_cluster_view *view, struct tide_cluster_map *map)
     assert_int_equal(tide__cluster_view_await(view, map->version, LONG_MS), TIDE_OK);
 }
 
+static void test_view__believes_a_lower_term_after_a_shard_was_leaderless(void **state)
+{
+    struct lone lone = {.dir = ""};
+    struct tide_cluster_map *map = support_map(5);
+    const int64_t until_ms = tide_clock_mono_ms() + LONG_MS;
+
+    (void)state;
+    lone_open(&lone, nowhere, 1);
+    tide_cluster_view_set_leadership(lone.view, 0, 7, 1000, true);
+    tide_cluster_view_set_leadership(lone.view, 0, 7, 1000, false);
+    tide_cluster_view_set_leadership(lone.view, 0, 8, 5, true); /* It may be late news. */
+    assert_int_equal(tide_cluster_view_leader(lone.view, 0, NULL), 0);
+    offer(lone.view, map);
+    while (!tide_cluster_view_is_leaderless(lone.view, 0) && tide_clock_mono_ms() < until_ms)
+        rig_sleep_ms(50);
+    tide_cluster_view_set_leadership(lone.view, 0, 8, 5, true);
+    assert_int_equal(tide_cluster_view_leader(lone.view, 0, NULL), 8);
+    tide_cluster_view_set_leadership(lone.view, 0, 9, 4, true);
+    assert_int_equal(tide_cluster_view_leader(lone.view, 0, NULL), 8);
+    tide_cluster_map_free(map);
+    lone_close(&lone);
+}
+
 /* A process that is cut off from the control leader hears only from nodes that no distributor
  * needs to watch. */
 static void test_view__only_the_control_leader_knows_that_no_distributor_runs(void **state)
@@ -437,6 +460,7 @@ int main(void)
         cmocka_unit_test(test_view__routes_to_a_new_shard_once_it_has_had_a_leader),
         cmocka_unit_test(test_view__only_the_control_leader_knows_that_no_distributor_runs),
         cmocka_unit_test(test_view__believes_the_highest_term),
+        cmocka_unit_test(test_view__believes_a_lower_term_after_a_shard_was_leaderless),
         cmocka_unit_test(test_view__keeps_the_newest_map_for_the_next_start),
         cmocka_unit_test(test_view__a_kept_map_counts_once_its_cluster_has_answered),
         cmocka_unit_test(test_view__follows_whoever_is_left_and_keeps_what_it_knew),

@@ -298,7 +298,8 @@ void tide_control_set_leadership(struct tide_control *control, uint32_t shard, u
     update.leads = &lead;
     pthread_mutex_lock(&control->watch_lock);
     update.node = control->identity.node;
-    if (term >= lead->term) {
+    /* A shard that a recovery has created again may have a lower term than the lost one. */
+    if (leads || term >= lead->term) {
         cluster__leadership__init(lead);
         lead->shard = shard;
         lead->term = term;

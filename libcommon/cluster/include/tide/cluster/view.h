@@ -62,8 +62,8 @@ struct tide_routing tide_cluster_view_routing(struct tide_cluster_view *view);
 /* Returns the node that leads the shard, 0 if none is known. Sets *term to the term of its
  * leadership; term may be NULL. */
 uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard, uint64_t *term);
-/* Records that a node leads the shard in this term, or leads it no longer. The highest term wins.
- */
+/* Records that a node leads the shard in this term, or leads it no longer. The highest term wins,
+ * unless the shard is leaderless. */
 void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
                                       uint64_t term, bool leads);
 
