@@ -137,12 +137,12 @@ class Tiering(unittest.TestCase):
             self.assertEqual([counts(old, tenant=tenant) for tenant in "ab"], [ALL] * 2)
             self.assertEqual(names(cold), before)
 
-    def test_an_old_copy_deletes_by_a_search_only_when_it_has_the_cold_blocks(self):
+    def old_copy(self):
+        """Returns a cold store, and a data directory from before that got the blocks of tenant b."""
         cold, copy = self.folder() + "/cold", self.folder() + "/data"
-        config = tiers.config(cold)
         os.mkdir(cold)
         tide, hot = self.start()
-        self.reload(tide, config)
+        self.reload(tide, tiers.config(cold))
         await_cold(tide)
         tide.stop()
         shutil.copytree(tide.data_dir, copy)
@@ -153,6 +153,10 @@ class Tiering(unittest.TestCase):
         wait_until(lambda: not names(hot))
         history.await_manifest(tide, cold)
         tide.stop()
+        return cold, copy
+
+    def test_an_old_copy_deletes_by_a_search_only_when_it_has_the_cold_blocks(self):
+        cold, copy = self.old_copy()
 
         def delete(path, query):
             params = urllib.parse.urlencode({"query": query, "start": OLD_MS // 1000 - 1})
@@ -160,11 +164,28 @@ class Tiering(unittest.TestCase):
 
         deletions = ("/loki/api/v1/delete", '{app="a"} |~ "l.ne"'), ("/api/v1/admin/traces/delete", "{}")
         os.rename(cold, cold + "-unmounted")
-        with Tidemark(data_dir=copy, config=ONE_SHARD + config) as old:
+        with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
             self.assertNotIn(204, [delete(*deletion) for deletion in deletions])
             os.rename(cold + "-unmounted", cold)
             self.assertEqual([delete(*deletion) for deletion in deletions], [204, 204])
             self.assertEqual(counts(old, tenant="b"), (COUNT, 0, 0))
+
+    def test_an_old_copy_erases_and_undeletes_only_when_it_has_the_cold_blocks(self):
+        def succeeds(path):
+            return old.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": "b"}).status in (200, 204)
+
+        cold, copy = self.old_copy()
+        paths = [
+            "blocks/purge",
+            "blocks/undelete",
+            "tsdb/clean_tombstones",
+            "tsdb/delete_series?match[]=m&dry_run=true",
+        ]
+        os.rename(cold, cold + "-unmounted")
+        with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
+            self.assertEqual(list(filter(succeeds, paths)), [])
+            os.rename(cold + "-unmounted", cold)
+            self.assertEqual(list(filter(succeeds, paths)), paths)
 
     def test_a_foreign_store_that_is_set_during_a_check_is_not_changed(self):
         proxy, config = self.bucket()

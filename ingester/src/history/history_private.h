@@ -489,8 +489,8 @@ struct undelete_result {
         expired_blocks; /* The retention in force would remove them again, so they stay marked. */
     uint64_t missing_blocks; /* Their objects are gone. */
 };
-/* These have the errors, with diag, of tide__history_check_writer() and of tide__history_edit(),
- * and TIDE_ERR_UNSUPPORTED below format level 8. */
+/* These have the errors, with diag, of tide__history_check_writer(), tide__history_check_current()
+ * and tide__history_edit(), and TIDE_ERR_UNSUPPORTED below format level 8. */
 TIDE_CHECK_RESULT enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
                                                const struct undelete *request,
                                                struct undelete_result *out, struct tide_diag *diag);

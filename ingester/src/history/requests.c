@@ -233,6 +233,8 @@ static enum tide_err edit(struct attempt *attempt, uint32_t shard,
                              "this needs format level %u: finish the upgrade first",
                              TIDE_FORMAT_MANIFESTS);
     err = tide__history_check_writer(attempt->ingester, TIER_HOT, shard, attempt->diag);
+    if (err == TIDE_OK) /* An adoption that is still to come would bring other marks. */
+        err = tide__history_check_current(attempt->ingester, TIER_COLD, shard, attempt->diag);
     if (err != TIDE_OK)
         return err;
     err = TIDE_ERR_CONFLICT;

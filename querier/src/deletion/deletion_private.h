@@ -26,6 +26,8 @@ void tide__deletion_handle(struct tide_querier *querier, struct tide_http_exchan
 /* Reads the parameters start and end of a deletion of lines or spans. */
 TIDE_CHECK_RESULT enum tide_err tide__deletion_read_range(struct deletion *deletion,
                                                           bool needs_start);
+/* Comes before a search, which would miss the items of blocks that a shard adopts later. */
+TIDE_CHECK_RESULT enum tide_err tide__deletion_await_adoption(const struct deletion *deletion);
 /* Does what tide__call_retry() does, but only within the timeout of queries. */
 bool tide__deletion_retry(const struct deletion *deletion, enum tide_err *err);
 /* Replicates a tombstone in all shards. */

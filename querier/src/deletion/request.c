@@ -88,6 +88,14 @@ static enum tide_err apply_ids(const struct deletion *deletion, uint8_t *ids, si
     return err;
 }
 
+enum tide_err tide__deletion_await_adoption(const struct deletion *deletion)
+{
+    struct call *call = deletion->call;
+    const struct tide_querier_admin *admin = call->querier->options.admin;
+
+    return admin->await_adoption(admin->context, call->limits.deadline_mono_ms, &call->diag);
+}
+
 bool tide__deletion_retry(const struct deletion *deletion, enum tide_err *err)
 {
     return tide_clock_mono_ms() < deletion->retry_until_ms &&
@@ -98,12 +106,9 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
                                     uint32_t ids_max, const struct tide_tombstone *fallback)
 {
     struct call *call = deletion->call;
-    const struct tide_querier_admin *admin = call->querier->options.admin;
     struct tide_matches matches;
     struct tide_diag diag;
-    /* The ids would lack the items of blocks that a shard adopts after the search. */
-    enum tide_err err =
-        admin->await_adoption(admin->context, call->limits.deadline_mono_ms, &call->diag);
+    enum tide_err err = tide__deletion_await_adoption(deletion);
 
     if (err != TIDE_OK)
         return err;

@@ -56,8 +56,10 @@ static enum tide_err count_selection(struct deletion *deletion, const struct sel
 static enum tide_err count_all(struct deletion *deletion, const struct selection *selections,
                                size_t count)
 {
-    enum tide_err err;
+    enum tide_err err = tide__deletion_await_adoption(deletion);
 
+    if (err != TIDE_OK)
+        return err;
     do {
         err = TIDE_OK;
         deletion->series = deletion->items = 0;

@@ -296,8 +296,10 @@ static enum tide_err await_adoption(void *context, int64_t deadline_ms, struct t
 
 static enum tide_err clean_tombstones(void *context, int64_t deadline_ms, struct tide_diag *diag)
 {
-    const enum tide_err err = need_store(context, diag);
+    enum tide_err err = need_store(context, diag);
 
+    if (err == TIDE_OK) /* An adoption that is still to come may bring further tombstones. */
+        err = await_adoption(context, deadline_ms, diag);
     return err == TIDE_OK ? merge_all(context, deadline_ms, diag) : err;
 }
 
