@@ -31,8 +31,9 @@ void tide_policy_split(struct tide_slice tenants, struct tide_buf *out)
 
     while (tenants.len > 0) {
         struct tide_slice selectors = tide_slice_split(&tenants, '|');
-        const bool is_restricted = tide_policy_restricts(selectors);
+        const size_t len = selectors.len;
         const struct tide_slice name = tide_slice_split(&selectors, '{');
+        const bool is_restricted = name.len < len;
 
         do {
             tide_buf_str(out, out->len > start ? "|" : "");
