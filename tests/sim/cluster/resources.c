@@ -19,7 +19,7 @@ static const struct {
     [SIM_INODES] = {"files", 1024, 16},
 };
 
-void resources_check(int64_t peaks[SIM_RESOURCES])
+void resources_check(int64_t sums[SIM_RESOURCES])
 {
     for (enum sim_resource resource = 0; resource < SIM_RESOURCES; resource++) {
         int64_t largest = 0;
@@ -32,15 +32,17 @@ void resources_check(int64_t peaks[SIM_RESOURCES])
             largest = used > largest ? used : largest;
         }
         sim_log("at most %" PRId64 " %s", largest, resources[resource].name);
-        if (largest > peaks[resource])
-            peaks[resource] = largest;
+        sums[resource] += largest;
     }
 }
 
 void resources_check_growth(const int64_t before[SIM_RESOURCES], const int64_t after[SIM_RESOURCES])
 {
-    for (int i = 0; i < SIM_RESOURCES; i++)
-        if (after[i] > before[i] + before[i] / 10 + resources[i].noise)
+    for (int i = 0; i < SIM_RESOURCES; i++) {
+        const int64_t from = before[i] / RESOURCES_MONTH_DAYS, to = after[i] / RESOURCES_MONTH_DAYS;
+
+        if (to > from + from / 10 + resources[i].noise)
             sim_fail("the %s have grown from %" PRId64 " to %" PRId64 " in a month",
-                     resources[i].name, before[i], after[i]);
+                     resources[i].name, from, to);
+    }
 }

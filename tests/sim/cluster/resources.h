@@ -4,9 +4,12 @@
 
 #include "os/os.h"
 
-/* Checks the bounds, and raises peaks[] to the largest usage of a machine. */
-void resources_check(int64_t peaks[SIM_RESOURCES]);
-/* Checks that the peaks of one month are not clearly above those of the month before. */
+#define RESOURCES_MONTH_DAYS 30
+
+/* Checks the bounds, and adds the largest usage of a machine to sums[]. */
+void resources_check(int64_t sums[SIM_RESOURCES]);
+/* Takes the sums of the daily checks of two months, and checks that the mean of the second is not
+ * clearly higher. A leak raises the mean, while a late compaction raises only the peak. */
 void resources_check_growth(const int64_t before[SIM_RESOURCES],
                             const int64_t after[SIM_RESOURCES]);
 

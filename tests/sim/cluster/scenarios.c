@@ -52,10 +52,10 @@ static void add_random_clients(void)
 
 void scenario_check_all(void)
 {
-    int64_t peaks[SIM_RESOURCES] = {0};
+    int64_t sums[SIM_RESOURCES] = {0};
 
     workload_verify();
-    resources_check(peaks);
+    resources_check(sums);
     if (!cluster_is_single() && cluster_command("digest") != 0)
         sim_fail("the replicas differ");
 }
@@ -291,7 +291,7 @@ static void lowered_memory(void)
 static void ninety_days(void)
 {
     struct client *samples, *lines;
-    int64_t peaks[3][SIM_RESOURCES] = {{0}};
+    int64_t sums[3][SIM_RESOURCES] = {{0}};
 
     cluster_configure("retention=30d");
     cluster_configure("blocks.downsample=true");
@@ -314,7 +314,7 @@ static void ninety_days(void)
 
         faults_fast_forward((day + 1) * SIM_DAY - sim_now());
         sim_log("day %d", day + 1);
-        resources_check(peaks[day / 30]);
+        resources_check(sums[day / RESOURCES_MONTH_DAYS]);
         workload_verify();
         /* Downsampled sums are exact for whole hours. */
         hour_us = sim_wall() / SIM_HOUR * SIM_HOUR;
@@ -328,7 +328,7 @@ static void ninety_days(void)
     /* A block covers up to 14 days, and is deleted as a whole. */
     queries_verify_expired(samples, (46 + 15) * SIM_DAY);
     queries_verify_expired(lines, (7 + 15) * SIM_DAY);
-    resources_check_growth(peaks[1], peaks[2]);
+    resources_check_growth(sums[1], sums[2]);
     faults_inject_many(SIM_MINUTE);
     scenario_check_all();
 }
