@@ -191,6 +191,17 @@ static enum tide_err ranges_grow(struct tide__chunk_ranges *ranges)
                                           ranges->count + 1, sizeof(*ranges->of));
 }
 
+/* Returns whether a column begins before the last range has ended. The room for the samples at the
+ * edges of windows is computed from the first and the last range, so that must not happen. */
+static bool overlaps_last(const struct tide__chunk_ranges *ranges,
+                          const struct tide__column *column)
+{
+    const struct tide__column *last =
+        ranges->count > 0 ? ranges->taken[ranges->count - 1].column : NULL;
+
+    return last != NULL && column->min_ms <= last->max_ms;
+}
+
 static enum tide_err range_add(struct reader *rd, const struct tide__pinned *pinned,
                                const struct tide__chunk *chunk, size_t *samples)
 {
@@ -213,6 +224,9 @@ static enum tide_err range_add(struct reader *rd, const struct tide__pinned *pin
             if (err != TIDE_OK)
                 return err;
         }
+        if (overlaps_last(ranges, column))
+            return tide_diag_err(rd->diag, TIDE_ERR_CORRUPT,
+                                 "block: the chunks of a series are not in the order of time");
         range->min_ms = column->min_ms;
         range->step_ms = column->step_ms;
         if (!pinned->whole)
