@@ -75,8 +75,23 @@ class Pilot(unittest.TestCase):
         with urllib.request.urlopen(source["url"] + "/api/v1/query", b"query=up") as response:
             (series,) = json.load(response)["data"]["result"]
         self.assertEqual(set(series["metric"]), {"__name__", "instance", "job", "prometheus"})
-        with urllib.request.urlopen(source["url"] + "/api/v1/status/senders") as response:
-            self.assertGreaterEqual(len(json.load(response)["data"]), 2)
+        # Both have sent it. Tidemark's list of senders cannot show that, because kube-proxy gives them one address.
+        addresses = run(
+            "kubectl",
+            "get",
+            "pods",
+            STACK[1],
+            "--selector=app=prometheus",
+            "--output=jsonpath={.items[*].status.podIP}",
+        ).split()
+        self.assertEqual(len(addresses), 2)
+        for address in addresses:
+            with urllib.request.urlopen("http://%s:9090/metrics" % address) as response:
+                metrics = response.read().decode()
+            self.assertRegex(metrics, r"(?m)^prometheus_remote_storage_samples_failed_total\{.*\} 0$")
+            self.assertRegex(
+                metrics, r"(?m)^prometheus_remote_storage_queue_highest_sent_timestamp_seconds\{.*\} [1-9]"
+            )
 
     def test_from_top_to_bottom(self):
         values_before = self.install_stack()
