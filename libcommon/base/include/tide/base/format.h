@@ -7,6 +7,8 @@
  * Level 7 has those of 0.2.0, which docs/reference/format-levels.md lists.
  * Level 8 stores checkpoints in fragments, and their sealed chunks by time.
  * It also adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
+ * Level 9 keeps the samples of each HA replica in the head, and chooses among them by their
+ * timestamps.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -18,13 +20,14 @@
 
 /* The lowest and the highest level that are described above. */
 #define TIDE_FORMAT_FIRST 6u
-#define TIDE_FORMAT_LAST 8u
+#define TIDE_FORMAT_LAST 9u
 #define TIDE_FORMAT_MANIFESTS 8u
 #define TIDE_FORMAT_VACUUMS 8u
 #define TIDE_FORMAT_FRAGMENTS 8u
 #define TIDE_FORMAT_COMPRESSED_PUSHES 8u
 #define TIDE_FORMAT_KEY_BITS 8u     /* The syntax of a log line also describes its JSON keys. */
 #define TIDE_FORMAT_PLAN_OPTIONS 8u /* Pushdown requests say how to plan the query. */
+#define TIDE_FORMAT_HA_REPLICAS 9u
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */
 #define TIDE_FORMAT_WRITABLE_MIN 7u
