@@ -1,6 +1,7 @@
 /* Runs each seed in a process of its own. */
 #include "os/os.h"
 #include "scenarios.h"
+#include "swarm.h"
 
 #include <getopt.h>
 #include <inttypes.h>
@@ -17,7 +18,7 @@
 
 static const char usage[] =
     "Usage: sim_cluster [--first SEED] [--seeds COUNT] [--scenario NAME] [--jobs COUNT]\n"
-    "                   [--fail-fast] [--verbose]\n";
+    "                   [--fix CHOICE=NUMBER]... [--fail-fast] [--verbose]\n";
 
 static const struct scenario *scenario_of(long seed)
 {
@@ -50,6 +51,7 @@ static void run(long seed, const struct scenario *scenario)
     signal(SIGBUS, flush_and_raise);
     signal(SIGXCPU, flush_and_raise);
     setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_SECONDS_MAX, CPU_SECONDS_MAX + 1});
+    swarm_begin((uint64_t)seed);
     sim_log("passed, hash %016" PRIx64, sim_run((uint64_t)seed, scenario->run));
     fflush(stdout);
 }
@@ -135,13 +137,11 @@ static bool run_all(const struct options *options)
 /* Returns whether the arguments are valid. */
 static bool parse(int argc, char **argv, struct options *out)
 {
-    static const struct option known[] = {{"first", required_argument, NULL, 'f'},
-                                          {"seeds", required_argument, NULL, 'n'},
-                                          {"scenario", required_argument, NULL, 's'},
-                                          {"jobs", required_argument, NULL, 'j'},
-                                          {"fail-fast", no_argument, NULL, 'x'},
-                                          {"verbose", no_argument, NULL, 'v'},
-                                          {0}};
+    static const struct option known[] = {
+        {"first", required_argument, NULL, 'f'},    {"seeds", required_argument, NULL, 'n'},
+        {"scenario", required_argument, NULL, 's'}, {"jobs", required_argument, NULL, 'j'},
+        {"fix", required_argument, NULL, 'c'},      {"fail-fast", no_argument, NULL, 'x'},
+        {"verbose", no_argument, NULL, 'v'},        {0}};
 
     for (int option; (option = getopt_long(argc, argv, "", known, NULL)) != -1;) {
         if (option == 'f')
@@ -158,7 +158,7 @@ static bool parse(int argc, char **argv, struct options *out)
             for (out->scenario = scenarios;
                  out->scenario->name != NULL && strcmp(out->scenario->name, optarg) != 0;)
                 out->scenario++;
-        else
+        else if (option != 'c' || !swarm_fix(optarg))
             return false;
     }
     return optind == argc && out->first >= 1 && out->count >= 1 && out->jobs >= 1 &&
