@@ -17,6 +17,14 @@ prepare_upgrade() {
     [ -n "${TIDEMARK_PREVIOUS:-}" ] || scripts/build-previous.sh || [ $? -eq 77 ]
 }
 
+prepare_asan() {
+    cmake --preset asan >/dev/null && cmake --build --preset asan -j "$((cores + 1))" -- --quiet
+}
+
+prepare_asan_api() {
+    cmake --preset asan >/dev/null && cmake --build --preset asan --target system_tests -j "$((cores + 1))" -- --quiet
+}
+
 prepare_clients() {
     python3 tests/support/programs.py otelcol prometheus
 }

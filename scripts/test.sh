@@ -4,9 +4,10 @@
 #   scripts/test.sh quick          three minutes after a build: all unit tests, and the fastest system tests
 #   scripts/test.sh                the steps format, unit and system
 #   scripts/test.sh ci             those, and the steps that CI adds. This is .ci/run
+#   scripts/test.sh full           those, and the steps that pull requests add
 #   scripts/test.sh nightly        all steps, with the long mode of each test. It takes hours
 #   scripts/test.sh STEP...        only these steps
-#   scripts/test.sh --list TIER    prints the steps of `ci` or `nightly`; with `internet`, those that need the internet
+#   scripts/test.sh --list TIER    prints the steps of `ci`, `full` or `nightly`; with `internet`, those that need the internet
 #
 # The steps that run by default:
 #   format   formatters and linters for C, Python, shell, TypeScript and documents
@@ -14,10 +15,12 @@
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults
 # The steps that CI adds:
 #   extended the system tests that take longest: models, splits, gray failures, users, and queries compared with Prometheus
-#   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
 #   upgrade  the previous release, built from the git history, in one cluster with this program
 #   sim      more seeds of the simulations
-#   asan     the tests of `unit` and of the API, with the address and undefined-behaviour sanitizers
+#   asan     the tests of `unit` and the fastest ones of the API, with the address and undefined-behaviour sanitizers
+# The steps that the full tier adds:
+#   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
+#   asan_api the other tests of the API, with the same sanitizers
 #   clients  the real Collector, SDKs, other senders, the newest Prometheus and Schemathesis, from Go modules, npm and PyPI
 #   tsan     unit tests and a cluster with the thread sanitizer
 #   tidy     clang-tidy on all sources of the program
@@ -47,9 +50,10 @@ set -eu
 cd "$(dirname "$0")/.."
 
 default_steps="format unit system"
-ci_steps="$default_steps extended tooling upgrade sim asan clients tsan tidy"
+ci_steps="$default_steps extended upgrade sim asan"
+full_steps="$ci_steps tooling asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
-nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes operator soak arm64 seaweedfs clouds migration discovery fleet sources $internet_steps"
+nightly_steps="$full_steps fuzz coverage day systemd containers kubernetes operator soak arm64 seaweedfs clouds migration discovery fleet sources $internet_steps"
 
 case $* in
 -h | --help)
@@ -58,6 +62,10 @@ case $* in
     ;;
 "--list ci")
     echo "$ci_steps" | tr ' ' '\n'
+    exit 0
+    ;;
+"--list full")
+    echo "$full_steps" | tr ' ' '\n'
     exit 0
     ;;
 "--list nightly")
@@ -70,6 +78,7 @@ case $* in
     ;;
 "") steps=$default_steps ;;
 ci) steps=$ci_steps ;;
+full) steps=$full_steps ;;
 nightly)
     steps=$nightly_steps
     export TEST_LONG=1
@@ -171,7 +180,7 @@ preparation_start() {
             sources | grep -E '/(src|cli|config)/.*\.c$' >"$results/tidy.files"
             cp build/release/compile_commands.json "$results" # Other steps write the file again.
             ;;
-        upgrade | tsan) ;;
+        upgrade | asan | asan_api | tsan) ;;
         *) continue ;;
         esac
         to_prepare="$to_prepare $name"
@@ -241,11 +250,16 @@ step_tooling() {
 
 step_asan() {
     say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
-    build asan
+    preparation_wait
     run_tests asan $((2 * cores)) -LE "$system_labels"
-    say "The API with the same sanitizers"
-    if is_long; then labels='asan|asan_long'; else labels='^asan$'; fi
-    run_tests asan $((2 * cores)) -L "$labels"
+    say "The fastest tests of the API with the same sanitizers"
+    run_tests asan $((2 * cores)) -L '^asan$'
+}
+
+step_asan_api() {
+    say "The other tests of the API with the address and undefined-behaviour sanitizers"
+    preparation_wait
+    run_tests asan $((2 * cores)) -L asan_api
 }
 
 step_tsan() {
@@ -425,7 +439,7 @@ for step in $steps; do
     quick) packages="$packages unit quickstart" ;;
     unit | tsan | sim) packages="$packages unit" ;;
     coverage) packages="$packages unit system quickstart clang coverage" ;;
-    system | extended | asan) packages="$packages unit system quickstart" ;;
+    system | extended | asan | asan_api) packages="$packages unit system quickstart" ;;
     tooling) packages="$packages unit system quickstart package tooling" ;;
     day) packages="$packages quickstart package" ;;
     sources | systemd | containers) packages="$packages package bootstrap" ;;

@@ -43,7 +43,6 @@ set(tide_quick_tests
 # `extended` runs these instead of `system`. They take as much processor time as all the others together.
 set(tide_extended_tests
     api/test_auth
-    api/test_bench
     api/test_demo
     api/test_downsample
     cluster/test_attach
@@ -63,6 +62,10 @@ set(tide_extended_tests
 
 # `tooling` runs these instead of `system`. They test what comes with the program, which most changes do not affect.
 set(tide_tooling_tests
+    api/test_bench
+    api/test_bench_queries
+    api/test_bench_replay
+    api/test_capacity
     api/test_web # api/test_demo has the pages in a browser, too.
     cluster/test_examples
     cluster/test_operators_day
@@ -79,20 +82,8 @@ set(tide_clients_tests
     api/test_bulk_senders
     api/test_senders)
 
-# `asan` runs the tests of tests/api that are in `quick`, and these, which read hostile input or delete data.
-set(tide_asan_tests
-    api/test_amplification
-    api/test_backup
-    api/test_backup_store
-    api/test_histograms
-    api/test_history
-    api/test_http_clients
-    api/test_oidc
-    api/test_operator
-    api/test_read
-    api/test_tiering)
-# In the long mode it also runs the other tests of tests/api, and these.
-set(tide_asan_long_tests cluster/test_attach cluster/test_model)
+# `asan` runs the tests of tests/api that are in `quick`. `asan_api` runs the others, and these.
+set(tide_asan_api_tests cluster/test_attach cluster/test_model)
 # It never runs this one, because the sanitizer cannot start in a limited address space.
 set(tide_no_asan_tests api/test_memory)
 

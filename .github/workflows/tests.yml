@@ -1,4 +1,4 @@
-# Runs each step of scripts/test.sh in a job of its own: those of .ci/run for a change, and all of them every night.
+# Runs each step of scripts/test.sh in a job of its own: those of the full tier for a change, and all of them every night.
 # The script has the lists of steps and installs what they need, so a new step needs no change here.
 name: Tests
 
@@ -18,7 +18,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
-  TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'nightly' || 'ci' }}
+  TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'nightly' || 'full' }}
 
 jobs:
   list:
