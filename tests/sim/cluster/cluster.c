@@ -225,6 +225,10 @@ struct response cluster_request(struct sim_machine *machine, const struct reques
 
         tide_buf_byte(&in, '\0');
         text = strstr((const char *)in.ptr, "\r\n\r\n") + strlen("\r\n\r\n");
+        if (request->into != NULL) {
+            tide_buf_reset(request->into);
+            tide_buf_add(request->into, text, in.len - 1 - (size_t)(text - (const char *)in.ptr));
+        }
         response.status = atoi((const char *)in.ptr + strlen("HTTP/1.0 "));
         response.json = json_loads(text, JSON_DECODE_INT_AS_REAL, NULL);
         snprintf(response.text, sizeof(response.text), "%.*s", (int)strcspn(text, "\n"), text);

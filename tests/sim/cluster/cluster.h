@@ -53,6 +53,7 @@ struct request {
     const char *path;
     const char *headers; /* NULL, or lines that end with CRLF. */
     struct tide_slice body;
+    struct tide_buf *into; /* If set, it gets the body of the response, which need not be JSON. */
 };
 struct response cluster_request(struct sim_machine *machine, const struct request *request,
                                 int64_t timeout_us);

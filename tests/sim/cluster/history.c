@@ -9,6 +9,7 @@
 #include "scenarios.h"
 #include "stores.h"
 #include "workload.h"
+#include "workloads/workloads.h"
 
 #include <inttypes.h>
 
@@ -64,8 +65,10 @@ static void create(int ingesters, bool needs_hot_bucket)
     }
     if (sim_one_in(3))
         cluster_configure_owners();
+    workloads_configure((struct workload_plan){HISTORY_US, .skips_hours = true});
     cluster_create(ingesters, false);
     add_clients();
+    workloads_start();
 }
 
 static int random_size(void)

@@ -1,9 +1,9 @@
 /* The model: what each query may return.
  *
- * An item is a sample, a line, or a version of a dashboard. It carries its own index, so each item
- * in a response can be looked up. The model knows that an item is present or absent, or else it
- * allows both. That is so while a request changes the item, and where the documents promise
- * nothing, such as for what was only in heads when all disks were lost.
+ * An item is a sample, a histogram, a line, a span, or a version of a dashboard. It carries its own
+ * index, so each item in a response can be looked up. The model knows that an item is present or
+ * absent, or else it allows both. That is so while a request changes the item, and where the
+ * documents promise nothing, such as for what was only in heads when all disks were lost.
  *
  * Each comparison names a time. Items that have changed since then may be present or absent. For a
  * query of the cluster that is the start of the query. For whatever depends on the object store
@@ -17,7 +17,7 @@ enum presence { ITEM_UNCERTAIN, ITEM_PRESENT, ITEM_ABSENT };
 
 struct item {
     int64_t time_ms;
-    int64_t series; /* Or the stream, or the dashboard. */
+    int64_t series; /* Or the stream, the trace, or the dashboard. */
     int64_t weight; /* What it adds to a sum: its value, or the length of the line. */
     int64_t changed_us;
     int64_t stored_us;     /* When a flush of it was complete, or SIM_NEVER. */
@@ -28,7 +28,14 @@ struct item {
     bool was_deleted;
 };
 
-enum client_kind { CLIENT_SAMPLES, CLIENT_LINES, CLIENT_DASHBOARDS };
+/* Each has a file in kinds/. */
+enum client_kind {
+    CLIENT_SAMPLES,
+    CLIENT_HISTOGRAMS,
+    CLIENT_LINES,
+    CLIENT_SPANS,
+    CLIENT_DASHBOARDS
+};
 
 /* A client writes one kind of items of one tenant. */
 struct client {

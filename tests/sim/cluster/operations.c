@@ -3,6 +3,7 @@
 #include "cluster.h"
 #include "faults.h"
 #include "invariants.h"
+#include "kinds/kinds.h"
 #include "queries.h"
 #include "reader.h"
 #include "requests.h"
@@ -52,15 +53,17 @@ static void delete_and_undelete(void)
 /* An operator sets a retention that is far too short, and notices that hours later. */
 static void shorten_retention_and_undelete(void)
 {
-    const int64_t late_us = model_clients[0].late_us;
+    int64_t late_us[CLIENTS_MAX] = {0};
 
     /* Older samples would be rejected, and those in heads would be gone for good. */
-    for (size_t i = 0; i < model_client_count; i++)
-        model_clients[i].late_us = SIM_DAY;
+    for (size_t i = 0; i < model_client_count; i++) {
+        late_us[i] = model_clients[i].late_us;
+        model_clients[i].late_us = late_us[i] < SIM_DAY ? late_us[i] : SIM_DAY;
+    }
     workload_verify();
     stores_flush();
     for (size_t i = 0; i < model_client_count; i++)
-        if (model_clients[i].kind == CLIENT_SAMPLES)
+        if (kind_of(&model_clients[i])->is_metric)
             model_clients[i].retention_us = 10 * SIM_DAY;
     /* A deletion among the expired blocks has to outlast their undelete. */
     cluster_change_setting("retention=10d");
@@ -70,7 +73,7 @@ static void shorten_retention_and_undelete(void)
     cluster_post("/api/v1/admin/blocks/undelete?cause=retention&within=1y");
     for (size_t i = 0; i < model_client_count; i++) {
         model_undelete_expired(&model_clients[i]);
-        model_clients[i].late_us = late_us;
+        model_clients[i].late_us = late_us[i];
     }
 }
 

@@ -10,6 +10,8 @@
  * until it has adopted the manifests. It begins as on. */
 void queries_expect_results(bool is_expected);
 bool queries_results_are_expected(void);
+/* Returns whether that has been on from this time until now. */
+bool queries_were_expected_since(int64_t time_us);
 
 /* Checks the items from min_ms to max_ms, both inclusive, in a randomly chosen way. */
 void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms);
@@ -22,9 +24,5 @@ void queries_verify_reader(int64_t stored_since_us, int64_t published_since_us);
 void queries_verify_range(struct client *client, int64_t from_ms, int64_t to_ms);
 /* Checks that the client has written items that are older than age_us, and that they are gone. */
 void queries_verify_expired(struct client *client, int64_t age_us);
-
-/* The value of a sample, divided by this, is its index. A line and the title of a dashboard begin
- * with theirs. */
-#define VALUES_PER_ITEM 1000
 
 #endif

@@ -16,7 +16,7 @@ void requests_expect_service(bool is_expected)
 static bool has_succeeded(const struct request *request, const struct response *response)
 {
     if (request->method == NULL)
-        return response->status == 200 && response->json != NULL;
+        return response->status == 200 && (response->json != NULL || request->into != NULL);
     /* An earlier attempt may have deleted it. */
     return response->status / 100 == 2 ||
            (response->status == 404 && strcmp(request->method, "DELETE") == 0);
@@ -32,7 +32,8 @@ static bool must_be_served(const struct sim_machine *machine, const struct reque
 struct outcome requests_send(struct sim_machine *machine, const struct request *request)
 {
     /* Anything but a write gets the time to go on to other replicas by itself. */
-    const int64_t timeout_us = request->body.len > 0 ? ATTEMPT_US : OUTAGE_US_MAX;
+    const bool is_write = request->body.len > 0 && request->into == NULL;
+    const int64_t timeout_us = is_write ? ATTEMPT_US : OUTAGE_US_MAX;
     const int64_t start_us = sim_now();
 
     for (int attempt = 0;; attempt++) {

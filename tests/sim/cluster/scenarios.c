@@ -7,6 +7,7 @@
 #include "requests.h"
 #include "resources.h"
 #include "workload.h"
+#include "workloads/workloads.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,8 +16,12 @@
 
 /* ---- Shared steps ---- */
 
-static void create_random_cluster(int ingesters)
+/* For the scenarios that take minutes. */
+static const struct workload_plan short_plan = {.history_us = 2 * SIM_DAY};
+
+static void create_random_cluster(int ingesters, struct workload_plan plan)
 {
+    workloads_configure(plan);
     cluster_configure("shards=%" PRId64, sim_between(1, 3));
     if (sim_one_in(2))
         cluster_configure("storage.checkpoint_threshold=64KiB");
@@ -48,6 +53,7 @@ static void add_random_clients(void)
         snprintf(client.tenant, sizeof(client.tenant), "tenant-%d", i % 2);
         workload_add(client, sim_between(SIM_HOUR, 3 * SIM_DAY), 4);
     }
+    workloads_start();
 }
 
 void scenario_check_all(void)
@@ -55,6 +61,7 @@ void scenario_check_all(void)
     int64_t sums[SIM_RESOURCES] = {0};
 
     workload_verify();
+    workloads_finish();
     resources_check(sums);
     if (!cluster_is_single() && cluster_command("digest") != 0)
         sim_fail("the replicas differ");
@@ -64,7 +71,7 @@ void scenario_check_all(void)
 
 static void single_faults(void)
 {
-    create_random_cluster(sim_one_in(2) ? 3 : (int)sim_between(4, 6));
+    create_random_cluster(sim_one_in(2) ? 3 : (int)sim_between(4, 6), short_plan);
     add_random_clients();
     faults_inject_one();
     faults_inject_one();
@@ -73,7 +80,7 @@ static void single_faults(void)
 
 static void many_faults(void)
 {
-    create_random_cluster((int)sim_between(3, 5));
+    create_random_cluster((int)sim_between(3, 5), short_plan);
     add_random_clients();
     faults_inject_many(30 * SIM_SECOND);
     scenario_check_all();
@@ -89,6 +96,7 @@ static void rolling_replacement(void)
     cluster_configure("storage.repair_rate_limit=64KiB");
     cluster_configure("shards=%" PRId64, sim_between(1, 3));
     cluster_configure("cluster.dead_node_timeout=5s");
+    workloads_configure(short_plan);
     cluster_create(3, sim_one_in(3));
     add_random_clients();
     workload_add(archive, 12 * SIM_DAY, 12);
@@ -112,9 +120,11 @@ static void retention(void)
 
     cluster_configure("retention=2d");
     cluster_configure("logs.retention_size=120KiB");
-    create_random_cluster((int)sim_between(3, 4));
+    create_random_cluster((int)sim_between(3, 4),
+                          (struct workload_plan){SIM_DAY, .skips_hours = true});
     workload_add(lines, 100 * SIM_DAY, 100);
     workload_add(samples, 2 * SIM_DAY - SIM_HOUR, 24);
+    workloads_start();
     cluster_compact();
     for (int64_t splits = sim_between(1, 3); splits > 0; splits--)
         faults_split();

@@ -1,6 +1,7 @@
 #include "workload.h"
 
 #include "queries.h"
+#include "workloads/workloads.h"
 #include "writes.h"
 
 #include "tide/base/assert.h"
@@ -190,4 +191,5 @@ void workload_verify(void)
             sim_sleep(POLL_US);
         queries_verify_all(client);
     }
+    workloads_verify();
 }

@@ -12,7 +12,8 @@ void workload_hold_deletions(bool is_held);
 void workload_hold_changes(bool is_held);
 /* Waits until each client that deletes has deleted something more. */
 void workload_await_deletions(void);
-/* Waits for the requests in progress, and checks all that each client has written. */
+/* Waits for the requests in progress, and checks all that each client has written, and
+ * each of the seed's workloads. */
 void workload_verify(void);
 
 #endif

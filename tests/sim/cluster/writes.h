@@ -7,7 +7,7 @@
 
 /* Writes an item of each series, at a time at which the client has none. */
 void writes_send_batch(struct client *client, int64_t time_ms);
-/* Deletes samples or lines. Returns whether an earlier attempt may still take effect. */
+/* Deletes items. Returns whether an earlier attempt may still take effect. */
 bool writes_delete(struct client *client, const struct deletion *deletion);
 /* Stores a new version of a dashboard, or deletes it. They return the same. */
 bool writes_put_dashboard(struct client *client, int64_t uid);

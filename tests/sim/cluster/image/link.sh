@@ -14,6 +14,10 @@ if nm --undefined-only "$output.image" | grep -q ' grpc_'; then
     echo "link.sh: the program calls a function of libcommon/rpc that tests/sim/cluster/os does not replace" >&2
     exit 1
 fi
+if nm --undefined-only "$output.image" | grep ' rocksdb_'; then
+    echo "link.sh: tests/sim/cluster/os/rocksdb.c does not replace these functions" >&2
+    exit 1
+fi
 # Unique symbols of C++ can only become local after they have become weak.
 nm "$output.image" | sed -n 's/.* u /--weaken-symbol=/p' >"$output.options"
 objcopy "@$output.options" "$output.image"
