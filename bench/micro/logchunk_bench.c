@@ -5,6 +5,7 @@
  * Baseline: 20 bytes a line on disk, and scans of 1 GB/s.
  * Usage: logchunk_bench FILE [SUBSTRING]. With a substring, it also scans with that as a hint. */
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/logchunk/chunk.h"
 
@@ -77,7 +78,7 @@ static void encode(struct bench *bench)
     for (size_t i = 0; i < bench->row_count; i++) {
         check(bench,
               tide_logs_builder_add(bench->builder, bench->rows[i].stream, &bench->rows[i].entry));
-        if (tide_logs_builder_bytes(bench->builder) >= TIDE_LOGS_CHUNK_BYTES_TARGET ||
+        if (tide_logs_builder_bytes(bench->builder) >= tide_knobs.log_chunk_bytes ||
             i + 1 == bench->row_count) {
             tide_buf_reset(&bench->chunk);
             check(bench,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 
 /* The levels of time ranges: everything, block ranges and days. */
 enum { EVERYTHING, BLOCK_RANGES, DAYS, LEVELS };
@@ -22,18 +23,10 @@ static const int64_t range_ms[LEVELS] = {0, TIDE_BLOCK_RANGE_MS, TIDE__DAY_MS};
 #define WAIT_DIVISOR 2
 #define WAIT_MS_MIN TIDE__DAY_MS
 #define WAIT_MS_MAX (28 * TIDE__DAY_MS)
-/* If a range that cannot be merged as a whole has more blocks than this, the small ones are merged
- * with each other. Heads create twelve blocks a day. */
-#define WAITING_BLOCKS_MAX 16u
-/* If some samples always arrive late, each block of a head spans several block ranges and must be
- * split. Such blocks are collected for this long. */
-#define SPLIT_WAIT_MS (TIDE__DAY_MS / 2)
 
-/* Size tiers: a block of at least LARGE_BYTES is only rewritten into one that is TIER_GROWTH times
- * as large, and at most TIER_BYTES_MAX, so that erasing a line does not rewrite gigabytes. */
-#define LARGE_BYTES ((uint64_t)1 << 20)
+/* Size tiers: a large block is only rewritten into one that is this many times as large, up to
+ * tide_knobs.compaction_tier_bytes_max. */
 #define TIER_GROWTH 8u
-#define TIER_BYTES_MAX ((uint64_t)256 << 20)
 
 struct planner {
     struct tide__plan_block *blocks;
@@ -205,14 +198,15 @@ static void plan_wide(struct planner *p, size_t first, size_t end)
 
     for (size_t i = first; i < sparse; i++)
         seen_ms = p->blocks[i].seen_ms < seen_ms ? p->blocks[i].seen_ms : seen_ms;
-    if (sparse > first && (p->options->all || sparse - first > WAITING_BLOCKS_MAX ||
-                           p->options->mono_ms - seen_ms >= SPLIT_WAIT_MS)) {
+    if (sparse > first &&
+        (p->options->all || sparse - first > tide_knobs.compaction_waiting_blocks_max ||
+         p->options->mono_ms - seen_ms >= tide_knobs.compaction_late_wait_ms)) {
         /* Split first. A block range that is merged before would be written again for its new part.
          */
         p->out->next = 0;
         merge_smallest(p, first, sparse, 1, 1);
-    } else if (large - sparse > WAITING_BLOCKS_MAX) {
-        merge_smallest(p, sparse, large, WAITING_BLOCKS_MAX, 1);
+    } else if (large - sparse > tide_knobs.compaction_waiting_blocks_max) {
+        merge_smallest(p, sparse, large, tide_knobs.compaction_waiting_blocks_max, 1);
     }
 }
 
@@ -221,8 +215,8 @@ static void plan_rest(struct planner *p, size_t first, size_t end)
 {
     if (p->options->all)
         merge_smallest(p, first, end, 2, 1);
-    else if (end - first > WAITING_BLOCKS_MAX)
-        merge_smallest(p, first, end, WAITING_BLOCKS_MAX / 4, 2);
+    else if (end - first > tide_knobs.compaction_waiting_blocks_max)
+        merge_smallest(p, first, end, tide_knobs.compaction_waiting_blocks_max / 4, 2);
 }
 
 static bool is_in_one_day(const struct tide__plan_block *block)
@@ -314,7 +308,7 @@ static void plan_range(struct planner *p, size_t first, size_t end, unsigned lev
 
 static bool is_not_large(const struct tide__plan_block *block)
 {
-    return block->bytes < LARGE_BYTES;
+    return block->bytes < tide_knobs.compaction_large_block_bytes;
 }
 
 /* The small blocks of a day become one when the day is over. Other blocks are merged only if the
@@ -327,7 +321,7 @@ static void plan_day(struct planner *p, size_t first, size_t end)
 
     if (is_due(p, &small, DAYS, day))
         merge_smallest(p, first, large, 2, 1);
-    else if (end - first > WAITING_BLOCKS_MAX)
+    else if (end - first > tide_knobs.compaction_waiting_blocks_max)
         merge_smallest(p, first, end, TIER_GROWTH, TIER_GROWTH);
 }
 
@@ -378,7 +372,7 @@ bool tide__plan_deleted(const struct tide__plan_block *block,
         const struct tide__plan_tombstone *t = &tombstones[i];
 
         if (t->index > block->index && t->min_ms <= block->max_ms && t->max_ms >= block->min_ms &&
-            (options->all || options->mono_ms - t->seen_ms >= TIDE__ERASE_WAIT_MS))
+            (options->all || options->mono_ms - t->seen_ms >= tide_knobs.compaction_erase_wait_ms))
             return true;
     }
     return false;
@@ -404,7 +398,9 @@ void tide__plan(struct tide__plan_block *blocks, size_t count,
         }
     }
     if (options->size_tiered) {
-        own.bytes_max = own.bytes_max < TIER_BYTES_MAX ? own.bytes_max : TIER_BYTES_MAX;
+        own.bytes_max = own.bytes_max < tide_knobs.compaction_tier_bytes_max
+                            ? own.bytes_max
+                            : tide_knobs.compaction_tier_bytes_max;
         plan_tiers(&p, count);
     } else {
         qsort(blocks, count, sizeof(*blocks), by_range);

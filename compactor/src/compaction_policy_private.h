@@ -16,13 +16,6 @@
 
 #define TIDE__DAY_MS (INT64_C(24) * 3600 * 1000)
 
-/* Deletions often come in groups. Those that arrive within this time are erased together. */
-#define TIDE__ERASE_WAIT_MS (INT64_C(3600) * 1000)
-
-/* A shared block is rewritten this long after its last split. Splits often follow each other, and
- * each would otherwise rewrite all data. */
-#define TIDE__SHARED_WAIT_MS (INT64_C(600) * 1000)
-
 struct tide__plan_block {
     size_t id; /* An identifier for the caller. */
     int64_t min_ms, max_ms;

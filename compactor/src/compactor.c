@@ -9,6 +9,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
@@ -18,11 +19,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define BLOCK_BYTES_MAX ((uint64_t)16 << 30)
-/* Most blocks in one merge. Each is an open file and a cursor with some pages. */
-#define MERGE_BLOCKS_MAX 64u
-/* Interval between checks of a shard that has no work. Heads create blocks every two hours. */
-#define CHECK_MS 30000
 /* The same for MOVING_MS after a replica was added, which may wait for rewritten blocks. */
 #define CHECK_MOVING_MS 2000
 #define MOVING_MS 120000
@@ -51,15 +47,16 @@ void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum t
 }
 
 /* Returns how long a shard without work is left alone. A compactor in a process of its own waits
- * at most CHECK_MS, because its checks show the ingesters that it is running. */
+ * at most tide_knobs.compaction_check_ms, because its checks show the ingesters that it is running.
+ */
 static int64_t pause_ms(const struct tide_compactor *c)
 {
     const int64_t all_ms = (int64_t)c->shard_count * CHECK_PER_SHARD_MS;
 
-    if (tide_clock_mono_ms() < c->moving_until_ms && all_ms < CHECK_MS)
+    if (tide_clock_mono_ms() < c->moving_until_ms && all_ms < tide_knobs.compaction_check_ms)
         return all_ms > CHECK_MOVING_MS ? all_ms : CHECK_MOVING_MS;
-    if (c->env.catalog->changed == NULL || all_ms < CHECK_MS)
-        return CHECK_MS;
+    if (c->env.catalog->changed == NULL || all_ms < tide_knobs.compaction_check_ms)
+        return tide_knobs.compaction_check_ms;
     return all_ms < CHECK_MS_MAX ? all_ms : CHECK_MS_MAX;
 }
 
@@ -114,8 +111,8 @@ static enum tide_err check_shard(struct tide_compactor *c, struct tide__shard *s
 {
     struct tide__plan_options options = {.now_ms = tide_clock_wall_ms(),
                                          .mono_ms = tide_clock_mono_ms(),
-                                         .bytes_max = c->options.block_bytes_max,
-                                         .blocks_max = MERGE_BLOCKS_MAX};
+                                         .bytes_max = tide_knobs.compaction_block_bytes_max,
+                                         .blocks_max = tide_knobs.compaction_merge_blocks_max};
     bool clear_backoff;
     enum tide_err err;
 
@@ -164,7 +161,7 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard)
         nothing_to_do(c, shard);
     } else if (!tide__schedule_turn(c, shard)) {
         pthread_mutex_lock(&c->lock);
-        shard->next_ms = tide_clock_mono_ms() + CHECK_MS;
+        shard->next_ms = tide_clock_mono_ms() + tide_knobs.compaction_check_ms;
         pthread_mutex_unlock(&c->lock);
     }
 }
@@ -249,7 +246,8 @@ static int64_t turn(void *context)
     placement_set_locked(c, version, now_ms);
     shard = tide__shard_next_locked(c, now_ms);
     if (c->stopping || shard == NULL || shard->next_ms > now_ms) {
-        const int64_t wait_ms = c->stopping || shard == NULL ? CHECK_MS : shard->next_ms - now_ms;
+        const int64_t wait_ms =
+            c->stopping || shard == NULL ? tide_knobs.compaction_check_ms : shard->next_ms - now_ms;
 
         pthread_mutex_unlock(&c->lock);
         return watches && wait_ms > CHECK_MOVING_MS ? CHECK_MOVING_MS : wait_ms;
@@ -490,8 +488,6 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->options.temp_dir = c->temp_dir;
     c->options.threads = options->threads == 0 ? 1 : options->threads;
     c->small_jobs_max = TIDE_COMPACTOR_THREADS_MAX / c->options.threads;
-    if (c->options.block_bytes_max == 0)
-        c->options.block_bytes_max = BLOCK_BYTES_MAX;
     c->env.catalog = options->catalog;
     c->env.objects = options->objects;
     c->env.signals = options->signals;

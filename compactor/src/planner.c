@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -16,9 +17,6 @@
 #define RETRY_MS_MAX (1024 * RETRY_MS)
 /* A tenant that reaches its size limit has at least this many blocks in a shard. */
 #define TENANT_BLOCKS_MIN 8u
-/* Tombstones with this many bytes of ids are applied without waiting for further deletions: each
- * query copies them, and a large deletion waits until the catalog has room again. */
-#define ERASE_NOW_BYTES ((size_t)1 << 20)
 
 /* ---- State that is kept between listings ---- */
 
@@ -245,14 +243,14 @@ static bool has_many_ids(const struct tide__job *job)
 
     for (size_t i = 0; i < job->tombstone_count; i++)
         bytes += job->tombstones[i].tombstone.item_ids.len;
-    return bytes >= ERASE_NOW_BYTES;
+    return bytes >= tide_knobs.compaction_erase_now_bytes;
 }
 
 static void tenant_fill(const struct tide__planner *planner,
                         const struct tide__plan_options *options, uint64_t until,
                         struct tenant_plan *tenant, struct tide__work *work)
 {
-    const int64_t skipped_ms = has_many_ids(&tenant->job) ? TIDE__ERASE_WAIT_MS : 0;
+    const int64_t skipped_ms = has_many_ids(&tenant->job) ? tide_knobs.compaction_erase_wait_ms : 0;
 
     tenant->block_count = tenant->downsampled_count = tenant->tombstone_count = 0;
     for (size_t i = tenant->first; i < tenant->end; i++) {
@@ -442,7 +440,7 @@ static void shared_add(const struct tide__planner *planner, struct tide__job *jo
 
     if (b->entry.share == 0 || block->merge != 0 ||
         (!options->all && !options->unshares &&
-         options->mono_ms - b->history.split_ms < TIDE__SHARED_WAIT_MS))
+         options->mono_ms - b->history.split_ms < tide_knobs.compaction_shared_wait_ms))
         return;
     work->merges++;
     work->bytes += block->bytes;

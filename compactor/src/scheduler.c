@@ -6,25 +6,22 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/thread.h"
 
 #include <stdio.h>
 
-/* A job up to this size takes longer to store than to merge. Several of them run at once, so that
- * they share the syncs of the disk and of the Raft log, and wait for the object store together. */
-#define SMALL_BYTES_MAX ((uint64_t)256 << 10)
 /* Old and new blocks exist side by side until a merge ends. Turns run at the same time only while
  * their jobs have at most one part in DISK_DIVISOR of all blocks. */
 #define DISK_DIVISOR 4u
 /* The index of a large block is sorted in a temporary file. With churn that is half of the
  * block's size. The file shrinks while the index is written, but not on every file system. */
 #define SORT_BYTES_PER_SERIES 32u
-/* A large job takes one part in ROOM_PART of the memory that is left, within these bounds. It is
- * slower with less, and would not be faster with more. A small job takes the minimum. */
+/* A large job takes one part in ROOM_PART of the memory that is left, from this minimum up to
+ * tide_knobs.compaction_memory_bytes_max. A small job takes the minimum. */
 #define MEMORY_BYTES_MIN ((uint64_t)8 << 20)
-#define MEMORY_BYTES_MAX ((uint64_t)64 << 20)
 #define ROOM_PART 4u
 /* Without any room a job begins after this time, because blocks must not pile up for ever. */
 #define MEMORY_WAIT_MS 30000
@@ -86,13 +83,12 @@ static void job_record_locked(struct turn *turn, const struct tide__job *job,
     }
 }
 
-static uint64_t job_memory_bytes(const struct tide_compactor *c, const struct tide__job *job)
+static uint64_t job_memory_bytes(const struct tide__job *job)
 {
-    const uint64_t limit =
-        c->options.memory_bytes_max == 0 ? MEMORY_BYTES_MAX : c->options.memory_bytes_max;
+    const uint64_t limit = tide_knobs.compaction_memory_bytes_max;
     uint64_t bytes = tide_memory_room() / ROOM_PART;
 
-    if (job->bytes <= SMALL_BYTES_MAX || bytes < MEMORY_BYTES_MIN)
+    if (job->bytes <= tide_knobs.compaction_small_job_bytes || bytes < MEMORY_BYTES_MIN)
         bytes = MEMORY_BYTES_MIN;
     return bytes < limit ? bytes : limit;
 }
@@ -101,7 +97,7 @@ static void job_run(struct turn *turn, const struct tide__job *job)
 {
     struct tide_compactor *c = turn->compactor;
     struct tide__slot *slot = slot_take(c);
-    const uint64_t memory_bytes = job_memory_bytes(c, job);
+    const uint64_t memory_bytes = job_memory_bytes(job);
     struct tide_memory_consumer memory;
     char path[TIDE__TEMP_PATH_BYTES];
     struct tide__job_result result;
@@ -140,7 +136,7 @@ static const struct tide__job *small_take(struct turn *turn)
 
     pthread_mutex_lock(&turn->compactor->lock);
     for (; job == NULL && !turn->ends && turn->next < work->job_count; turn->next++)
-        if (work->jobs[turn->next].bytes <= SMALL_BYTES_MAX)
+        if (work->jobs[turn->next].bytes <= tide_knobs.compaction_small_job_bytes)
             job = &work->jobs[turn->next];
     pthread_mutex_unlock(&turn->compactor->lock);
     return job;
@@ -177,7 +173,7 @@ static void turn_plan(struct turn *turn)
     for (size_t i = 0; i < work->job_count; i++) {
         const struct tide__job *job = &work->jobs[i];
 
-        if (job->bytes <= SMALL_BYTES_MAX) {
+        if (job->bytes <= tide_knobs.compaction_small_job_bytes) {
             turn->threads +=
                 turn->threads == 0 ||
                 (turn->threads < turn->compactor->small_jobs_max && turn->threads < jobs_that_fit);

@@ -8,6 +8,8 @@
 
 #include "job_private.h"
 
+#include "tide/base/knobs.h"
+
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define BEGIN_MS (1000 * TIDE_BLOCK_RANGE_MS)
 
@@ -144,8 +146,8 @@ static void test_planner__rewrites_a_shared_block_some_time_after_its_last_split
     assert_true(is_due(&shard, 2 * HOUR_MS, true));
     shard.share /= 2;
     assert_false(is_due(&shard, 3 * HOUR_MS, false));
-    assert_false(is_due(&shard, 3 * HOUR_MS + TIDE__SHARED_WAIT_MS - 1, false));
-    assert_true(is_due(&shard, 3 * HOUR_MS + TIDE__SHARED_WAIT_MS, false));
+    assert_false(is_due(&shard, 3 * HOUR_MS + tide_knobs.compaction_shared_wait_ms - 1, false));
+    assert_true(is_due(&shard, 3 * HOUR_MS + tide_knobs.compaction_shared_wait_ms, false));
     tide__planner_deinit(&shard.planner);
     tide__work_deinit(&shard.work);
 }

@@ -4,13 +4,11 @@
 #include "traces/trace_request_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 #define IN_FLIGHT_BYTES_MAX_DEFAULT ((uint64_t)64 << 20)
-/* The cache forgets a series that was not sent for this time, at the latest after twice this time.
- * If the series comes again, its labels are sent once more. */
-#define EVICT_MS 1800000
 #define RECLAIM_MS 1000
 /* Of all tenants together, at about 100 bytes each. Only tenants with a limit on streams have
  * theirs remembered. */
@@ -57,11 +55,11 @@ static int64_t cache_maintain(struct tide_distributor *distributor)
     if (!tide__ref_cache_reclaim(distributor->cache))
         return RECLAIM_MS;
     if (distributor->evict_ms == 0)
-        distributor->evict_ms = now_ms + EVICT_MS;
+        distributor->evict_ms = now_ms + tide_knobs.ref_cache_evict_ms;
     if (now_ms < distributor->evict_ms)
         return distributor->evict_ms - now_ms;
     tide__ref_cache_evict_unused(distributor->cache);
-    distributor->evict_ms = now_ms + EVICT_MS;
+    distributor->evict_ms = now_ms + tide_knobs.ref_cache_evict_ms;
     return RECLAIM_MS;
 }
 

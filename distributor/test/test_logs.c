@@ -8,6 +8,7 @@
 #include "logs/discovery_private.h"
 #include "logs/log_request_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -512,7 +513,7 @@ static int send_large_request(void)
 
     tide_buf_str(&body, "{\"streams\":[{\"stream\":{\"a\":\"b\"},\"values\":[");
     for (int i = 0; i < 4; i++) {
-        const size_t bytes = i < 3 ? TIDE_LOGS_CHUNK_BYTES_TARGET : TIDE_LOGS_ENTRY_BYTES_MAX;
+        const size_t bytes = i < 3 ? tide_knobs.log_chunk_bytes : TIDE_LOGS_ENTRY_BYTES_MAX;
 
         tide_buf_printf(&body, "%s[\"1\",\"%-60d", i > 0 ? "," : "", 3 - i);
         memset(tide_buf_reserve(&body, bytes), ' ', bytes);

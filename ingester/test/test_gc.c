@@ -10,6 +10,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/object/backend.h"
 
 #include <fcntl.h>
@@ -480,10 +481,10 @@ static void test_gc__the_oldest_uploads_are_forgotten_and_cannot_be_published(vo
     struct uploads uploads = {.count = 0};
 
     (void)state;
-    for (uint64_t id = 1; id <= TIDE__UPLOADS_MAX + 1; id++)
+    for (uint64_t id = 1; id <= tide_knobs.uploads_max + 1; id++)
         assert_int_equal(tide__uploads_add(&uploads, (struct upload){.id = id, .left_ms = 1}),
                          TIDE_OK);
-    assert_int_equal(uploads.count, TIDE__UPLOADS_MAX);
+    assert_int_equal(uploads.count, tide_knobs.uploads_max);
     assert_int_equal(tide__uploads_state(&uploads, 1), UPLOAD_UNKNOWN);
     assert_false(tide__uploads_may_publish(&uploads, 1));
     assert_true(tide__uploads_may_publish(&uploads, 2));
@@ -495,7 +496,7 @@ static void test_gc__expired_uploads_make_room_before_a_running_one(void **state
     struct uploads uploads = {.count = 0};
 
     (void)state;
-    for (uint64_t id = 1; id <= TIDE__UPLOADS_MAX + 1; id++) {
+    for (uint64_t id = 1; id <= tide_knobs.uploads_max + 1; id++) {
         const struct upload upload = {.id = id, .left_ms = id == 1 ? HOUR_MS : 1};
 
         assert_int_equal(tide__uploads_add(&uploads, upload), TIDE_OK);

@@ -2,11 +2,11 @@
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/http/label_policy.h"
 
 #define JSON_TYPE "application/json"
-#define FLUSH_BYTES (128u << 10)
 
 /* ---- The frame of a call ---- */
 
@@ -134,7 +134,7 @@ static void send(struct response *response)
 
 void tide__response_flush(struct response *response)
 {
-    if (response->buf.len < FLUSH_BYTES)
+    if (response->buf.len < tide_knobs.response_flush_bytes)
         return;
     if (response->streaming && response->err == TIDE_OK &&
         atomic_load_explicit(&response->call->limits.canceled, memory_order_relaxed))
@@ -173,7 +173,7 @@ void tide__response_finish(struct response *response)
 
     /* A long response counts until its client has received it. */
     is_long = !response->streaming && response->err == TIDE_OK && !response->buf.failed &&
-              response->buf.len >= FLUSH_BYTES;
+              response->buf.len >= tide_knobs.response_flush_bytes;
     if (is_long && tide_query_memory_charge(&memory, response->buf.len) != TIDE_OK) {
         tide_buf_deinit(&response->buf);
         tide__call_fail(call, tide__call_over_memory(call));

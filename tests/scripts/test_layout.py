@@ -131,6 +131,20 @@ class Layout(unittest.TestCase):
         self.assertIn(["LOGQL"], named.values())
         self.assertEqual({name: found for name, found in named.items() if len(found) > 1}, {})
 
+    def test_the_program_reads_each_knob_and_sets_none(self):
+        table = read("libcommon/base/include/tide/base/knob_table.h")
+        rows = set(re.findall(r"(?m)^    X\((\w+),", table))
+        sources = [name for name in files("*.c", "*.h") if not re.search(r"(^|/)(tests?|bench|fuzz)/", name)]
+        code = {name: re.sub(r"(?s)/\*.*?\*/", "", read(name)) for name in sources if "tide_knobs" in read(name)}
+        used = {row for text in code.values() for row in re.findall(r"\btide_knobs\.(\w+)", text)}
+        self.assertGreater(len(rows), 200)
+        self.assertEqual(rows - used, set())
+        changing = r"(?<!&)&tide_knobs|\btide_knobs\b(?!\.)|\btide_knobs\.\w+\s*([-+*/|&]?=(?!=)|\+\+|--)"
+        self.assertCountEqual(
+            [name for name, text in code.items() if re.search(changing, text)],
+            ["libcommon/base/include/tide/base/knobs.h", "libcommon/base/src/knobs.c"],
+        )
+
     def test_links_lead_to_a_file_and_its_heading(self):
         broken, checked = [], 0
         for name in files("*.md"):

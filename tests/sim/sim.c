@@ -2,6 +2,7 @@
 #include "sim.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <stdarg.h>
@@ -322,6 +323,8 @@ unsigned sim_run(uint64_t seed, const struct sim_options *options)
     struct sim_event event = {0};
     unsigned result;
 
+    tide_knobs.raft_apply_bytes_max = 400;
+    tide_knobs.raft_cache_bytes_max = 200; /* So entries for peers are often read back. */
     TIDE_ASSERT(sim != NULL);
     sim->options = *options;
     start(sim, seed);

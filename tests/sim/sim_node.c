@@ -11,9 +11,6 @@
 #define STALL_MS_MAX 1000
 #define SNAPSHOT_EVERY 40
 #define SNAPSHOT_TRAILING 10
-#define APPLY_BYTES_MAX 400
-/* Small, so that entries for peers are often read back. */
-#define CACHE_BYTES_MAX 200
 
 /* ---- Hooks ---- */
 
@@ -180,8 +177,6 @@ static void replica_open(struct sim_replica *replica, bool keeps_state)
         .patches = sim->options.patches,
         .seed = (unsigned)sim_random(sim, 1u << 30),
         .epoch = ++replica->epoch,
-        .apply_bytes_max = APPLY_BYTES_MAX,
-        .cache_bytes_max = CACHE_BYTES_MAX,
         .read_round = (uint64_t)replica->epoch << 32,
     };
     struct tide__members members = {.count = sim->options.voters};

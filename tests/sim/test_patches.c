@@ -174,8 +174,6 @@ static void lab_open(struct lab *lab, uint64_t id, unsigned patches,
         .patches = patches,
         .seed = (unsigned)(77 + id),
         .epoch = 1,
-        .apply_bytes_max = 1 << 20,
-        .cache_bytes_max = 1 << 20,
     };
 
     lab->replicas[id] = (struct lab_replica){lab, NULL, id};

@@ -2,6 +2,7 @@
 
 #include "time_unit_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/units.h"
 
 /* A request may stand for this many times the largest decompressed body. The attributes of an OTLP
@@ -9,8 +10,6 @@
 #define EXPANSION_MAX 2u
 /* A timestamp is in the wrong unit if another one makes it a time of so many past years. */
 #define WRONG_UNIT_YEARS 25
-/* A batch that has held more than this does not keep its memory. */
-#define KEEP_BYTES_MAX ((size_t)4 << 20)
 
 /* ---- Lifecycle ---- */
 
@@ -42,8 +41,9 @@ void tide__bulk_batch_begin(struct tide__bulk_batch *batch, const struct tide__b
 
 bool tide__bulk_batch_end(struct tide__bulk_batch *batch, size_t body_bytes)
 {
-    const bool keep = batch->err == TIDE_OK && batch->charged_bytes <= KEEP_BYTES_MAX &&
-                      body_bytes + batch->bodies[1].len <= KEEP_BYTES_MAX;
+    const bool keep = batch->err == TIDE_OK &&
+                      batch->charged_bytes <= tide_knobs.bulk_batch_kept_bytes &&
+                      body_bytes + batch->bodies[1].len <= tide_knobs.bulk_batch_kept_bytes;
 
     tide_arena_reuse(batch->arena);
     tide_buf_reset(&batch->bodies[0]);

@@ -6,6 +6,7 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/search.h"
@@ -490,7 +491,7 @@ static enum tide_err encode_entry(struct encoder *e, const struct tide_logs_push
     }
     err = tide_logs_builder_add(builder, e->stream_count - 1, entry);
     return err == TIDE_OK &&
-                   tide_logs_builder_bytes(builder) + e->label_bytes >= TIDE_LOGS_CHUNK_BYTES_TARGET
+                   tide_logs_builder_bytes(builder) + e->label_bytes >= tide_knobs.log_chunk_bytes
                ? end_push(e)
                : err;
 }

@@ -2,6 +2,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/model/downsample.h"
 
@@ -89,12 +90,9 @@ static struct tide__stager *stager_take(struct tide__stagers *all, uint32_t shar
     return s;
 }
 
-/* A stager that has served a far larger request than usual does not keep its memory. */
-#define KEEP_BYTES_MAX (4u << 20)
-
 static void stager_give(struct tide__stagers *all, struct tide__stager *s)
 {
-    bool large = s->decoded.capacity > KEEP_BYTES_MAX;
+    bool large = s->decoded.capacity > tide_knobs.series_stager_kept_bytes;
 
     for (uint32_t i = 0; i < s->used_count; i++) {
         struct tide__shard_stage *stage = &s->stages[s->used[i]];
@@ -102,7 +100,7 @@ static void stager_give(struct tide__stagers *all, struct tide__stager *s)
 
         large = large ||
                 b->series.capacity + b->refs.capacity + b->times.capacity + b->values.capacity >
-                    KEEP_BYTES_MAX;
+                    tide_knobs.series_stager_kept_bytes;
         tide_push_builder_reset(&stage->builder);
         tide_buf_reset(&stage->items);
         tide_buf_reset(&stage->histogram_items);

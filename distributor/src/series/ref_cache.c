@@ -1,6 +1,7 @@
 #include "ref_cache_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -14,7 +15,6 @@ TIDE_COUNTER(evictions, "tide_distributor_reference_cache_overflows_total", "out
 TIDE_COUNTER(left_out, "tide_distributor_reference_cache_overflows_total", "outcome=\"left_out\"",
              "Series that found the reference cache full: they evicted another, or were left out.");
 
-#define SLOTS_MIN 1024u
 /* A used entry that is drawn for eviction loses its mark once in so many times. */
 #define AGING_PART 8u
 
@@ -87,7 +87,7 @@ enum tide_err tide__ref_cache_new(uint32_t series_max, struct tide_ref_cache **o
 
     if (cache == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&cache->table, table_new(SLOTS_MIN));
+    atomic_init(&cache->table, table_new(tide_knobs.ref_cache_slots_min));
     if (table_of(cache) == NULL) {
         tide_mem_free(cache);
         return TIDE_ERR_NO_MEMORY;
@@ -321,7 +321,7 @@ bool tide__ref_cache_reclaim(struct tide_ref_cache *cache)
 void tide__ref_cache_evict_unused(struct tide_ref_cache *cache)
 {
     struct table *table;
-    size_t used = 0, slot_count = SLOTS_MIN;
+    size_t used = 0, slot_count = tide_knobs.ref_cache_slots_min;
 
     pthread_mutex_lock(&cache->insert_lock);
     table = table_of(cache);

@@ -2,18 +2,17 @@
  * replaying them, and they take less than half of the space. */
 #include "blocks_private.h"
 
-/* Recent samples need only this part of the threshold, but at least SAMPLES_BYTES_MIN. */
+#include "tide/base/knobs.h"
+
+/* Recent samples need only this part of the threshold, but at least
+ * tide_knobs.checkpoint_samples_log_bytes_min. */
 #define SAMPLES_PART 4u
-#define SAMPLES_BYTES_MIN ((uint64_t)16 << 20)
-/* A shard is idle if its log has grown by less than 1/IDLE_GROWTH in IDLE_MS. Steady writes add
- * more than that, because the log has at most an hour. */
-#define IDLE_MS 8000
+/* A shard is idle if its log has grown by less than 1/IDLE_GROWTH in tide_knobs.checkpoint_idle_ms.
+ * Steady writes add more than that, because the log has at most an hour. */
 #define IDLE_GROWTH 1024u
-/* An idle shard needs only this part of the threshold, but at least IDLE_BYTES_MIN. Senders may
- * pause all the time, so that applies only once in IDLE_AGAIN_MS. */
+/* An idle shard needs only this part of the threshold, but at least
+ * tide_knobs.checkpoint_idle_log_bytes_min. */
 #define IDLE_PART 16u
-#define IDLE_BYTES_MIN ((uint64_t)4 << 20)
-#define IDLE_AGAIN_MS INT64_C(3600000)
 
 /* Returns whether an early checkpoint is worth its cost. That of a backfill is soon obsolete, and
  * that of a bulk signal has the same pushes as the log. */
@@ -69,7 +68,7 @@ static bool is_idle(struct log_growth *growth, uint64_t log_bytes, int64_t mono_
         growth->bytes = log_bytes;
         growth->changed_ms = mono_ms;
     }
-    return mono_ms - growth->changed_ms >= IDLE_MS;
+    return mono_ms - growth->changed_ms >= tide_knobs.checkpoint_idle_ms;
 }
 
 static uint64_t larger(uint64_t a, uint64_t b)
@@ -84,15 +83,16 @@ enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_
 
     if (log_is_long(shard, log_bytes, threshold))
         return CHECKPOINT_NOW;
-    if (log_is_long(shard, log_bytes, larger(threshold / SAMPLES_PART, SAMPLES_BYTES_MIN)))
+    if (log_is_long(shard, log_bytes,
+                    larger(threshold / SAMPLES_PART, tide_knobs.checkpoint_samples_log_bytes_min)))
         return has_recent_samples(shard) ? CHECKPOINT_NOW : CHECKPOINT_NOT_DUE;
-    if (log_bytes < larger(threshold / IDLE_PART, IDLE_BYTES_MIN) ||
+    if (log_bytes < larger(threshold / IDLE_PART, tide_knobs.checkpoint_idle_log_bytes_min) ||
         mono_ms < shard->growth.again_ms)
         return CHECKPOINT_NOT_DUE;
     if (!idle)
         return CHECKPOINT_WHEN_IDLE;
     if (tide__flush_is_near(shard) || !has_recent_samples(shard))
         return CHECKPOINT_NOT_DUE;
-    shard->growth.again_ms = mono_ms + IDLE_AGAIN_MS;
+    shard->growth.again_ms = mono_ms + tide_knobs.checkpoint_idle_again_ms;
     return CHECKPOINT_NOW;
 }

@@ -6,6 +6,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -20,8 +21,6 @@
 #define POLL_MS 1000
 /* The pause between rounds of a bulk signal, in which requests get the lock. */
 #define BULK_POLL_MS 5
-/* All shards have samples due at the same time. After so long, bulk signals get their turn. */
-#define TURN_MS 500
 /* Pause after a failure, doubled each time. Until then the heads keep all samples. */
 #define RETRY_MS_MIN 2000
 #define RETRY_MS_MAX 20000
@@ -268,7 +267,7 @@ static enum tide_err flush_due(struct flusher *flusher, bool *more)
 {
     struct tide_ingester *ingester = flusher->ingester;
     const uint32_t count = ingester->shard_count, first = flusher->next;
-    const int64_t until_ms = tide_clock_mono_ms() + TURN_MS;
+    const int64_t until_ms = tide_clock_mono_ms() + tide_knobs.flush_turn_ms;
     struct round round = {.flusher = flusher};
     enum tide_err err = TIDE_OK;
 

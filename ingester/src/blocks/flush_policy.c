@@ -3,30 +3,24 @@
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/memory_budget.h"
 #include "tide/signal/block_name.h"
 
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 
-/* A shard with this many old samples is flushed soon, one with a tenth of them after some minutes.
- * Fewer wait longer, so that late samples do not make many small blocks. */
-#define SAMPLES_DUE 2000000u
-#define SOON_MS 300000
 /* While old samples still arrive, all of them stay in memory. Otherwise their series would be
  * removed and created again, and many small blocks would have to be compacted. The wait ends when
- * their number has changed by less than 1/QUIET_PART in QUIET_MS.
+ * their number has changed by less than 1/QUIET_PART in tide_knobs.flush_quiet_ms.
  *
  * It ends earlier for most of them when there are enough for large blocks, or when WAIT_PERCENT of
  * the memory is in use (settled_before()). Enough means that the heads take at least
- * SERIES_BYTES_DUE for each series, which is several times the size of its labels, and the shard's
- * part of BYTES_DUE. From SHORT_PERCENT on, no samples wait. */
-#define QUIET_MS 10000
+ * tide_knobs.flush_due_series_bytes for each series, which is several times the size of its labels,
+ * and the shard's part of tide_knobs.flush_due_bytes. From SHORT_PERCENT on, no samples wait. */
 #define QUIET_PART 64u
-#define SERIES_BYTES_DUE 1024u
-#define BYTES_DUE ((uint64_t)128 << 20)
 #define WAIT_PERCENT 50u
 /* With churn, series never get that many samples. Whole block ranges then leave as soon as the
- * series that have ended in them take the shard's part of BYTES_DUE. */
+ * series that have ended in them take the shard's part of tide_knobs.flush_due_bytes. */
 /* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
  * written come back with their next sample. As soon as new series are rejected, it is done in any
@@ -34,7 +28,6 @@
  * usual scrape interval.
  */
 #define SHORT_PERCENT TIDE_MEMORY_FLUSH_PERCENT
-#define SAMPLES_SHORT 200000u
 #define SERIES_SAMPLES_SHORT 10u
 #define EVICT_MS 20000
 /* An abandoned seal is ended after this time, by the time of the Raft log. */
@@ -96,8 +89,9 @@ int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_st
 /* Returns whether old samples should be flushed now. since_ms: time since that was done last. */
 static bool is_due(const struct tide_signal *signal, const struct held *old, int64_t since_ms)
 {
-    return old->some && (old->samples >= SAMPLES_DUE ||
-                         (old->samples >= SAMPLES_DUE / 10 && since_ms >= SOON_MS) ||
+    return old->some && (old->samples >= tide_knobs.flush_due_samples ||
+                         (old->samples >= tide_knobs.flush_due_samples / 10 &&
+                          since_ms >= tide_knobs.flush_soon_ms) ||
                          since_ms >= signal->partition_ms);
 }
 
@@ -106,13 +100,14 @@ static uint64_t bytes_due(const struct tide_shard *shard)
     const uint32_t shards =
         atomic_load_explicit(&shard->ingester->local_count, memory_order_relaxed);
 
-    return BYTES_DUE / (shards == 0 ? 1 : shards);
+    return tide_knobs.flush_due_bytes / (shards == 0 ? 1 : shards);
 }
 
 /* Returns whether the heads have enough old samples for large blocks. */
 static bool are_many(const struct tide_shard *shard, const struct held *held)
 {
-    return held->bytes / SERIES_BYTES_DUE >= held->series && held->bytes >= bytes_due(shard);
+    return held->bytes / tide_knobs.flush_due_series_bytes >= held->series &&
+           held->bytes >= bytes_due(shard);
 }
 
 int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,
@@ -173,7 +168,7 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
 
     if (change > samples / QUIET_PART)
         *wait = (struct flush_wait){samples, mono_ms};
-    return mono_ms - wait->changed_ms < QUIET_MS;
+    return mono_ms - wait->changed_ms < tide_knobs.flush_quiet_ms;
 }
 
 /* Ages are measured from the time of the Raft log, so a clock that is briefly wrong does not make
@@ -209,7 +204,8 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
     if (used < SHORT_PERCENT)
         return INT64_MIN;
     held = held_before(state, signal, INT64_MAX);
-    if (held.samples < SAMPLES_SHORT || held.samples / SERIES_SAMPLES_SHORT < held.series) {
+    if (held.samples < tide_knobs.flush_pressure_samples_min ||
+        held.samples / SERIES_SAMPLES_SHORT < held.series) {
         /* A head without series may still have the state of evicted ones. */
         *evicts =
             used >= TIDE_MEMORY_LARGE_TENANTS_PERCENT && held.bytes > 0 &&
@@ -250,7 +246,7 @@ bool tide__flush_is_near(struct tide_shard *shard)
 
         many = signal != NULL && !tide__is_bulk(signal) &&
                held_before(state, signal, old_before(shard, signal, now_ms)).samples >=
-                   SAMPLES_DUE / 10;
+                   tide_knobs.flush_due_samples / 10;
     }
 
     tide__state_unref(state);

@@ -3,6 +3,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
@@ -17,9 +18,6 @@ TIDE_COUNTER(built_samples, "tide_ingester_flushed_samples_total", "",
 TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
              "Bytes of blocks created by flushing heads.");
 
-/* Heads of a bulk signal with this size are flushed one at a time, and all by the calling thread.
- * If the threads took turns, the allocator would keep the buffers of a flush for each of them. */
-#define LARGE_HEAD_BYTES ((uint64_t)128 << 10)
 /* While memory is short, a flush waits for others to end. One of them may hang in a store. */
 #define MEMORY_WAIT_MS 10000
 
@@ -130,7 +128,7 @@ static unsigned divide_work(struct work *work)
     for (size_t i = 0; tide__is_bulk(work->job->signal) && i < work->count; i++) {
         struct head *head = work->heads[i];
 
-        if (tide__state_head_usage(head).bytes < LARGE_HEAD_BYTES)
+        if (tide__state_head_usage(head).bytes < tide_knobs.flush_large_head_bytes)
             continue;
         work->heads[i] = work->heads[work->large_count];
         work->heads[work->large_count++] = head;

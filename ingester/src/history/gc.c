@@ -15,6 +15,7 @@
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -28,9 +29,6 @@
 #define QUERIES_MS_MIN 10000
 #define FINAL_PART 32u
 #define DELETED_KEPT_MS INT64_C(86400000)
-/* Limits of one run, after which other shards get their turn. */
-#define BATCH_MAX 1000u
-#define BATCH_MS 1000
 
 TIDE_COUNTER(deleted, "tide_ingester_gc_deleted_objects_total", "",
              "Objects of marked blocks that garbage collection has deleted.");
@@ -248,7 +246,7 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
         if (mark.state != MARK_RESTORABLE || !is_in_tier(block, run->tier))
             continue;
         facts.is_delay_over = tide__gc_is_delay_over(&policy, mark);
-        if (count == BATCH_MAX || tide__block_decide(&facts) != BLOCK_FINALIZE) {
+        if (count == tide_knobs.gc_batch_blocks || tide__block_decide(&facts) != BLOCK_FINALIZE) {
             run->restorable_bytes += tide_block_part(&block->entry, block->entry.bytes);
             continue;
         }
@@ -327,7 +325,7 @@ static bool is_deleted_mark_due(const struct gc_run *run, const struct block *bl
 }
 
 /* Copies the marked blocks that are due into `due`, and the facts about each to the same position
- * in due_facts, which has room for BATCH_MAX. */
+ * in due_facts, which has room for tide_knobs.gc_batch_blocks. */
 static enum tide_err find_due(struct gc_run *run, struct shard_state *state, struct catalog *due,
                               struct block_facts *due_facts)
 {
@@ -339,7 +337,9 @@ static enum tide_err find_due(struct gc_run *run, struct shard_state *state, str
     pthread_rwlock_rdlock(&state->lock);
     policy.uptime_ms = due->uptime_ms = state->blocks.uptime_ms;
     policy.takes_much_space = takes_much_space_locked(state);
-    for (size_t i = 0; err == TIDE_OK && i < state->marked.count && due->count < BATCH_MAX; i++) {
+    for (size_t i = 0;
+         err == TIDE_OK && i < state->marked.count && due->count < tide_knobs.gc_batch_blocks;
+         i++) {
         struct block *block = state->marked.list[i];
         struct block_facts facts;
         bool is_due;
@@ -411,7 +411,7 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
 enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
 {
     struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
-    const int64_t until_ms = tide_clock_mono_ms() + BATCH_MS;
+    const int64_t until_ms = tide_clock_mono_ms() + tide_knobs.gc_batch_ms;
     struct catalog due = {.count = 0};
     struct block_facts *facts;
     struct tide_buf changes = {0};
@@ -421,7 +421,7 @@ enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
 
     if (state == NULL)
         return TIDE_ERR_NOT_LEADER;
-    facts = tide_mem_array(BATCH_MAX, sizeof(*facts));
+    facts = tide_mem_array(tide_knobs.gc_batch_blocks, sizeof(*facts));
     err = facts == NULL ? TIDE_ERR_NO_MEMORY : find_due(run, state, &due, facts);
     /* Only a sweep deletes some of the blocks, so it does not stop early. */
     while (err == TIDE_OK && done < due.count &&
@@ -429,7 +429,7 @@ enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
         err = delete_block(run, &due, done, facts[done], state->routing_epoch, &changes, diag);
         done++;
     }
-    run->has_more = run->has_more || done < due.count || due.count == BATCH_MAX;
+    run->has_more = run->has_more || done < due.count || due.count == tide_knobs.gc_batch_blocks;
     pthread_rwlock_rdlock(&state->lock);
     seen = state->blocks.last; /* A final mark stays one, whatever has changed meanwhile. */
     pthread_rwlock_unlock(&state->lock);

@@ -6,12 +6,10 @@
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
-/* Limit for the blocks of a shard that are looked up one by one if a listing lacks them: they may
- * be newer than the listing. */
-#define SUSPECTS_MAX 100u
 /* Limit for the names of unlisted objects in memory. Further ones are not counted. */
 #define UNLISTED_BYTES_MAX ((size_t)16 << 20)
 
@@ -91,7 +89,7 @@ static void find_suspects(const struct sweep *sweep, struct shard_state *state, 
     const bool has_links = is_in_peerstore(sweep);
 
     pthread_rwlock_rdlock(&state->lock);
-    for (size_t i = 0; i < state->blocks.count && out->count < SUSPECTS_MAX; i++) {
+    for (size_t i = 0; i < state->blocks.count && out->count < tide_knobs.sweep_suspects_max; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
         struct tide_slice object = entry->name;
         struct tide_block_name target;

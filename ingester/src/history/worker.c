@@ -8,6 +8,7 @@
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -17,7 +18,6 @@
 #define CHECK_MS 60000
 /* The same for a store that cannot be used. */
 #define CHECK_RETRY_MS 5000
-#define SWEEP_MS 600000
 #define RENEW_MS INT64_C(86400000)
 /* One turn adds at most this much to the age of a writer, so that a process that was halted gains
  * little. */
@@ -457,8 +457,8 @@ static void sweep_local_manifests(struct tier_worker *worker)
     if (tide_clock_mono_ms() < worker->local_sweep_ms)
         return;
     tide__replica_manifests_sweep(ingester, &ingester->history->stop);
-    worker->local_sweep_ms =
-        tide_clock_mono_ms() + tide_backoff_ms(worker->local_sweeps++, POLL_MS, SWEEP_MS);
+    worker->local_sweep_ms = tide_clock_mono_ms() + tide_backoff_ms(worker->local_sweeps++, POLL_MS,
+                                                                    tide_knobs.sweep_interval_ms);
 }
 
 static void set_metrics(const struct tide_ingester *ingester)
@@ -490,7 +490,7 @@ static bool is_usable(struct tier_worker *worker)
         worker->renew_ms =
             now_ms + (tide__ownership_renew(worker->ingester, worker->tier, NULL) == TIDE_OK
                           ? RENEW_MS
-                          : SWEEP_MS);
+                          : tide_knobs.sweep_interval_ms);
     return true;
 }
 
@@ -517,7 +517,7 @@ static int64_t turn(void *context)
     if (!is_usable(worker))
         return POLL_MS;
     if (tide_clock_mono_ms() >= atomic_load(&worker->sweep_ms)) {
-        atomic_store(&worker->sweep_ms, tide_clock_mono_ms() + SWEEP_MS);
+        atomic_store(&worker->sweep_ms, tide_clock_mono_ms() + tide_knobs.sweep_interval_ms);
         sweep_store(worker);
     } else {
         visit_shards(worker, NULL);
@@ -699,7 +699,7 @@ enum tide_err tide__history_start(struct tide_ingester *ingester)
         struct tier_worker *worker = &ingester->history->tiers[tier];
 
         worker->turn_ms = now_ms;
-        worker->renew_ms = now_ms + SWEEP_MS;
+        worker->renew_ms = now_ms + tide_knobs.sweep_interval_ms;
         /* The store may be starting too, so the first check comes a little later. */
         worker->check_ms = worker->sweep_ms = now_ms + POLL_MS;
         err = tide_worker_new(turn, worker, 1, &worker->thread);

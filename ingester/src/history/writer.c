@@ -18,6 +18,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -25,17 +26,6 @@
 #include "tide/object/migration.h"
 
 #include <stdio.h>
-
-/* A chain is at most this old, so that no lifecycle rule of a bucket reaches it. */
-#define CHAIN_MS INT64_C(86400000)
-/* A chain ends this long after a tombstone has gone, because tombstones may have personal data. */
-#define CHAIN_WITH_TOMBSTONE_MS INT64_C(600000)
-/* A small catalog gets at least so many deltas for each snapshot, which saves requests. */
-#define DELTAS_MIN 32u
-/* A follower that has missed at most so many numbers fills them with empty deltas. */
-#define FOLLOWER_GAP_MAX 8u
-/* One step spends at most this long on deleting old manifests. Other shards wait meanwhile. */
-#define PRUNE_MS 1000
 
 TIDE_COUNTER(written, "tide_ingester_manifests_written_total", "",
              "Manifests written to the object stores.");
@@ -187,8 +177,9 @@ static bool is_chain_full(const struct manifest_writer *writer)
 {
     const uint64_t deltas = writer->last.number - writer->snapshot_number;
 
-    return deltas + 1 >= TIDE_MANIFEST_CHAIN_MAX ||
-           (deltas >= DELTAS_MIN && writer->delta_bytes >= writer->snapshot_bytes) ||
+    return deltas + 1 >= tide_knobs.manifest_chain_max ||
+           (deltas >= tide_knobs.manifest_deltas_min &&
+            writer->delta_bytes >= writer->snapshot_bytes) ||
            tide_clock_mono_ms() >= writer->snapshot_due_ms;
 }
 
@@ -299,13 +290,13 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     if (description.len > 0) {
         writer->snapshot_number = id.number;
         writer->snapshot_bytes = bytes;
-        writer->snapshot_due_ms = tide_clock_mono_ms() + CHAIN_MS;
+        writer->snapshot_due_ms = tide_clock_mono_ms() + tide_knobs.manifest_chain_ms;
         writer->description_hash = tide_hash64(description, 0);
     }
     writer->delta_bytes = description.len > 0 ? 0 : writer->delta_bytes + bytes;
     if (changes->removes_tombstones)
-        writer->snapshot_due_ms =
-            tide_min_i64(writer->snapshot_due_ms, tide_clock_mono_ms() + CHAIN_WITH_TOMBSTONE_MS);
+        writer->snapshot_due_ms = tide_min_i64(
+            writer->snapshot_due_ms, tide_clock_mono_ms() + tide_knobs.manifest_tombstone_chain_ms);
     writer->last = id;
     writer->published_age_ms = writer->age_ms;
     tide_metric_add(&written, 1);
@@ -325,8 +316,8 @@ static bool needs_snapshot(const struct comparison *comparison, struct tide_slic
     if (!comparison->is_follower)
         return is_chain_full(writer);
     /* A follower begins a new chain when its leader does. */
-    return known.chain != writer->followed.chain || deltas >= TIDE_MANIFEST_CHAIN_MAX ||
-           known.number - writer->last.number > FOLLOWER_GAP_MAX;
+    return known.chain != writer->followed.chain || deltas >= tide_knobs.manifest_chain_max ||
+           known.number - writer->last.number > tide_knobs.manifest_follower_gap_max;
 }
 
 /* Writes a manifest, unless the last one still says all. */
@@ -379,7 +370,7 @@ static void note_published_marks(const struct comparison *comparison)
 /* Deletes the manifests before the writer's chain. The next step goes on with what is left. */
 static void prune(const struct comparison *comparison)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + PRUNE_MS;
+    const int64_t until_ms = tide_clock_mono_ms() + tide_knobs.manifest_prune_turn_ms;
 
     TIDE_ASSERT(comparison->writer->last.number > 0); /* Else no manifest would be left. */
     for (size_t i = 0; i < comparison->manifests.count && tide_clock_mono_ms() < until_ms; i++) {
@@ -719,7 +710,7 @@ static enum tide_err catch_up(struct comparison *comparison)
                 prune(comparison);
             return TIDE_OK;
         }
-        if (count > FOLLOWER_GAP_MAX)
+        if (count > tide_knobs.manifest_follower_gap_max)
             return tide_diag_err(comparison->diag, TIDE_ERR_IO,
                                  "the manifests that were written are gone");
         err = write_manifest(comparison);

@@ -3,6 +3,7 @@
 #include "quota_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 
@@ -17,8 +18,6 @@
 #define FULL_ASK_MS 5000
 /* A need is forgotten if nothing was rejected for so long. */
 #define FORGET_MS 60000
-/* Most needs in one message. */
-#define ASK_MAX 1000u
 #define RETRY_MS 100
 
 struct need {
@@ -193,7 +192,8 @@ static Store__Quotas *of_shard(struct request *request, uint32_t shard)
         return NULL;
     store__quotas__init(quotas);
     quotas->shard = shard;
-    quotas->quotas = tide_arena_new_array(request->arena, ASK_MAX, sizeof(Store__Quota *));
+    quotas->quotas = tide_arena_new_array(request->arena, tide_knobs.quota_request_needs_max,
+                                          sizeof(Store__Quota *));
     if (quotas->quotas == NULL)
         return NULL;
     request->of_shards[shard] = quotas;
@@ -229,7 +229,7 @@ static enum tide_err gather(struct quota_demand *needs, struct request *request)
         if (now_ms - need->refused_ms >= FORGET_MS) {
             tide_map_remove(&needs->map, &need->node);
             tide_mem_free(need);
-        } else if (err == TIDE_OK && request->count < ASK_MAX &&
+        } else if (err == TIDE_OK && request->count < tide_knobs.quota_request_needs_max &&
                    need->shard < request->shard_count && is_due(need, now_ms)) {
             err = add(request, need);
             need->asked_ms = err == TIDE_OK ? now_ms : 0;

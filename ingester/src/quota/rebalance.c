@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
@@ -12,8 +13,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-/* Most limits that one round divides. */
-#define ROUND_MAX 200u
 /* Limit for the memory of all limits that are being divided: so many parts, of some bytes each. */
 #define PARTS_MAX (2u << 20)
 /* Quota that a shard has requested is reserved for this long, even if it is not used: a distributor
@@ -183,7 +182,7 @@ struct round {
     struct tide_ingester *ingester;
     uint64_t number;
     uint32_t shards; /* The version of the routing. */
-    struct division *list[ROUND_MAX];
+    struct division *list[TIDE_KNOB_MAX(quota_round_limits_max)];
     uint32_t count;
 };
 
@@ -199,7 +198,7 @@ static uint32_t sum_needed(const struct division *division)
 /* Adds a limit to the round if some shard needs a part of it. */
 static void consider(struct round *round, struct division *division, int64_t now_ms)
 {
-    if (round->count == ROUND_MAX || sum_needed(division) == 0)
+    if (round->count == tide_knobs.quota_round_limits_max || sum_needed(division) == 0)
         return;
     division->limit = tide__quota_limit_desired(round->ingester, &division->key);
     for (uint32_t s = 0; s < division->part_count; s++) {

@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
@@ -15,8 +16,6 @@
 /* The folder is compared this long after a change of a shard's list. Until then the leader may
  * still be sending a new block. */
 #define SETTLE_MS 1000
-/* A flush waits only for a quorum. The other replicas have this long to copy the new block. */
-#define NEW_BLOCK_MS 60000
 /* Entries that a replica may lack and still know which blocks its shard has. */
 #define LAG_MAX 100u
 /* How long compaction may take to rewrite the next shared block: to notice it, which takes longer
@@ -300,7 +299,7 @@ static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
         return err;
     }
     repairs_reduce(repair, &now, repairs,
-                   tide_clock_mono_ms() + (is_checked(shard) ? NEW_BLOCK_MS : 0));
+                   tide_clock_mono_ms() + (is_checked(shard) ? tide_knobs.repair_new_block_ms : 0));
     now.rewrite_ms = rewrite_deadline(repair, repairs, &now);
     tide__repair_list_clear(repairs);
     if (now.count == 0)

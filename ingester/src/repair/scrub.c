@@ -4,11 +4,9 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
-
-/* Each block is read once in this time, or more rarely if that would exceed the rate. */
-#define CYCLE_MS (INT64_C(7) * 24 * 3600 * 1000)
 
 TIDE_COUNTER(checked_bytes, "tide_ingester_scrubbed_bytes_total", "",
              "Bytes of blocks read to verify their checksums.");
@@ -54,9 +52,9 @@ void tide__scrub_plan(struct repair *repair, const struct files *files)
         return; /* The disk is too slow for the cycle, so that it takes longer. */
     tide__files_clear(&repair->due);
     for (size_t i = 0; i < files->count; i++) {
-        const int64_t at_ms =
-            (int64_t)(tide_hash64(tide_slice_str(files->list[i].name), 0) % (uint64_t)CYCLE_MS);
-        const int64_t passed_ms = (now_ms - at_ms) % CYCLE_MS;
+        const int64_t at_ms = (int64_t)(tide_hash64(tide_slice_str(files->list[i].name), 0) %
+                                        (uint64_t)tide_knobs.scrub_cycle_ms);
+        const int64_t passed_ms = (now_ms - at_ms) % tide_knobs.scrub_cycle_ms;
 
         if (passed_ms < now_ms - repair->due_ms &&
             tide__files_add(&repair->due, tide_slice_str(files->list[i].name), files->list[i].bytes,

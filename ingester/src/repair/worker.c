@@ -4,6 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -16,10 +17,6 @@
 #define POLL_MS 200
 
 #define BYTES_PER_S_DEFAULT ((uint64_t)32 << 20)
-
-/* How often the folder is listed: in any case, and while other nodes may need blocks of it. But
- * listing never takes more than one part of LOOK_SHARE of the time. */
-#define LOOK_MS 600000
 
 #define LOOK_SOON_MS 1000
 
@@ -103,12 +100,12 @@ static void look(struct repair *repair)
     const int64_t began_ms = tide_clock_mono_ms();
     struct files files = {0};
     struct tide_diag diag = {{0}};
-    int64_t took_ms, again_ms = LOOK_MS;
+    int64_t took_ms, again_ms = tide_knobs.repair_listing_ms;
 
     for (uint32_t i = 0; began_ms >= repair->compare_all_ms && i < repair->map->shard_count; i++)
         repair->repairs[i].compare_ms = began_ms;
     if (began_ms >= repair->compare_all_ms)
-        repair->compare_all_ms = began_ms + LOOK_MS;
+        repair->compare_all_ms = began_ms + tide_knobs.repair_listing_ms;
     if (tide_objects_list(repair->folder, "", see_file, &(struct listing){repair, &files}, &diag) ==
         TIDE_OK) {
         tide__scrub_plan(repair, &files);
@@ -203,7 +200,8 @@ static bool follow_map(struct repair *repair)
     if (!now && !before && tide_clock_mono_ms() >= repair->look_ms) {
         const bool is_done = tide__repair_cleanup(repair);
 
-        repair->look_ms = tide_clock_mono_ms() + (is_done ? LOOK_MS : CLEANUP_RETRY_MS);
+        repair->look_ms =
+            tide_clock_mono_ms() + (is_done ? tide_knobs.repair_listing_ms : CLEANUP_RETRY_MS);
     }
     return false;
 }

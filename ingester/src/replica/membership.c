@@ -6,9 +6,7 @@
  * wants, unless the map itself wants fewer. */
 #include "replica_private.h"
 
-/* Most log entries that a learner may lack when it is promoted, and a voter when it gets the
- * leadership. Catching up with so many takes some milliseconds, which delay the group's writes. */
-#define LAG_MAX 1024u
+#include "tide/base/knobs.h"
 
 /* Returns whether the map has the replica and does not want it to leave. */
 static bool wanted(const struct tide_cluster_shard *shard, uint64_t replica)
@@ -29,7 +27,8 @@ static bool unwanted(const struct tide_cluster_map *map, const struct tide_clust
 
 static bool close_behind(const struct tide_raft_member *member, uint64_t last_index)
 {
-    return member->recent && member->match_index + LAG_MAX >= last_index;
+    return member->recent &&
+           member->match_index + tide_knobs.promotion_lag_entries_max >= last_index;
 }
 
 /* Returns whether the group can do without the replica: enough voters stay for the map, and a

@@ -7,6 +7,7 @@
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
@@ -17,8 +18,7 @@
  * came back. It doubles with each try. */
 #define TRANSFER_BACKOFF_MS 2000
 #define TRANSFER_BACKOFF_MS_MAX 64000
-/* During a transfer a shard briefly has no leader, so only this many run at a time. */
-#define TRANSFERS_MAX 2u
+/* A transfer counts as under way for this long. */
 #define TRANSFER_TIME_MS 1000
 /* A new leader keeps the leadership for at least this long, even if another node is preferred. That
  * node may be about to stop. */
@@ -232,7 +232,7 @@ static bool transfer_begin(struct transfer *transfer, uint32_t *under_way)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (now_ms < transfer->after_ms || *under_way >= TRANSFERS_MAX)
+    if (now_ms < transfer->after_ms || *under_way >= tide_knobs.leader_transfers_max)
         return false;
     transfer->start_ms = now_ms;
     transfer->after_ms =

@@ -5,13 +5,10 @@
  * no usable copies, with the same result. */
 #include "replica_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
-
-/* Copies become useless when a flush or a deletion changes their head. If that keeps happening, the
- * split goes on without them. */
-#define ROUNDS_MAX 4u
 
 static void head_copies_deinit(struct head_copies *one)
 {
@@ -184,10 +181,11 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
     if (copies->rounds == 0 && options->memory_room != NULL &&
         options->memory_room() < tide__split_memory_bytes(copies->state))
         return true;
-    if (!copies->is_complete && copies->rounds < ROUNDS_MAX && !copies->state->is_vacuuming)
+    if (!copies->is_complete && copies->rounds < tide_knobs.split_copy_rounds_max &&
+        !copies->state->is_vacuuming)
         copy_round(copies, shard);
     update_all(copies);
-    return copies->is_complete || copies->rounds == ROUNDS_MAX;
+    return copies->is_complete || copies->rounds == tide_knobs.split_copy_rounds_max;
 }
 
 /* ---- The split ---- */

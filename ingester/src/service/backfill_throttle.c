@@ -9,19 +9,15 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 /* A pause is this many times as long as the batch before it, but at most PAUSE_NS_MAX. */
 #define PAUSE_TIMES 6
 #define PAUSE_NS_MAX (INT64_C(200) * 1000000)
-/* A batch ends when it has this many bytes: 2,000 to 3,000 samples. With larger ones, some queries
- * and new samples wait longer. */
-#define BATCH_BYTES ((size_t)16 << 10)
 /* No push waits longer than this. */
 #define WAIT_MS_MAX 1000
-/* Limit for all pushes that wait. Further ones do not wait. */
-#define HELD_BYTES_MAX ((size_t)16 << 20)
 /* Queries often follow one another. So old samples wait briefly after the last one, too. */
 #define AFTER_QUERY_MS 50
 /* Pushes are searched for old samples until none have come for this time. */
@@ -97,7 +93,8 @@ bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write)
                           .done_context = write->done_context,
                           .since_ms = now_ms};
     pthread_mutex_lock(&throttle->lock);
-    fits = !throttle->stopped && throttle->bytes + write->bytes.len <= HELD_BYTES_MAX;
+    fits = !throttle->stopped &&
+           throttle->bytes + write->bytes.len <= tide_knobs.backfill_held_bytes_max;
     if (fits) {
         throttle->bytes += write->bytes.len;
         *throttle->end = held;
@@ -143,8 +140,8 @@ static struct held *take(struct throttle *throttle, int64_t now_ns)
     struct held *first = throttle->first, **end = &first;
     size_t bytes = 0;
 
-    while (*end != NULL &&
-           (all || (next && bytes < BATCH_BYTES) || now_ms - (*end)->since_ms >= WAIT_MS_MAX)) {
+    while (*end != NULL && (all || (next && bytes < tide_knobs.backfill_batch_bytes) ||
+                            now_ms - (*end)->since_ms >= WAIT_MS_MAX)) {
         if (throttle->released++ == 0)
             throttle->begun_ns = now_ns;
         bytes += (*end)->write.bytes.len;

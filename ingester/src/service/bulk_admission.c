@@ -2,11 +2,9 @@
  * samples, so they are rejected well before memory, the Raft log's queue or the disk run out. */
 #include "service_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/metrics.h"
 
-/* A push waits while its shard has this much on the way into the Raft log. That keeps the disk
- * busy, and delays a sample behind it by some milliseconds. */
-#define QUEUE_BYTES_MAX ((uint64_t)2 << 20)
 /* The last part of the share is reserved for small heads, so that one tenant cannot take all. */
 #define RESERVE_DIVISOR 8u
 /* A head is small below this part of the size at which its shard is flushed. */
@@ -75,7 +73,8 @@ static bool take_queue_room(struct tide_shard *shard, enum tide_signal_id signal
 
     tide_raft_group_stats(shard->group, &stats);
     if (stats.queue_bytes >=
-        QUEUE_BYTES_MAX + atomic_load_explicit(&shard->bulk_credits[signal], memory_order_relaxed))
+        tide_knobs.bulk_queue_bytes_max +
+            atomic_load_explicit(&shard->bulk_credits[signal], memory_order_relaxed))
         return false;
     for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
         uint64_t credit = atomic_load_explicit(&shard->bulk_credits[id], memory_order_relaxed);
@@ -83,7 +82,9 @@ static bool take_queue_room(struct tide_shard *shard, enum tide_signal_id signal
         if (id == signal)
             credit -= credit < bytes ? credit : bytes;
         else
-            credit = credit + bytes < QUEUE_BYTES_MAX ? credit + bytes : QUEUE_BYTES_MAX;
+            credit = credit + bytes < tide_knobs.bulk_queue_bytes_max
+                         ? credit + bytes
+                         : tide_knobs.bulk_queue_bytes_max;
         atomic_store_explicit(&shard->bulk_credits[id], credit, memory_order_relaxed);
     }
     return true;

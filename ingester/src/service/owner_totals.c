@@ -4,12 +4,11 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 
 /* An idle owner expires after this time, so that a daily job keeps its counters. If its entry may
  * be needed for another, TIDE__OWNER_IDLE_MS_MIN is enough. */
 #define IDLE_MS_MAX (25 * INT64_C(3600000))
-/* The changes of a tenant end at about this size. The next round finds the others. */
-#define CHANGES_BYTES_MAX ((size_t)1 << 20)
 
 struct owner_total {
     struct tide_map_node node; /* The key is the name. */
@@ -211,7 +210,7 @@ static enum tide_err ranking_init(struct ranking *ranking, struct tenant_totals 
 static void request_change(struct ranking *ranking, const struct owner_total *owner,
                            ProtobufCBinaryData *list, size_t *count)
 {
-    if (ranking->changes_bytes >= CHANGES_BYTES_MAX)
+    if (ranking->changes_bytes >= tide_knobs.owner_tenant_changes_bytes)
         return;
     list[(*count)++] = tide_proto_bytes(owner->usage.name);
     ranking->changes_bytes += owner->usage.name.len + 3;

@@ -3,6 +3,7 @@
 #include "service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* The API waits this long for an election or a split, */
@@ -11,8 +12,6 @@
 #define GET_PAUSE_MS 100
 /* The coordinator waits this long for one shard. Its next round is the retry. */
 #define ROUND_SHARD_MS 3000
-/* No tenant is added to the changes of a shard that have this size. */
-#define CHANGES_BYTES_MAX ((size_t)1 << 20)
 
 struct gathering {
     const struct tide_shard_client *client;
@@ -193,7 +192,7 @@ static enum tide_err add_changes(struct round_shard *shard, const struct tenant_
     void *list = shard->changes.tenants;
     enum tide_err err;
 
-    if (shard->changes_bytes >= CHANGES_BYTES_MAX)
+    if (shard->changes_bytes >= tide_knobs.owner_shard_changes_bytes)
         return TIDE_OK;
     err = tide_mem_grow(&list, &shard->changes_capacity, shard->changes.n_tenants + 1,
                         sizeof(Store__TenantOwnerChanges *));

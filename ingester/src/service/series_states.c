@@ -2,15 +2,15 @@
  * it is read in small steps, between which writes go on. */
 #include "service_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/proto/proto.h"
 
 #include "shard.pb-c.h"
 
 #include <stdlib.h>
 
-/* A response ends when it has this many bytes or pushes. */
+/* A response ends when it has this many bytes. */
 #define RESPONSE_BYTES ((size_t)2 << 20)
-#define RESPONSE_PUSHES 256u
 
 static int compare_to(const struct head *head, uint32_t signal, struct tide_slice tenant)
 {
@@ -96,7 +96,8 @@ static enum tide_err add_cursor(const struct listing *l)
 /* Adds the pushes of a head, or a cursor once the response is full. */
 static enum tide_err list_head(struct listing *l)
 {
-    while (l->bytes < RESPONSE_BYTES && l->response->n_pushes < RESPONSE_PUSHES) {
+    while (l->bytes < RESPONSE_BYTES &&
+           l->response->n_pushes < tide_knobs.backup_state_response_pushes) {
         const enum tide_err err = tide_raft_group_call(l->shard->group, read_step, l);
         struct tide_slice push;
 
@@ -122,8 +123,8 @@ static enum tide_err list_heads(struct listing *l, const Shard__Request *request
     struct head **heads = use_heads(state, request, l->arena, &count);
     enum tide_err err;
 
-    l->response->pushes =
-        tide_arena_new_array(l->arena, RESPONSE_PUSHES, sizeof(*l->response->pushes));
+    l->response->pushes = tide_arena_new_array(l->arena, tide_knobs.backup_state_response_pushes,
+                                               sizeof(*l->response->pushes));
     err = heads == NULL || l->response->pushes == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     for (size_t i = 0; err == TIDE_OK && i < count && l->response->cursor == NULL; i++) {
         l->head = heads[i];

@@ -5,10 +5,10 @@
 #include "service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
-#define INTERVAL_MS INT64_C(3600000)
 /* No further checkpoint begins after this part of a turn, so that the worker's other duties go on.
  */
 #define TURN_MS 200
@@ -42,7 +42,7 @@ void tide__wal_purge_turn(struct tide_ingester *ingester)
     const int64_t now_ms = tide_clock_mono_ms();
 
     if (ingester->purge_ms == 0) {
-        ingester->purge_ms = now_ms + INTERVAL_MS;
+        ingester->purge_ms = now_ms + tide_knobs.wal_purge_interval_ms;
         tide_metric_add(&purges, 0);
     }
     if (now_ms < ingester->purge_ms)
@@ -66,6 +66,6 @@ void tide__wal_purge_turn(struct tide_ingester *ingester)
     }
     tide_raft_purge(ingester->node);
     ingester->purge_shard = 0;
-    ingester->purge_ms = now_ms + INTERVAL_MS;
+    ingester->purge_ms = now_ms + tide_knobs.wal_purge_interval_ms;
     tide_metric_add(&purges, 1);
 }

@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 
 /* ---- Settings ---- */
@@ -75,7 +76,8 @@ static enum tide_err expire_heads(struct shard_state *state)
         if (err == TIDE_OK && head->signal->expire != NULL)
             err = head->signal->expire(head->data, state->time.now_ms, &removed);
     if (err == TIDE_OK)
-        err = tide__vacuum(state, state->has_vacuums ? TIDE__VACUUM_BUDGET : TIDE__VACUUM_ALL);
+        err = tide__vacuum(state,
+                           state->has_vacuums ? tide_knobs.vacuum_step_cost : TIDE__VACUUM_ALL);
     if (err == TIDE_OK && removed)
         tide__state_prune(state);
     return err;

@@ -13,15 +13,10 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/mover/upload.h"
 
 #include <stdio.h>
-
-/* Limit for one shard. Beyond it, pushes with such samples get TIDE_ERR_OVERLOADED until the blocks
- * are published, and distributors send them again for a while. They may all belong to one series,
- * and putting them back then takes a quarter of a second, in which the loop thread does nothing
- * else. With vacuums, the usual samples of scrapes do not count. */
-#define DEFERRED_SAMPLES_MAX 2000000u
 
 /* ---- While a shard is sealed ---- */
 
@@ -54,7 +49,7 @@ void tide_shard_deferred_add(struct tide_shard *shard, uint64_t items)
 
 bool tide__defer_is_full(const struct shard_state *state)
 {
-    return state->seal.deferred_samples >= DEFERRED_SAMPLES_MAX;
+    return state->seal.deferred_samples >= tide_knobs.flush_deferred_samples_max;
 }
 
 void tide__defer_rejected(struct shard_state *state)
@@ -196,7 +191,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);
     unseal(state);
     if (err == TIDE_OK && state->has_vacuums)
-        err = tide__vacuum(state, TIDE__VACUUM_BUDGET);
+        err = tide__vacuum(state, tide_knobs.vacuum_step_cost);
     if (!publish->is_partial)
         atomic_store_explicit(&state->published_ms[state->seal.signal], state->time.now_ms,
                               memory_order_relaxed);

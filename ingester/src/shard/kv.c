@@ -2,11 +2,9 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
-
-/* Most bytes of values in one response. */
-#define ANSWER_BYTES ((size_t)4 << 20)
 
 void tide__kv_deinit(struct kv *kv)
 {
@@ -215,7 +213,7 @@ enum tide_err tide__kv_list(const struct kv *kv, struct tide_slice prefix, struc
     at = find(kv, after.len > 0 ? after : prefix);
     if (after.len > 0 && at < kv->count && tide_slice_eq(kv->list[at]->key, after))
         at++;
-    for (end = at; end < kv->count && bytes < ANSWER_BYTES; end++) {
+    for (end = at; end < kv->count && bytes < tide_knobs.kv_response_bytes; end++) {
         if (!tide_slice_starts(kv->list[end]->key, prefix))
             break;
         bytes += bytes_of(kv->list[end]);

@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -13,8 +14,6 @@
 /* Limit for one proof, which takes a round of messages, whatever the deadline of the query: after
  * it the caller looks for another leader. */
 #define PROOF_TIMEOUT_MS 5000
-/* The same for a follower, which also has to catch up. After it the caller tries the leader. */
-#define FOLLOWER_TIMEOUT_MS 200
 /* How long a query waits here for the writes of its token, in all shards together. After that the
  * query tries another replica. */
 #define TOKEN_WAIT_MS 200
@@ -127,8 +126,9 @@ static void start_proofs(struct tide_ingester *ingester, struct confirmations *c
                          struct tide_raft_read_request *requests)
 {
     const bool anywhere = limits != NULL && limits->anywhere;
-    const int64_t follower_ms =
-        anywhere && timeout_ms > FOLLOWER_TIMEOUT_MS ? FOLLOWER_TIMEOUT_MS : timeout_ms;
+    const int64_t follower_ms = anywhere && timeout_ms > tide_knobs.read_follower_timeout_ms
+                                    ? tide_knobs.read_follower_timeout_ms
+                                    : timeout_ms;
     size_t count = 0;
 
     for (size_t i = 0; i < confirmations->count; i++) {

@@ -76,8 +76,6 @@ struct last_manifest {
 
 /* The time within which an upload is published. Its writer gives up after half of that. */
 #define TIDE__UPLOAD_MS TIDE_BLOCK_UNREFERENCED_MS
-/* Most uploads that a shard remembers. A flush that keeps failing needs hours to make so many. */
-#define TIDE__UPLOADS_MAX 1024u
 
 /* The announced uploads that were not published, the oldest first: see uploads.c. */
 struct uploads {
@@ -885,9 +883,8 @@ tide__apply_replace(struct tide_shard *shard, const Store__Replace *change, enum
 
 /* ---- vacuum.c ---- */
 
-/* The budget of a step, which takes about 5 ms. Items that begin a vacuum take the first step
- * themselves, so all replicas must have the same number. */
-#define TIDE__VACUUM_BUDGET 65536u
+/* The budget of a step that ends the vacuum. Other steps have tide_knobs.vacuum_step_cost. Items
+ * that begin a vacuum take the first step themselves, so all replicas must have the same number. */
 #define TIDE__VACUUM_ALL INT64_MAX
 
 /* Continues the vacuums of the heads. For the applier. Errors: TIDE_ERR_NO_MEMORY. */

@@ -17,6 +17,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 static struct upload *find(const struct uploads *uploads, uint64_t id)
@@ -52,7 +53,7 @@ enum tide_err tide__uploads_add(struct uploads *uploads, struct upload upload)
     /* A repeated announcement must not bring an expired upload back. */
     if (upload.id == 0 || find(uploads, upload.id) != NULL)
         return TIDE_OK;
-    if (uploads->count == TIDE__UPLOADS_MAX)
+    if (uploads->count == tide_knobs.uploads_max)
         remove_at(uploads, least_needed(uploads));
     err = tide_mem_grow((void **)&uploads->list, &uploads->capacity, uploads->count + 1,
                         sizeof(uploads->list[0]));

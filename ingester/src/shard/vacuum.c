@@ -9,6 +9,7 @@
  * leader writes only at format level 8. */
 #include "shard_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 static bool is_vacuuming(const struct head *head)
@@ -57,7 +58,7 @@ enum tide_err tide__vacuum_propose(struct tide_shard *shard)
     Store__Vacuum vacuum = STORE__VACUUM__INIT;
     struct tide_buf item = {0};
 
-    vacuum.budget = TIDE__VACUUM_BUDGET;
+    vacuum.budget = tide_knobs.vacuum_step_cost;
     tide__item_write(TIDE__ITEM_VACUUM, &vacuum, &item);
     return tide__shard_propose_wait(shard, &item, NULL);
 }

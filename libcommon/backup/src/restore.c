@@ -8,6 +8,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 #include "tide/signal/block_name.h"
@@ -20,8 +21,6 @@
 #include <unistd.h>
 
 #define THREADS 4u
-/* Most blocks that a thread reads at once. */
-#define GROUP_BLOCKS_MAX 64u
 
 struct restore {
     const struct tide_backup_options *options;
@@ -193,7 +192,8 @@ static bool group_take(struct restore *restore, struct group *out)
     pthread_mutex_lock(&restore->lock);
     report_progress(restore, restore->taken);
     first = end = restore->block_count - restore->taken;
-    while (restore->err == TIDE_OK && first > 0 && end - first < GROUP_BLOCKS_MAX &&
+    while (restore->err == TIDE_OK && first > 0 &&
+           end - first < tide_knobs.restore_group_blocks_max &&
            by_group(&restore->blocks[first - 1], &restore->blocks[end - 1]) == 0)
         first--;
     *out = (struct group){&restore->blocks[first], end - first};

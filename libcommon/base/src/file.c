@@ -1,6 +1,7 @@
 #define _GNU_SOURCE /* sync_file_range() */
 
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 
 #include "fault_private.h"
 #include "mem_private.h"
@@ -21,7 +22,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define WRITE_BYTES ((size_t)1 << 20)
 #define READ_BYTES_MIN ((size_t)4096)
 #define DIR_MODE 0750
 #define FILE_MODE 0640
@@ -349,7 +349,7 @@ enum tide_err tide_file_writer_begin(const char *path, struct tide_file_writer *
     writer->fd = -1;
     writer->path = path_copy(path, strlen(path), "");
     writer->path_tmp = path_copy(path, strlen(path), ".tmp");
-    writer->buffer = tide_mem_alloc(WRITE_BYTES);
+    writer->buffer = tide_mem_alloc(tide_knobs.file_write_bytes);
     if (writer->path == NULL || writer->path_tmp == NULL || writer->buffer == NULL) {
         err = tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "cannot write %s: out of memory", path);
         goto fail;
@@ -385,7 +385,9 @@ static enum tide_err write_all(struct tide_file_writer *writer, const uint8_t *b
     enum tide_err err;
 
     while (len > 0) {
-        ssize_t put = write_some(writer->fd, bytes, len < WRITE_BYTES ? len : WRITE_BYTES);
+        ssize_t put =
+            write_some(writer->fd, bytes,
+                       len < tide_knobs.file_write_bytes ? len : tide_knobs.file_write_bytes);
 
         if (put < 0 && errno == EINTR)
             continue;
@@ -429,11 +431,11 @@ enum tide_err tide_file_writer_add(struct tide_file_writer *writer, struct tide_
     writer->bytes += bytes.len;
     if (writer->sink != NULL)
         return writer->sink(writer->sink_context, bytes, diag);
-    if (bytes.len > WRITE_BYTES - writer->used) {
+    if (bytes.len > tide_knobs.file_write_bytes - writer->used) {
         err = flush(writer, diag);
         if (err != TIDE_OK)
             return err;
-        if (bytes.len >= WRITE_BYTES)
+        if (bytes.len >= tide_knobs.file_write_bytes)
             return write_all(writer, bytes.ptr, bytes.len, diag);
     }
     tide_copy(writer->buffer + writer->used, bytes.ptr, bytes.len);

@@ -3,10 +3,9 @@
 
 #include "tide/base/cond.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* The end of the file is read at once. It has the footer and, as a rule, the whole header. */
-#define TAIL_BYTES ((uint64_t)12 << 10)
 /* The cache of a block that was opened without one: enough to read it in order. */
 #define OWN_CACHE_BYTES ((uint64_t)8 << 20)
 
@@ -16,7 +15,8 @@ static enum tide_err tail_read(struct tide_blockfile *block, struct tide_buf *ta
 {
     const struct tide_blob *file = &block->blob;
     const struct tide_extent *header = &block->footer.header;
-    uint64_t offset = file->size < TAIL_BYTES ? 0 : file->size - TAIL_BYTES;
+    uint64_t offset =
+        file->size < tide_knobs.block_tail_bytes ? 0 : file->size - tide_knobs.block_tail_bytes;
     struct tide_slice footer;
     enum tide_err err;
 

@@ -4,6 +4,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/knobs.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -14,9 +15,8 @@
 
 #include <pthread.h>
 
-/* Unused blocks are closed while more than this many are open, or while the open ones take more
- * than the size of the page cache divided by this. */
-#define OPEN_MAX 16384u
+/* Unused blocks are closed while the open ones take more than the size of the page cache divided by
+ * this. */
 #define CACHE_PART 4u
 /* Open blocks are checked for deleted files this often. */
 #define DELETED_MS 1000
@@ -164,7 +164,7 @@ void tide_open_blocks_free(struct tide_open_blocks *blocks)
 
 static bool is_full(const struct tide_open_blocks *blocks)
 {
-    return blocks->bytes > blocks->bytes_max || blocks->items.count > OPEN_MAX;
+    return blocks->bytes > blocks->bytes_max || blocks->items.count > tide_knobs.open_blocks_max;
 }
 
 /* Returns whether anyone but the cache has a reference. */

@@ -5,13 +5,12 @@
 #include "fragments_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <stdio.h>
 #include <unistd.h>
 
-/* Small enough for the stack, and large enough that the system calls cost little. */
-#define PART_BYTES (32u << 10)
 /* A network volume can fail for a moment on all replicas at once, which is no damage. */
 #define IO_RETRIES 3u
 #define JOINED_SUFFIX "-joined"
@@ -27,12 +26,14 @@ static enum tide_err mismatch(const struct tide_fragment_reader *reader, struct 
 static enum tide_err verify(struct tide_fragment_reader *reader, uint32_t expected_crc,
                             struct tide_file_writer *copy, struct tide_diag *diag)
 {
-    uint8_t part[PART_BYTES];
+    uint8_t part[TIDE_KNOB_MAX(fragment_read_bytes)];
     uint32_t crc = 0;
 
-    for (uint64_t offset = 0; offset < reader->bytes; offset += PART_BYTES) {
+    for (uint64_t offset = 0; offset < reader->bytes; offset += tide_knobs.fragment_read_bytes) {
         const uint64_t left = reader->bytes - offset;
-        const struct tide_slice bytes = {part, left < PART_BYTES ? (size_t)left : PART_BYTES};
+        const struct tide_slice bytes = {part, left < tide_knobs.fragment_read_bytes
+                                                   ? (size_t)left
+                                                   : tide_knobs.fragment_read_bytes};
         enum tide_err err = tide_fragment_reader_read(reader, offset, part, bytes.len, diag);
 
         if (err == TIDE_OK && copy != NULL)

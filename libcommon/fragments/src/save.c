@@ -18,6 +18,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/file_sink.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <unistd.h>
@@ -25,9 +26,9 @@
 #define WINDOW_BYTES 64u
 /* A fragment has at least this part of the mean size, unless it is the last one. */
 #define MIN_PART_OF_MEAN 4u
-/* The mean size grows by this factor whenever the content has reached so many times the mean. */
+/* The mean size grows by this factor whenever the content has reached
+ * tide_knobs.fragment_growth_count times the mean. */
 #define GROWTH 4u
-#define GROWTH_AFTER 32u
 /* If so many files in a row cannot be opened, the fault is not theirs. */
 #define IO_ERRORS_MAX 3u
 
@@ -143,7 +144,7 @@ static enum tide_err store_fragment(struct saving *saving, struct tide_diag *dia
     pending->len -= bytes.len;
     memmove(pending->ptr, pending->ptr + bytes.len, pending->len);
     saving->offset += bytes.len;
-    if (saving->offset / GROWTH_AFTER >= saving->mean_bytes)
+    if (saving->offset / tide_knobs.fragment_growth_count >= saving->mean_bytes)
         set_mean(saving, saving->mean_bytes * GROWTH);
     return TIDE_OK;
 }

@@ -7,10 +7,10 @@
 #include <roaring/roaring.h>
 
 #include "tide/base/binary.h"
+#include "tide/base/knobs.h"
 
 #define MAGIC UINT32_C(0x58444954) /* "TIDX" */
 #define VERSION 1u
-#define PART_BYTES ((size_t)256 << 10)
 
 /* ---- Writing ---- */
 
@@ -283,8 +283,9 @@ enum tide_err tide_index_snapshot_next(struct tide_index_snapshot *snapshot, str
     size_t start = buf->len;
     enum tide_err err = TIDE_OK;
 
-    while (err == TIDE_OK && snapshot->stage != STAGE_DONE && buf->len - start < PART_BYTES)
-        err = write_some(snapshot, buf, start + PART_BYTES);
+    while (err == TIDE_OK && snapshot->stage != STAGE_DONE &&
+           buf->len - start < tide_knobs.checkpoint_index_part_bytes)
+        err = write_some(snapshot, buf, start + tide_knobs.checkpoint_index_part_bytes);
     if (err != TIDE_OK)
         return err;
     snapshot->crc =

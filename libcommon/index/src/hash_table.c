@@ -1,9 +1,8 @@
 #include "hash_table_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 
-/* A larger part is split, which moves 64 KiB in about 10 us. */
-#define PART_SLOTS_MAX 8192u
 #define PART_SLOTS_MIN 4u
 /* The directory doubles only if it has at most one entry per this many ids. If fingerprints are
  * badly distributed, parts get large instead. */
@@ -144,7 +143,8 @@ enum tide_err tide__table_reserve(struct tide__table *table, uint32_t fingerprin
 
         if (part != NULL && has_room(part))
             return TIDE_OK;
-        may_split = part != NULL && part->capacity >= PART_SLOTS_MAX && part->depth < 32 &&
+        may_split = part != NULL && part->capacity >= tide_knobs.index_table_part_slots_max &&
+                    part->depth < 32 &&
                     (part->depth < table->depth ||
                      (uint64_t)directory_count(table) * IDS_PER_DIRECTORY_ENTRY <= table->count);
         err =

@@ -15,12 +15,12 @@
  * Texts that are added during the listing are ignored. */
 #include "series_ref_set_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/search.h"
 
 #include <roaring/roaring.h>
 
-/* The series of a batch. The first batches of a name are small, since one series may settle it. */
-#define BATCH_SERIES_MIN 8u
+/* The batches of a name grow to this many series. */
 #define BATCH_SERIES_MAX 256u
 #define PROBES_GROWTH 4u
 /* Seeking a selected series in postings takes as long as reading the labels of this many series. */
@@ -304,7 +304,7 @@ static enum tide_err probe_label(struct listing *l, uint32_t name_id)
     enum tide_err err = exhausted == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     bool has_more = true;
 
-    l->batch_max = BATCH_SERIES_MIN;
+    l->batch_max = tide_knobs.index_values_batch_series_min;
     for (uint64_t probes = 1; err == TIDE_OK && has_more; probes *= PROBES_GROWTH) {
         has_more = false;
         for (uint32_t id = value_count; err == TIDE_OK && id-- > 0;) {
@@ -447,7 +447,7 @@ enum tide_err tide_index_list(const struct tide_index *index, struct tide_slice 
                         .name_id = TIDE_INDEX_NONE,
                         .text_count = index->symbols.name_count,
                         .seeks_left = UINT64_MAX,
-                        .batch_max = BATCH_SERIES_MIN};
+                        .batch_max = tide_knobs.index_values_batch_series_min};
     enum tide_err err;
 
     if (filter != NULL)

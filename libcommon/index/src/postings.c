@@ -1,6 +1,7 @@
 #include "postings_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/search.h"
 
 #include <roaring/roaring.h>
@@ -9,8 +10,6 @@
 /* A bitmap that shrinks to this size becomes an array again. This is below the size at which an
  * array becomes a bitmap, so that a list near the limit does not change its form all the time. */
 #define BITMAP_MIN 16u
-/* A bitmap is compressed again after so many removals. */
-#define OPTIMIZE_EVERY 1024u
 
 static struct tide__list *list_at(const struct tide__postings *postings, uint32_t handle)
 {
@@ -163,7 +162,7 @@ static void bitmap_remove(struct tide__postings *postings, uint32_t *handle, uin
     }
     /* Removals cut runs in pieces, and the library counts all of these for each removal. This turns
      * them into a plain bitmap once that is smaller. */
-    if (list->count % OPTIMIZE_EVERY == 0)
+    if (list->count % tide_knobs.index_bitmap_optimize_removals == 0)
         roaring_bitmap_run_optimize(list->in.bitmap);
     if (list->count > BITMAP_MIN)
         return;

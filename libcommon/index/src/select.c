@@ -7,16 +7,14 @@
 #include "deferred_regex_match_private.h"
 #include "series_ref_set_private.h"
 
+#include "tide/base/knobs.h"
+
 #include <stdlib.h>
 
-/* Names with up to this many values are always scanned, because that takes only microseconds. */
-#define SMALL_DICTIONARY 64u
 /* Checking a candidate's label costs about as much as checking this many values of the
  * dictionary. */
 #define CANDIDATE_COST 4u
-/* A list of more literals is long. Looking one up costs about as much as intersecting
- * LITERAL_COST references. */
-#define FEW_LITERALS 16u
+/* Looking up a literal costs about as much as intersecting so many references. */
 #define LITERAL_COST 32u
 
 struct term {
@@ -45,7 +43,7 @@ static bool is_pattern(const struct term *term)
 static bool is_long_list(const struct term *term)
 {
     return is_pattern(term) && term->matcher->kind == TIDE_MATCH_LITERALS &&
-           term->matcher->literal_count > FEW_LITERALS;
+           term->matcher->literal_count > tide_knobs.index_few_literals;
 }
 
 static enum tide_err gather_add(struct gather *gather, uint32_t id)
@@ -218,7 +216,7 @@ static bool terms_init(const struct tide_index *index, const struct tide_matcher
 /* Returns whether finding the values of a term is cheap, however many candidates there are. */
 static bool is_cheap(const struct term *term)
 {
-    if (term->values.name->value_count <= SMALL_DICTIONARY)
+    if (term->values.name->value_count <= tide_knobs.index_small_dictionary_values)
         return true;
     return is_pattern(term) &&
            (term->matcher->kind == TIDE_MATCH_LITERALS || term->matcher->kind == TIDE_MATCH_PREFIX);

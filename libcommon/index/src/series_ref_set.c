@@ -1,12 +1,11 @@
 #include "series_ref_set_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 
 #include <roaring/roaring.h>
 #include <stdlib.h>
 
-/* Sets of up to this many references are processed as arrays. */
-#define FEW_REFS 2048u
 /* With up to this many values, each candidate is looked up in the postings of each value. */
 #define FEW_VALUES 4u
 
@@ -125,7 +124,7 @@ static enum tide_err refs_order(struct tide__set *set, uint32_t *refs, size_t co
         next++;
     if (next >= count)
         return TIDE_OK;
-    if (count <= FEW_REFS || !tide__refs_are_dense(set->index)) {
+    if (count <= tide_knobs.index_array_refs_max || !tide__refs_are_dense(set->index)) {
         qsort(refs, count, sizeof(*refs), tide__id_cmp);
         return TIDE_OK;
     }
@@ -348,7 +347,7 @@ static enum tide_err narrow(struct tide__set *set, const struct tide__values *va
 {
     enum tide_err err;
 
-    if (set->bitmap != NULL && tide__set_count(set) <= FEW_REFS) {
+    if (set->bitmap != NULL && tide__set_count(set) <= tide_knobs.index_array_refs_max) {
         err = tide__set_to_refs(set);
         if (err != TIDE_OK)
             return err;

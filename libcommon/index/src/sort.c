@@ -1,10 +1,8 @@
 /* Sorts selections by key, then by labels. */
 #include "index_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/sort.h"
-
-/* For fewer items, merge sort is faster than radix sort. */
-#define RADIX_COUNT_MIN 512u
 
 static int labels_cmp(const struct tide_index *index, uint32_t a, uint32_t b)
 {
@@ -92,7 +90,7 @@ enum tide_err tide_index_sort(const struct tide_index *index, uint32_t *refs, si
     spare = items + count;
     for (size_t i = 0; i < count; i++)
         items[i] = item_of(index, refs[i]);
-    if (count < RADIX_COUNT_MIN) {
+    if (count < tide_knobs.index_radix_sort_items_min) {
         merge_sort(index, items, spare, count);
     } else {
         tide_sort_by_key(items, spare, count);

@@ -3,14 +3,10 @@
  * value never moves a million others, and no reader has to sort for long. */
 #include "symbols_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/search.h"
 
 #include <stdlib.h>
-
-/* Up to this number of values, scanning is faster than searching. */
-#define SCAN_VALUES_MAX 64u
-/* This many new values at the end of a run are scanned, before the run is sorted again. */
-#define TAIL_VALUES_MAX 256u
 
 struct item {
     /* The 8 bytes that follow the common prefix of the run, as a big-endian number. */
@@ -111,7 +107,7 @@ static void orders_improve(struct tide__symbols *symbols, struct tide__name *nam
     for (uint32_t run = 0; orders_grow(name) && run < run_count(name); run++) {
         uint32_t unsorted = run_values(name, run) - name->orders[run].sorted;
 
-        if (unsorted > (run + 1 < run_count(name) ? 0 : TAIL_VALUES_MAX)) {
+        if (unsorted > (run + 1 < run_count(name) ? 0 : tide_knobs.index_unsorted_values_max)) {
             run_sort(symbols, name, run);
             break;
         }
@@ -164,9 +160,10 @@ enum tide_err tide__values_with_prefix(const struct tide__symbols *symbols,
     struct tide__symbols *cache = (struct tide__symbols *)symbols;
     enum tide_err err = TIDE_OK;
 
-    if (name->value_count > SCAN_VALUES_MAX)
+    if (name->value_count > tide_knobs.index_scan_values_max)
         orders_improve(cache, (struct tide__name *)name);
-    if (name->value_count <= SCAN_VALUES_MAX || pthread_rwlock_tryrdlock(&cache->order_lock) != 0)
+    if (name->value_count <= tide_knobs.index_scan_values_max ||
+        pthread_rwlock_tryrdlock(&cache->order_lock) != 0)
         return scan(symbols, name, 0, name->value_count, prefix, sink, context);
     for (uint32_t run = 0; run < run_count(name) && err == TIDE_OK; run++) {
         uint32_t first = run * TIDE__ORDER_VALUES;

@@ -1,11 +1,10 @@
 /* Counts the series of label pairs, and computes statistics. */
 #include "series_ref_set_private.h"
 
+#include "tide/base/knobs.h"
+
 #include <roaring/roaring.h>
 
-/* Packing is not worth it for fewer bytes of removed series. With their postings and their part
- * of the series table, they take two to three times as much. */
-#define SPARSE_BYTES_MIN ((uint64_t)4 << 10)
 /* An index is sparse if it has more than one removed series for so many others. Then a compaction
  * copies at most this many series for each removal. */
 #define SPARSE_RATIO 4u
@@ -94,7 +93,7 @@ static uint64_t dead_bytes(const struct tide_index *index)
 bool tide_index_is_sparse(const struct tide_index *index)
 {
     return index->removed_count > index->series_count / SPARSE_RATIO &&
-           dead_bytes(index) >= SPARSE_BYTES_MIN;
+           dead_bytes(index) >= tide_knobs.index_repack_bytes_min;
 }
 
 bool tide_index_is_compact(const struct tide_index *index)

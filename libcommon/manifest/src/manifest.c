@@ -4,6 +4,7 @@
 #include "tide/base/file.h"
 #include "tide/base/format.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 #include "tide/cluster/settings.h"
@@ -22,8 +23,6 @@
 #define OBJECT_BYTES_MAX ((uint64_t)1 << 30)
 /* Numbers and indexes beyond this are corrupt. The limit keeps sums of them from overflowing. */
 #define NUMBER_MAX (UINT64_C(1) << 60)
-/* So many manifests of a chain are fetched at the same time. */
-#define FETCHES_MAX 32u
 
 /* ---- Names ---- */
 
@@ -389,10 +388,12 @@ enum tide_err tide_manifests_read_chain(struct tide_objects *store,
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a manifest before %s is missing",
                              tide_manifest_name(last, name));
     for (uint64_t number = snapshot->id.number; err == TIDE_OK && number <= last->id.number;
-         number += FETCHES_MAX) {
+         number += tide_knobs.manifest_fetches_max) {
         const uint64_t left = last->id.number - number + 1;
 
-        err = read_batch(store, snapshot, number, left < FETCHES_MAX ? (size_t)left : FETCHES_MAX,
+        err = read_batch(store, snapshot, number,
+                         left < tide_knobs.manifest_fetches_max ? (size_t)left
+                                                                : tide_knobs.manifest_fetches_max,
                          &receiver, diag);
     }
     return err;

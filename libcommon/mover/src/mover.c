@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/signal/block_name.h"
 #include "tide/signal/block_ops.h"
@@ -13,8 +14,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* Each piece is one request to a bucket, and at most two pieces are in memory. */
-#define PIECE_BYTES (UINT64_C(4) << 20)
 /* A wait for the rate looks at the stop flag this often. */
 #define POLL_MS 50
 #define RETRY_MS_MIN 1000
@@ -191,8 +190,10 @@ static enum tide_err read_piece(const struct tide_blob *blob, uint64_t offset,
 
     TIDE_ASSERT(offset < blob->size);
     tide_buf_reset(piece);
-    return blob->read(blob->context, offset, (size_t)(left < PIECE_BYTES ? left : PIECE_BYTES),
-                      piece, diag);
+    return blob->read(
+        blob->context, offset,
+        (size_t)(left < tide_knobs.mover_piece_bytes ? left : tide_knobs.mover_piece_bytes), piece,
+        diag);
 }
 
 /* Writes a blob to the temporary file. The file is not synced, because the destination does so. */
@@ -205,7 +206,8 @@ static enum tide_err save(struct tide_mover *mover, const struct tide_blob *blob
 
     if (err != TIDE_OK) /* A missing folder must not look like a missing block. */
         return err == TIDE_ERR_NOT_FOUND ? TIDE_ERR_IO : err;
-    for (uint64_t offset = 0; err == TIDE_OK && offset < blob->size; offset += PIECE_BYTES) {
+    for (uint64_t offset = 0; err == TIDE_OK && offset < blob->size;
+         offset += tide_knobs.mover_piece_bytes) {
         int64_t began_ns;
 
         err = wait_for_rate(mover, diag);
@@ -273,7 +275,8 @@ static enum tide_err compare(const struct tide_mover *mover, const struct tide_b
     enum tide_err err = TIDE_OK;
 
     *differs = copy->size != original->size;
-    for (uint64_t offset = 0; !*differs && offset < original->size; offset += PIECE_BYTES) {
+    for (uint64_t offset = 0; !*differs && offset < original->size;
+         offset += tide_knobs.mover_piece_bytes) {
         err = check_stop(mover, diag);
         if (err == TIDE_OK)
             err = read_piece(original, offset, &expected, diag);

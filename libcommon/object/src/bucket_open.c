@@ -2,6 +2,7 @@
 #include "bucket_private.h"
 
 #include "tide/base/cond.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -9,7 +10,6 @@
 
 #define DEADLINE_MS 60000
 #define STALL_MS 15000
-#define PART_BYTES ((size_t)16 << 20)
 
 static const struct tide__service *const services[] = {&tide__s3_service, &tide__azure_service,
                                                        &tide__gcs_service};
@@ -111,7 +111,7 @@ static enum tide_err set_all(struct tide__bucket *bucket,
                              options->url);
     bucket->deadline_ms = options->deadline_ms > 0 ? options->deadline_ms : DEADLINE_MS;
     bucket->stall_ms = options->stall_ms > 0 ? options->stall_ms : STALL_MS;
-    bucket->part_bytes = options->part_bytes > 0 ? options->part_bytes : PART_BYTES;
+    bucket->part_bytes = tide_knobs.upload_part_bytes;
     bucket->handles_max = options->connections_max;
     if (bucket->handles_max == 0 || bucket->handles_max > TIDE__CONNECTIONS_MAX)
         bucket->handles_max = TIDE__CONNECTIONS_MAX;

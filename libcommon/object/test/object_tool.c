@@ -10,6 +10,7 @@
  *   copy FROM TO           metrics */
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/object/object.h"
@@ -40,7 +41,7 @@ static bool set_option(struct tide_objects_options *options, const char *text)
     else if (strncmp(text, "stall_ms=", 9) == 0)
         options->stall_ms = n;
     else if (strncmp(text, "part_bytes=", 11) == 0)
-        options->part_bytes = (size_t)n;
+        tide_knobs.upload_part_bytes = (size_t)n;
     else if (strncmp(text, "connections_max=", 16) == 0)
         options->connections_max = (size_t)n;
     else if (strncmp(text, "path_style=", 11) == 0)

@@ -8,6 +8,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
@@ -25,8 +26,6 @@
 #define UPLOAD_PREFIX "upload-"
 /* An upload without a new piece for this long was abandoned by its sender. */
 #define ABANDONED_S 3600
-/* Blocks in one response to a List. */
-#define PAGE_BLOCKS ((size_t)10000)
 
 enum { READERS, WRITERS, LANES };
 static const uint32_t lane_threads[LANES] = {4, 4};
@@ -311,7 +310,7 @@ struct listed {
 /* Collects the first names behind `after`. Others are dropped whenever the list is full. */
 struct page {
     const char *after;
-    struct listed *list; /* Has room for twice PAGE_BLOCKS. */
+    struct listed *list; /* Has room for twice tide_knobs.peerstore_list_page_blocks. */
     size_t count;
     bool more;
 };
@@ -324,8 +323,8 @@ static int by_name(const void *a, const void *b)
 static void page_cut(struct page *page)
 {
     tide_sort(page->list, page->count, sizeof(*page->list), by_name);
-    if (page->count > PAGE_BLOCKS) {
-        page->count = PAGE_BLOCKS;
+    if (page->count > tide_knobs.peerstore_list_page_blocks) {
+        page->count = tide_knobs.peerstore_list_page_blocks;
         page->more = true;
     }
 }
@@ -337,7 +336,7 @@ static bool page_add(void *context, const char *name, uint64_t size, int64_t mod
 
     if (strcmp(name, page->after) <= 0)
         return true;
-    if (page->count == 2 * PAGE_BLOCKS)
+    if (page->count == 2 * tide_knobs.peerstore_list_page_blocks)
         page_cut(page);
     block = &page->list[page->count++];
     memcpy(block->name, name, strlen(name) + 1);
@@ -383,7 +382,7 @@ static enum tide_err list_blocks(struct tide_peerstore *blocks, const void *requ
     if (!tide_object_prefix_copy(tide_proto_slice(wanted->prefix), prefix) ||
         !tide_object_prefix_copy(tide_proto_slice(wanted->after), after))
         return bad_name(diag);
-    page.list = tide_mem_array(2 * PAGE_BLOCKS, sizeof(*page.list));
+    page.list = tide_mem_array(2 * tide_knobs.peerstore_list_page_blocks, sizeof(*page.list));
     if (page.list == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide_objects_list(blocks->folder, prefix, page_add, &page, diag);

@@ -7,6 +7,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -43,7 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_buf frame = {0}, once = {0}, twice = {0}, copy = {0};
     struct tide__received *list;
 
-    if (size > TIDE__FRAME_BYTES / 4)
+    if (size > tide_knobs.raft_frame_bytes / 4)
         return 0;
     tide_buf_add(&frame, "TRF\1", 4);
     tide_buf_u32(&frame, tide_crc32c(0, (struct tide_slice){data, size}));

@@ -9,6 +9,7 @@
 
 #include "group/group_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #define APPLIED_MAX 64
@@ -146,12 +147,13 @@ static enum tide_err world_open(struct world *world, uint64_t applied, uint64_t 
         .patches = TIDE__PATCHES_ALL,
         .epoch = 1,
         .applied = applied,
-        .apply_bytes_max = apply_bytes_max,
     };
     struct tide__mark marks[MARKS_MAX];
     struct tide__stored stored = {
         .term = world->term, .vote = world->vote, .first = 1, .last = world->last, .marks = marks};
 
+    tide_knobs.raft_apply_bytes_max = apply_bytes_max;
+    tide_knobs.raft_cache_bytes_max = 0;
     world->applied_count = 0;
     for (uint64_t index = 1; index <= world->last; index++) {
         const struct tide__entry *entry = &world->log[index];

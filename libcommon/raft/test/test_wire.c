@@ -7,6 +7,7 @@
 
 #include "node/wire_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #define GROUP 3
@@ -208,7 +209,7 @@ static void test_wire__cuts_a_large_append_into_frames(void **state)
             assert_int_equal(part->message.entries[i].payload->bytes, entries[got].payload->bytes);
             term = part->message.entries[i].term;
         }
-        assert_true(part->bytes <= TIDE__FRAME_BYTES || part->message.entry_count == 1);
+        assert_true(part->bytes <= tide_knobs.raft_frame_bytes || part->message.entry_count == 1);
         free_all(list);
         frames++;
     }

@@ -1,11 +1,11 @@
 /* A record has RECORD_KIND, the number of matches without an id as a uvarint, and packed ids. */
 #include "tide/scatter/matches.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* Beside the statistics, 255. The signals number their own records from 0. */
 #define RECORD_KIND 254u
-#define RECORD_IDS_MAX ((size_t)4096)
 /* More items than a process can store, so that sums cannot overflow. */
 #define COUNT_MAX (UINT64_C(1) << 48)
 
@@ -46,7 +46,9 @@ enum tide_err tide_matches_send(const struct tide_matches *matches, struct tide_
     enum tide_err err;
 
     do {
-        const size_t count = id_count - sent < RECORD_IDS_MAX ? id_count - sent : RECORD_IDS_MAX;
+        const size_t count = id_count - sent < tide_knobs.match_record_ids_max
+                                 ? id_count - sent
+                                 : tide_knobs.match_record_ids_max;
 
         tide_buf_byte(&record, RECORD_KIND);
         tide_buf_uvarint(&record, matches->count - id_count);

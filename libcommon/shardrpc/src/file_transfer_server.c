@@ -5,6 +5,7 @@
 #include "file_transfer_wire_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -16,7 +17,7 @@
 #define METHOD "/tide.Files/Fetch"
 #define TRANSFERS_MAX 16
 /* Bytes that may wait in a stream, so that the next piece is ready when one was sent. */
-#define STREAM_BYTES_MAX (2 * TIDE__FETCH_PIECE_BYTES)
+#define STREAM_BYTES_MAX (2 * tide_knobs.fetch_piece_bytes)
 /* After a pause, at most this much time is made up for. */
 #define BURST_NS 20000000
 
@@ -115,7 +116,8 @@ static enum tide_err open_file(struct transfer *t, struct tide_diag *diag)
 static enum tide_err read_piece(struct transfer *t, struct tide_diag *diag)
 {
     const uint64_t left = t->size - t->offset;
-    const size_t len = left < TIDE__FETCH_PIECE_BYTES ? (size_t)left : TIDE__FETCH_PIECE_BYTES;
+    const size_t len =
+        left < tide_knobs.fetch_piece_bytes ? (size_t)left : tide_knobs.fetch_piece_bytes;
     uint8_t *to = tide__fetch_piece_begin(&t->piece, len);
     enum tide_err err;
 

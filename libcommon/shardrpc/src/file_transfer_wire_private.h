@@ -5,9 +5,6 @@
 
 #include "tide/shardrpc/fetch.h"
 
-/* Bytes of a file in one message. */
-#define TIDE__FETCH_PIECE_BYTES ((size_t)256 << 10)
-
 struct tide__fetch_request {
     uint32_t shard;
     char name[TIDE_OBJECT_NAME_BYTES_MAX + 1];

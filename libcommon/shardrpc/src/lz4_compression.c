@@ -1,10 +1,9 @@
 #include "lz4_compression_private.h"
 
+#include "tide/base/knobs.h"
+
 #include <lz4.h>
 
-/* Shorter messages mostly have samples without labels, which do not shrink. LZ4 takes a microsecond
- * to find that out, however short they are. */
-#define COMPRESS_BYTES_MIN 4096
 /* The longest message that RPC accepts. */
 #define DECOMPRESSED_BYTES_MAX ((size_t)80 << 20)
 /* LZ4 makes at most 255 bytes of one. */
@@ -33,7 +32,8 @@ void tide__compress(struct tide_buf *message, uint8_t mark)
     size_t worth;
     int bytes;
 
-    if (raw < COMPRESS_BYTES_MIN || raw > DECOMPRESSED_BYTES_MAX || tide_buf_ok(message) != TIDE_OK)
+    if (raw < tide_knobs.message_compress_bytes_min || raw > DECOMPRESSED_BYTES_MAX ||
+        tide_buf_ok(message) != TIDE_OK)
         return;
     tide_buf_byte(&packed, mark);
     tide_buf_uvarint(&packed, raw);

@@ -1,5 +1,7 @@
 #include "push_batching_private.h"
 
+#include "tide/base/knobs.h"
+
 void tide__push_batch_add(struct tide__push_batch *batch, size_t bytes, bool is_new_node,
                           int64_t now_ms)
 {
@@ -26,7 +28,8 @@ bool tide__push_batch_end_request(struct tide__push_batch *batch, bool awaits_re
     /* The senders of the requests in flight will be back with their next ones. */
     if (batch->expected < batch->requests + batch->in_flight)
         batch->expected = batch->requests + batch->in_flight;
-    if (batch->requests < batch->expected && batch->bytes < batch->nodes * TIDE__BATCH_NODE_BYTES)
+    if (batch->requests < batch->expected &&
+        batch->bytes < batch->nodes * tide_knobs.push_batch_node_bytes)
         return false;
     begin_next(batch);
     return true;

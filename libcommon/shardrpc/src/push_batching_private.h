@@ -21,9 +21,6 @@
 /* A batch waits this long for each node that it goes to, and at most the second time. */
 #define TIDE__BATCH_NODE_MS 2
 #define TIDE__BATCH_MS_MAX 40
-/* With this many bytes for each node, a batch is full. Storing them takes several times as long as
- * the round of messages and syncs. */
-#define TIDE__BATCH_NODE_BYTES ((uint64_t)64 << 10)
 
 /* Begins as all zeros. */
 struct tide__push_batch {

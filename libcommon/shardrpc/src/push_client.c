@@ -19,6 +19,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
@@ -26,8 +27,6 @@
 
 #define TIMEOUT_MS_DEFAULT 10000
 #define IN_FLIGHT_BYTES_MAX_DEFAULT ((uint64_t)256 << 20)
-/* A frame takes no more pushes once it has this many bytes. */
-#define FRAME_BYTES ((size_t)1 << 20)
 #define TICK_MS 20
 /* If a push has no response after this time, the sink checks whether its shard has another leader.
  */
@@ -41,9 +40,6 @@
  * in flight. Each push that waits holds the memory and the connection of its request. */
 #define BULKHEAD_PUSHES_MAX 32u
 #define BULKHEAD_BYTES_PART 64u
-/* New series make an abbreviated push a wasted round trip. So after n such pushes in a row, the
- * shard's next 2^n - 1 pushes are sent whole. This is the highest n. */
-#define ABBREVIATION_MISSES_MAX 6u
 
 TIDE_COUNTER(sent_pushes, "tide_shardrpc_pushes_sent_total", "",
              "Pushes sent to shards of other processes, including retries.");
@@ -96,7 +92,7 @@ struct shard_state {
     int64_t next_try_ms;
     uint32_t failures; /* Consecutive. */
     uint32_t pushes;
-    uint32_t abbreviation_misses; /* Consecutive, up to ABBREVIATION_MISSES_MAX. */
+    uint32_t abbreviation_misses; /* Consecutive, up to tide_knobs.push_abbreviation_misses_max. */
     uint32_t whole_pushes_left;   /* So many are not abbreviated, although they could be. */
     bool timed_out;               /* A push has reached its deadline, and none was stored since. */
 };
@@ -355,7 +351,7 @@ static bool abbreviation_missed(struct push *push, struct link *link, enum tide_
         shard->abbreviation_misses = 0;
     if (err != TIDE_ERR_NOT_FOUND)
         return false;
-    if (shard->abbreviation_misses < ABBREVIATION_MISSES_MAX)
+    if (shard->abbreviation_misses < tide_knobs.push_abbreviation_misses_max)
         shard->abbreviation_misses++;
     shard->whole_pushes_left = (1u << shard->abbreviation_misses) - 1;
     tide_metric_add(&abbreviation_misses, 1);
@@ -375,7 +371,8 @@ static void next_frame(void *context, struct tide_buf *out)
     struct link *link = context;
     struct tide_buf short_form = {0};
 
-    while (link->waiting.first != NULL && out->len < FRAME_BYTES && slots_grow(link)) {
+    while (link->waiting.first != NULL && out->len < tide_knobs.push_frame_bytes &&
+           slots_grow(link)) {
         struct push *push = link->waiting.first;
         struct tide_slice bytes;
 

@@ -13,6 +13,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -22,8 +23,6 @@
 
 #define METHOD "/tide.Raft/Frames"
 #define QUEUE_BYTES_MAX ((size_t)16 << 20)
-/* Frames are gathered into messages of about this size; a larger frame is sent alone. */
-#define BATCH_BYTES ((size_t)256 << 10)
 /* How often a node sends its clock to others, and how long a received clock is used. */
 #define CLOCK_MS 1000
 #define CLOCK_OLD_MS 10000
@@ -94,7 +93,7 @@ static bool gather_locked(struct peer *peer, struct tide_slice frame)
 
     if (peer->queued >= QUEUE_BYTES_MAX || frame.len > QUEUE_BYTES_MAX - peer->queued)
         return false;
-    if (batch == NULL || batch->bytes.len + frame.len > BATCH_BYTES) {
+    if (batch == NULL || batch->bytes.len + frame.len > tide_knobs.raft_transport_batch_bytes) {
         batch = tide_mem_new(sizeof(*batch));
         if (batch == NULL)
             return false;

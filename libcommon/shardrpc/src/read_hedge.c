@@ -6,14 +6,14 @@
 #include "lz4_compression_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/raft/node.h"
 
-/* A node is slow if it takes this many times as long as another one for each shard, and this much
- * longer. So a hedged read costs little compared with the first, and short queries have none. */
+/* A node is slow if it takes this many times as long as another one for each shard, and
+ * tide_knobs.read_hedge_ms longer. So a hedged read costs little compared with the first. */
 #define SLOW_TIMES 3
-#define SLOW_MS 250
 
 TIDE_COUNTER(hedged_reads, "tide_shardrpc_reads_hedged_total", "",
              "Hedged reads sent to other replicas because a node was slow.");
@@ -44,7 +44,8 @@ bool tide__read_is_slow_locked(const struct tide__read_round *round,
         if (other != call && other->primary == NULL && is_good(other) && ms > usual_ms)
             usual_ms = ms;
     }
-    return usual_ms >= 0 && now_ms - call->begun_ms > SLOW_TIMES * usual_ms + SLOW_MS;
+    return usual_ms >= 0 &&
+           now_ms - call->begun_ms > SLOW_TIMES * usual_ms + tide_knobs.read_hedge_ms;
 }
 
 /* ---- Sending requests ---- */

@@ -9,6 +9,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
@@ -22,13 +23,7 @@
 
 /* Longest time a call may take, so that the set of a client that hangs is freed some day. */
 #define TIMEOUT_MS_MAX 3600000
-/* Bytes that may wait for a slow client, beside one message. */
-#define QUEUE_BYTES_MAX ((size_t)8 << 20)
-/* A cursor with up to this many entries is opened with a single message. */
-#define SMALL_ENTRIES 256u
 #define THREADS_MAX 64u
-/* Reads with several requests that are remembered. One that is forgotten is confirmed again. */
-#define ARRIVALS 256u
 
 TIDE_COUNTER(calls_total, "tide_shardrpc_reads_served_total", "",
              "Selections and other reads by other processes.");
@@ -55,7 +50,7 @@ struct tide_read_server {
     bool stopping;
     struct tide_arena *scratch[THREADS_MAX]; /* Arenas for pages that no task uses now. */
     uint32_t scratch_count;
-    struct arrival arrivals[ARRIVALS]; /* By a hash of the read. */
+    struct arrival arrivals[TIDE_KNOB_MAX(read_arrivals)]; /* By a hash of the read. */
 
     pthread_cond_t idle; /* The last call was freed. */
     uint32_t tenant_max; /* Threads that one tenant may use. One is left for the others. */
@@ -150,8 +145,9 @@ static enum tide_err call_send(struct call *call, struct tide_buf *message, bool
 
     pthread_mutex_lock(&call->lock);
     while (call->stream != NULL) {
-        err = last ? tide_rpc_stream_send_last(call->stream, message, QUEUE_BYTES_MAX)
-                   : tide_rpc_stream_send(call->stream, message, QUEUE_BYTES_MAX);
+        err =
+            last ? tide_rpc_stream_send_last(call->stream, message, tide_knobs.read_queue_bytes_max)
+                 : tide_rpc_stream_send(call->stream, message, tide_knobs.read_queue_bytes_max);
         if (err != TIDE_ERR_LIMIT)
             break;
         pthread_cond_wait(&call->drained, &call->lock);
@@ -207,7 +203,7 @@ static enum tide_err responses_flush(void *context)
     struct responses *responses = context;
     enum tide_err err = tide_query_check(&responses->call->limits);
 
-    if (err != TIDE_OK || responses->message.len < TIDE_READ_CHUNK_BYTES)
+    if (err != TIDE_OK || responses->message.len < tide_knobs.read_message_bytes)
         return err;
     err = send_compressed(responses->call, &responses->message, false);
     tide_buf_byte(&responses->message, TIDE__READ_RESPONSES);
@@ -288,7 +284,8 @@ static int64_t first_arrival_ns(struct tide_read_server *server, const Read__Req
 {
     const struct arrival own = {request->read_process, request->read_number, received_ns};
     const struct tide_slice number = {(const uint8_t *)&own.number, sizeof(own.number)};
-    struct arrival *first = &server->arrivals[tide_hash64(number, own.process) % ARRIVALS];
+    struct arrival *first =
+        &server->arrivals[tide_hash64(number, own.process) % tide_knobs.read_arrivals];
     int64_t first_ns;
 
     if (own.number == 0)
@@ -392,7 +389,7 @@ static enum tide_err run_open(struct call *call, struct tide_slice message, stru
     err = signal_open(&responses, request, message, diag);
     if (err == TIDE_OK && call->cursor.state == NULL)
         err = responses_send(&responses, true);
-    else if (err == TIDE_OK && call->cursor.count <= SMALL_ENTRIES)
+    else if (err == TIDE_OK && call->cursor.count <= tide_knobs.read_small_cursor_entries)
         err = send_small(&responses);
     else if (err == TIDE_OK)
         err = send_index(&responses);

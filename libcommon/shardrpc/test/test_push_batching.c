@@ -7,6 +7,8 @@
 
 #include "push_batching_private.h"
 
+#include "tide/base/knobs.h"
+
 /* Adds a request with a push for each node. Returns whether the batch is sent. */
 static bool request(struct tide__push_batch *batch, uint32_t nodes, size_t bytes,
                     bool awaits_responses, int64_t now_ms)
@@ -77,8 +79,8 @@ static void test_batching__large_frames_do_not_wait(void **state)
     struct tide__push_batch batch = four_senders(3);
 
     (void)state;
-    assert_false(request(&batch, 3, TIDE__BATCH_NODE_BYTES / 2, true, 2));
-    assert_true(request(&batch, 3, TIDE__BATCH_NODE_BYTES / 2, true, 2));
+    assert_false(request(&batch, 3, tide_knobs.push_batch_node_bytes / 2, true, 2));
+    assert_true(request(&batch, 3, tide_knobs.push_batch_node_bytes / 2, true, 2));
 }
 
 /* A request whose pushes are all for this process, or parked, must not count as a sender. */

@@ -6,14 +6,13 @@
  * expressions, or a search for texts that matches too many lines to list them. */
 #include "deletion_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/logengine/engine.h"
 #include "tide/logql/parse.h"
 
 /* Limits of a query that is stored in a tombstone. */
 #define FILTERS_MAX 8u
 #define INSTRUCTIONS_MAX 1000u
-/* With more matches, such a query costs readers less than the ids would. */
-#define IDS_PREFERRED_MAX 100000u
 
 /* ---- Queries in tombstones ---- */
 
@@ -76,7 +75,8 @@ static enum tide_err delete_matching(struct deletion *deletion, const struct tid
         return tide__deletion_by_ids(deletion, search, TIDE__DELETION_IDS_MAX, NULL);
     if (log->stage_count == 0 && !tide_tombstone_has_regex(&tombstone))
         return tide__deletion_apply(deletion, &tombstone);
-    return tide__deletion_by_ids(deletion, search, IDS_PREFERRED_MAX, &tombstone);
+    return tide__deletion_by_ids(deletion, search, tide_knobs.deletion_ids_preferred_max,
+                                 &tombstone);
 }
 
 static enum tide_err serve(struct deletion *deletion)

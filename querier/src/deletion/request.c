@@ -2,6 +2,7 @@
 #include "deletion_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/number.h"
 #include "tide/base/units.h"
 
@@ -9,8 +10,6 @@
 #define DEADLINE_MS 3600000
 /* Later times are in the wrong unit: read as seconds, an end would include everything. */
 #define TIME_MS_MAX INT64_C(100000000000000)
-/* The ids of one tombstone, and so of one entry of a Raft log: 320 KiB. */
-#define BATCH_IDS ((size_t)16384)
 /* A large deletion tries this often whether compaction has made room for its next tombstone. */
 #define ROOM_POLL_MS 1000
 
@@ -73,8 +72,10 @@ static enum tide_err apply_ids(const struct deletion *deletion, uint8_t *ids, si
     enum tide_err err = TIDE_OK;
 
     tide_item_ids_sort_by_time(ids, count);
-    for (size_t first = 0; err == TIDE_OK && first < count; first += BATCH_IDS) {
-        const size_t batch_count = count - first < BATCH_IDS ? count - first : BATCH_IDS;
+    for (size_t first = 0; err == TIDE_OK && first < count; first += tide_knobs.tombstone_ids_max) {
+        const size_t batch_count = count - first < tide_knobs.tombstone_ids_max
+                                       ? count - first
+                                       : tide_knobs.tombstone_ids_max;
         uint8_t *batch = ids + first * TIDE_ITEM_ID_BYTES;
         struct tide_tombstone tombstone = deletion->scope;
 

@@ -1,13 +1,11 @@
 #include "series_list_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
 
 #include <stdlib.h>
 
-/* Up to this number, series are sorted by insertion, because tide_sort_by_key() takes as long for a
- * few series as for some hundred. */
-#define FEW_SERIES 48u
 /* The deadline is checked after this many series. */
 #define CHECK_EVERY 1024u
 /* Finding the first series of a set saves memory only if they are at most this part of it. */
@@ -253,7 +251,7 @@ static void insert_all(const struct series_list *list, uint64_t *items, size_t c
 static void sort_from(const struct series_list *list, uint64_t *items, uint64_t *spare,
                       size_t count, uint32_t depth)
 {
-    if (count <= FEW_SERIES) {
+    if (count <= tide_knobs.series_insertion_sort_max) {
         insert_all(list, items, count, depth);
         return;
     }

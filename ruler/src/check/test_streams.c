@@ -3,6 +3,7 @@
 #include "test_file_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/logchunk/push.h"
 
 #define EVERY_MS_DEFAULT 1000
@@ -95,7 +96,7 @@ static enum tide_err add_entries(struct pusher *p, const struct tide__test_entry
             .metadata = tide_buf_view(&metadata)};
 
         err = tide_logs_builder_add(p->builder, 0, &entry);
-        if (err == TIDE_OK && tide_logs_builder_bytes(p->builder) >= TIDE_LOGS_CHUNK_BYTES_TARGET)
+        if (err == TIDE_OK && tide_logs_builder_bytes(p->builder) >= tide_knobs.log_chunk_bytes)
             err = flush(p);
     }
     tide_buf_deinit(&metadata);

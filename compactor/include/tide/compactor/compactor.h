@@ -29,10 +29,6 @@ struct tide_compactor_options {
     /* Most bytes of blocks that all merges together read in a second. They write about as many. 0
      * means no limit. */
     uint64_t bytes_per_s;
-    uint64_t block_bytes_max; /* Largest block that a merge creates. 0 means 16 GiB. */
-    /* About how much memory one merge may use, if the budget of the process has that much. With
-     * less it is slower. 0 means 64 MiB, which is enough whatever the size of the blocks. */
-    uint64_t memory_bytes_max;
     /* Returns whether to merge only on request, because other compactors do the regular merges. The
      * result may change. NULL means no. Threads: called from any thread. */
     bool (*on_demand)(void *on_demand_context);

@@ -4,6 +4,7 @@
 #include "file_private.h"
 
 #include "tide/base/cond.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/search.h"
@@ -14,14 +15,6 @@
 TIDE_COUNTER(reads, "tide_block_reads_total", "", "Range reads of blocks.");
 TIDE_COUNTER(read_bytes, "tide_block_read_bytes_total", "", "Bytes read from blocks.");
 
-/* Pages are read together up to this size. Each thread that prefetches holds one such request. */
-#define REQUEST_BYTES_MAX ((uint64_t)512 << 10)
-/* Pages are read together if at most this much lies between them. A request to a remote store costs
- * more than transferring a few pages. */
-#define LOCAL_GAP_BYTES_MAX ((uint64_t)1 << 10)
-#define REMOTE_GAP_BYTES_MAX ((uint64_t)16 << 10)
-#define LOCAL_PREFETCH_BYTES_MAX ((uint64_t)256 << 10)
-#define REMOTE_PREFETCH_BYTES_MAX ((uint64_t)4 << 20)
 /* A set prefetches its share of the cache divided by this. Parsed pages are larger than stored
  * ones, and several threads may read a set. */
 #define PREFETCH_PART 16u
@@ -49,7 +42,8 @@ bool tide__file_retries(const struct tide_blob *file, enum tide_err err, int *tr
 uint64_t tide_page_prefetch_bytes(const struct tide_blockfile *block)
 {
     const uint64_t bytes = tide_block_cache_share_bytes(block->owner.cache) / PREFETCH_PART;
-    const uint64_t most = block->blob.remote ? REMOTE_PREFETCH_BYTES_MAX : LOCAL_PREFETCH_BYTES_MAX;
+    const uint64_t most = block->blob.remote ? tide_knobs.page_remote_prefetch_bytes
+                                             : tide_knobs.page_local_prefetch_bytes;
 
     return bytes < most ? bytes : most;
 }
@@ -230,14 +224,16 @@ static bool request_run(void *context, size_t i)
 static size_t coalesce(const struct tide_blockfile *block, const struct tide_extent *extents,
                        size_t count, size_t *firsts)
 {
-    const uint64_t gap_max = block->blob.remote ? REMOTE_GAP_BYTES_MAX : LOCAL_GAP_BYTES_MAX;
+    const uint64_t gap_max = block->blob.remote ? tide_knobs.page_remote_gap_bytes_max
+                                                : tide_knobs.page_local_gap_bytes_max;
     uint64_t begin = 0, end = 0;
     size_t requests = 0;
 
     for (size_t i = 0; i < count; i++) {
         const struct tide_extent e = extents[i];
 
-        if (i == 0 || e.offset - end > gap_max || e.offset + e.bytes - begin > REQUEST_BYTES_MAX) {
+        if (i == 0 || e.offset - end > gap_max ||
+            e.offset + e.bytes - begin > tide_knobs.page_request_bytes_max) {
             firsts[requests++] = i;
             begin = e.offset;
         }

@@ -2,8 +2,7 @@
 #include "file_private.h"
 
 #include "tide/base/hash.h"
-
-#define READ_BYTES ((uint64_t)1 << 20)
+#include "tide/base/knobs.h"
 
 /* The part of the file that has been read but not checked: `bytes` from `at` on. */
 struct window {
@@ -27,7 +26,9 @@ static enum tide_err window_fill(struct window *w, uint64_t len, struct tide_dia
         memmove(w->bytes.ptr, w->bytes.ptr + w->at, have);
     w->bytes.len = have;
     w->at = 0;
-    len = len > READ_BYTES ? len : READ_BYTES < left ? READ_BYTES : left;
+    len = len > tide_knobs.block_verify_read_bytes    ? len
+          : tide_knobs.block_verify_read_bytes < left ? tide_knobs.block_verify_read_bytes
+                                                      : left;
     return tide__file_read(w->file, w->offset + have, (size_t)len - have, &w->bytes, diag);
 }
 

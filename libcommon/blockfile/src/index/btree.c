@@ -1,6 +1,7 @@
 /* Parses and searches the nodes of B+ trees. */
 #include "tide/blockfile/btree.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -8,7 +9,6 @@
 #define PAD_BYTES 8u
 /* More columns than one series can have labels. It bounds the memory of a parsed node. */
 #define COLUMNS_MAX ((uint32_t)1 << 18)
-#define PREFETCH_PAGES_MAX 256u
 /* The descriptions of the columns, and where the first texts begin. */
 #define FETCH_BYTES 1024u
 
@@ -252,7 +252,7 @@ static enum tide_err leaf_find(const struct tide_btree_cursor *cursor,
 
 struct tide_btree_prefetch {
     const struct tide_btree_cursor *cursor;
-    struct tide_extent extents[PREFETCH_PAGES_MAX];
+    struct tide_extent extents[TIDE_KNOB_MAX(btree_prefetch_pages_max)];
     size_t count;
     uint64_t bytes, bytes_max;
     struct child last;
@@ -261,7 +261,8 @@ struct tide_btree_prefetch {
 
 bool tide_btree_prefetch_is_full(const struct tide_btree_prefetch *p)
 {
-    return p->err != TIDE_OK || p->count == PREFETCH_PAGES_MAX || p->bytes >= p->bytes_max;
+    return p->err != TIDE_OK || p->count == tide_knobs.btree_prefetch_pages_max ||
+           p->bytes >= p->bytes_max;
 }
 
 uint64_t tide_btree_prefetch_add(struct tide_btree_prefetch *p,

@@ -4,12 +4,8 @@
 #include "index_write_private.h"
 
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-
-/* A node is full when its texts take this much. */
-#define TEXT_BYTES_MAX 4096u
-/* A larger leaf does not become a root, because roots stay in memory while their block is open. */
-#define ROOT_LEAF_BYTES_MAX 2048u
 
 /* ---- Columns ---- */
 
@@ -174,7 +170,7 @@ static bool is_full(const struct tide_btree_writer *w, uint32_t level)
     const struct tide_btree_level *node = &w->levels[level];
 
     return node->rows == (level == 0 ? TIDE_BTREE_LEAF_ROWS_MAX : TIDE_BTREE_ROWS_MAX) ||
-           (node->texts.len >= TEXT_BYTES_MAX && (level == 0 || node->rows > 1));
+           (node->texts.len >= tide_knobs.btree_node_text_bytes && (level == 0 || node->rows > 1));
 }
 
 /* Returns the text under which a node is entered into its parent. For a leaf, that is as much of
@@ -269,7 +265,7 @@ enum tide_err tide_btree_finish(struct tide_btree_writer *w, struct tide_buf *he
     for (uint32_t level = 0; err == TIDE_OK; level++) {
         if (level + 1 == TIDE_BTREE_LEVELS_MAX || w->levels[level + 1].rows == 0) {
             err = node_encode(w, level);
-            if (err != TIDE_OK || level > 0 || w->raw.len <= ROOT_LEAF_BYTES_MAX)
+            if (err != TIDE_OK || level > 0 || w->raw.len <= tide_knobs.btree_root_leaf_bytes_max)
                 break;
         }
         err = level_flush(w, level, diag);

@@ -11,10 +11,8 @@
  * verified their checksums. */
 #include "index_write_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-
-/* A copy holds the times of all pairs, in 6 MiB at most. */
-#define PAIRS_MAX ((uint32_t)1 << 18)
 
 /* ---- The base ---- */
 
@@ -71,7 +69,7 @@ enum tide_err tide_block_index_base_next(struct tide_block_index_base *base, uin
 
     base->is_match = false;
     if (base->followers == 0 || base->matched == index->series_count ||
-        index->pair_count > PAIRS_MAX)
+        index->pair_count > tide_knobs.block_index_copy_pairs_max)
         return TIDE_OK;
     err = tide__base_series(base, base->matched, &own_key, &own_labels, diag);
     /* Series that were short-lived in the base may need fingerprints now. */

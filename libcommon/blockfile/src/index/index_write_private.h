@@ -21,9 +21,6 @@ struct tide__symbol_summary {
 void tide__symbol_summary_join(struct tide__symbol_summary *summary,
                                const struct tide__symbol_summary *other);
 
-/* Postings are spilled in records of this many series. */
-#define TIDE__RUN_POSTINGS 1024u
-
 struct tide__index_run {
     uint32_t series, pairs;
     /* For each pair in sorted order: a record with name, value, id in the run, series, first, last,

@@ -3,10 +3,9 @@
 #include "index_write_private.h"
 
 #include "tide/base/heap.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* A leaf of series is full with this many labels. It has a column for each distinct name. */
-#define LEAF_CELLS_MAX 4096u
 /* A series is short-lived if it is absent for half of its block's time, and for at least this long.
  */
 #define SHORT_LIVED_MS 3600000u
@@ -160,7 +159,7 @@ static enum tide_err postings_copy(struct merge *m, struct input *in, bool write
     if (is_consecutive && !writes)
         return TIDE_OK;
     for (uint32_t i = 1; err == TIDE_OK && i < in->summary.series; i++) {
-        if (!is_consecutive && i % TIDE__RUN_POSTINGS == 0)
+        if (!is_consecutive && i % tide_knobs.block_spilled_postings == 0)
             err = tide_spill_get(m->runs->spill, stream, m->diag);
         position += is_consecutive ? 1 : tide_get_uvarint(&stream->rest);
         if (err == TIDE_OK && writes)
@@ -286,8 +285,8 @@ static enum tide_err series_write(struct merge *m, uint32_t number, const struct
     uint32_t at, end;
     enum tide_err err = tide_spill_get(m->runs->spill, &m->runs->rows, m->diag);
 
-    if (err == TIDE_OK &&
-        (tide_btree_is_full(&m->series) || m->starts[m->rows] >= LEAF_CELLS_MAX)) {
+    if (err == TIDE_OK && (tide_btree_is_full(&m->series) ||
+                           m->starts[m->rows] >= tide_knobs.btree_leaf_labels_max)) {
         leaf_end(m);
         err = tide_btree_flush(&m->series, m->diag);
     }

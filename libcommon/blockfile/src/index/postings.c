@@ -4,10 +4,10 @@
  * neighbours or at a constant stride. */
 #include "tide/blockfile/file.h"
 
+#include "tide/base/knobs.h"
+
 /* Rows are the places to which a reader can skip. */
 #define ROW_BYTES 64u
-/* Reading ahead looks at this many pairs at most. */
-#define AHEAD_PAIRS_MAX 16384u
 
 /* ---- Writing ---- */
 
@@ -79,7 +79,7 @@ static void postings_ahead(void *context, struct tide_btree_prefetch *prefetch, 
     uint64_t pair = key / series;
     size_t i = 0;
 
-    for (unsigned n = 0; n < AHEAD_PAIRS_MAX; n++, pair++) {
+    for (unsigned n = 0; n < tide_knobs.postings_ahead_pairs_max; n++, pair++) {
         i = tide_ranges_find(p->pairs, i, pair);
         if (i == p->pairs->count)
             return;

@@ -1,6 +1,7 @@
 #include "tide/blockfile/range_set.h"
 
 #include "tide/base/compare.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/base/sort.h"
@@ -8,10 +9,6 @@
 #include <stdlib.h>
 
 #define CAPACITY_MIN 4u
-/* Below this, qsort() is faster than a radix sort. */
-#define RADIX_SORT_MIN 128u
-/* Up to this many items, calling a comparison function takes longer than moving them. */
-#define INSERTION_SORT_MAX 96u
 
 void tide_ranges_deinit(struct tide_ranges *ranges)
 {
@@ -73,9 +70,9 @@ static void insertion_sort(uint64_t *items, size_t count)
 
 void tide_ranges_sort_items(uint64_t *items, uint64_t *spare, size_t count)
 {
-    if (count <= INSERTION_SORT_MAX)
+    if (count <= tide_knobs.range_insertion_sort_max)
         insertion_sort(items, count);
-    else if (count < RADIX_SORT_MIN)
+    else if (count < tide_knobs.range_radix_sort_min)
         qsort(items, count, sizeof(*items), tide_compare_u64);
     else
         tide_sort_by_key(items, spare, count);

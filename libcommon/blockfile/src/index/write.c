@@ -1,13 +1,13 @@
 /* Collects the series of a new block in runs, and spills each run with its pairs sorted. */
 #include "index_write_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 TIDE_COUNTER(copies, "tide_block_index_copies_total", "",
              "New blocks whose index was copied from a block with the same series.");
 
-#define MEMORY_BYTES_DEFAULT ((size_t)32 << 20)
 /* The memory of a run at its peak, with the spare capacity of arrays: for each label of a series,
  * and for each distinct pair. */
 #define CELL_BYTES 12u
@@ -46,8 +46,8 @@ struct tide_block_index_writer {
 enum tide_err tide_block_index_writer_new(const struct tide_block_index_options *options,
                                           const char *path, struct tide_block_index_writer **out)
 {
-    const size_t bytes =
-        options->memory_bytes_max > 0 ? options->memory_bytes_max : MEMORY_BYTES_DEFAULT;
+    const size_t bytes = options->memory_bytes_max > 0 ? options->memory_bytes_max
+                                                       : tide_knobs.block_index_memory_bytes;
     struct tide_block_index_writer *w = tide_mem_new(sizeof(*w));
 
     if (w == NULL || tide_spill_new(path, bytes / 4, &w->runs.spill) != TIDE_OK) {
@@ -144,7 +144,7 @@ static enum tide_err pair_spill(struct tide_block_index_writer *w, struct tide_s
     for (uint32_t i = 1;
          err == TIDE_OK && i < summary->series && summary->series <= summary->last - summary->first;
          i++) {
-        if (i % TIDE__RUN_POSTINGS == 0)
+        if (i % tide_knobs.block_spilled_postings == 0)
             err = tide_spill_put(w->runs.spill, stream, diag);
         tide_buf_uvarint(out, postings[i] - postings[i - 1]);
     }

@@ -11,6 +11,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -21,8 +22,6 @@
 
 #define GROUP_ID 0u
 #define PROPOSE_MS 5000
-/* A log of this size is cut by a checkpoint, which costs two fsyncs. */
-#define CHECKPOINT_LOG_BYTES ((uint64_t)4 << 20)
 #define LOG_INTERVAL_MS 10000
 
 struct proposal {
@@ -514,7 +513,7 @@ bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster
     if (leads && decided != NULL && members.settled)
         change_members(group, decided, &members);
     map_unref(decided);
-    if (stats.log_bytes > CHECKPOINT_LOG_BYTES && !stats.lost)
+    if (stats.log_bytes > tide_knobs.map_checkpoint_log_bytes && !stats.lost)
         checkpoint(group);
     return is_resting;
 }

@@ -2,6 +2,7 @@
  * configurations that a snapshot may need. */
 #include "state_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #define CACHE_CAPACITY_MIN 64
@@ -64,7 +65,7 @@ void tide__cache_evict(struct tide__group *group)
     uint64_t stored = group->raft.last_stored;
     uint64_t limit = group->applied < stored ? group->applied : stored;
     bool serves = group->raft.state == RAFT_LEADER && group->raft.configuration.n > 1;
-    uint64_t bytes_max = serves ? group->cache_bytes_max : 0;
+    uint64_t bytes_max = serves ? tide_knobs.raft_cache_bytes_max : 0;
 
     while (group->cache_count > 0 && group->cache_first <= limit) {
         struct tide__entry *oldest = cache_at(group, 0);

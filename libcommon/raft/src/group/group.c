@@ -15,6 +15,7 @@
 #include "libraft_patches_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* A healthy member has an entry long before this time, even with a slow disk. */
@@ -390,7 +391,7 @@ static bool apply_some(struct tide__group *group)
     if (group->dead)
         return false;
     group->stalled = false;
-    while (err == TIDE_OK && !group->stalled && bytes < group->apply_bytes_max &&
+    while (err == TIDE_OK && !group->stalled && bytes < tide_knobs.raft_apply_bytes_max &&
            (index = next_to_apply(group, limit)) != 0) {
         err = apply_one(group, index, &bytes);
         if (group->hooks.yields != NULL && group->hooks.yields(group->hooks.context))
@@ -437,7 +438,8 @@ static void append_barrier(struct tide__group *group)
         group_kill(group, err, "a leader's barrier cannot be appended");
 }
 
-/* Carries out the consequences of a step. Applies at most about apply_bytes_max. */
+/* Carries out the consequences of a step. Applies at most about
+ * tide_knobs.raft_apply_bytes_max. */
 static void follow(struct tide__group *group)
 {
     bool applied = false;
@@ -526,7 +528,7 @@ static void set_window(struct tide__group *group, struct tide__payload **payload
     for (uint32_t i = 0; i < count; i++)
         mean = (7 * mean + payloads[i]->bytes) / 8;
     group->entry_bytes_mean = mean;
-    window = TIDE__INFLIGHT_BYTES / (mean + 1);
+    window = tide_knobs.raft_inflight_bytes / (mean + 1);
     if (window > TIDE__INFLIGHT_ENTRIES_MAX)
         window = TIDE__INFLIGHT_ENTRIES_MAX;
     if (window < TIDE__INFLIGHT_ENTRIES_MIN)

@@ -248,10 +248,6 @@ struct tide__group_options {
     uint64_t epoch;
     uint64_t applied; /* Index up to which the application already has the state: 0, or at least the
                          snapshot's index. */
-    uint64_t apply_bytes_max; /* Entries applied per call, in bytes, so that other groups get their
-                                 turn. */
-    uint64_t cache_bytes_max; /* Size of applied entries that a leader keeps in memory for members
-                                 that lag behind. */
     uint32_t election_timeout_ms; /* 0 means 1000. */
     uint64_t read_round;          /* Must be higher than in all earlier objects of this replica. */
 };

@@ -285,8 +285,6 @@ enum tide_err tide__group_open(const struct tide__group_options *options,
     group->id = options->id;
     group->patches = options->patches;
     group->epoch = options->epoch;
-    group->apply_bytes_max = options->apply_bytes_max;
-    group->cache_bytes_max = options->cache_bytes_max;
     group->applied_at_open = options->applied;
     group->now_ms = now_ms;
     group->last_lead_ms = now_ms;

@@ -14,8 +14,7 @@
  * an election. */
 #include "libraft_patches_private.h"
 
-/* Quiescing and waking costs less than two heartbeats. */
-#define QUIESCE_AFTER_MS 300
+#include "tide/base/knobs.h"
 
 /* Returns whether this replica has applied its whole log, and waits for nothing. */
 static bool is_done(const struct tide__group *group)
@@ -36,9 +35,9 @@ static bool may_offer(const struct tide__group *group)
     const struct raft_configuration *conf = &group->raft.configuration;
     const uint64_t last = group->raft.last_index;
 
-    if (group->now_ms - group->quiesce.busy_ms < QUIESCE_AFTER_MS || !is_done(group) ||
-        tide__group_term_of(group, last) != group->raft.current_term || group->promoting != 0 ||
-        group->raft.catching_up || raft_transferee(group->libraft) != 0 ||
+    if (group->now_ms - group->quiesce.busy_ms < tide_knobs.raft_quiesce_after_ms ||
+        !is_done(group) || tide__group_term_of(group, last) != group->raft.current_term ||
+        group->promoting != 0 || group->raft.catching_up || raft_transferee(group->libraft) != 0 ||
         tide__group_quorum_is_full(group))
         return false;
     for (unsigned i = 0; i < conf->n; i++)

@@ -21,10 +21,9 @@
  * a read takes, never what it sees. */
 #include "libraft_patches_private.h"
 
+#include "tide/base/knobs.h"
+
 #define RESEND_MS 100
-/* How long the voters that were fastest are asked alone, and how long a round waits for them. */
-#define THRIFTY_MS 1000
-#define THRIFTY_WAIT_MS 10
 
 static void finish_reads(struct tide__group *group, struct tide__read **list, enum tide_err err)
 {
@@ -119,7 +118,7 @@ static void note_fast_voters(struct tide__group *group)
         !tide__patch_enabled(group, TIDE__PATCH_READ_THRIFTY))
         return;
     memcpy(reads->is_fast, reads->answered, sizeof(reads->is_fast));
-    reads->thrifty_until_ms = group->now_ms + THRIFTY_MS;
+    reads->thrifty_until_ms = group->now_ms + tide_knobs.raft_thrifty_ms;
 }
 
 /* Returns whether the members are still those that the read's round has asked. Before they were
@@ -235,7 +234,7 @@ void tide__reads_work(struct tide__group *group, bool tick)
         reads->confirming = NULL;
     }
     if (reads->confirming != NULL && reads->is_thrifty &&
-        group->now_ms - reads->sent_ms >= THRIFTY_WAIT_MS) {
+        group->now_ms - reads->sent_ms >= tide_knobs.raft_thrifty_wait_ms) {
         reads->thrifty_until_ms = 0;
         ask_the_others(group);
     }

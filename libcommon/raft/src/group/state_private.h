@@ -82,8 +82,6 @@ struct tide__group {
     unsigned patches;
     uint64_t epoch;
     uint64_t now_ms;
-    uint64_t apply_bytes_max;
-    uint64_t cache_bytes_max;
     bool opening;
     bool stalled; /* The application did not accept the next entry. */
     bool dead;
@@ -139,7 +137,6 @@ struct tide__group {
 /* Limits for entries in flight to one member. */
 #define TIDE__INFLIGHT_ENTRIES_MAX 64
 #define TIDE__INFLIGHT_ENTRIES_MIN 8
-#define TIDE__INFLIGHT_BYTES ((uint64_t)4 << 20)
 /* Long enough to fetch the data of a snapshot. */
 #define TIDE__INSTALL_TIMEOUT_MS 600000
 

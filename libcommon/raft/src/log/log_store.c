@@ -7,16 +7,12 @@
 #include "log_index_private.h"
 
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <errno.h>
 #include <pthread.h>
 #include <unistd.h>
-
-/* Files may contain as many bytes of deleted entries as of others, and this many more. */
-#define SPARE_BYTES ((uint64_t)32 << 20)
-/* Size of the batches in which entries are written again. */
-#define MOVE_BYTES ((size_t)1 << 20)
 
 struct tide__db {
     /* Guards contents. Only the writer changes them, so it reads them without the lock. */
@@ -585,7 +581,7 @@ static enum tide_err move_group(struct tide__db *db, const struct tide__group_in
             break;
         add_key(db, key, value.len);
         tide_buf_slice(&db->batch.values, tide_buf_view(&value));
-        if (db->batch.values.len < MOVE_BYTES)
+        if (db->batch.values.len < tide_knobs.wal_move_bytes)
             continue;
         err = commit(db, diag);
         if (err == TIDE_OK)
@@ -648,7 +644,8 @@ enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag)
     db->cleans = false;
     for (size_t i = 0; i < segments->count; i++)
         used += segments->list[i].used;
-    if (!purges && segments->list[0].used > 0 && tide__db_bytes(db) <= 2 * used + SPARE_BYTES)
+    if (!purges && segments->list[0].used > 0 &&
+        tide__db_bytes(db) <= 2 * used + tide_knobs.wal_spare_bytes)
         return TIDE_OK;
     if (segments->list[0].used > 0)
         err = move_first(db, diag);

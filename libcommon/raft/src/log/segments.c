@@ -10,6 +10,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_spill.h"
@@ -23,11 +24,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* A segment is closed at this size. Small enough that little is copied when the first one is
- * removed, and large enough that there are not thousands of files. */
-#define SEGMENT_BYTES ((uint32_t)16 << 20)
-/* Disk space is reserved in steps of this size. */
-#define RESERVE_BYTES ((off_t)1 << 20)
 /* The beginning of a file: the magic number and the version, the sequence number of the first
  * batch, and a checksum. */
 #define MAGIC_BYTES 8
@@ -37,8 +33,6 @@
 #define SEQ_AT 4
 /* More batches than this are not in one file. */
 #define SEQ_AHEAD_MAX ((uint64_t)1 << 20)
-/* A batch keeps up to this much memory for the next one. */
-#define KEEP_BYTES ((size_t)4 << 20)
 #define PATH_BYTES 4096
 
 static const uint8_t magic[MAGIC_BYTES] = {'T', 'M', 'L', 'O', 'G', 0, 0, TIDE__FORMAT_VERSION};
@@ -329,7 +323,8 @@ void tide__segments_close(struct tide__segments *segments)
 
 bool tide__segments_full(const struct tide__segments *segments)
 {
-    return segments->fd < 0 || segments->list[segments->count - 1].bytes >= SEGMENT_BYTES;
+    return segments->fd < 0 ||
+           segments->list[segments->count - 1].bytes >= tide_knobs.wal_segment_bytes;
 }
 
 enum tide_err tide__segments_begin(struct tide__segments *segments, struct tide_diag *diag)
@@ -362,7 +357,7 @@ enum tide_err tide__segments_begin(struct tide__segments *segments, struct tide_
 
 void tide__batch_reset(struct tide__batch *batch)
 {
-    if (batch->values.capacity > KEEP_BYTES)
+    if (batch->values.capacity > tide_knobs.wal_kept_batch_bytes)
         tide_buf_deinit(&batch->values);
     tide_buf_reset(&batch->values);
     tide_buf_reset(&batch->records);
@@ -422,7 +417,7 @@ static void reserve(struct tide__segments *segments, uint64_t end)
 
     if (end <= segments->reserved)
         return;
-    segments->reserved = end + RESERVE_BYTES;
+    segments->reserved = end + tide_knobs.wal_reserve_bytes;
     (void)fallocate(segments->fd, FALLOC_FL_KEEP_SIZE, from, (off_t)segments->reserved - from);
 }
 

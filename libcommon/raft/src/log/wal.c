@@ -4,6 +4,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/file.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -14,9 +15,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* Largest batch. Large enough that the fsync is a small part of the work, and small enough that its
- * copy in memory does not matter. */
-#define BATCH_BYTES_MAX ((size_t)4 << 20)
 #define RETRY_MS 1000
 /* A group writes a little when it is opened: a new term, and the first entry of a leader. So the
  * log is not opened with less free space than this. The ballast is a file that reserves this space:
@@ -133,7 +131,7 @@ static struct tide__op *take_batch_locked(struct tide__wal *wal)
         if (live != (!wal->broken && next->epoch == wal->generation))
             break;
         bytes += tide__op_bytes(next);
-        if (live && bytes > BATCH_BYTES_MAX)
+        if (live && bytes > tide_knobs.wal_batch_bytes_max)
             break;
         last = next;
     }

@@ -14,6 +14,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -41,12 +42,6 @@
  * finds may be old, and more of them come for a while. */
 #define PAUSE_MS_MAX 500
 #define OLD_MESSAGES_MS 2000
-/* Longest time for the backlog in one turn, so that heartbeats are not delayed. */
-#define WORK_MS_MAX 50
-/* A thread that has borrowed a loop empties its queue at most so often, since it has other work. */
-#define BORROWED_TURNS_MAX 4
-/* For so long after an operation of the log, a loop expects more writes. */
-#define WRITING_MS 2000
 
 TIDE_COUNTER(received_total, "tide_raft_received_messages_total", "",
              "Raft messages received for replicas on this node.");
@@ -396,7 +391,7 @@ static void dispatch(struct tide__loop *loop)
         last = last->next;
     loop->out = NULL;
     loop->out_next = &loop->out;
-    loop->writing_until_ms = tide__now_ms() + WRITING_MS;
+    loop->writing_until_ms = tide__now_ms() + tide_knobs.raft_writing_ms;
     tide__wal_submit(loop->node->wal, first, last);
 }
 
@@ -500,7 +495,7 @@ static void work(struct tide__loop *loop)
 {
     struct tide_raft_group *start = loop->work_next != NULL ? loop->work_next : loop->ticking;
     struct tide_raft_group *group = start;
-    const uint64_t until_ms = tide__now_ms() + WORK_MS_MAX;
+    const uint64_t until_ms = tide__now_ms() + tide_knobs.raft_backlog_turn_ms;
     bool lagging = false;
 
     if (group == NULL)
@@ -672,7 +667,8 @@ void tide__loop_give_back(struct tide__loop *loop)
         tide__outbox_flush(loop);
         pthread_mutex_lock(&loop->lock);
         TIDE_ASSERT(loop->is_borrowed);
-        if (turns == BORROWED_TURNS_MAX || loop->received == NULL || !may_sleep_on_locked(loop))
+        if (turns == tide_knobs.raft_borrowed_turns_max || loop->received == NULL ||
+            !may_sleep_on_locked(loop))
             break;
         received = take_received_locked(loop);
         pthread_mutex_unlock(&loop->lock);

@@ -2,6 +2,7 @@
  * form one frame. Messages that depend on an operation are held until it is durable. */
 #include "node_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_spill.h"
 #include "tide/base/metrics.h"
@@ -55,7 +56,7 @@ static void enqueue(struct tide__loop *loop, uint32_t group, const struct tide__
         return;
     do {
         tide__frame_add(&outbox->frame, group, message, &entry);
-        if (entry < message->entry_count || outbox->frame.bytes.len >= TIDE__FRAME_BYTES)
+        if (entry < message->entry_count || outbox->frame.bytes.len >= tide_knobs.raft_frame_bytes)
             send_frame(loop, outbox);
     } while (entry < message->entry_count);
 }

@@ -2,13 +2,8 @@
  * until they are applied, or until it is clear that this process will not apply them. */
 #include "node_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-
-/* Proposals are packed into entries of up to this size. Larger ones get an entry of their own. */
-#define ENTRY_BYTES_MAX ((size_t)256 << 10)
-#define ENTRIES_PER_SUBMIT_MAX 64
-/* Queues larger than this are freed after a burst. */
-#define ITEMS_KEEP 4096
 
 /* ---- Pending entries ---- */
 
@@ -122,7 +117,7 @@ static struct tide__payload *pack_entry(struct tide_raft_group *group, size_t *n
     while (end < group->taken_count) {
         size_t more = tide__payload_item_bytes(group->taken[end].data.len);
 
-        if (end > start && bytes + more > ENTRY_BYTES_MAX)
+        if (end > start && bytes + more > tide_knobs.raft_entry_bytes_max)
             break;
         bytes += more;
         end++;
@@ -138,7 +133,7 @@ static struct tide__payload *pack_entry(struct tide_raft_group *group, size_t *n
 static void submit_some(struct tide_raft_group *group, struct tide__payload **payloads,
                         uint32_t count)
 {
-    struct tide__payload *kept[ENTRIES_PER_SUBMIT_MAX];
+    struct tide__payload *kept[TIDE_KNOB_MAX(raft_submit_entries_max)];
     struct tide__group_status status;
     enum tide_err err, failure;
     uint64_t index;
@@ -164,10 +159,10 @@ void tide__proposals_submit(struct tide_raft_group *group)
 
     waiting_take(group);
     while (next < group->taken_count && group->core != NULL) {
-        struct tide__payload *payloads[ENTRIES_PER_SUBMIT_MAX];
+        struct tide__payload *payloads[TIDE_KNOB_MAX(raft_submit_entries_max)];
         uint32_t count = 0;
 
-        while (next < group->taken_count && count < ENTRIES_PER_SUBMIT_MAX) {
+        while (next < group->taken_count && count < tide_knobs.raft_submit_entries_max) {
             payloads[count] = pack_entry(group, &next);
             if (payloads[count] != NULL)
                 count++;
@@ -183,7 +178,7 @@ void tide__proposals_submit(struct tide_raft_group *group)
                                err == TIDE_OK ? TIDE_ERR_UNAVAILABLE : err);
     }
     group->taken_count = 0;
-    if (group->taken_capacity > ITEMS_KEEP) {
+    if (group->taken_capacity > tide_knobs.raft_kept_proposals_max) {
         tide_mem_free(group->taken);
         group->taken = NULL;
         group->taken_capacity = 0;

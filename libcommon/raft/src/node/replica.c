@@ -3,24 +3,13 @@
 #include "node_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 #include <time.h>
 
-/* Amount applied by a group before others get their turn. */
-#define APPLY_BYTES_MAX ((uint64_t)1 << 20)
-/* Small entries may take long, too. So once a turn of its loop has lasted this long, a group
- * applies only one entry in each step, and heartbeats and other groups are not delayed. */
-#define APPLY_TURN_MS_MAX 50
-/* Applied entries that a leader keeps in memory for members that are slightly behind. */
-#define CACHE_BYTES_MAX ((uint64_t)1 << 20)
-/* Size of the entries that are kept before a checkpoint if there are other members. MIN is always
- * kept, so that the next leader can help members that are slightly behind. Up to MAX is kept while
- * a connected member needs it, so that it does not have to fetch one checkpoint after another. */
-#define TRAILING_BYTES_MIN ((uint64_t)1 << 20)
-#define TRAILING_BYTES_MAX ((uint64_t)64 << 20)
 #define REOPEN_MS 200
 
 TIDE_COUNTER(restarts_total, "tide_raft_group_restarts_total", "",
@@ -91,7 +80,8 @@ static uint64_t trailing(const struct tide_raft_group *group, uint64_t index)
     needed = tide__group_first_needed_index(group->core);
     while (first > group->sizes_first && first - 1 > atomic_load(&group->expired_index)) {
         bytes += group->sizes[group->sizes_front + (size_t)(first - 1 - group->sizes_first)];
-        if (bytes > (first > needed ? TRAILING_BYTES_MAX : TRAILING_BYTES_MIN))
+        if (bytes > (first > needed ? tide_knobs.raft_trailing_bytes_max
+                                    : tide_knobs.raft_trailing_bytes_min))
             break;
         first--;
     }
@@ -184,7 +174,7 @@ static bool hook_yields(void *context)
     const struct tide_raft_group *group = context;
     const uint64_t turn_ms = atomic_load_explicit(&group->loop->turn_ms, memory_order_relaxed);
 
-    return tide__now_ms() > turn_ms + APPLY_TURN_MS_MAX;
+    return tide__now_ms() > turn_ms + tide_knobs.raft_apply_turn_ms;
 }
 
 static void hook_fetch(void *context, struct tide__snapshot *snapshot)
@@ -564,8 +554,6 @@ enum tide_err tide__replica_start(struct tide_raft_group *group, const struct ti
         .seed = timer_seed(group),
         .epoch = group->generation,
         .applied = group->applied,
-        .apply_bytes_max = APPLY_BYTES_MAX,
-        .cache_bytes_max = CACHE_BYTES_MAX,
         .election_timeout_ms = (uint32_t)node_options->election_timeout_ms,
         .read_round = realtime_us(),
     };

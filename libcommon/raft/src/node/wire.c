@@ -2,6 +2,7 @@
 
 #include "tide/base/binary.h"
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* "TRF" and the version. */
@@ -12,9 +13,6 @@
 #define COUNT_AT 8
 #define MESSAGE_BYTES_MIN 30
 #define ENTRY_BYTES_MIN 13
-/* Smaller payloads, and configurations, are copied from the frame, because they may stay in memory
- * for long and would keep the whole frame there. */
-#define COPY_BYTES_MAX 1024
 
 /* Old versions refuse other flags, so some have a second meaning in messages that are not about
  * votes: in reads, the first one says that the response has an index. In results of appends, the
@@ -40,7 +38,8 @@ static void put_entries(struct tide_buf *out, const struct tide__message *messag
     for (; *entry < message->entry_count; ++*entry) {
         const struct tide__payload *payload = message->entries[*entry].payload;
 
-        if (*entry > first && out->len + ENTRY_BYTES_MIN + payload->bytes > TIDE__FRAME_BYTES)
+        if (*entry > first &&
+            out->len + ENTRY_BYTES_MIN + payload->bytes > tide_knobs.raft_frame_bytes)
             break;
         (void)tide_buf_reserve(out, ENTRY_BYTES_MIN + payload->bytes);
         tide_buf_u64(out, message->entries[*entry].term);
@@ -103,7 +102,7 @@ void tide__frame_add(struct tide__frame *frame, uint32_t group, const struct tid
         tide_buf_u32(out, 0);
     } else if (*entry < message->entry_count &&
                out->len + MESSAGE_BYTES_MIN + message->entries[*entry].payload->bytes >
-                   TIDE__FRAME_BYTES) {
+                   tide_knobs.raft_frame_bytes) {
         return;
     }
     frame->count++;
@@ -170,9 +169,10 @@ static enum tide_err read_entry(struct tide_reader *reader, struct tide__payload
         return TIDE_ERR_CORRUPT;
     out->term = term;
     out->type = (enum tide__entry_type)type;
-    out->payload = type == TIDE__ENTRY_CHANGE || bytes.len <= COPY_BYTES_MAX
-                       ? tide__payload_copy(bytes)
-                       : tide__payload_within(in, bytes);
+    out->payload =
+        type == TIDE__ENTRY_CHANGE || bytes.len <= tide_knobs.raft_copied_payload_bytes_max
+            ? tide__payload_copy(bytes)
+            : tide__payload_within(in, bytes);
     return out->payload == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 

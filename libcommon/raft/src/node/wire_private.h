@@ -5,8 +5,6 @@
 
 #include "group/group_private.h"
 
-/* A frame is sent when it reaches this size. Only a larger entry leads to a larger frame. */
-#define TIDE__FRAME_BYTES ((size_t)1 << 20)
 /* Largest frame that is accepted: room for the largest entry. */
 #define TIDE__FRAME_BYTES_MAX ((size_t)128 << 20)
 

@@ -3,11 +3,10 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/signal/push_start.h"
 
-/* A flush of more than this takes much memory, so only one runs at a time in a shard. */
-#define LARGE_FLUSH_BYTES ((size_t)128 << 10)
 /* A sequence is at least the push's clock, shifted by this many bits. So sequences also rise past
  * those in restored blocks. Clocks after the year 2107 count as that time. */
 #define SEQUENCE_SHIFT 10
@@ -233,11 +232,11 @@ enum tide_err tide_push_head_flush(struct tide_push_head *head, const struct tid
     TIDE_ASSERT(sealed.count == 0 || sealed.records[0]->kind == TIDE_RECORD_PUSH);
     for (size_t i = 0; i < sealed.count; i++)
         bytes += sealed.records[i]->weight;
-    if (bytes >= LARGE_FLUSH_BYTES)
+    if (bytes >= tide_knobs.flush_serial_bytes)
         pthread_mutex_lock(flush->large);
     if (sealed.count > 0)
         err = write(head, &sealed, flush, diag);
-    if (bytes >= LARGE_FLUSH_BYTES)
+    if (bytes >= tide_knobs.flush_serial_bytes)
         pthread_mutex_unlock(flush->large);
     tide_push_snapshot_deinit(&all);
     return err;

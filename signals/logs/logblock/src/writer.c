@@ -6,6 +6,7 @@
 #include "terms_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* Parts of the memory limit. The index is written when the segment has been freed. */
@@ -13,12 +14,8 @@
 #define STREAMS_PART 4u
 #define SPILL_PART 16u
 #define FILTER_PART 8u
-/* A pair that all chunks have takes this many items of a single page of their filter. */
-#define FILTER_CHUNKS_MAX 256u
-/* A smaller chunk is read about as fast as the pages of a filter, or as one page of its own. */
-#define INDEXED_CHUNK_BYTES_MIN ((size_t)32 << 10)
 /* A chunk of this size ends with its service, because most queries select few services. */
-#define SERVICE_CHUNK_BYTES_MIN (TIDE_LOGS_CHUNK_BYTES_TARGET / 4)
+#define SERVICE_CHUNK_BYTES_MIN (tide_knobs.log_chunk_bytes / 4)
 /* A chunk gets a term for so many of its stored bytes, or of its size if that gives more. A term
  * takes two bytes. */
 #define STORED_BYTES_PER_TERM 4u
@@ -197,7 +194,7 @@ static enum tide_err chunk_index(struct tide_logs_writer *w, size_t page_ends[TI
     struct tide_logs_decoder *decoder;
     enum tide_err err;
 
-    if (chunk->bytes < INDEXED_CHUNK_BYTES_MIN)
+    if (chunk->bytes < tide_knobs.log_indexed_chunk_bytes_min)
         return TIDE_OK;
     if (terms_max < chunk->bytes / BYTES_PER_TERM)
         terms_max = chunk->bytes / BYTES_PER_TERM;
@@ -235,7 +232,7 @@ static enum tide_err chunk_end(struct tide_logs_writer *w, struct tide_diag *dia
 
     w->entry.min_ms = min_ms < w->entry.min_ms ? min_ms : w->entry.min_ms;
     w->entry.max_ms = max_ms > w->entry.max_ms ? max_ms : w->entry.max_ms;
-    if (w->chunk_count - w->filtered_count < FILTER_CHUNKS_MAX &&
+    if (w->chunk_count - w->filtered_count < tide_knobs.log_filter_chunks_max &&
         w->terms.count * sizeof(*w->terms.items) < w->options.memory_bytes_max / FILTER_PART)
         return TIDE_OK;
     return filter_write(w, diag);
@@ -307,7 +304,7 @@ static bool builder_is_full(const struct tide_logs_writer *w,
                             size_t left)
 {
     const size_t bytes = tide_logs_builder_bytes(w->builder);
-    const size_t chunks = (left + TIDE_LOGS_CHUNK_BYTES_TARGET / 2) / TIDE_LOGS_CHUNK_BYTES_TARGET;
+    const size_t chunks = (left + tide_knobs.log_chunk_bytes / 2) / tide_knobs.log_chunk_bytes;
 
     if (bytes >= SERVICE_CHUNK_BYTES_MIN && left - bytes >= SERVICE_CHUNK_BYTES_MIN &&
         w->slots[w->slot_count - 1].stream != stream &&

@@ -5,9 +5,8 @@
 #include "times_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/knobs.h"
 
-/* For fewer values, the sections of templates cost more than they save. */
-#define TEMPLATE_VALUES_MIN 8u
 /* Of a template's number as a uvarint. */
 #define NUMBER_BYTES_MAX 3u
 
@@ -87,7 +86,7 @@ void tide__logs_column_write(struct tide_frame_writer *writer,
         write_rows(writer, values);
     out->sections[TIDE__LOGS_ROWS] = tide__logs_section_end(writer, start);
     out->has_templates = writer->compression == TIDE_FRAME_DENSE &&
-                         values->count >= TEMPLATE_VALUES_MIN &&
+                         values->count >= tide_knobs.log_template_values_min &&
                          tide__logs_templates_extract(writer, values, out->bytes, &templates);
     if (out->has_templates)
         write_templates(writer, &templates, out);

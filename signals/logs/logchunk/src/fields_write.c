@@ -10,11 +10,10 @@
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
 #include "tide/base/format.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
 
-/* Fewer lines are parsed about as fast as their groups. */
-#define LINES_MIN 128u
 /* A column pays only if its values repeat. */
 #define LINES_PER_VALUE_MIN 3u
 /* Bounds the memory for many short lines with many names. */
@@ -149,7 +148,7 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     const unsigned omitted = tide_format() >= TIDE_FORMAT_KEY_BITS ? 0 : TIDE__LOGS_KEY_BITS;
     uint8_t *syntaxes;
 
-    if (lines->count < LINES_MIN)
+    if (lines->count < tide_knobs.log_field_lines_min)
         return;
     syntaxes = tide_frame_writer_array(writer, lines->count, 1);
     s.fields = tide_frame_writer_array(writer, TIDE__LOGS_FIELDS_MAX, sizeof(*s.fields));

@@ -2,6 +2,7 @@
 #include "rewrite_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/blockfile/days.h"
@@ -11,7 +12,7 @@
 #define FLUSH_MEMORY_BYTES ((size_t)32 << 20)
 /* A merge copies chunks of this size. Joining them would save little, and compression is what a
  * merge costs. */
-#define DENSE_CHUNK_BYTES (TIDE_LOGS_CHUNK_BYTES_TARGET / 4)
+#define DENSE_CHUNK_BYTES (tide_knobs.log_chunk_bytes / 4)
 /* The least share of the memory for one of several blocks. */
 #define SHARE_MIN (1.0 / 64)
 

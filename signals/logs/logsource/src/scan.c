@@ -5,18 +5,14 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/heap.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
 
-/* The first part is small, because a query with a limit may need no other. Each further one is
- * twice as large, up to a size that is worth a thread, or worth a round of requests. */
-#define PART_BYTES_FIRST ((size_t)256 << 10)
-#define PART_BYTES_MAX ((size_t)4 << 20)
+/* Each part is twice as large as the one before. In a remote store they grow to this size, which is
+ * worth a round of requests. */
 #define REMOTE_PART_BYTES_MAX ((size_t)32 << 20)
-/* A part also decodes the earlier chunks that overlap it, so it may grow to their size. But its
- * last chunk is the one that reaches this many entries, which bounds the tables of duplicates.c. */
-#define PART_ENTRIES_MAX ((size_t)1 << 19)
 /* Opening a chunk takes about as long as decoding this much. */
 #define CHUNK_COST_BYTES 512u
 
@@ -216,8 +212,9 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
 {
     const uint64_t wanted_bytes = scan->read.view->select.part_bytes;
     size_t bytes = 0, entries = 0;
-    size_t bytes_max =
-        scan->compared_bytes > PART_BYTES_MAX ? scan->compared_bytes : PART_BYTES_MAX;
+    size_t bytes_max = scan->compared_bytes > tide_knobs.log_scan_part_bytes_max
+                           ? scan->compared_bytes
+                           : tide_knobs.log_scan_part_bytes_max;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK) {
@@ -242,7 +239,8 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
             bytes_max < REMOTE_PART_BYTES_MAX)
             bytes_max = REMOTE_PART_BYTES_MAX;
         bytes += chunk->bytes + CHUNK_COST_BYTES;
-        err = bytes >= scan->part_bytes || bytes >= bytes_max || entries >= PART_ENTRIES_MAX ||
+        err = bytes >= scan->part_bytes || bytes >= bytes_max ||
+                      entries >= tide_knobs.log_scan_part_entries_max ||
                       (wanted_bytes > 0 && part->bytes >= wanted_bytes &&
                        bytes >= scan->compared_bytes / COMPARED_FRACTION)
                   ? TIDE_END
@@ -313,7 +311,7 @@ enum tide_err tide__scan_new(struct tide_logs_view *view, struct tide__time_span
         return TIDE_ERR_NO_MEMORY;
     scan->by_arrival = by_arrival;
     scan->memory.limits = view->select.limits;
-    scan->part_bytes = PART_BYTES_FIRST;
+    scan->part_bytes = tide_knobs.log_scan_first_part_bytes;
     err = tide__read_init(&scan->read, view, span);
     for (size_t i = 0; err == TIDE_OK && i < scan->read.block_count; i++) {
         struct tide__read_block *block = &scan->read.blocks[i];

@@ -1,10 +1,9 @@
 #include "exemplars_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/blockfile/bloom_filter.h"
 
-/* A page ends with the series that brings it to this size. */
-#define PAGE_BYTES ((size_t)16 << 10)
 /* Further exemplars of a series are dropped, so that a page fits into a frame. Those of a block
  * range take less, unless all have the longest labels. */
 #define SERIES_BYTES_MAX ((size_t)2 << 20)
@@ -65,7 +64,8 @@ enum tide_err tide__exemplars_add(struct tide__exemplars_writer *w, struct tide_
     entry->count = series + 1 - entry->first;
     tide_buf_uvarint(&w->page, series);
     tide_buf_bytes(&w->page, tide_buf_view(&w->list));
-    return w->page.len >= PAGE_BYTES ? page_write(w, pages, diag) : tide_buf_ok(&w->page);
+    return w->page.len >= tide_knobs.block_exemplar_page_bytes ? page_write(w, pages, diag)
+                                                               : tide_buf_ok(&w->page);
 }
 
 enum tide_err tide__exemplars_finish(struct tide__exemplars_writer *w,

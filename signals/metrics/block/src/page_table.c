@@ -2,13 +2,10 @@
 #include "block_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* A node of about 2 KiB. A leaf has more entries if its last group needs that. */
-#define NODE_ENTRIES 192u
-/* The root is part of the header, which must stay small. */
-#define ROOT_ENTRIES_MAX 48u
 #define ENTRY_BYTES_MIN 5u
 /* Nodes of one level that are prefetched at once. */
 #define PREFETCH_NODES_MAX 16u
@@ -69,7 +66,7 @@ static enum tide_err node_write(struct tide__table_writer *table, struct tide_pa
         if (err != TIDE_OK)
             return err;
         entry_add(&table->levels[number], &all);
-    } while (table->levels[number].count >= NODE_ENTRIES);
+    } while (table->levels[number].count >= tide_knobs.block_page_table_node_entries);
     return TIDE_OK;
 }
 
@@ -79,7 +76,7 @@ enum tide_err tide__table_add(struct tide__table_writer *table, struct tide_page
     struct tide__table_level *leaf = &table->levels[0];
     enum tide_err err = TIDE_OK;
 
-    if (leaf->count >= NODE_ENTRIES && entry->first != leaf->last.first)
+    if (leaf->count >= tide_knobs.block_page_table_node_entries && entry->first != leaf->last.first)
         err = node_write(table, writer, 0, diag);
     entry_add(leaf, entry);
     return err;
@@ -90,7 +87,7 @@ static bool is_root(const struct tide__table_writer *table, unsigned number)
     for (unsigned i = number + 1; i < TIDE__TABLE_LEVELS_MAX; i++)
         if (table->levels[i].count > 0)
             return false;
-    return table->levels[number].count <= ROOT_ENTRIES_MAX;
+    return table->levels[number].count <= tide_knobs.block_page_table_root_entries;
 }
 
 enum tide_err tide__table_finish(struct tide__table_writer *table, struct tide_page_writer *writer,

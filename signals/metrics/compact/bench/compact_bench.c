@@ -4,6 +4,7 @@
  * targets are replaced every two hours. Each target has 500 series: 40 % constant, 30 % counters,
  * 20 % gauges with whole numbers and 10 % other gauges. Each target is scraped at its own times. */
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
 #include "tide/compact/block_ops.h"
@@ -250,11 +251,12 @@ int main(int argc, char **argv)
     cpu = cpu_s();
     seconds = (double)tide_clock_mono_ns() / 1e9;
     snprintf(path, sizeof(path), "%s/temp", folder);
+    if (memory_mib > 0)
+        tide_knobs.compaction_memory_bytes_max = memory_mib << 20;
     check(tide_compactor_new(
               &(struct tide_compactor_options){.catalog = &calls,
                                                .objects = catalog.objects,
                                                .identity_seed = SEED,
-                                               .memory_bytes_max = memory_mib << 20,
                                                .signals.of[TIDE_SIGNAL_METRICS] = &metrics,
                                                .temp_dir = path},
               &compactor, &diag),

@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/block/exemplars.h"
@@ -18,15 +19,11 @@
 #define READ_PART 16u
 /* The slice length of heads. No slice is shorter. */
 #define SLICE_MS (INT64_C(2) * 3600 * 1000)
-/* Up to this many block ranges always get their own blocks. With more, neighbours with little data
- * share a block; otherwise one sample in each block range since 1970 would give 1,500 blocks. */
-#define RANGES_OWN_MAX 64u
 /* Ranges get longer than a block range rather than more than this. Timestamps may be millions of
  * years apart. */
 #define RANGES_MAX 4096u
-/* One pass writes up to this many blocks, and one for each so many bytes of a merge's memory. Each
- * takes a quarter of that for its buffers. */
-#define PASS_BLOCKS_MAX 16u
+/* One pass writes a block for each so many bytes of a merge's memory. Each takes a quarter of that
+ * for its buffers. */
 #define PASS_BLOCK_BYTES ((uint64_t)4 << 20)
 
 /* Consecutive block ranges by their numbers. */
@@ -47,8 +44,9 @@ struct compaction {
 /* One pass over the sources. It writes the parts from `first` on. */
 struct pass {
     size_t first, count;
-    struct tide_block_builder *builders[PASS_BLOCKS_MAX];
-    int64_t min_ms[PASS_BLOCKS_MAX], max_ms[PASS_BLOCKS_MAX];
+    struct tide_block_builder *builders[TIDE_KNOB_MAX(compaction_pass_blocks_max)];
+    int64_t min_ms[TIDE_KNOB_MAX(compaction_pass_blocks_max)],
+        max_ms[TIDE_KNOB_MAX(compaction_pass_blocks_max)];
     struct tide_block_split *split;
     struct tide_block_merge *merge;
     bool has_exemplars;
@@ -192,7 +190,7 @@ static void ranges_join(struct compaction *c)
 {
     size_t kept = 0;
 
-    if (c->range_count <= RANGES_OWN_MAX)
+    if (c->range_count <= tide_knobs.compaction_own_ranges_max)
         return;
     for (size_t i = 0; i < c->range_count; i++) {
         struct range *last = kept == 0 ? NULL : &c->ranges[kept - 1];
@@ -324,8 +322,9 @@ static size_t pass_blocks(const struct compaction *c, size_t first)
     if (last == NULL || last->samples > last->series * TIDE_BLOCK_FEW_SAMPLES ||
         last->series < tide_block_info(widest_source(c))->series / 2)
         return 1;
-    while (count < PASS_BLOCKS_MAX && count < c->job->memory_bytes / PASS_BLOCK_BYTES &&
-           first + count < c->range_count && c->ranges[first + count].bytes <= 4 * last->bytes)
+    while (count < tide_knobs.compaction_pass_blocks_max &&
+           count < c->job->memory_bytes / PASS_BLOCK_BYTES && first + count < c->range_count &&
+           c->ranges[first + count].bytes <= 4 * last->bytes)
         count++;
     return count > 0 ? count : 1;
 }

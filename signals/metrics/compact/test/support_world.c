@@ -795,7 +795,6 @@ struct tide_compactor *world_compactor(struct world *w, const char *temp, uint64
                                              .signals.of[TIDE_SIGNAL_METRICS] = &world_signal,
                                              .temp_dir = path,
                                              .threads = w->threads,
-                                             .memory_bytes_max = w->memory_bytes_max,
                                              .downsamples = w->downsamples ? yes : NULL,
                                              .bytes_per_s = bytes_per_s},
             &compactor, &diag),

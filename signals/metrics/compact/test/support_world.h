@@ -61,7 +61,6 @@ struct world {
     uint64_t random;
     bool downsamples;                       /* Its compactors. */
     unsigned threads;                       /* Of its compactors. */
-    uint64_t memory_bytes_max;              /* The same. */
     uint64_t model[TENANTS][SERIES][TICKS]; /* Bits; 0: no sample. */
 };
 

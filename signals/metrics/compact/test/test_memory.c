@@ -2,6 +2,7 @@
 #include "support_world.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -108,10 +109,11 @@ static int64_t merge_peak(uint32_t series, uint32_t samples)
 
     for (uint32_t n = 0; n < BLOCKS; n++)
         bring(w, n, series, samples);
-    w->memory_bytes_max = MEMORY_BYTES;
+    tide_knobs.compaction_memory_bytes_max = MEMORY_BYTES;
     peak = before = allocated;
     world_merge_all(w);
     before = peak - before;
+    tide_knobs = tide_knobs_default;
     assert_int_equal(w->shared->entry_count, 1);
     assert_int_equal(w->shared->entries[0].entry.series, series);
     assert_int_equal(w->shared->entries[0].entry.samples, (uint64_t)series * samples);

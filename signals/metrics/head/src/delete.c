@@ -3,11 +3,10 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/signal/signal.h"
 
-/* Copying is not worth it for fewer bytes of removed chunks. */
-#define REPACK_BYTES_MIN ((uint64_t)256 << 10)
 /* Sealed chunks are copied if one in so many of their bytes is removed. A split removes about half,
  * so this is safely less. */
 #define CHUNKS_REMOVED_RATIO 3u
@@ -268,7 +267,7 @@ static enum tide_err repack_chunks(struct tide_head *head)
     const struct tide__record *r;
     enum tide_err err = TIDE_OK;
 
-    if (head->slab_pool.removed < REPACK_BYTES_MIN ||
+    if (head->slab_pool.removed < tide_knobs.head_repack_bytes_min ||
         head->slab_pool.removed < head->slab_pool.bytes / CHUNKS_REMOVED_RATIO)
         return TIDE_OK;
     for (uint32_t ref = 0; err == TIDE_OK && (r = tide__record_next(&head->records, &ref)) != NULL;
@@ -374,9 +373,6 @@ static enum tide_err repack_open(struct tide_head *head)
 
 /* ---- Labels ---- */
 
-/* The writer copies so many series of an index in about 10 ms. */
-#define COMPACTED_AT_ONCE_MAX 8192u
-
 /* Replaces the index by a packed copy. */
 static enum tide_err repack_labels(struct tide_head *head)
 {
@@ -391,7 +387,7 @@ static enum tide_err repack_labels(struct tide_head *head)
     if (!tide_index_is_sparse(old))
         return TIDE_OK;
     if (head->options.compacts_in_background &&
-        tide_index_series_count(old) > COMPACTED_AT_ONCE_MAX) {
+        tide_index_series_count(old) > tide_knobs.head_index_copy_series_max) {
         atomic_store_explicit(&head->needs_compaction, true, memory_order_relaxed);
         return TIDE_OK;
     }
@@ -424,8 +420,8 @@ static void catch_up(void *context)
         compaction->err = TIDE_END;
         return;
     }
-    compaction->err =
-        tide_index_catch_up(compaction->copy, compaction->original, COMPACTED_AT_ONCE_MAX);
+    compaction->err = tide_index_catch_up(compaction->copy, compaction->original,
+                                          tide_knobs.head_index_copy_series_max);
     if (compaction->err != TIDE_END)
         return;
     tide__index_replace(head, tide_index_ref(compaction->copy));

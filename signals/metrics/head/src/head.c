@@ -1,12 +1,8 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-
-/* That is four million floats, which a copy takes less than a second to append. */
-#define JOURNAL_BYTES_MAX ((size_t)128 << 20)
-/* A journal reserves memory in steps of this size, so that it seldom asks the budget. */
-#define JOURNAL_STEP_BYTES ((size_t)256 << 10)
 
 const struct tide_head_options tide_head_options_default = {
     .partition_ms = TIDE_HEAD_PARTITION_MS,
@@ -149,11 +145,12 @@ void tide__head_track_sample(struct tide_head *head, int64_t ts_ms)
  * do without: a journal that fails only makes its copy useless. */
 static bool journal_reserve(struct tide__journal *journal, size_t bytes)
 {
-    const size_t needed = journal->entries.len + bytes, more = bytes + JOURNAL_STEP_BYTES;
+    const size_t needed = journal->entries.len + bytes,
+                 more = bytes + tide_knobs.head_journal_step_bytes;
 
     if (needed <= journal->reserved_bytes)
         return true;
-    if (needed > JOURNAL_BYTES_MAX ||
+    if (needed > tide_knobs.head_journal_bytes_max ||
         tide_memory_reserve(&journal->memory, more) != TIDE_MEMORY_GRANTED)
         return false;
     journal->reserved_bytes += more;

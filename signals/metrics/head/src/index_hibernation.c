@@ -1,10 +1,9 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* An index that has hibernated for this many pushes when it is woken is used rarely. */
-#define RARELY_CALLS 16u
 /* An index that is woken repeatedly stays awake for this many pushes without use. */
 #define PATIENCE_MAX 64u
 
@@ -47,7 +46,7 @@ struct tide_index *tide__index_hold(struct tide_head *head)
 
 bool tide__index_is_small(const struct tide_index *index)
 {
-    return tide_index_series_count(index) <= TIDE__HIBERNATION_SERIES_MAX &&
+    return tide_index_series_count(index) <= tide_knobs.head_hibernation_series_max &&
            tide_index_ref_count(index) <= TIDE__HIBERNATION_REFS_MAX &&
            tide_index_bytes(index) <= TIDE__HIBERNATION_BYTES_MAX;
 }
@@ -85,7 +84,7 @@ enum tide_err tide__index_hibernate(struct tide_head *head)
  * otherwise twice as long as before. So an index that is used all the time soon stays awake. */
 static void count_wakeup(struct tide__hibernation *state)
 {
-    if (state->calls >= RARELY_CALLS)
+    if (state->calls >= tide_knobs.head_hibernation_rare_pushes)
         state->patience = 0;
     else if (state->patience < PATIENCE_MAX)
         state->patience = (uint16_t)(state->patience == 0 ? 1 : state->patience * 2);

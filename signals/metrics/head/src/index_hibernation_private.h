@@ -9,8 +9,7 @@
 
 #include <stdatomic.h>
 
-/* A larger index does not hibernate. Making one with this many series takes 50 us. */
-#define TIDE__HIBERNATION_SERIES_MAX 64u
+/* A larger index does not hibernate. */
 #define TIDE__HIBERNATION_BYTES_MAX ((uint64_t)64 << 10)
 /* An index is made for each read while it hibernates, and the time for that grows with the
  * references that were ever assigned. */

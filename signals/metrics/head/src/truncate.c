@@ -14,10 +14,9 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* Series that tide_head_truncate() handles before it releases the lock. */
-#define SLICE_SERIES 512u
 /* When this many slab numbers are dead, references to them are removed from the chains, so that
  * they can be used again. That is rare, because it means walking along all chains. */
 #define DEAD_SLABS_MAX (TIDE__SLABS_MAX / 4)
@@ -165,11 +164,11 @@ static enum tide_err keep_samples(struct tide_head *head, uint32_t ref, struct t
     return tide__append_again(head, ref, r, kept);
 }
 
-/* Truncates at most SLICE_SERIES series. */
+/* Truncates at most tide_knobs.head_truncate_slice_series series. */
 static enum tide_err truncate_slice(struct tide_head *head,
                                     const struct tide_head_truncated *series, size_t count)
 {
-    uint32_t removed[SLICE_SERIES];
+    uint32_t removed[TIDE_KNOB_MAX(head_truncate_slice_series)];
     size_t removed_count = 0;
     enum tide_err err = TIDE_OK;
 
@@ -201,9 +200,12 @@ enum tide_err tide_head_truncate_series(struct tide_head *head,
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t first = 0; first < count && err == TIDE_OK; first += SLICE_SERIES)
+    for (size_t first = 0; first < count && err == TIDE_OK;
+         first += tide_knobs.head_truncate_slice_series)
         err = truncate_slice(head, series + first,
-                             count - first < SLICE_SERIES ? count - first : SLICE_SERIES);
+                             count - first < tide_knobs.head_truncate_slice_series
+                                 ? count - first
+                                 : tide_knobs.head_truncate_slice_series);
     return err;
 }
 
@@ -331,14 +333,16 @@ static enum tide_err drop_index(struct tide_head *head, const struct keeping *ke
 
 static enum tide_err truncate_all(struct tide_head *head, const struct keeping *keeping)
 {
-    struct tide_head_truncated slice[SLICE_SERIES];
+    struct tide_head_truncated slice[TIDE_KNOB_MAX(head_truncate_slice_series)];
     uint32_t ref = 0;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && head->truncation->series_left > 0) {
         size_t count = 0;
 
-        for (; count < SLICE_SERIES && tide__record_next(&head->records, &ref) != NULL; ref++)
+        for (; count < tide_knobs.head_truncate_slice_series &&
+               tide__record_next(&head->records, &ref) != NULL;
+             ref++)
             slice[count++] =
                 (struct tide_head_truncated){.ref = ref, .stays = is_kept(keeping, ref)};
         TIDE_ASSERT(count > 0);

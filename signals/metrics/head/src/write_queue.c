@@ -1,18 +1,16 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* A head writes when so much is queued. Less would mean many small writes for small tenants. */
-#define QUEUED_BYTES_MIN ((uint64_t)16 << 10)
 /* A larger chunk stays on the heap. Only a histogram with very many buckets can make one. */
 #define CHUNK_BYTES_MAX ((size_t)1 << 20)
 /* A batch ends with the chunk that reaches this size. */
 #define BATCH_BYTES ((size_t)256 << 10)
-/* With small chunks, this limits for how long the lock is held. */
-#define BATCH_CHUNKS_MAX 1024u
 #define ALIGNMENT 8u
-_Static_assert(BATCH_BYTES + CHUNK_BYTES_MAX + (size_t)BATCH_CHUNKS_MAX * ALIGNMENT <=
+_Static_assert(BATCH_BYTES + CHUNK_BYTES_MAX +
+                       TIDE_KNOB_MAX(head_mapping_batch_chunks) * ALIGNMENT <=
                    TIDE__EXTENT_BYTES_MAX,
                "a batch is one extent");
 
@@ -112,7 +110,8 @@ static void *pointer_to(const struct tide_head *head, const struct tide__slab_po
 
 static void schedule_if_due(struct tide_head *head)
 {
-    if (head->mapping.queue.bytes >= QUEUED_BYTES_MIN && head->mapping.task.run != NULL)
+    if (head->mapping.queue.bytes >= tide_knobs.head_mapping_queue_bytes_min &&
+        head->mapping.task.run != NULL)
         tide__chunk_file_schedule(head->options.chunk_file, &head->mapping.task);
 }
 
@@ -204,7 +203,7 @@ void tide__map_queue_prune(struct tide_head *head)
 /* Chunks that were taken from a queue, and copies of them: the originals may be freed while the
  * batch is being written. */
 struct batch {
-    struct tide__pending chunks[BATCH_CHUNKS_MAX];
+    struct tide__pending chunks[TIDE_KNOB_MAX(head_mapping_batch_chunks)];
     size_t count;
     struct tide_buf bytes;
 };
@@ -221,7 +220,8 @@ static void take_locked(const struct tide_head *head, const struct tide__slab_po
     static const uint8_t padding[ALIGNMENT] = {0};
     size_t first = queue->count, bytes = 0;
 
-    while (first > 0 && bytes < BATCH_BYTES && queue->count - first < BATCH_CHUNKS_MAX)
+    while (first > 0 && bytes < BATCH_BYTES &&
+           queue->count - first < tide_knobs.head_mapping_batch_chunks)
         bytes += queue->items[--first].bytes;
     (void)tide_buf_reserve(&batch->bytes, bytes + (queue->count - first) * ALIGNMENT);
     for (size_t i = first; i < queue->count; i++) {

@@ -2,6 +2,8 @@
  * query results and checkpoints stay the same. */
 #include "support_model.h"
 
+#include "tide/base/knobs.h"
+
 #include "head_private.h"
 
 #include <setjmp.h>
@@ -67,8 +69,8 @@ static void test_hibernation__begins_with_the_first_push_of_a_small_head(void **
     push(head, 12, T0_MS + 2 * tide_head_options_default.partition_ms, false);
     assert_false(is_awake(head));
 
-    push(large, TIDE__HIBERNATION_SERIES_MAX + 1, T0_MS, true);
-    push(large, TIDE__HIBERNATION_SERIES_MAX + 1, T0_MS + 1, false);
+    push(large, tide_knobs.head_hibernation_series_max + 1, T0_MS, true);
+    push(large, tide_knobs.head_hibernation_series_max + 1, T0_MS + 1, false);
     assert_true(is_awake(large));
     tide_head_free(head);
     tide_head_free(large);

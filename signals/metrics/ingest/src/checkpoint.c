@@ -3,6 +3,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* Bits that say which parts follow the samples. */
@@ -209,10 +210,6 @@ enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct t
 
 /* ---- Copies ---- */
 
-/* A split copies a head with fewer series and samples in some milliseconds. */
-#define COPIED_SERIES_MIN 10000u
-#define COPIED_SAMPLES_MIN 10000000u
-
 /* Only the series and samples are copied ahead. The rest of a tenant takes little time. */
 struct copy {
     struct tenant *original;
@@ -226,8 +223,8 @@ enum tide_err tide__copy_new(void *head, const struct tide_copy_request *request
     struct copy *copy;
     enum tide_err err;
 
-    if (tide_head_series_count(tenant->head) < COPIED_SERIES_MIN &&
-        tide_head_sample_count(tenant->head) < COPIED_SAMPLES_MIN)
+    if (tide_head_series_count(tenant->head) < tide_knobs.split_ahead_series_min &&
+        tide_head_sample_count(tenant->head) < tide_knobs.split_ahead_samples_min)
         return TIDE_END;
     copy = tide_mem_new(sizeof(*copy));
     if (copy == NULL)

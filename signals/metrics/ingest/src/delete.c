@@ -2,10 +2,10 @@
  * leader cuts a long deletion into steps, between which other items of the Raft log are applied. */
 #include "ingest_private.h"
 
+#include "tide/base/knobs.h"
+
 /* Removing a whole series costs about as much as writing this many samples again. */
 #define SERIES_SAMPLES 50u
-/* Series that are removed in one go, under the lock of the head. */
-#define SLICE_SERIES 512u
 
 /* ---- In a head ---- */
 
@@ -91,7 +91,7 @@ struct deleting {
     struct tenant *tenant; /* NULL: the head has the samples that are kept apart. */
     const struct tide_tombstone *t;
     struct tide_batch batch;
-    uint32_t removed[SLICE_SERIES]; /* Series of which nothing stays. */
+    uint32_t removed[TIDE_KNOB_MAX(deletion_slice_series)]; /* Series of which nothing stays. */
     size_t removed_count;
 };
 
@@ -116,7 +116,7 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
     if ((is_touched(&extent, t) && is_covered(&extent, t)) ||
         (d->tenant != NULL && tide__idle_ends_within(d->tenant, ref, t->min_ms, t->max_ms))) {
         d->removed[d->removed_count++] = ref;
-        return d->removed_count == SLICE_SERIES ? remove_series(d) : TIDE_OK;
+        return d->removed_count == tide_knobs.deletion_slice_series ? remove_series(d) : TIDE_OK;
     }
     if (d->tenant != NULL)
         err = tide__ha_series_delete(&d->tenant->tables[TABLE_HA], ref, t->min_ms, t->max_ms);
@@ -181,7 +181,7 @@ static enum tide_err plan_parts(struct tide_head *head, const struct tide_tombst
         const uint32_t key = set->ops->order_key(set, i);
 
         cost += tide__delete_cost(head, tide_head_set_ref(set, i), t);
-        if (cost < TIDE__DELETE_PART_COST || i + 1 == set->count ||
+        if (cost < tide_knobs.deletion_part_samples || i + 1 == set->count ||
             set->ops->order_key(set, i + 1) == key)
             continue;
         tide_buf_add(ends, &key, sizeof(key));

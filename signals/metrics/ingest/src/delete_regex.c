@@ -7,14 +7,14 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <sched.h>
 #include <stdlib.h>
 
-/* Most series in a part, and most bytes of their values. Up to these limits a pattern of literals
- * is recognised as a set. */
-#define PART_SERIES 2000u
+/* Most bytes of the values of a part. Up to this limit a pattern of literals is recognised as a
+ * set. */
 #define PART_BYTES 200000u
 /* Limit for the time in which the expressions of one deletion are evaluated and its parts are
  * written into the log. */
@@ -26,7 +26,7 @@ struct part {
     const struct tide_tombstone *all;
     bool of_exemplars;
     uint32_t first, last;      /* Order keys. */
-    struct tide_slice *values; /* PART_SERIES for each matcher. */
+    struct tide_slice *values; /* tide_knobs.deletion_part_series for each matcher. */
     size_t series, bytes;
 };
 
@@ -62,7 +62,8 @@ static enum tide_err send_part(const struct part *part)
         matchers[i] = t.matchers[i];
         if (matchers[i].kind != TIDE_MATCH_REGEX)
             continue;
-        write_pattern(&part->values[i * PART_SERIES], part->series, &patterns[i]);
+        write_pattern(&part->values[i * tide_knobs.deletion_part_series], part->series,
+                      &patterns[i]);
         err = tide_buf_ok(&patterns[i]);
         matchers[i].op = part->series > 0 ? TIDE_MATCH_RE : TIDE_MATCH_NRE;
         matchers[i].value = part->series > 0 ? tide_buf_view(&patterns[i]) : TIDE_SLICE(".*");
@@ -95,14 +96,14 @@ static enum tide_err part_end(struct part *part)
 
 static bool is_full(const struct part *part)
 {
-    return part->series == PART_SERIES || part->bytes >= PART_BYTES;
+    return part->series == tide_knobs.deletion_part_series || part->bytes >= PART_BYTES;
 }
 
 static void add_value(struct part *part, size_t matcher, struct tide_slice value)
 {
     if (part->all->matchers[matcher].kind != TIDE_MATCH_REGEX)
         return;
-    part->values[matcher * PART_SERIES + part->series] = value;
+    part->values[matcher * tide_knobs.deletion_part_series + part->series] = value;
     part->bytes += value.len;
 }
 
@@ -122,11 +123,12 @@ static enum tide_err delete_series(struct part *part, struct tide_head *head,
         const uint32_t key = set->ops->order_key(set, i);
 
         if (part->series > 0 && key != part->last &&
-            (is_full(part) || cost + own > TIDE__DELETE_PART_COST)) {
+            (is_full(part) || cost + own > tide_knobs.deletion_part_samples)) {
             err = part_end(part);
             cost = 0;
         }
-        if (part->series == PART_SERIES) /* Real labels never give so many series the same key. */
+        /* Real labels never give so many series the same key. */
+        if (part->series == tide_knobs.deletion_part_series)
             return TIDE_ERR_LIMIT;
         if (part->series == 0)
             part->first = key;
@@ -192,7 +194,8 @@ enum tide_err tide__delete_matched(struct tenant *tenant, const struct tide_tomb
     struct part part = {.sink = sink, .all = t};
     enum tide_err err;
 
-    part.values = tide_mem_array(t->matcher_count * PART_SERIES, sizeof(*part.values));
+    part.values =
+        tide_mem_array(t->matcher_count * tide_knobs.deletion_part_series, sizeof(*part.values));
     if (part.values == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = delete_exemplars(&part, tenant, &limits);

@@ -5,6 +5,7 @@
  * case, so a tenant with many evicted series loses their state if the memory stays short. */
 #include "ingest_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -12,8 +13,6 @@ TIDE_COUNTER(lost_states, "tide_ingester_evicted_series_states_lost_total", "",
              "Evicted series that lost their sum of deltas or their state of HA deduplication, "
              "because memory stayed short.");
 
-/* The state of fewer series takes little memory, and stays until it expires. */
-#define MANY_SERIES 1000u
 /* Otherwise it outlasts this many evicting flushes, which take five minutes or more. */
 #define FLUSHES_MAX 15u
 
@@ -110,7 +109,7 @@ enum tide_err tide__evicted_resume(struct tenant *tenant, struct tide_hash128 id
 
 void tide__evicted_count_flush(struct tenant *tenant)
 {
-    if (tenant->evicted.count < MANY_SERIES)
+    if (tenant->evicted.count < tide_knobs.evicted_states_min)
         return;
     TIDE_MAP_EACH (struct evicted, series, &tenant->evicted)
         if (series->flushes++ == FLUSHES_MAX) {

@@ -1,14 +1,13 @@
 /* Writes the samples of a head before a cut into a block, or into several if they lie far apart. */
 #include "ingest_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/search.h"
 #include "tide/block/block.h"
 #include "tide/block/name.h"
 #include "tide/block/split.h"
 
 #define SLICES_PER_SAMPLE 4u
-/* Blocks are divided at the end of a block range if both parts have at least this many samples. */
-#define CUT_SAMPLES 100000u
 /* Number of series whose last samples stand for those of all series. */
 #define PROBES 256u
 /* A year. Merges cut blocks into block ranges, and each of them reads all slices that it touches.
@@ -158,15 +157,16 @@ static enum tide_err make_block(struct writer *w, const struct tenant *tenant,
     return w->flush->upload(w->flush, &entry, w->diag);
 }
 
-/* Returns the first end of a block range up to which there are CUT_SAMPLES from min_ms on, or a
- * time after all samples. Bisects, because one sample may be millions of years older than the
- * others. */
+/* Returns the first end of a block range up to which there are tide_knobs.flush_cut_samples_min
+ * from min_ms on, or a time after all samples. Bisects, because one sample may be millions of years
+ * older than the others. */
 static int64_t block_range_end(struct tide_head *head, const struct census *census, int64_t min_ms)
 {
     int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_RANGE_MS, high = -low + 1;
 
     TIDE_SEARCH(low, high, mid,
-                samples_between(head, census, min_ms, mid * TIDE_BLOCK_RANGE_MS) < CUT_SAMPLES);
+                samples_between(head, census, min_ms, mid * TIDE_BLOCK_RANGE_MS) <
+                    tide_knobs.flush_cut_samples_min);
     return low * TIDE_BLOCK_RANGE_MS;
 }
 
@@ -181,7 +181,7 @@ static bool is_sparse(struct tide_head *head, const struct census *census, size_
             ((uint64_t)census->all.last_ms - (uint64_t)census->all.first_ms) / TIDE_BLOCK_RANGE_MS)
         return false;
     while (end_ms <= census->all.last_ms &&
-           samples_between(head, census, end_ms, INT64_MAX) >= CUT_SAMPLES) {
+           samples_between(head, census, end_ms, INT64_MAX) >= tide_knobs.flush_cut_samples_min) {
         end_ms = block_range_end(head, census, end_ms);
         if (samples_between(head, census, end_ms - TIDE_BLOCK_RANGE_MS, end_ms) >
             series * TIDE_BLOCK_FEW_SAMPLES)
@@ -204,7 +204,8 @@ static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
         return make_block(w, tenant, set, SPARSE_SLICE_MS, min_ms, cut_ms - 1);
     while (err == TIDE_OK) {
         end_ms = block_range_end(tenant->head, census, min_ms);
-        if (samples_between(tenant->head, census, end_ms, cut_ms) < CUT_SAMPLES)
+        if (samples_between(tenant->head, census, end_ms, cut_ms) <
+            tide_knobs.flush_cut_samples_min)
             break;
         err = make_block(w, tenant, set, slice_ms, min_ms, end_ms - 1);
         min_ms = end_ms;
@@ -224,7 +225,7 @@ static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
     if (err != TIDE_OK)
         return err;
     census_take(tenant->head, set, &census);
-    if (census.all.samples >= CUT_SAMPLES) {
+    if (census.all.samples >= tide_knobs.flush_cut_samples_min) {
         pthread_mutex_lock(w->flush->large);
         err = make_several(w, tenant, set, &census);
         pthread_mutex_unlock(w->flush->large);

@@ -7,11 +7,8 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-
-/* So many deferred samples of each series do not count towards the limit of the shard, unless they
- * are late. That is the scrapes of a flush that takes an hour. */
-#define UNCOUNTED_SAMPLES 256u
 
 /* ---- Series with deferred samples ---- */
 
@@ -80,7 +77,7 @@ static enum tide_err note_column(struct applier *applier, struct tenant *tenant,
         if (times_ms[i] < series->from_ms) {
             series->has_late = 1;
             *has_late = true;
-        } else if (series->count > UNCOUNTED_SAMPLES) {
+        } else if (series->count > tide_knobs.flush_uncounted_samples) {
             tide_shard_deferred_add(applier->shard, 1);
         }
     }

@@ -12,17 +12,16 @@
  * Their sums and their state of deduplication are saved: evicted_series.c. */
 #include "ingest_private.h"
 
+#include "tide/base/knobs.h"
+
 /* A series expires this long after the end of the partition of its newest sample, which is an hour
  * after the usual flush. Old samples may have just arrived, so it also stays for some time after
  * any flush. */
 #define AFTER_PARTITION_MS (INT64_C(2) * 3600 * 1000)
 #define AFTER_FLUSH_MS (INT64_C(3600) * 1000)
-/* Evicting fewer series of a tenant frees little memory. If writes depend on them, they are evicted
- * only after SPARED_MAX evicting flushes, which take five minutes or more. */
-#define EVICTED_MIN 1000u
+/* If writes depend on fewer than tide_knobs.idle_evicted_series_min series of a tenant, these are
+ * evicted only after so many evicting flushes, which take five minutes or more. */
 #define SPARED_MAX 15u
-/* Series that are removed in one go, under the lock of the head. */
-#define SLICE_SERIES 512u
 
 /* The series was idle after a flush. It may have got samples since. */
 struct idle {
@@ -178,7 +177,7 @@ bool tide__idle_count(const struct tenant *tenant, struct idle_rules *rules, uin
         const struct idle *idle = tide__series_table_next(&tenant->tables[TABLE_IDLE], ref);
 
         /* It matters only whether there are that many. */
-        if (idle == NULL || rules->spared == EVICTED_MIN)
+        if (idle == NULL || rules->spared == tide_knobs.idle_evicted_series_min)
             return true;
         rules->spared += idle->spared > 0 && !has_samples(tenant, *ref);
     }
@@ -230,7 +229,7 @@ static enum tide_err keep(struct tenant *tenant, const struct idle_rules *rules,
 static bool is_evicted(const struct tenant *tenant, const struct idle_rules *rules, uint32_t ref,
                        struct idle *idle)
 {
-    const bool evicts_many = rules->spared >= EVICTED_MIN;
+    const bool evicts_many = rules->spared >= tide_knobs.idle_evicted_series_min;
 
     if (idle->spared == SPARED_MAX ||
         (idle->spared > 0 && (evicts_many || !writes_depend_on(tenant, rules, ref))))
@@ -281,11 +280,12 @@ enum tide_err tide__idle_expire(struct tenant *tenant, int64_t *budget)
 {
     struct series_table *table = &tenant->tables[TABLE_IDLE];
     struct vacuum *vacuum = tenant->vacuum;
-    uint32_t expired[SLICE_SERIES];
+    uint32_t expired[TIDE_KNOB_MAX(idle_expiry_slice_series)];
     size_t count = 0;
     enum tide_err err = TIDE_OK;
 
-    for (; *budget > 0 && count < SLICE_SERIES; --*budget, vacuum->next_ref++) {
+    for (; *budget > 0 && count < tide_knobs.idle_expiry_slice_series;
+         --*budget, vacuum->next_ref++) {
         const struct idle *idle = tide__series_table_next(table, &vacuum->next_ref);
 
         if (idle == NULL)

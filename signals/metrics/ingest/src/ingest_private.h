@@ -431,9 +431,6 @@ void tide__copy_free(void *context);
 
 /* ---- delete.c, delete_regex.c ---- */
 
-/* Limit for the cost of one part of a deletion, in samples that are read and written again: some
- * milliseconds. */
-#define TIDE__DELETE_PART_COST 100000u
 /* Returns the cost of the deletion for one series, which is at least 1. */
 uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct tide_tombstone *t);
 /* Selects the series that the tombstone is for, also idle ones. Errors: as tide_head_select(). */

@@ -6,13 +6,12 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* An item is the slot of the owner plus 1, and this bit if the series is exempt from limits. */
 #define EXEMPT 0x8000u
 _Static_assert(TIDE_OWNER_SLOTS_MAX < EXEMPT, "a slot leaves room for the flag");
-/* The labels of so many series are read under one lock of the head. */
-#define GROUP_SERIES 256u
 
 static uint16_t *item_of(const struct tenant *tenant, uint32_t ref)
 {
@@ -54,7 +53,7 @@ enum tide_err tide__owner_assign(struct tenant *tenant, uint32_t ref, struct tid
 
 struct assigning {
     struct tenant *tenant;
-    uint32_t refs[GROUP_SERIES];
+    uint32_t refs[TIDE_KNOB_MAX(owners_slice_series)];
 };
 
 static enum tide_err assign_group(void *context, const struct tide_slice *values, size_t count)
@@ -80,10 +79,10 @@ enum tide_err tide__owners_assign_new(struct tenant *tenant)
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && tenant->owners != NULL && tide_head_next(tenant->head, &ref)) {
-        struct tide_slice values[GROUP_SERIES];
+        struct tide_slice values[TIDE_KNOB_MAX(owners_slice_series)];
         size_t count = 0;
 
-        for (; count < GROUP_SERIES && tide_head_next(tenant->head, &ref); ref++)
+        for (; count < tide_knobs.owners_slice_series && tide_head_next(tenant->head, &ref); ref++)
             group.refs[count++] = ref;
         err = tide_head_label_values(tenant->head, group.refs, count, tenant->owners->rules.label,
                                      values, assign_group, &group);

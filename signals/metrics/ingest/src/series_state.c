@@ -3,9 +3,7 @@
  * Layout: docs/format/push.md. */
 #include "ingest_private.h"
 
-/* Limits for one push of a backup, since writes wait while it is made. */
-#define PUSH_BYTES (256u << 10)
-#define PUSH_SERIES 65536u
+#include "tide/base/knobs.h"
 
 static const enum tenant_table state_tables[] = {TABLE_HA, TABLE_DELTAS};
 #define STATE_TABLES (sizeof(state_tables) / sizeof(state_tables[0]))
@@ -138,8 +136,8 @@ enum tide_err tide__series_states_backup(void *head, uint32_t *position, struct 
     if (b.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     scratch_init(&b.scratch, b.tenant->head);
-    while (err == TIDE_OK && visited < PUSH_SERIES &&
-           b.builder.series.len + b.builder.states.len < PUSH_BYTES &&
+    while (err == TIDE_OK && visited < tide_knobs.backup_state_push_series &&
+           b.builder.series.len + b.builder.states.len < tide_knobs.backup_state_push_bytes &&
            tide_head_next(b.tenant->head, &ref)) {
         if (tide__series_state_exists(b.tenant, ref))
             err = add_series(&b, ref);

@@ -13,10 +13,9 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/compare.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* Series that are truncated together, under the lock of the head. */
-#define GROUP_SERIES 256u
 /* The deferred samples of a group are read together, from the earliest time on that any of its
  * series needs. So these times may differ only a little. */
 #define GROUP_SPREAD_MS UINT64_C(600000)
@@ -25,13 +24,13 @@
 
 struct group {
     struct tenant *tenant;
-    struct tide_head_truncated series[GROUP_SERIES];
+    struct tide_head_truncated series[TIDE_KNOB_MAX(vacuum_group_series)];
     size_t count;
 
     /* The series that have deferred samples, and their places in the array above. */
-    uint32_t deferred_refs[GROUP_SERIES];
-    uint32_t places[GROUP_SERIES];
-    struct tide_series_samples deferred[GROUP_SERIES];
+    uint32_t deferred_refs[TIDE_KNOB_MAX(vacuum_group_series)];
+    uint32_t places[TIDE_KNOB_MAX(vacuum_group_series)];
+    struct tide_series_samples deferred[TIDE_KNOB_MAX(vacuum_group_series)];
     size_t deferred_count;
     int64_t from_min_ms, from_max_ms;
 
@@ -166,7 +165,8 @@ static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use
     const struct deferred_series deferred = item != NULL ? *item : (struct deferred_series){0};
     enum tide_err err = TIDE_OK;
 
-    if (group->count == GROUP_SERIES || (deferred.count > 0 && !fits(group, deferred.from_ms)))
+    if (group->count == tide_knobs.vacuum_group_series ||
+        (deferred.count > 0 && !fits(group, deferred.from_ms)))
         err = group_truncate(group, budget);
     if (err == TIDE_OK)
         err = tide__idle_decide(tenant, &tenant->vacuum->rules, ref, is_in_use);
@@ -292,6 +292,8 @@ enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step)
     struct vacuum *vacuum = tenant->vacuum;
     enum tide_err err = TIDE_OK;
 
+    /* Otherwise no step would get to a series. */
+    TIDE_ASSERT(tide_knobs.vacuum_step_cost > TIDE__VACUUM_CHANGE_COST);
     step->budget -= TIDE__VACUUM_CHANGE_COST; /* Many small heads take their time, too. */
     switch (vacuum->phase) {
     case VACUUM_COUNT:

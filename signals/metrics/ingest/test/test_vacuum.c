@@ -10,6 +10,7 @@
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/knobs.h"
 
 #include <stdio.h>
 
@@ -263,7 +264,7 @@ static void use_up_first_step(struct store *store, int round)
         uint32_t shard;
         const uint32_t ref = request_series(&request, name_of(round), n, &shard);
 
-        for (uint32_t i = 0; !has_shard[shard] && i < TIDE__VACUUM_BUDGET; i++)
+        for (uint32_t i = 0; !has_shard[shard] && i < tide_knobs.vacuum_step_cost; i++)
             tide_push_add_sample(&request.builders[shard], ref, FIRST_MS + i, 0);
         has_shard[shard] = true;
     }
@@ -362,7 +363,7 @@ static void test_vacuum__a_large_index_is_compacted_in_the_background(void **sta
     write_many(store, 0, MANY / 2, FIRST_MS + 1);
     publish(store, seals, false);
     while (is_vacuuming(store))
-        step(store, TIDE__VACUUM_BUDGET);
+        step(store, tide_knobs.vacuum_step_cost);
     bytes = usage_of(store).bytes;
 
     assert_int_equal(tide__autovacuum_start(store->ingester), TIDE_OK);
@@ -387,14 +388,14 @@ static void test_vacuum__idle_series_expire_in_steps(void **state)
     seal(store, INT64_MAX, seals);
     publish(store, seals, true); /* Such a flush keeps the series that were written. */
     while (is_vacuuming(store))
-        step(store, TIDE__VACUUM_BUDGET);
+        step(store, tide_knobs.vacuum_step_cost);
     assert_int_equal(usage_of(store).series, count);
 
     store_clock_set(store, NOW_MS + 3 * TIDE_HEAD_PARTITION_MS);
     assert_true(is_vacuuming(store));
     assert_in_range(usage_of(store).series, 1, count - 1);
     while (is_vacuuming(store))
-        step(store, TIDE__VACUUM_BUDGET);
+        step(store, tide_knobs.vacuum_step_cost);
     assert_int_equal(usage_of(store).series, 0);
 }
 

@@ -12,13 +12,12 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/binary.h"
+#include "tide/base/knobs.h"
 #include "tide/codec/column_frames.h"
 
 /* So many series with the same key are tried. Even with 4,096 full shards, a key has less than one
  * on average. A series that is missed only has to be sent with its labels. */
 #define CANDIDATES_MAX 16u
-/* The dictionary is asked for so many series at a time, for which it takes its lock once. */
-#define BATCH_SERIES 256u
 /* An entry with labels begins with this. Other entries are the step from the previous reference. */
 #define ENTRY_LABELS 0u
 
@@ -154,8 +153,8 @@ struct compression {
 
 static enum tide_err batch_compress(struct compression *c, struct tide_reader *r, size_t count)
 {
-    struct tide_push_series series[BATCH_SERIES];
-    uint32_t refs[BATCH_SERIES];
+    struct tide_push_series series[TIDE_KNOB_MAX(push_compression_batch_series)];
+    uint32_t refs[TIDE_KNOB_MAX(push_compression_batch_series)];
 
     tide_arena_reset(c->writer.arena);
     for (size_t i = 0; i < count; i++) {
@@ -195,8 +194,12 @@ static enum tide_err compress(struct compression *c, struct tide_slice push, str
     const struct tide_slice start = consumed(push, &r);
     enum tide_err err = tide_get_ok(&r);
 
-    for (uint64_t first = 0; err == TIDE_OK && first < count; first += BATCH_SERIES)
-        err = batch_compress(c, &r, count - first < BATCH_SERIES ? count - first : BATCH_SERIES);
+    for (uint64_t first = 0; err == TIDE_OK && first < count;
+         first += tide_knobs.push_compression_batch_series)
+        err = batch_compress(c, &r,
+                             count - first < tide_knobs.push_compression_batch_series
+                                 ? count - first
+                                 : tide_knobs.push_compression_batch_series);
     if (err != TIDE_OK)
         return err;
     if (c->entries.len > TIDE_PUSH_BYTES_MAX) /* No replica would read such a frame. */

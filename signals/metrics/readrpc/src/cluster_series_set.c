@@ -6,6 +6,7 @@
 #include "client_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -13,9 +14,6 @@
 
 /* Number of runs that are prefetched. They are as long as the last one. */
 #define PREFETCH_RUNS ((size_t)4)
-/* In a run of at most this many series, a node gets one request for all its shards. Each shard then
- * decodes the whole response. */
-#define JOIN_SERIES 128u
 
 /* The series of one shard. */
 struct part {
@@ -139,7 +137,8 @@ static enum tide_err request_page_locked(struct fetch *fetch, size_t i)
     size_t count = item->count;
     enum tide_err err;
 
-    for (size_t k = i + 1; fetch->count <= JOIN_SERIES && k < fetch->piece_count; k++) {
+    for (size_t k = i + 1;
+         fetch->count <= tide_knobs.read_joined_series_max && k < fetch->piece_count; k++) {
         struct fetched *later = &fetch->pieces[k];
 
         if (later->part->call != item->part->call)

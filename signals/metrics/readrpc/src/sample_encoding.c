@@ -4,6 +4,7 @@
 #include "wire_private.h"
 
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <lz4.h>
@@ -166,8 +167,8 @@ enum tide_err tide__read_batch_encode(uint64_t id, const struct tide_batch *batc
     if (columns.slots == NULL)
         return TIDE_ERR_NO_MEMORY;
     while (count < batch->count &&
-           (count == 0 || (values + batch->series[count].count <= TIDE__READ_BATCH_SAMPLES &&
-                           series.len <= TIDE__READ_BATCH_SAMPLES * sizeof(double)))) {
+           (count == 0 || (values + batch->series[count].count <= tide_knobs.read_message_samples &&
+                           series.len <= tide_knobs.read_message_samples * sizeof(double)))) {
         series_encode(&batch->series[count], &columns, &series);
         values += batch->series[count++].count;
     }

@@ -2,10 +2,8 @@
 #include "client_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-
-/* Most series that one Range lists. The rest is requested when these have arrived. */
-#define LISTED_SERIES_MAX 1024u
 
 static void request_free(struct tide__sample_request *request)
 {
@@ -41,7 +39,9 @@ static enum tide_err send_range(struct tide_read_call *call, const Series__Range
 
     if (order != NULL) {
         sent.series = order + range->first;
-        sent.n_series = range->count < LISTED_SERIES_MAX ? (size_t)range->count : LISTED_SERIES_MAX;
+        sent.n_series = range->count < tide_knobs.read_listed_series_max
+                            ? (size_t)range->count
+                            : tide_knobs.read_listed_series_max;
         sent.first = sent.count = 0;
     }
     tide_proto_write(&sent, &message);

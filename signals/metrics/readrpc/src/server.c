@@ -3,10 +3,9 @@
 
 #include "wire_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/signal/query_memory.h"
 
-/* Most series that are read at once, even if a range has more. */
-#define READ_SERIES_MAX 1024u
 /* Listed series are read one by one. This many earlier ones are searched for equal timestamps,
  * which are then sent once. */
 #define SHARED_SERIES_BACK 64u
@@ -117,7 +116,7 @@ static enum tide_err cursor_index(void *state, bool whole, struct tide_buf *out)
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     while (err == TIDE_OK && cursor->indexed < set->count &&
-           (whole || tide_labels_encoder_bytes(cursor->encoder) < TIDE_READ_CHUNK_BYTES)) {
+           (whole || tide_labels_encoder_bytes(cursor->encoder) < tide_knobs.read_message_bytes)) {
         const size_t i = cursor->indexed++;
         struct tide_labels labels;
 
@@ -177,7 +176,9 @@ static void times_share(struct tide_batch *batch, size_t i)
 static enum tide_err listed_read(struct tide_series_set *set, const Series__Range *range,
                                  struct tide_batch *batch)
 {
-    const size_t count = range->n_series < READ_SERIES_MAX ? range->n_series : READ_SERIES_MAX;
+    const size_t count = range->n_series < tide_knobs.read_served_series_max
+                             ? range->n_series
+                             : tide_knobs.read_served_series_max;
     struct tide_batch one = {.arena = tide_arena_new(0), .keeps = true};
     enum tide_err err = TIDE_OK;
 
@@ -212,8 +213,8 @@ static enum tide_err cursor_page(void *state, struct tide_slice bytes, struct ti
     if (!is_selected(request, set->count))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the requested series are not selected");
     range = *request; /* Reading resets the arena. */
-    if (range.count > READ_SERIES_MAX)
-        range.count = READ_SERIES_MAX;
+    if (range.count > tide_knobs.read_served_series_max)
+        range.count = tide_knobs.read_served_series_max;
     err = range.n_series > 0 ? listed_read(set, &range, &batch)
                              : set->ops->read(set, (size_t)range.first, (size_t)range.count,
                                               range.min_ms, range.max_ms, &batch);

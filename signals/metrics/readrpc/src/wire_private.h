@@ -32,9 +32,6 @@ TIDE_CHECK_RESULT enum tide_err tide__read_response_of(enum tide_request_kind ki
 
 /* ---- Samples ---- */
 
-/* A message holds at most this many samples, unless a single series has more. */
-#define TIDE__READ_BATCH_SAMPLES ((size_t)2 << 20)
-
 /* Appends the page for range id with the first series of batch, and sets *done to their number. */
 TIDE_CHECK_RESULT enum tide_err tide__read_batch_encode(uint64_t id, const struct tide_batch *batch,
                                                         struct tide_buf *out, size_t *done);

@@ -7,6 +7,7 @@
 
 #include "wire_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include "store.pb-c.h"
@@ -233,7 +234,7 @@ static void test_wire__shared_columns_stay_shared(void **state)
 
 static void test_wire__a_batch_that_is_too_large_is_told_in_parts(void **state)
 {
-    const size_t count = TIDE__READ_BATCH_SAMPLES / 2 + 1;
+    const size_t count = tide_knobs.read_message_samples / 2 + 1;
     int64_t *times = tide_mem_array(count, sizeof(*times));
     double *values = tide_mem_array(count, sizeof(*values));
     struct tide_series_samples series[3];

@@ -4,15 +4,12 @@
 #include "storage_private.h"
 
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <stdatomic.h>
 
 #define HASHES_AT_ONCE 256u
-/* The hashes of this many series, counted in each of their blocks, are kept for the merge. They
- * take 2 MiB, only while series are selected, and are not charged: no query should fail for them.
- * The merge gets further ones from the blocks again. */
-#define KEPT_HASHES_MAX (((size_t)2 << 20) / (sizeof(uint32_t) + sizeof(uint64_t)))
 /* What the blocks of one selection prefetch at a time takes at most the size of the page cache
  * divided by this. */
 #define PREFETCH_CACHE_PART 8u
@@ -211,7 +208,7 @@ static uint64_t *hashes_room(struct selection *s, size_t i, const struct tide_me
     if (count == 0 || !input->by_labels || s->query.list.block_count == 1 ||
         s->blocks[i].hashes != NULL ||
         atomic_fetch_add_explicit(&s->hashes_wanted, count, memory_order_relaxed) + count >
-            KEPT_HASHES_MAX)
+            tide_knobs.merge_kept_hashes_max)
         return NULL;
     s->blocks[i].hashes = tide_mem_alloc(count * (sizeof(uint64_t) + sizeof(uint32_t)));
     return s->blocks[i].hashes;

@@ -1,5 +1,6 @@
 #include "writer_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -9,8 +10,7 @@
 
 #include <stdio.h>
 
-/* Pushes are sent when they have this many samples together, or so many bytes of labels. */
-#define SAMPLES_AT_ONCE 100000u
+/* Pushes are also sent when they have so many bytes of labels together. */
 #define LABEL_BYTES_AT_ONCE ((size_t)4 << 20)
 /* The first write has the samples of minutes, so it is put off this often if it cannot find out
  * which of them connectors have. */
@@ -313,7 +313,8 @@ static enum tide_err write_snapshot(struct writing *w)
         }
         written->round = writer->round;
         label_set_add(w, written, &set);
-        if (w->sample_count >= SAMPLES_AT_ONCE || w->label_bytes >= LABEL_BYTES_AT_ONCE)
+        if (w->sample_count >= tide_knobs.span_metrics_push_samples ||
+            w->label_bytes >= LABEL_BYTES_AT_ONCE)
             err = flush(w);
     }
     return err == TIDE_OK ? flush(w) : err;

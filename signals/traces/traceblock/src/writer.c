@@ -1,17 +1,14 @@
 #include "writer_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/entry_header.h"
 
-/* A Bloom filter ends at either limit. A value that all chunks have takes an item for each in a
- * single page. */
-#define FILTER_CHUNKS_MAX 256u
+/* A Bloom filter also ends with this many items. */
 #define FILTER_ITEMS_MAX ((size_t)1 << 18)
-/* A typed chunk ends at either limit. Its dictionaries need more rows to pay off than a plain chunk
- * has, but a lookup by id decodes all of them. */
+/* A typed chunk ends at this size, or with tide_knobs.trace_chunk_spans. */
 #define TYPED_BYTES_TARGET ((size_t)8 << 20)
-#define TYPED_SPANS_TARGET 8192u
 
 _Static_assert(TYPED_BYTES_TARGET + TIDE__TRACE_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX &&
                    3 * (TIDE_SPAN_BYTES_MAX + TIDE_SPAN_OVERHEAD_BYTES) <
@@ -120,8 +117,8 @@ static size_t traces_that_fit(const struct tide__trace_queue *queue, size_t *byt
     struct chunk_size size = {.bytes = 0};
     size_t count = 0, span_count = 0;
 
-    for (;
-         count < queue->count && size.bytes < TYPED_BYTES_TARGET && span_count < TYPED_SPANS_TARGET;
+    for (; count < queue->count && size.bytes < TYPED_BYTES_TARGET &&
+           span_count < tide_knobs.trace_chunk_spans;
          count++) {
         const struct tide_trace *trace = &queue->traces[count];
 
@@ -238,8 +235,9 @@ static enum tide_err values_add(struct tide__traces_writer *w, struct tide_diag 
             tide_traces_decoder_operations(w->decoder, tide__operations_add, &w->operations, diag);
     if (err == TIDE_OK && tide__operations_are_many(&w->operations))
         err = tide__operations_write(&w->operations, w->file, &w->operation_pages, diag);
-    if (err == TIDE_OK && (w->chunk_count - w->filtered_count >= FILTER_CHUNKS_MAX ||
-                           w->items.count >= FILTER_ITEMS_MAX))
+    if (err == TIDE_OK &&
+        (w->chunk_count - w->filtered_count >= tide_knobs.trace_filter_chunks_max ||
+         w->items.count >= FILTER_ITEMS_MAX))
         err = filter_write(w, diag);
     return err == TIDE_OK ? resources_write(w, TIDE_TRACES_RESOURCES_BYTES_TARGET, diag) : err;
 }

@@ -17,9 +17,6 @@ struct tide_manifest_id {
     uint64_t chain;
 };
 
-/* Most manifests of a chain. An attach reads all of them. */
-#define TIDE_MANIFEST_CHAIN_MAX 1000u
-
 struct tide_manifest_object {
     uint32_t shard;
     struct tide_manifest_id id;

@@ -54,9 +54,6 @@ struct tide_objects_options {
     int64_t stall_ms;
     /* Most requests at a time, up to 64; further calls wait. Default: 64. */
     size_t connections_max;
-    /* Larger objects are uploaded in parts of this size, each of which is held in memory. S3
-     * requires at least 5 MiB. Default: 16 MiB. */
-    size_t part_bytes;
 };
 
 /* Checks whether the options are valid, without contacting the server or creating the folder.

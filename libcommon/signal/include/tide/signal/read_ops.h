@@ -10,9 +10,6 @@
 #include "tide/signal/catalog.h"
 #include "tide/signal/query_limits.h"
 
-/* Results and parts of an index are sent when they have reached this size. */
-#define TIDE_READ_CHUNK_BYTES ((size_t)1 << 20)
-
 struct tide_read_request {
     /* The encoded read.Request. The signal decodes its own fields from it. Borrowed during `open`.
      */
@@ -49,8 +46,8 @@ struct tide_read_ops {
      * source. No cursor is open then. */
     enum tide_err (*open)(const void *source, const struct tide_read_request *request,
                           struct tide_read_cursor *out, struct tide_diag *diag);
-    /* Appends the next part of the index: about TIDE_READ_CHUNK_BYTES, or everything if `whole` is
-     * set. Returns TIDE_END if that was the last part, which may be empty. */
+    /* Appends the next part of the index: about tide_knobs.read_message_bytes, or everything if
+     * `whole` is set. Returns TIDE_END if that was the last part, which may be empty. */
     enum tide_err (*index)(void *state, bool whole, struct tide_buf *out);
     /* Appends the page that a request names. arena is scratch memory, which it may reset. Errors,
      * with a message in diag: TIDE_ERR_CORRUPT; those of the source. */

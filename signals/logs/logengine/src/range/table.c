@@ -1,10 +1,9 @@
 #include "table_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* A record ends with the first cell that makes it this long. */
-#define RECORD_BYTES ((size_t)128 << 10)
 /* The deadline is checked before this many cells are moved, which takes some microseconds. */
 #define SLOW_MOVE_CELLS 4096u
 
@@ -113,7 +112,7 @@ static enum tide_err series_send(const struct tide__range_table *table,
             }
             tide_buf_uvarint(record, cell->pane);
             done += tide__cell_write(cell, table->state, done, record);
-            if (record->len >= RECORD_BYTES + series->node.key.len)
+            if (record->len >= tide_knobs.log_record_bytes + series->node.key.len)
                 err = tide_record_send(sink, record);
         }
     }

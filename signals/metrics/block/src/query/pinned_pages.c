@@ -2,11 +2,9 @@
  * group. */
 #include "samples_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* A page that has been used this many times is worth a form that is faster to read. A single query
- * may use a page twice, because several threads read it. */
-#define USES_TO_CONVERT 3u
 #define SLOTS_MIN 8u
 
 void tide__pins_init(struct tide__pins *pins, struct tide_block *block)
@@ -85,7 +83,8 @@ static struct tide__page *converted(struct tide_block *block, struct tide__page 
     struct tide__page *other;
 
     if (page->is_converted ||
-        atomic_load_explicit(&page->base.uses, memory_order_relaxed) < USES_TO_CONVERT ||
+        atomic_load_explicit(&page->base.uses, memory_order_relaxed) <
+            tide_knobs.page_conversion_uses ||
         tide__page_convert(page, &other) != TIDE_OK) /* Without memory, it stays as it is. */
         return page;
     tide_page_replace(&block->file, &page->base, &other->base);

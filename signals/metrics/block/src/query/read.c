@@ -8,6 +8,7 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/search.h"
@@ -23,9 +24,7 @@ TIDE_COUNTER(summarized_samples, "tide_block_summarized_samples_total", "",
 #define PREFETCH_ITEMS 6
 /* The limits of the query are checked after about this many chunks. */
 #define CHECK_CHUNKS 512u
-/* Maximum bytes of timestamps kept between reads, and their limit as a fraction of the query's
- * memory limit. */
-#define KEPT_TIMES_BYTES (32u << 20)
+/* The timestamps that are kept between reads take at most this part of the query's memory limit. */
 #define KEPT_TIMES_PART 16
 /* If hardly any series share timestamps, only this much is kept, so that the memory stays in the
  * processor's cache. */
@@ -613,7 +612,9 @@ static uint64_t kept_times_max(const struct reader *rd)
 
     if (tide__times_are_unshared(&rd->times) || rd->times.made == 0) /* Or all were short. */
         return LONE_TIMES_BYTES;
-    return part > 0 && part < KEPT_TIMES_BYTES ? part : KEPT_TIMES_BYTES;
+    return part > 0 && part < tide_knobs.block_read_kept_times_bytes
+               ? part
+               : tide_knobs.block_read_kept_times_bytes;
 }
 
 /* Gets the reader that is kept with the batch, or a new one. */

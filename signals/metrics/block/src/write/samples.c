@@ -6,21 +6,15 @@
 #include "query/summary_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
 
 #include <stdlib.h>
 
-/* The usual size of a page before compression. A page ends within a slice only at PAGE_BYTES_MAX.
- */
-#define PAGE_BYTES ((size_t)8 << 10)
-#define PAGE_BYTES_MAX ((size_t)64 << 10)
 /* What a chunk adds to the size besides its bytes: about half of what describes it in memory. Pages
  * of tiny chunks are thus small in the file, and take little time to parse for a single series. */
 #define CHUNK_OVERHEAD_BYTES 32u
-/* A group ends with the series that reaches one of these limits. */
-#define GROUP_BYTES_MAX ((size_t)2 << 20)
-#define GROUP_CHUNKS_MAX 32768u
 /* After this many pages of a group, more than there were block ranges since 1970, a page may have
  * slices that are far apart. The entries of a group must fit into one node of the page table. */
 #define GROUP_PAGES_APART_MAX 2048u
@@ -91,8 +85,9 @@ static bool group_is_full(const struct tide__samples_writer *w)
 {
     const uint64_t bytes = group_bytes(w);
 
-    return w->series > 0 && (bytes * w->series >= PAGE_BYTES * w->slices ||
-                             bytes >= GROUP_BYTES_MAX || w->chunk_count >= GROUP_CHUNKS_MAX);
+    return w->series > 0 && (bytes * w->series >= tide_knobs.block_sample_page_bytes * w->slices ||
+                             bytes >= tide_knobs.block_group_bytes_max ||
+                             w->chunk_count >= tide_knobs.block_group_chunks_max);
 }
 
 /* The bytes of chunks lie in the order of series and time, so `at` stands for that order. */
@@ -152,10 +147,11 @@ static size_t page_end(const struct tide__samples_writer *w, size_t first, bool 
     do {
         bytes += w->chunks[end++].len + CHUNK_OVERHEAD_BYTES;
         if (end < w->chunk_count && w->chunks[end].slice != w->chunks[end - 1].slice &&
-            ((bytes >= PAGE_BYTES * 3 / 4 && *left - bytes >= PAGE_BYTES / 2) ||
+            ((bytes >= tide_knobs.block_sample_page_bytes * 3 / 4 &&
+              *left - bytes >= tide_knobs.block_sample_page_bytes / 2) ||
              (keeps_apart && are_far_apart(w, w->chunks[first].slice, w->chunks[end].slice))))
             break;
-    } while (end < w->chunk_count && bytes < PAGE_BYTES_MAX);
+    } while (end < w->chunk_count && bytes < tide_knobs.block_sample_page_bytes_max);
     *left -= bytes;
     return end;
 }
@@ -169,7 +165,8 @@ static bool is_one_page(const struct tide__samples_writer *w)
         first = w->chunks[i].slice < first ? w->chunks[i].slice : first;
         last = w->chunks[i].slice > last ? w->chunks[i].slice : last;
     }
-    return group_bytes(w) < (first == last ? PAGE_BYTES_MAX : PAGE_BYTES * 5 / 4) &&
+    return group_bytes(w) < (first == last ? tide_knobs.block_sample_page_bytes_max
+                                           : tide_knobs.block_sample_page_bytes * 5 / 4) &&
            !are_far_apart(w, first, last);
 }
 
@@ -333,7 +330,8 @@ enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
 enum tide_err tide__samples_metric_ends(struct tide__samples_writer *w, struct tide_diag *diag)
 {
     /* The pages of a group that ends early cover several slices. */
-    return group_bytes(w) >= PAGE_BYTES / 2 ? group_write(w, diag) : TIDE_OK;
+    return group_bytes(w) >= tide_knobs.block_sample_page_bytes / 2 ? group_write(w, diag)
+                                                                    : TIDE_OK;
 }
 
 enum tide_err tide__samples_finish(struct tide__samples_writer *w, struct tide__roots *roots,

@@ -5,6 +5,7 @@
 #include "tide/base/arena.h"
 #include "tide/base/heap.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
 #include "tide/block/exemplars.h"
@@ -12,17 +13,8 @@
 
 #include <stdlib.h>
 
-/* Number of series whose labels are looked up in one call. */
-#define LOOKUP_SERIES 256u
-/* Series are read together if there are at least SERIES_MIN in a row, and their samples take at
- * most BYTES_MAX. */
+/* Series are read together if there are at least so many in a row. */
 #define TOGETHER_SERIES_MIN 4u
-#define TOGETHER_BYTES_MAX (1u << 20)
-/* See tide_block_set_options.part_ms. */
-#define PART_BYTES_MAX (4u << 20)
-/* The labels of so many series are sorted in memory. One metric of one target can have millions,
- * and their decoded labels would take as much memory as the head. */
-#define RUN_SERIES 8192u
 
 struct series {
     size_t number; /* Index in the set. */
@@ -45,11 +37,13 @@ struct adding {
 static enum tide_err ids_find(struct tide_series_set *set, const struct tide_slice names[2],
                               struct tide_dictionary *dictionary, uint32_t *ids)
 {
-    struct tide_slice values[2][LOOKUP_SERIES] = {{{NULL, 0}}};
+    struct tide_slice values[2][TIDE_KNOB_MAX(block_lookup_series)] = {{{NULL, 0}}};
     enum tide_err err = TIDE_OK;
 
     for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
-        count = set->count - first < LOOKUP_SERIES ? set->count - first : LOOKUP_SERIES;
+        count = set->count - first < tide_knobs.block_lookup_series
+                    ? set->count - first
+                    : tide_knobs.block_lookup_series;
         for (size_t k = 0; err == TIDE_OK && k < 2 && names[k].len > 0; k++)
             err = tide_series_label_values(set, first, count, names[k], values[k]);
         for (size_t i = first; err == TIDE_OK && i < first + count; i++) {
@@ -126,7 +120,7 @@ static bool reads_together(const struct adding *a, const uint64_t *group, size_t
            group[count - 1] - group[0] == count - 1 && a->set->ops->count != NULL &&
            a->set->ops->count(a->set, (uint32_t)group[0], count, a->options->min_ms,
                               a->options->max_ms, &size, NULL) == TIDE_OK &&
-           size.bytes <= TOGETHER_BYTES_MAX;
+           size.bytes <= tide_knobs.block_read_together_bytes;
 }
 
 static enum tide_err read_series(struct adding *a, size_t first, size_t count, int64_t min_ms,
@@ -152,7 +146,7 @@ static enum tide_err add_samples(struct adding *a, size_t number, int64_t min_ms
 
     if (first < last)
         err = a->set->ops->count(a->set, number, 1, min_ms, max_ms, &size, diag);
-    if (err == TIDE_OK && size.bytes > PART_BYTES_MAX) {
+    if (err == TIDE_OK && size.bytes > tide_knobs.block_series_part_bytes) {
         const int64_t half_ms =
             (last - (int64_t)(((uint64_t)last - (uint64_t)first) / 2)) * part_ms;
 
@@ -285,16 +279,19 @@ static enum tide_err runs_merge(struct adding *a, struct run **heap, size_t coun
 static enum tide_err add_large_group(struct adding *a, uint64_t *group, size_t count,
                                      struct tide_diag *diag)
 {
-    const size_t run_count = (count + RUN_SERIES - 1) / RUN_SERIES;
+    const size_t run_count =
+        (count + tide_knobs.block_sort_run_series - 1) / tide_knobs.block_sort_run_series;
     struct run *runs = tide_mem_array(run_count, sizeof(*runs));
     struct run **heap = tide_mem_array(run_count, sizeof(struct run *));
     enum tide_err err = runs == NULL || heap == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < run_count; i++) {
-        const size_t first = i * RUN_SERIES, left = count - first;
+        const size_t first = i * tide_knobs.block_sort_run_series, left = count - first;
         struct run *run = &runs[i];
 
-        err = run_init(a, group + first, left < RUN_SERIES ? left : RUN_SERIES, run);
+        err = run_init(
+            a, group + first,
+            left < tide_knobs.block_sort_run_series ? left : tide_knobs.block_sort_run_series, run);
         if (err == TIDE_OK)
             tide_heap_push(heap, i, &run, sizeof(struct run *), run_is_before, NULL);
     }
@@ -335,8 +332,9 @@ enum tide_err tide_block_builder_add_set(struct tide_block_builder *builder,
     for (size_t first = 0, end; err == TIDE_OK && first < set->count; first = end) {
         for (end = first + 1; end < set->count && same_group(&a, a.order[first], a.order[end]);)
             end++;
-        err = end - first > RUN_SERIES ? add_large_group(&a, a.order + first, end - first, diag)
-                                       : add_group(&a, a.order + first, end - first, diag);
+        err = end - first > tide_knobs.block_sort_run_series
+                  ? add_large_group(&a, a.order + first, end - first, diag)
+                  : add_group(&a, a.order + first, end - first, diag);
     }
     tide_batch_end(&a.batch);
     tide_mem_free(a.order);

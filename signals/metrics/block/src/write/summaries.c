@@ -10,13 +10,8 @@
 #include "samples_write_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 
-/* A shorter series is decoded in about the time that using a summary takes. */
-#define SAMPLES_MIN ((uint64_t)2 * TIDE_VALUES_MAX)
-/* Summaries add at most this to the size of a file. Those that would exceed it are left out. */
-#define GROWTH_PERCENT_MAX 3u
-/* A page ends with the summary that brings it to this size. */
-#define PAGE_BYTES ((size_t)8 << 10)
 /* An upper bound for the frame of a page, its count and its share of the page table. */
 #define PAGE_OVERHEAD_BYTES 64u
 
@@ -139,8 +134,8 @@ static bool gets_summary(const struct tide__new_chunk *chunks, size_t count)
             return false;
         samples += chunks[i].count;
     }
-    return samples >= SAMPLES_MIN && samples <= TIDE__SUMMARY_SAMPLES_MAX &&
-           chunks->min_ms >= -TIDE__SUMMARY_TIME_MS_MAX &&
+    return samples >= tide_knobs.block_summary_samples_min &&
+           samples <= TIDE__SUMMARY_SAMPLES_MAX && chunks->min_ms >= -TIDE__SUMMARY_TIME_MS_MAX &&
            last->max_ms <= TIDE__SUMMARY_TIME_MS_MAX && last->slice > chunks->slice &&
            last->slice - chunks->slice < TIDE__SUMMARY_SLICES_MAX;
 }
@@ -217,8 +212,9 @@ static enum tide_err page_write(struct tide__summaries_writer *w, struct tide_pa
 
 static bool has_room(const struct tide__summaries_writer *w, const struct tide_page_writer *pages)
 {
-    return (w->stored_bytes + w->page.len + PAGE_OVERHEAD_BYTES) * (100 + GROWTH_PERCENT_MAX) <=
-           tide_page_writer_bytes(pages) * GROWTH_PERCENT_MAX;
+    return (w->stored_bytes + w->page.len + PAGE_OVERHEAD_BYTES) *
+               (100 + tide_knobs.block_summary_percent_max) <=
+           tide_page_writer_bytes(pages) * tide_knobs.block_summary_percent_max;
 }
 
 enum tide_err tide__summaries_commit(struct tide__summaries_writer *w,
@@ -248,7 +244,7 @@ enum tide_err tide__summaries_commit(struct tide__summaries_writer *w,
         w->series = series;
         w->first_ms = first_ms;
         w->last_ms = last_ms;
-        if (w->page.len >= PAGE_BYTES)
+        if (w->page.len >= tide_knobs.block_summary_page_bytes)
             err = page_write(w, pages, diag);
     }
     TIDE_ASSERT(!r.failed);

@@ -4,10 +4,10 @@
 #include "samples_write_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* Pages are written when they have this size on average, or one has PAGE_BYTES_MAX. */
-#define PAGE_BYTES ((size_t)4 << 10)
+/* Pages are written when one has this size, however small their average is. */
 #define PAGE_BYTES_MAX ((size_t)16 << 10)
 /* Slices share a page if they are a multiple of this apart. It is a prime, so that the aggregates
  * of a downsampled block do not. */
@@ -150,7 +150,7 @@ static enum tide_err column_store(struct tide__columns_writer *w, int64_t slice,
     err = tide_buf_ok(&page->bytes);
     if (err == TIDE_OK &&
         (page->count == TIDE__PAGE_COLUMNS_MAX || page->bytes.len >= PAGE_BYTES_MAX ||
-         w->open_bytes >= w->open_count * PAGE_BYTES))
+         w->open_bytes >= w->open_count * tide_knobs.block_timestamp_page_bytes))
         err = pages_write(w, diag);
     return err;
 }

@@ -2,10 +2,9 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* Samples appended before the lock is released for readers: about a millisecond. */
-#define SLICE_SAMPLES 16384u
 /* Samples whose memory is prefetched together. It fits into the first level of the cache. */
 #define GROUP_SAMPLES 128u
 /* Samples that are appended in the time of a cache miss. */
@@ -617,8 +616,11 @@ enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
     const struct tide_head_time_range accepted = tide__head_time_range(time_range);
     enum tide_err err = TIDE_OK;
 
-    for (size_t first = 0; first < count && err == TIDE_OK; first += SLICE_SAMPLES) {
-        size_t end = count - first < SLICE_SAMPLES ? count : first + SLICE_SAMPLES;
+    for (size_t first = 0; first < count && err == TIDE_OK;
+         first += tide_knobs.head_append_slice_samples) {
+        size_t end = count - first < tide_knobs.head_append_slice_samples
+                         ? count
+                         : first + tide_knobs.head_append_slice_samples;
 
         tide__head_lock_write(head);
         err = append_slice(head, refs, times_ms, bits, starts_ms, first, end, &accepted, rejects);

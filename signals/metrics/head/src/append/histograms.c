@@ -3,11 +3,10 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* Histograms appended before the lock is released for readers: about a millisecond. */
-#define SLICE_HISTOGRAMS 512u
 /* How many histograms ahead the memory of their series is prefetched. */
 #define PREFETCH_HISTOGRAMS 2u
 
@@ -87,7 +86,7 @@ static bool is_full(uint32_t count, size_t bytes)
 {
     return count >= TIDE__HISTOGRAM_SAMPLES || bytes >= TIDE__HISTOGRAM_BYTES ||
            (count >= TIDE__HISTOGRAM_SAMPLES_MIN &&
-            bytes * (count + 2) > (size_t)TIDE__HISTOGRAM_OPEN_BYTES * count);
+            bytes * (count + 2) > (size_t)tide_knobs.head_histogram_open_bytes * count);
 }
 
 /* Returns whether chunk k can be extended by a sample at ts_ms, which is outside its range. */
@@ -418,7 +417,9 @@ enum tide_err tide_head_append_histograms(
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < count && err == TIDE_OK;) {
-        size_t end = count - i < SLICE_HISTOGRAMS ? count : i + SLICE_HISTOGRAMS;
+        size_t end = count - i < tide_knobs.head_append_slice_histograms
+                         ? count
+                         : i + tide_knobs.head_append_slice_histograms;
 
         tide__head_lock_write(head);
         for (; i < end && err == TIDE_OK; i++) {

@@ -3,6 +3,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -267,13 +268,13 @@ static enum tide_err compress_run(struct tide_head *head, struct tide__ooo *ooo,
         if (ooo->chunks[high]->last > last)
             last = ooo->chunks[high]->last;
     }
-    if (overlaps <= TIDE__OOO_OVERLAPS_MAX)
+    if (overlaps <= tide_knobs.head_ooo_overlaps_max)
         return TIDE_OK;
     return rewrite(head, ooo, low, high, start_ms, NULL, 0);
 }
 
-/* Copies the uncompressed out-of-order samples of a partition to run, at most TIDE__OOO_RUN_MAX.
- * Returns how many. */
+/* Copies the uncompressed out-of-order samples of a partition to run, at most
+ * tide_knobs.head_ooo_run_samples_max. Returns how many. */
 static size_t run_of(const struct tide_head *head, const struct tide__ooo *ooo, int64_t start_ms,
                      struct tide_sample *run)
 {
@@ -281,7 +282,8 @@ static size_t run_of(const struct tide_head *head, const struct tide__ooo *ooo, 
     const struct tide_sample *sample;
     size_t count = 0;
 
-    while (count < TIDE__OOO_RUN_MAX && (sample = tide__ooo_next(ooo, &place)) != NULL &&
+    while (count < tide_knobs.head_ooo_run_samples_max &&
+           (sample = tide__ooo_next(ooo, &place)) != NULL &&
            sample->ts_ms - start_ms < head->options.partition_ms)
         run[count++] = *sample;
     return count;
@@ -291,7 +293,7 @@ static size_t run_of(const struct tide_head *head, const struct tide__ooo *ooo, 
 static enum tide_err compress(struct tide_head *head, struct tide__ooo *ooo, int64_t start_ms,
                               size_t count_min, size_t *count)
 {
-    struct tide_sample run[TIDE__OOO_RUN_MAX];
+    struct tide_sample run[TIDE_KNOB_MAX(head_ooo_run_samples_max)];
     enum tide_err err;
 
     *count = tide__ooo_count_between(ooo, start_ms, start_ms + head->options.partition_ms - 1);
@@ -316,22 +318,22 @@ static enum tide_err insert(struct tide_head *head, struct tide__ooo *ooo, int64
     enum tide_err err =
         tide__ooo_insert(&head->ooo, ooo, (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
 
-    if (err != TIDE_OK || ooo->count < TIDE__OOO_RUN_MIN)
+    if (err != TIDE_OK || ooo->count < tide_knobs.head_ooo_run_samples_min)
         return err;
-    err = compress(head, ooo, start_ms, TIDE__OOO_RUN_MAX, &count);
+    err = compress(head, ooo, start_ms, tide_knobs.head_ooo_run_samples_max, &count);
     if (err != TIDE_OK || count > 1)
         return err;
     /* This is the first sample of its partition, so a backfill has probably finished the partition
      * before or after it. */
     beside = tide__ooo_before(ooo, start_ms);
     if (beside != NULL)
-        err = compress(head, ooo, tide__partition_start(head, beside->ts_ms), TIDE__OOO_RUN_MIN,
-                       &count);
+        err = compress(head, ooo, tide__partition_start(head, beside->ts_ms),
+                       tide_knobs.head_ooo_run_samples_min, &count);
     place = tide__ooo_seek(ooo, start_ms + head->options.partition_ms);
     beside = tide__ooo_next(ooo, &place);
     if (err == TIDE_OK && beside != NULL)
-        err = compress(head, ooo, tide__partition_start(head, beside->ts_ms), TIDE__OOO_RUN_MIN,
-                       &count);
+        err = compress(head, ooo, tide__partition_start(head, beside->ts_ms),
+                       tide_knobs.head_ooo_run_samples_min, &count);
     return err;
 }
 

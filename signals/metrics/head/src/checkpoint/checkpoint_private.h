@@ -22,7 +22,5 @@ enum tide__section {
 /* Added to the kind in a section SEALED: the chunk names its column, because that differs from the
  * one that was named last. */
 #define TIDE__CHECKPOINT_OTHER_COLUMN 4u
-/* A section ends after the item with which it reaches this size. */
-#define TIDE__SECTION_BYTES (1u << 20)
 
 #endif

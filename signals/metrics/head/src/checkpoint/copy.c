@@ -11,13 +11,11 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/signal/signal.h"
 
 #include <unistd.h>
-
-/* Series of other keys that are removed together. */
-#define SLICE_SERIES 512u
 
 struct tide_head_copy {
     struct tide_head *original;
@@ -171,7 +169,7 @@ static enum tide_err add_all_series(struct tide_head_copy *copy, const struct ti
                                     uint32_t end)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    uint32_t others[SLICE_SERIES];
+    uint32_t others[TIDE_KNOB_MAX(split_removal_slice_series)];
     size_t count = 0;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -179,7 +177,7 @@ static enum tide_err add_all_series(struct tide_head_copy *copy, const struct ti
         err = add_series(copy->head, original, ref, arena);
         if (!tide_keys_have(copy->keys, tide_index_order_key(original, ref)))
             others[count++] = ref;
-        if (err == TIDE_OK && (count == SLICE_SERIES || ref + 1 == end)) {
+        if (err == TIDE_OK && (count == tide_knobs.split_removal_slice_series || ref + 1 == end)) {
             err = tide_head_remove(copy->head, others, count);
             count = 0;
         }

@@ -14,6 +14,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/format.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* A window is this part of a partition: 7.5 minutes by default. */
@@ -584,7 +585,8 @@ static enum tide_err write_record(struct output *out, uint32_t ref, const struct
     tide_buf_byte(&out->series, r->count > 0);
     if (r->count > 0)
         write_open(out, r);
-    if (out->columns.len < TIDE__SECTION_BYTES && out->series.len < TIDE__SECTION_BYTES)
+    if (out->columns.len < tide_knobs.checkpoint_section_bytes &&
+        out->series.len < tide_knobs.checkpoint_section_bytes)
         return TIDE_OK;
     return flush(out);
 }
@@ -639,7 +641,7 @@ static enum tide_err write_ooo(struct output *out)
             tide_buf_uvarint(buf, chunk->count);
             tide_buf_bytes(buf, (struct tide_slice){chunk->data, chunk->bytes});
         }
-        if (buf->len >= TIDE__SECTION_BYTES) {
+        if (buf->len >= tide_knobs.checkpoint_section_bytes) {
             enum tide_err err = write_section(out, TIDE__SECTION_OOO, buf);
 
             if (err != TIDE_OK)
@@ -669,7 +671,7 @@ static enum tide_err write_histograms(struct output *out)
         }
         tide_buf_uvarint(buf, series->open_count);
         tide_buf_bytes(buf, tide_buf_view(&series->open));
-        if (buf->len >= TIDE__SECTION_BYTES) {
+        if (buf->len >= tide_knobs.checkpoint_section_bytes) {
             enum tide_err err = write_section(out, TIDE__SECTION_HISTOGRAMS, buf);
 
             if (err != TIDE_OK)
@@ -708,7 +710,7 @@ static enum tide_err write_starts(struct output *out)
             write_step(buf, before.start_ms, change->start_ms);
             before = *change;
         }
-        if (buf->len >= TIDE__SECTION_BYTES) {
+        if (buf->len >= tide_knobs.checkpoint_section_bytes) {
             enum tide_err err = write_section(out, TIDE__SECTION_STARTS, buf);
 
             if (err != TIDE_OK)
@@ -755,7 +757,7 @@ static enum tide_err write_generation(struct output *out, const struct generatio
         uint32_t ref = 0, column_id = TIDE__COLUMN_NONE;
 
         tide_buf_varint(buf, partition_number(out, start_ms));
-        for (; i < generation->count && buf->len < TIDE__SECTION_BYTES; i++) {
+        for (; i < generation->count && buf->len < tide_knobs.checkpoint_section_bytes; i++) {
             tide_buf_uvarint(buf, generation->chunks[i].ref - ref);
             ref = generation->chunks[i].ref;
             write_listed(out, generation->chunks[i].id, &column_id);

@@ -13,9 +13,8 @@
 /* A chunk is sealed when it has this many samples or this many bytes. */
 #define TIDE__HISTOGRAM_SAMPLES 120u
 #define TIDE__HISTOGRAM_BYTES 65536u
-/* Open chunks are most of the heap of a series. So a chunk is also sealed before it outgrows a
- * buffer of this size, if it has enough samples to pay for its first, which is stored in full. */
-#define TIDE__HISTOGRAM_OPEN_BYTES 2048u
+/* A chunk is also sealed before it outgrows tide_knobs.head_histogram_open_bytes, if it has this
+ * many samples. They pay for its first, which is stored in full. */
 #define TIDE__HISTOGRAM_SAMPLES_MIN 16u
 
 struct tide__histogram_chunk {

@@ -12,14 +12,6 @@
 #include "tide/chunk/chunk.h"
 #include "tide/model/sample.h"
 
-/* Samples of one series and partition are compressed when there are MAX, or when there are MIN and
- * samples of a neighbouring partition arrive. */
-#define TIDE__OOO_RUN_MAX 32u
-#define TIDE__OOO_RUN_MIN 8u
-/* When more out-of-order chunks of a series and partition overlap, all are merged. This limits how
- * much a read decodes in vain. */
-#define TIDE__OOO_OVERLAPS_MAX 8u
-
 struct tide__ooo_chunk {
     int64_t start_ms; /* Start of the partition. */
     uint32_t first;   /* Offsets of the first and the last sample. */

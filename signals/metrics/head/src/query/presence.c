@@ -4,9 +4,7 @@
 #include "read_private.h"
 
 #include "tide/base/assert.h"
-
-/* Series that are examined together, under the lock. */
-#define SLICE_SERIES 256u
+#include "tide/base/knobs.h"
 
 /* In rising order, so that the answer for a series is the greatest one for its chunks. */
 enum presence { ABSENT, UNCERTAIN, PRESENT };
@@ -16,9 +14,10 @@ struct slice {
     int64_t mint_ms, maxt_ms;
     const uint32_t *refs;
     size_t count;
-    const struct tide__record *records[SLICE_SERIES];
-    uint32_t next[SLICE_SERIES]; /* The sealed chunk that is examined next, or 0. */
-    enum presence found[SLICE_SERIES];
+    const struct tide__record *records[TIDE_KNOB_MAX(head_presence_slice_series)];
+    /* The sealed chunk that is examined next, or 0. */
+    uint32_t next[TIDE_KNOB_MAX(head_presence_slice_series)];
+    enum presence found[TIDE_KNOB_MAX(head_presence_slice_series)];
 };
 
 static enum presence greater(enum presence a, enum presence b)
@@ -149,7 +148,7 @@ static void test_slice(struct slice *s)
 static enum tide_err read_uncertain(struct slice *s, uint64_t flushes,
                                     struct tide_query_limits *limits)
 {
-    uint32_t refs[SLICE_SERIES];
+    uint32_t refs[TIDE_KNOB_MAX(head_presence_slice_series)];
     struct tide_batch batch = {.arena = NULL};
     size_t count = 0;
     enum tide_err err;
@@ -179,7 +178,9 @@ enum tide_err tide__head_find_present(struct tide_head *head, const uint32_t *re
 
     for (size_t first = 0; err == TIDE_OK && first < count; first += s.count) {
         s.refs = refs + first;
-        s.count = count - first < SLICE_SERIES ? count - first : SLICE_SERIES;
+        s.count = count - first < tide_knobs.head_presence_slice_series
+                      ? count - first
+                      : tide_knobs.head_presence_slice_series;
         tide__head_lock_read(head);
         s.mint_ms = mint_ms > head->floor_ms ? mint_ms : head->floor_ms;
         if (tide__head_has_flushed(head, flushes, mint_ms))

@@ -2,6 +2,7 @@
 #include "reader_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* ---- Walking along chains of chunks ---- */
@@ -13,16 +14,17 @@
 enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs, size_t count)
 {
     const struct tide_head *head = rd->head;
-    uint32_t at[TIDE__READ_SLICE_SERIES]; /* Indexes of the walks that are not at their end. */
-    const struct tide__record *records[TIDE__READ_SLICE_SERIES];
+    /* Indexes of the walks that are not at their end. */
+    uint32_t at[TIDE_KNOB_MAX(head_read_slice_series)];
+    const struct tide__record *records[TIDE_KNOB_MAX(head_read_slice_series)];
     size_t n = 0, links = 0, capacity;
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(count > 0);
     rd->walk_count = rd->walk_at = 0;
     rd->walk_epoch = head->epoch;
-    if (count > TIDE__READ_SLICE_SERIES)
-        count = TIDE__READ_SLICE_SERIES;
+    if (count > tide_knobs.head_read_slice_series)
+        count = tide_knobs.head_read_slice_series;
     for (size_t i = 0; i < count; i++) {
         const struct tide__record *r = tide__record(&head->records, refs[i]);
 

@@ -5,11 +5,10 @@
 #include "reader_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* A slice ends early when it reaches this many samples: about half a millisecond. */
-#define SLICE_SAMPLES 200000u
 /* Number of row ranges that are prefetched at a time. */
 #define PREFETCH_RANGES ((size_t)16)
 /* Slots that may hold an entry, beginning at its hash. */
@@ -18,12 +17,8 @@
  * their chains of chunks are walked first. */
 #define WALK_PART 4
 #define WALK_SERIES_MIN 4u
-/* Most timestamps, in bytes, that are kept between reads. */
-#define KEPT_TIMES_BYTES (32u << 20)
 /* At most this fraction of the query's memory limit. */
 #define KEPT_TIMES_PART 16
-/* Fewer bytes of evicted timestamps are no reason to free all of them. */
-#define EVICTED_BYTES_MIN (1u << 20)
 
 /* ---- Decode ---- */
 
@@ -381,7 +376,7 @@ static void prepare(struct tide__reader *rd, const uint32_t *refs, size_t count)
 static void prefetch_segments(const struct tide__reader *rd, size_t count)
 {
     const struct tide_segments *pool = &rd->head->segments;
-    uint32_t chains[TIDE__READ_SLICE_SERIES];
+    uint32_t chains[TIDE_KNOB_MAX(head_read_slice_series)];
     size_t n = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -491,8 +486,8 @@ static enum tide_err plan_slice(struct tide__reader *rd, const uint32_t *refs, s
 
     *room = (struct room){0};
     *done = 0;
-    if (count > TIDE__READ_SLICE_SERIES)
-        count = TIDE__READ_SLICE_SERIES;
+    if (count > tide_knobs.head_read_slice_series)
+        count = tide_knobs.head_read_slice_series;
     if (tide__head_has_flushed(rd->head, rd->flushes, rd->wanted_mint_ms))
         return TIDE_ERR_UNAVAILABLE;
     if (rd->epoch != rd->head->epoch)
@@ -501,7 +496,9 @@ static enum tide_err plan_slice(struct tide__reader *rd, const uint32_t *refs, s
         err = tide__read_walk(rd, refs, walk_count);
     prepare(rd, refs, count);
     rd->piece_count = 0;
-    while (n < count && room->values + room->histogram_bytes / sizeof(double) < SLICE_SAMPLES &&
+    while (n < count &&
+           room->values + room->histogram_bytes / sizeof(double) <
+               tide_knobs.head_read_slice_samples &&
            err == TIDE_OK) {
         struct tide__read_plan *plan = &rd->plans[n];
 
@@ -603,14 +600,16 @@ static uint64_t kept_bytes(const struct tide_query_limits *limits)
 {
     uint64_t part = limits == NULL ? 0 : limits->memory_bytes_max / KEPT_TIMES_PART;
 
-    return part > 0 && part < KEPT_TIMES_BYTES ? part : KEPT_TIMES_BYTES;
+    return part > 0 && part < tide_knobs.head_read_kept_times_bytes
+               ? part
+               : tide_knobs.head_read_kept_times_bytes;
 }
 
 /* Returns whether most of the kept timestamps can no longer be found. That happens when there are
  * more targets than slots, as in a flush, which reads one metric of all targets after another. */
 static bool is_mostly_evicted(const struct tide__reader *rd)
 {
-    return rd->evicted_bytes > EVICTED_BYTES_MIN &&
+    return rd->evicted_bytes > tide_knobs.head_read_evicted_bytes_min &&
            rd->evicted_bytes > tide_arena_bytes(rd->times) / 2;
 }
 

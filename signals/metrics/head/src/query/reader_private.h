@@ -5,7 +5,8 @@
 
 #include "head_private.h"
 
-#define TIDE__READ_SLICE_SERIES 256u
+#include "tide/base/knobs.h"
+
 #define TIDE__READ_WINDOWS 512u
 /* Number of distinct timestamp arrays that are remembered. */
 #define TIDE__READ_SHARED 4096u
@@ -96,13 +97,13 @@ struct tide__reader {
     struct tide__read_range *ranges;
     size_t range_capacity;
     /* In the order in which the series are read. */
-    struct tide__read_walk walks[TIDE__READ_SLICE_SERIES];
+    struct tide__read_walk walks[TIDE_KNOB_MAX(head_read_slice_series)];
     size_t walk_count;
     size_t walk_at; /* Walks before this index have been used. */
     uint32_t walk_epoch;
     uint32_t *links;
     size_t link_capacity;
-    struct tide__read_plan plans[TIDE__READ_SLICE_SERIES];
+    struct tide__read_plan plans[TIDE_KNOB_MAX(head_read_slice_series)];
     struct tide__read_window windows[TIDE__READ_WINDOWS];
     struct tide__read_shared shared[TIDE__READ_SHARED];
     uint32_t shared_slots; /* Number of shared slots in use. */

@@ -1,10 +1,9 @@
 /* Selects series: takes references from the index and sorts them by identity. */
 #include "read_private.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* References checked before the lock is released. */
-#define SLICE_REFS 32768u
 #define PREFETCH_AHEAD 16u
 
 struct set {
@@ -180,8 +179,11 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t flushes,
     size_t kept = 0;
     bool moved = false;
 
-    for (size_t first = 0; first < refs->count && !moved; first += SLICE_REFS) {
-        size_t end = refs->count - first < SLICE_REFS ? refs->count : first + SLICE_REFS;
+    for (size_t first = 0; first < refs->count && !moved;
+         first += tide_knobs.head_select_slice_series) {
+        size_t end = refs->count - first < tide_knobs.head_select_slice_series
+                         ? refs->count
+                         : first + tide_knobs.head_select_slice_series;
 
         tide__head_lock_read(head);
         for (size_t i = first; i < end; i++) {

@@ -1,12 +1,11 @@
 #include "broadcast_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 
 /* Each ingester gets these bytes. With the query and its filters they must fit into the 1 MiB that
  * may wait to be sent. */
 #define BROADCAST_BYTES_MAX (640u << 10)
-/* Each ingester also hashes the labels of all rows, however few series of the input it has. */
-#define BROADCAST_ROWS_MAX 2048u
 
 static enum tide_err append_piece(void *context, struct tide_slice piece)
 {
@@ -34,7 +33,7 @@ static enum tide_err write_value(struct tide__execution *x, struct tide__node *n
 
         bytes += points * sizeof(double);
         count += points > 0;
-        if (bytes > BROADCAST_BYTES_MAX || count > BROADCAST_ROWS_MAX)
+        if (bytes > BROADCAST_BYTES_MAX || count > tide_knobs.pushdown_broadcast_rows_max)
             return TIDE_END;
     }
     err = tide__partial_of_rows(m, (struct tide__partial_sink){out, append_piece});

@@ -6,6 +6,7 @@
 #include "stream_histograms_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 /* Number of timestamp arrays whose windows a worker caches, about one for each scrape target.
@@ -17,12 +18,6 @@
 /* The cache is cleared if it exceeds this size, or the query's memory limit divided by this. */
 #define WINDOW_CACHE_BYTES (48u << 20)
 #define WINDOW_CACHE_PART 16
-/* Maximum number of samples in one read. The samples and their times then stay in the L2 cache
- * until they are used. */
-#define READ_SAMPLES 65536u
-/* Batches grow if they would have at most this many samples even with series that span the whole
- * range. A short series may be followed by long ones. */
-#define BATCH_SAMPLES (UINT64_C(1) << 21)
 /* A row with this many steps takes milliseconds. Only subqueries have such rows. */
 #define LONG_ROW_STEPS 65536u
 
@@ -471,8 +466,9 @@ static enum tide_err read_more(struct tide__batch_run *run)
     TIDE_ASSERT(left > 0);
     if (samples == 0 && stream->maxt_ms > stream->mint_ms)
         samples = tide__stream_samples(stream);
-    if (samples > READ_SAMPLES / left)
-        count = samples >= READ_SAMPLES ? 1 : READ_SAMPLES / samples;
+    if (samples > tide_knobs.query_read_samples / left)
+        count =
+            samples >= tide_knobs.query_read_samples ? 1 : tide_knobs.query_read_samples / samples;
     TIDE_ASSERT(count > 0);
     batch->ahead = worker->read_end == 0 ? left - count : 0;
     batch->times_kept = false;
@@ -781,7 +777,7 @@ static size_t next_batch_locked(const struct stream_job *job,
     uint64_t count = 0;
 
     if (worker->scrape_ms > 0)
-        count = BATCH_SAMPLES /
+        count = tide_knobs.query_batch_samples /
                 (((uint64_t)stream->maxt_ms - (uint64_t)stream->mint_ms) / worker->scrape_ms + 1);
     if (count > stream->batch_series)
         count = stream->batch_series;

@@ -5,15 +5,12 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
 #include <stdio.h>
 
-/* Number of series in a batch. It is large enough to spread the cost of a read, and small enough
- * that a batch of long rows fits in the cache. */
-#define BATCH_SERIES_MIN 32
-#define BATCH_POINTS 262144
 /* Assumed scrape interval, to estimate the number of samples in a series. */
 #define SCRAPE_MS 15000
 
@@ -173,17 +170,18 @@ size_t tide__stream_samples(const struct tide__stream *stream)
 
     if (stream->maxt_ms > stream->mint_ms)
         samples = ((uint64_t)stream->maxt_ms - (uint64_t)stream->mint_ms) / SCRAPE_MS;
-    return samples > BATCH_POINTS ? BATCH_POINTS : (size_t)samples;
+    return samples > tide_knobs.query_batch_points ? tide_knobs.query_batch_points
+                                                   : (size_t)samples;
 }
 
 /* Returns the number of series in a batch if each has this many points. */
 static size_t batch_of(size_t points)
 {
-    const size_t series = BATCH_POINTS / (points + 1);
+    const size_t series = tide_knobs.query_batch_points / (points + 1);
 
     if (series > TIDE__BATCH_SERIES_MAX)
         return TIDE__BATCH_SERIES_MAX;
-    return series < BATCH_SERIES_MIN ? BATCH_SERIES_MIN : series;
+    return series < tide_knobs.query_batch_series_min ? tide_knobs.query_batch_series_min : series;
 }
 
 static void choose_batch(struct tide__stream *stream)

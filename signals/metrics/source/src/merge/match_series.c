@@ -10,14 +10,11 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/compare.h"
+#include "tide/base/knobs.h"
 
 #include <stdlib.h>
 
-/* Series whose hashes a cursor gets at once. */
-#define CHUNK_SERIES 256u
 #define NONE UINT32_MAX
-/* A group gets a filter when this many more of its series were in one input than in several. */
-#define LONE_SERIES_MIN 16
 /* Series for each word of a filter. About 3 % of them then pass for shared although they are not.
  */
 #define FILTER_WORD_SERIES 8u
@@ -37,8 +34,8 @@ struct cursor {
     bool decoded;        /* `labels` are those of the next series. */
     struct tide_labels labels;
     struct tide_arena *arena;
-    uint32_t keys[CHUNK_SERIES];
-    uint64_t fingerprints[CHUNK_SERIES];
+    uint32_t keys[TIDE_KNOB_MAX(merge_hash_batch_series)];
+    uint64_t fingerprints[TIDE_KNOB_MAX(merge_hash_batch_series)];
 };
 
 /* The input that is not sorted by labels. It is joined to the others with a hash table. */
@@ -205,9 +202,11 @@ static enum tide_err probe_begin(struct match *m)
                                             sizeof(*probe->slots), &err);
     probe->taken = tide_query_memory_calloc(&m->memory, probe->count, sizeof(*probe->taken), &err);
     probe->order = tide_query_memory_calloc(&m->memory, probe->count, sizeof(*probe->order), &err);
-    for (size_t i = 0; err == TIDE_OK && i < probe->count; i += CHUNK_SERIES)
+    for (size_t i = 0; err == TIDE_OK && i < probe->count; i += tide_knobs.merge_hash_batch_series)
         err = hashes_get(m, probe->input, i,
-                         probe->count - i < CHUNK_SERIES ? probe->count - i : CHUNK_SERIES,
+                         probe->count - i < tide_knobs.merge_hash_batch_series
+                             ? probe->count - i
+                             : tide_knobs.merge_hash_batch_series,
                          (struct hashes){probe->hashes.keys + i, probe->hashes.fingerprints + i});
     for (size_t i = 0; err == TIDE_OK && i < probe->count; i++) {
         size_t slot = slot_of(probe, probe->hashes.fingerprints[i]);
@@ -297,7 +296,9 @@ static enum tide_err cursor_fill(struct match *m, struct cursor *c)
 
     c->first += c->count;
     c->at = 0;
-    c->count = c->set->count - c->first < CHUNK_SERIES ? c->set->count - c->first : CHUNK_SERIES;
+    c->count = c->set->count - c->first < tide_knobs.merge_hash_batch_series
+                   ? c->set->count - c->first
+                   : tide_knobs.merge_hash_batch_series;
     if (c->count == 0)
         return TIDE_OK;
     err = hashes_get(m, c->input, c->first, c->count, (struct hashes){c->keys, c->fingerprints});
@@ -374,10 +375,12 @@ static enum tide_err filter_add(struct match *m, uint32_t input)
     enum tide_err err = TIDE_OK;
 
     for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
-        uint32_t keys[CHUNK_SERIES];
-        uint64_t fingerprints[CHUNK_SERIES], bits;
+        uint32_t keys[TIDE_KNOB_MAX(merge_hash_batch_series)];
+        uint64_t fingerprints[TIDE_KNOB_MAX(merge_hash_batch_series)], bits;
 
-        count = set->count - first < CHUNK_SERIES ? set->count - first : CHUNK_SERIES;
+        count = set->count - first < tide_knobs.merge_hash_batch_series
+                    ? set->count - first
+                    : tide_knobs.merge_hash_batch_series;
         err = hashes_get(m, input, first, count, (struct hashes){keys, fingerprints});
         for (size_t i = 0; err == TIDE_OK && i < count; i++) {
             struct filter_word *word = filter_word(m, fingerprints[i], &bits);
@@ -563,8 +566,8 @@ static enum tide_err group_merge(struct match *m, keyed_input *inputs, size_t co
     if (err == TIDE_OK)
         err = cursors_advance(m, m->cursors, 0);
     for (m->lone_lead = 0; err == TIDE_OK && m->queue_count > 0;) {
-        if (m->may_filter && m->filter == NULL && m->lone_lead >= LONE_SERIES_MIN &&
-            m->queue_count > 1)
+        if (m->may_filter && m->filter == NULL &&
+            m->lone_lead >= tide_knobs.merge_filter_series_min && m->queue_count > 1)
             err = filter_make(m, count);
         if (err == TIDE_OK)
             err = step(m);

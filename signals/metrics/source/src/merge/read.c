@@ -6,26 +6,18 @@
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* Bytes of merged timestamps that are kept from read to read; at most the query's memory limit
- * divided by this. */
-#define KEPT_TIMES_BYTES (32u << 20)
+/* The merged timestamps that are kept between reads take at most this part of the query's memory
+ * limit. */
 #define KEPT_TIMES_INPUT 16
-
-/* An input is released after this many reads that did not need it. */
-#define IDLE_READS_MAX 64u
 
 /* If a run has to be read again within this many runs, such series are taken to be common. */
 #define RELAPSE_RUNS 16u
 
-/* Several series are read ahead when each input has few samples of a series: at most this many
- * samples together, so that they stay in the processor's cache. */
-#define AHEAD_SAMPLES ((size_t)512 << 10)
+/* Several series are read ahead when each input has at most this many samples of a series. */
 #define AHEAD_INPUT_SAMPLES 1024u
-
-/* The read-ahead hint for an input covers at most this many merged series. */
-#define ANNOUNCED_SERIES_MAX 1024u
 
 /* The state of an input for one thread that reads. */
 struct input_read {
@@ -478,7 +470,7 @@ static void inputs_trim(struct reader *rd, size_t first, bool *kept)
         struct input_read *read = &rd->inputs[rd->open[i]];
 
         if (rd->merge->inputs[rd->open[i]].end_row > first / 64 &&
-            rd->run - read->run <= IDLE_READS_MAX) {
+            rd->run - read->run <= tide_knobs.merge_idle_reads_max) {
             i++;
             continue;
         }
@@ -510,7 +502,9 @@ static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, 
     inputs_trim(rd, first, kept);
     tide__merge_ranges_find(&rd->ranges, rd->merge, first, count);
     tide__merge_ranges_find(&rd->announced, rd->merge, first + count,
-                            ahead < ANNOUNCED_SERIES_MAX ? ahead : ANNOUNCED_SERIES_MAX);
+                            ahead < tide_knobs.merge_announced_series_max
+                                ? ahead
+                                : tide_knobs.merge_announced_series_max);
     for (size_t i = 0; err == TIDE_OK && i < rd->ranges.count; i++) {
         const struct tide__merge_input *input = &rd->merge->inputs[rd->ranges.inputs[i]];
         /* An interval overrides samples even if the time range covers only a part of it. */
@@ -602,7 +596,9 @@ static uint64_t kept_bytes_max(const struct tide_query_limits *limits)
 {
     const uint64_t input = limits == NULL ? 0 : limits->memory_bytes_max / KEPT_TIMES_INPUT;
 
-    return input > 0 && input < KEPT_TIMES_BYTES ? input : KEPT_TIMES_BYTES;
+    return input > 0 && input < tide_knobs.merge_kept_times_bytes
+               ? input
+               : tide_knobs.merge_kept_times_bytes;
 }
 
 /* Charges the query for the memory that the reader holds. */
@@ -626,7 +622,7 @@ static size_t run_length(const struct reader *rd, size_t first, size_t count)
     if (rd->mean_samples == 0 || rd->has_histograms || rd->ranges.count == 0 ||
         rd->mean_samples / rd->ranges.count > AHEAD_INPUT_SAMPLES)
         return count;
-    run = AHEAD_SAMPLES / rd->mean_samples;
+    run = tide_knobs.merge_ahead_samples / rd->mean_samples;
     run = run < announced ? run : announced;
     /* A read that went beyond the end of the run would make it be read again. */
     return run > count ? run - run % count : count;

@@ -3,13 +3,10 @@
 #include "reader_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/worker.h"
 
-/* The newest part of a head is small, for searches that end early. Later ones grow, because a push
- * is decoded for each part that owns one of its traces. */
-#define FIRST_PART_SPANS 2048u
-#define PART_SPANS_MAX 32768u
 /* For the same searches, the first table of ids serves this share of the parts that later ones do.
  */
 #define FIRST_TABLE_DIVISOR 16u
@@ -77,7 +74,7 @@ static int64_t bound_of(const struct shard_view *shard, struct place place, int6
 static enum tide_err add_head(struct scan *scan, struct shard_view *shard)
 {
     struct part part = {.bound_ns = INT64_MIN, .shard = shard};
-    uint64_t spans = 0, spans_max = FIRST_PART_SPANS;
+    uint64_t spans = 0, spans_max = tide_knobs.trace_scan_first_part_spans;
     uint32_t end = (uint32_t)shard->head.count;
     enum tide_err err = TIDE_OK;
 
@@ -101,7 +98,7 @@ static enum tide_err add_head(struct scan *scan, struct shard_view *shard)
         err = parts_add(&scan->ready, part);
         part.bound_ns = INT64_MIN;
         spans = 0;
-        spans_max = spans_max < PART_SPANS_MAX ? 2 * spans_max : spans_max;
+        spans_max = spans_max < tide_knobs.trace_scan_part_spans_max ? 2 * spans_max : spans_max;
         end = i;
     }
     return err;

@@ -16,8 +16,6 @@
 
 /* The size of a chunk is that of its lines and packed metadata, plus this much for each entry. */
 #define TIDE_LOGS_ENTRY_OVERHEAD_BYTES 16u
-/* Writers should end a chunk when it has this size. Larger chunks are hardly denser. */
-#define TIDE_LOGS_CHUNK_BYTES_TARGET ((size_t)2 << 20)
 /* No chunk is larger. This bounds the memory that a decoder spends on bytes from outside. */
 #define TIDE_LOGS_CHUNK_BYTES_MAX ((size_t)16 << 20)
 
