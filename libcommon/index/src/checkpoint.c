@@ -167,7 +167,10 @@ static void write_names(struct tide_index_snapshot *snapshot, struct tide_buf *b
             tide_buf_bytes(buf, record->text);
             tide_buf_uvarint(buf, name->used);
         }
-        while (snapshot->next_value < name->value_count && buf->len < end && !buf->failed) {
+        /* A part never ends between a name and its first value, because the next part would then
+         * begin with the name again. */
+        while (snapshot->next_value < name->value_count &&
+               (buf->len < end || snapshot->next_value == 0) && !buf->failed) {
             if (name->values[snapshot->next_value] != 0)
                 tide_buf_bytes(buf, tide__value_text(symbols, record, snapshot->next_value));
             snapshot->next_value++;

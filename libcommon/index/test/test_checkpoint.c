@@ -8,6 +8,7 @@
 
 #include "support_series.h"
 
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <stdio.h>
@@ -321,6 +322,29 @@ static void test_checkpoint__comes_in_parts(void **state)
     tide_arena_free(arena);
 }
 
+static void test_checkpoint__is_the_same_wherever_its_parts_end(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_index *index = small_index(arena);
+    struct tide_buf whole = {0};
+
+    (void)state;
+    support_write(index, &whole);
+    for (size_t part_bytes = 1; part_bytes <= whole.len; part_bytes++) {
+        struct tide_buf parts = {0};
+
+        tide_knobs.checkpoint_index_part_bytes = part_bytes;
+        support_write(index, &parts);
+        tide_knobs = tide_knobs_default;
+        assert_int_equal(parts.len, whole.len);
+        assert_memory_equal(parts.ptr, whole.ptr, whole.len);
+        tide_buf_deinit(&parts);
+    }
+    tide_index_unref(index);
+    tide_buf_deinit(&whole);
+    tide_arena_free(arena);
+}
+
 static void test_checkpoint__survives_each_failed_allocation(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -376,6 +400,7 @@ int main(void)
         cmocka_unit_test(test_index__rejects_new_series_after_the_last_reference),
         cmocka_unit_test(test_checkpoint__a_copy_catches_up_with_its_original),
         cmocka_unit_test(test_checkpoint__comes_in_parts),
+        cmocka_unit_test(test_checkpoint__is_the_same_wherever_its_parts_end),
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
     };
 
