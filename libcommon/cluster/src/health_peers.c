@@ -1,7 +1,5 @@
 #include "health_peers_private.h"
 
-/* Programs that support this format level read probes. */
-#define PROBES_LEVEL 8u
 /* A verdict needs the votes of so many nodes. */
 #define PEERS_MIN 2
 
@@ -54,7 +52,7 @@ static void mark_neighbor(const struct tide_cluster_map *map, uint32_t index, ui
 }
 
 uint32_t tide__health_peers(const struct tide_cluster_map *map, uint32_t node,
-                            struct tide_raft_peer out[TIDE_RAFT_PEERS_MAX])
+                            uint32_t out[TIDE_RAFT_PEERS_MAX])
 {
     const struct tide_cluster_node *self = tide_cluster_map_node(map, node);
     bool marks[TIDE_CLUSTER_NODES_MAX] = {false};
@@ -66,12 +64,8 @@ uint32_t tide__health_peers(const struct tide_cluster_map *map, uint32_t node,
     mark_partners(map, index, marks);
     mark_neighbor(map, index, 1, marks);
     mark_neighbor(map, index, map->node_count - 1, marks);
-    for (uint32_t i = 0; i < map->node_count && count < TIDE_RAFT_PEERS_MAX; i++) {
-        const struct tide_cluster_node *peer = &map->nodes[i];
-        const bool is_legacy = peer->level < PROBES_LEVEL || self->level < PROBES_LEVEL;
-
+    for (uint32_t i = 0; i < map->node_count && count < TIDE_RAFT_PEERS_MAX; i++)
         if (marks[i])
-            out[count++] = (struct tide_raft_peer){.node = peer->id, .is_legacy = is_legacy};
-    }
+            out[count++] = map->nodes[i].id;
     return count;
 }

@@ -5,12 +5,12 @@
 #include "tide/cluster/map.h"
 #include "tide/raft/node.h"
 
-/* Gets the peers of a node in the order of their ids, and returns their number. They are the nodes
+/* Gets the ids of the peers of a node in rising order, and returns their number. They are the nodes
  * with which it shares a Raft group. A node with fewer than two of those could not be judged, so it
  * is also a peer of its two neighbors in the map. The relation is symmetric, unless a node has more
  * than TIDE_RAFT_PEERS_MAX peers. A node that is not in the map, or is removed, has none. Nor has
  * any node with a replication factor below 3, because each shard then needs all its replicas. */
 uint32_t tide__health_peers(const struct tide_cluster_map *map, uint32_t node,
-                            struct tide_raft_peer out[TIDE_RAFT_PEERS_MAX]);
+                            uint32_t out[TIDE_RAFT_PEERS_MAX]);
 
 #endif

@@ -50,7 +50,7 @@ static void check_and_send(uint32_t index)
     tide__health_step(&node->health, &node->check, now_ms);
     node->faults += was_healthy && node->health.fault != TIDE_RAFT_FAULT_NONE;
     for (uint32_t i = 0; i < node->health.peer_count; i++) {
-        struct packet packet = {.from = index, .to = node->health.peers[i].id.node - 1};
+        struct packet packet = {.from = index, .to = node->health.peers[i].node - 1};
 
         packet.arrival_ms = now_ms + node->link_ms + nodes[packet.to].link_ms;
         packet.probe = tide__health_probe(&node->health, i, now_ms);
@@ -58,10 +58,8 @@ static void check_and_send(uint32_t index)
             packet.probe.observed_ms = UINT32_MAX;
             packet.probe.quorum_ms = 0;
         }
-        if (!node->health.peers[i].id.is_legacy) {
-            assert_true(packet_count < IN_FLIGHT_MAX);
-            packets[packet_count++] = packet;
-        }
+        assert_true(packet_count < IN_FLIGHT_MAX);
+        packets[packet_count++] = packet;
     }
 }
 
@@ -91,21 +89,20 @@ static void run_ms(int64_t duration_ms)
     }
 }
 
-/* Starts healthy nodes that are all peers of each other. The last legacy_count send no probes. */
-static void start(uint32_t count, uint32_t legacy_count)
+/* Starts healthy nodes that are all peers of each other. */
+static void start(uint32_t count)
 {
     node_count = count;
     packet_count = 0;
     now_ms = 1000;
     for (uint32_t i = 0; i < count; i++) {
-        struct tide_raft_peer peers[NODES_MAX];
+        uint32_t peers[NODES_MAX];
         uint32_t peer_count = 0;
 
         nodes[i] = (struct node){.health.node = i + 1, .check = fast};
         for (uint32_t k = 0; k < count; k++)
             if (k != i)
-                peers[peer_count++] = (struct tide_raft_peer){
-                    .node = k + 1, .is_legacy = tide_max_i64(i, k) >= count - legacy_count};
+                peers[peer_count++] = k + 1;
         tide__health_set_peers(&nodes[i].health, peers, peer_count);
     }
     run_ms(2000);
@@ -144,7 +141,7 @@ static void test_health__finds_and_names_one_slow_node_which_then_recovers(void 
     (void)state;
     for (uint32_t count = 3; count <= NODES_MAX; count++) {
         for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-            start(count, 0);
+            start(count);
             nodes[1].check = cases[i].check;
             nodes[1].link_ms = cases[i].link_ms;
             run_ms(2500);
@@ -169,12 +166,12 @@ static void test_health__blames_nobody_if_all_or_most_are_slow(void **state)
 {
     (void)state;
     for (uint32_t first = 0; first < 2; first++) {
-        start(3, 0);
+        start(3);
         for (uint32_t i = first; i < 3; i++)
             nodes[i].check.write_ms = 800 + 400 * (int64_t)i;
         run_ms(60000);
         assert_int_equal(all_faults(), 0);
-        start(3, 0);
+        start(3);
         for (uint32_t i = first; i < 3; i++)
             nodes[i].link_ms = 400;
         run_ms(60000);
@@ -185,7 +182,7 @@ static void test_health__blames_nobody_if_all_or_most_are_slow(void **state)
 static void test_health__blames_no_node_that_the_quorum_needs(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     nodes[0].is_paused = true;
     nodes[1].check = slow_disk;
     run_ms(30000);
@@ -195,7 +192,7 @@ static void test_health__blames_no_node_that_the_quorum_needs(void **state)
 static void test_health__a_far_zone_is_healthy_even_after_a_fault(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     nodes[2].link_ms = 100;
     for (uint32_t i = 0; i < 3; i++)
         nodes[i].check.cpu_ms = 60;
@@ -216,7 +213,7 @@ static void test_health__a_far_zone_is_healthy_even_after_a_fault(void **state)
 static void test_health__a_node_near_the_limit_does_not_flap(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     for (int i = 0; i < 10; i++) {
         nodes[0].check.write_ms = 320;
         run_ms(20000);
@@ -230,7 +227,7 @@ static void test_health__a_node_near_the_limit_does_not_flap(void **state)
 static void test_health__ignores_pauses_and_rare_delays_but_not_frequent_ones(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     for (int64_t pause_ms = 500; pause_ms < 30000; pause_ms *= 2) {
         nodes[0].is_paused = true;
         run_ms(pause_ms);
@@ -255,7 +252,7 @@ static void test_health__ignores_pauses_and_rare_delays_but_not_frequent_ones(vo
 static void test_health__finds_a_link_that_often_waits_for_retransmissions(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     /* Without its jitter, no round trip would reach the floor. */
     for (int i = 0; i < 8; i++) {
         nodes[0].link_ms = 250;
@@ -270,7 +267,7 @@ static void test_health__finds_a_link_that_often_waits_for_retransmissions(void 
 static void test_health__finds_a_node_that_is_too_starved_for_most_of_its_checks(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     nodes[0].check.cpu_ms = 1000;
     for (int i = 0; i < 4; i++) {
         nodes[0].is_paused = true;
@@ -297,7 +294,7 @@ static int64_t hold_ms(void)
 static void test_health__each_relapse_doubles_the_hold_until_it_is_forgotten(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     for (int64_t ms = 5000; ms <= 160000; ms *= 2)
         assert_int_equal(hold_ms(), ms);
     assert_int_equal(hold_ms(), 160000);
@@ -312,13 +309,13 @@ static void test_health__believes_no_minority_of_observers(void **state)
 
     (void)state;
     for (uint32_t count = 2; count <= NODES_MAX; count++) {
-        start(count, 0);
+        start(count);
         nodes[0].accuses_all = true;
         nodes[1].accuses_all = count == 5;
         run_ms(30000);
         assert_int_equal(all_faults(), 0);
     }
-    start(3, 0);
+    start(3);
     for (int i = 0; i < 60; i++) {
         tide__health_receive(&nodes[0].health, 3, &hostile, now_ms);
         tide__health_receive(&nodes[0].health, 9, &hostile, now_ms);
@@ -331,7 +328,7 @@ static void test_health__believes_no_minority_of_observers(void **state)
 static void test_health__only_a_minority_is_unhealthy(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     for (uint32_t i = 0; i < 60; i++) {
         nodes[i % 2].check = slow_disk;
         nodes[1 - i % 2].check = fast;
@@ -345,7 +342,7 @@ static void test_health__only_a_minority_is_unhealthy(void **state)
 static void test_health__a_node_that_does_not_work_needs_no_peers(void **state)
 {
     (void)state;
-    start(3, 0);
+    start(3);
     nodes[0].check.write_waits = true;
     nodes[1].check.loop_waits = true;
     nodes[2].check.loop_computes = true;
@@ -359,29 +356,6 @@ static void test_health__a_node_that_does_not_work_needs_no_peers(void **state)
     assert_string_equal(fault_of(2), "apply_slow");
     run_ms(500);
     assert_string_equal(fault_of(2), "thread_stuck");
-}
-
-static void test_health__commits_stand_in_for_legacy_peers(void **state)
-{
-    const struct {
-        struct tide__health_check check;
-        const char *name;
-    } cases[] = {{{.write_ms = 400, .commit_ms = 3, .is_overtaken = true}, "disk_slow"},
-                 {{.write_waits = true, .commit_ms = 3, .is_overtaken = true}, "disk_stalled"},
-                 {{.loop_waits = true, .commit_ms = 3}, "thread_stuck"},
-                 {{.write_ms = 1000, .commit_ms = 800, .is_overtaken = true}, ""},
-                 {{.write_waits = true, .commit_ms = 3}, ""},
-                 {{.loop_computes = true, .commit_ms = 3, .is_overtaken = true}, ""}};
-
-    (void)state;
-    for (uint32_t legacy_count = 1; legacy_count <= 2; legacy_count++) {
-        for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-            start(3, legacy_count);
-            nodes[0].check = cases[i].check;
-            run_ms(3500);
-            assert_string_equal(fault_of(0), cases[i].name);
-        }
-    }
 }
 
 int main(void)
@@ -399,7 +373,6 @@ int main(void)
         cmocka_unit_test(test_health__believes_no_minority_of_observers),
         cmocka_unit_test(test_health__only_a_minority_is_unhealthy),
         cmocka_unit_test(test_health__a_node_that_does_not_work_needs_no_peers),
-        cmocka_unit_test(test_health__commits_stand_in_for_legacy_peers),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

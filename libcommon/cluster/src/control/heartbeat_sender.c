@@ -274,7 +274,7 @@ static void exit_as_duplicate(struct tide__reporter *reporter, const char *addre
 static void update_peers(struct tide__reporter *reporter, const struct tide_cluster_map *map)
 {
     struct tide_control *control = reporter->control;
-    struct tide_raft_peer peers[TIDE_RAFT_PEERS_MAX];
+    uint32_t peers[TIDE_RAFT_PEERS_MAX];
     uint32_t count;
 
     if (map == NULL || map->version == reporter->peers_version)

@@ -60,31 +60,30 @@ static uint32_t index_of(const struct tide__health *health, uint32_t node)
 {
     uint32_t index = 0;
 
-    while (index < health->peer_count && health->peers[index].id.node != node)
+    while (index < health->peer_count && health->peers[index].node != node)
         index++;
     return index;
 }
 
 static bool sends_probes(const struct tide__health_peer *peer)
 {
-    return !peer->id.is_legacy && peer->silent_checks < ABSENT_CHECKS;
+    return peer->silent_checks < ABSENT_CHECKS;
 }
 
-void tide__health_set_peers(struct tide__health *health, const struct tide_raft_peer *peers,
-                            uint32_t count)
+void tide__health_set_peers(struct tide__health *health, const uint32_t *peers, uint32_t count)
 {
     const struct tide__health before = *health;
 
     TIDE_ASSERT(count <= TIDE_RAFT_PEERS_MAX);
     for (uint32_t i = 0; i < count; i++) {
-        const uint32_t known = index_of(&before, peers[i].node);
+        const uint32_t known = index_of(&before, peers[i]);
 
-        TIDE_ASSERT(peers[i].node != health->node);
+        TIDE_ASSERT(peers[i] != health->node);
         if (known < before.peer_count)
             health->peers[i] = before.peers[known];
         else
             health->peers[i] = (struct tide__health_peer){.silent_checks = ABSENT_CHECKS};
-        health->peers[i].id = peers[i];
+        health->peers[i].node = peers[i];
     }
     health->peer_count = count;
 }
@@ -164,18 +163,6 @@ static int64_t network_ms_of(const struct tide__health_peer *peer, int64_t now_m
     return tide_max_i64(tide_max_i64(peer->round_trip_ms, JITTER_FACTOR * jitter_ms), overdue_ms);
 }
 
-/* Returns the response time that is assumed for legacy peers. The time of a commit is that of a
- * quorum, but it is out of date if all disks stall at once, or all replicas compute the same entry.
- * So it counts only after a sign that the others go on without this node. */
-static int64_t legacy_response_ms(const struct tide__health *health,
-                                  const struct tide__health_check *check)
-{
-    const bool is_left_behind =
-        check->is_overtaken || check->loop_waits || health->own_vote.suspicion > 0;
-
-    return is_left_behind && !check->loop_computes ? check->commit_ms : health->local_ms;
-}
-
 static int compare_times(const void *a, const void *b)
 {
     const int64_t first = *(const int64_t *)a, second = *(const int64_t *)b;
@@ -184,8 +171,7 @@ static int compare_times(const void *a, const void *b)
 }
 
 /* Updates the response times of the peers, and the quorum time. */
-static void observe(struct tide__health *health, const struct tide__health_check *check,
-                    int64_t now_ms)
+static void observe(struct tide__health *health, int64_t now_ms)
 {
     int64_t times_ms[TIDE_RAFT_PEERS_MAX + 1] = {health->local_ms};
     uint32_t count = 1;
@@ -198,9 +184,7 @@ static void observe(struct tide__health *health, const struct tide__health_check
         /* An absent peer may still hear this node, and must not conclude that it has recovered. */
         if (peer->last.sent_ms != 0)
             peer->response_ms = network_ms_of(peer, now_ms) + peer->last.local_ms;
-        if (peer->id.is_legacy)
-            times_ms[count++] = legacy_response_ms(health, check);
-        else if (sends_probes(peer))
+        if (sends_probes(peer))
             times_ms[count++] = peer->response_ms;
     }
     tide_sort(times_ms, count, sizeof(times_ms[0]), compare_times);
@@ -245,10 +229,7 @@ static void update_votes(struct tide__health *health, const struct tide__health_
         const bool is_accused =
             sends_probes(peer) && is_slow(health, peer->last.observed_ms, peer->last.quorum_ms);
 
-        if (peer->id.is_legacy) /* It would observe at least the local time. */
-            peer->vote = health->own_vote;
-        else
-            vote_update(&peer->vote, is_accused, weight);
+        vote_update(&peer->vote, is_accused, weight);
     }
     vote_update(&health->failure, check->write_failed || check->read_stalled, weight);
     if (health->write_waits >= TIMEOUT_CHECKS || health->loop_waits >= TIMEOUT_CHECKS ||
@@ -266,7 +247,7 @@ static bool is_outlier(const struct tide__health *health)
     for (uint32_t i = 0; i < health->peer_count; i++) {
         const struct tide__health_peer *peer = &health->peers[i];
 
-        if (!peer->id.is_legacy && !sends_probes(peer))
+        if (!sends_probes(peer))
             continue;
         voters++;
         against += peer->vote.is_against;
@@ -284,9 +265,9 @@ static bool fits_in_minority(const struct tide__health *health)
     for (uint32_t i = 0; i < health->peer_count; i++) {
         const struct tide__health_peer *peer = &health->peers[i];
 
-        nodes += peer->id.is_legacy || sends_probes(peer);
+        nodes += sends_probes(peer);
         if (sends_probes(peer) && peer->last.is_unhealthy)
-            unhealthy += !is_unhealthy || peer->id.node < health->node;
+            unhealthy += !is_unhealthy || peer->node < health->node;
     }
     return 2 * unhealthy < nodes;
 }
@@ -362,7 +343,7 @@ void tide__health_step(struct tide__health *health, const struct tide__health_ch
     health->loop_waits = check->loop_waits ? health->loop_waits + 1 : 0;
     health->loop_absent = check->loop_waits || check->loop_computes ? health->loop_absent + 1 : 0;
     health->local_ms = check->cpu_ms + check->write_ms;
-    observe(health, check, now_ms);
+    observe(health, now_ms);
     update_votes(health, check, now_ms);
     update_averages(health, check, now_ms);
     if (health->failure.is_against || (is_outlier(health) && fits_in_minority(health)))

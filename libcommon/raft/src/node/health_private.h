@@ -32,9 +32,6 @@ struct tide__health_check {
     bool read_stalled;  /* The application says that one of its reads hangs. */
     bool loop_waits;    /* A loop thread has not responded since the check before. */
     bool loop_computes; /* The same, but that thread is busy applying an entry. */
-    /* These two stand in for the probes of legacy peers. */
-    bool is_overtaken; /* Other nodes have committed an entry that this one is still writing. */
-    int64_t commit_ms; /* Time from the append of a recent entry to its commit. */
 };
 
 /* Smooths a series of good and bad checks, so that a single one changes nothing. */
@@ -44,7 +41,7 @@ struct tide__health_vote {
 };
 
 struct tide__health_peer {
-    struct tide_raft_peer id;
+    uint32_t node;
     struct tide__probe last;       /* Its last probe, */
     int64_t received_ms;           /* and when that came. */
     uint32_t silent_checks;        /* Checks since then. */
@@ -81,8 +78,7 @@ struct tide__health {
 
 /* Replaces the peers, and keeps what is known of those that stay. count is at most
  * TIDE_RAFT_PEERS_MAX. */
-void tide__health_set_peers(struct tide__health *health, const struct tide_raft_peer *peers,
-                            uint32_t count);
+void tide__health_set_peers(struct tide__health *health, const uint32_t *peers, uint32_t count);
 /* Takes a probe, which may have any content. It is ignored unless it comes from a peer. */
 void tide__health_receive(struct tide__health *health, uint32_t from,
                           const struct tide__probe *probe, int64_t now_ms);

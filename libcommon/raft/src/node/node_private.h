@@ -73,14 +73,6 @@ struct tide__reading {
     void *context;
 };
 
-/* Times the commit of one entry of a group at a time. */
-struct tide__commit_timer {
-    uint64_t term, last_index; /* After the last step. */
-    uint64_t index, start_ms;  /* The entry that is timed; index 0: none. */
-    uint64_t committed_index;  /* The one before, */
-    bool overtaken;            /* which is not durable here yet. */
-};
-
 struct tide_raft_group {
     struct tide_raft_node *node;
     struct tide__loop *loop;
@@ -148,7 +140,6 @@ struct tide_raft_group {
     uint64_t sizes_first;  /* Index of the entry at sizes_front. */
     uint64_t counted_from; /* Entries from this index on count towards log_bytes. */
     struct tide__call *checkpoint;
-    struct tide__commit_timer commit_timer;
     uint64_t resign_term; /* The last term in which this replica has tried to resign. */
 
     /* Guarded by the node's heartbeat_lock. Only this thread writes them. */
@@ -254,9 +245,6 @@ struct tide__watchdog {
     struct tide__health health;
 
     /* Relaxed, because they order nothing. */
-    atomic_uint_fast64_t commit_ms;
-    atomic_uint_fast64_t leader_timed_ms; /* When a leader has last set commit_ms. */
-    atomic_int overtaken_groups;
     atomic_bool reads_stalled;
     atomic_int fault;
 };
@@ -419,8 +407,6 @@ void tide__quiesce_tick(struct tide__loop *loop, bool beat);
 void tide__quiesce_detach(struct tide__loop *loop, struct tide_raft_group *group);
 
 /* watchdog.c */
-/* Times commits. Must be called on the loop thread after each call to the core, and its end. */
-void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__group_status *status);
 /* Takes a probe from another node. May be called from any thread, like the next function. */
 void tide__watchdog_receive(struct tide_raft_node *node, uint32_t from,
                             const struct tide__probe *probe);

@@ -338,7 +338,6 @@ void tide__replica_close(struct tide_raft_group *group, enum tide_err err)
     group->core = NULL;
     group->heard_ms = 0;
     tide__quiesce_update(group, &closed);
-    tide__watchdog_observe(group, &closed);
     group->has_work = false;
     group->ticket++; /* The result of a fetch in progress will be ignored. */
     tide__snapshot_unref(group->fetching_snapshot);
@@ -488,7 +487,6 @@ void tide__replica_after_step(struct tide_raft_group *group)
                                                                   : group->announced.term,
                       status.leader);
     tide__quiesce_update(group, &status);
-    tide__watchdog_observe(group, &status);
     if (group->heard_ms != 0 && group->applied >= group->heard_commit) {
         atomic_store_explicit(&group->complete_ms, group->heard_ms, memory_order_relaxed);
         group->heard_ms = 0;

@@ -7,10 +7,6 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
-/* A follower may hear of a commit only with the next heartbeat. So its times are ignored for this
- * long after a leader on this node has measured one. */
-#define LEADER_TIMING_MS 2000
-
 /* A loop that gets this much CPU time between two checks, a tenth of a core, is not starved. Its
  * entry takes long on any node, so that time does not count against this one. */
 #define COMPUTING_NS_MIN ((int64_t)TIDE__HEALTH_CHECK_MS * 1000000 / 10)
@@ -59,8 +55,7 @@ enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node)
 
 /* ---- Peers ---- */
 
-void tide_raft_node_set_peers(struct tide_raft_node *node, const struct tide_raft_peer *peers,
-                              uint32_t count)
+void tide_raft_node_set_peers(struct tide_raft_node *node, const uint32_t *peers, uint32_t count)
 {
     pthread_mutex_lock(&node->watchdog.lock);
     tide__health_set_peers(&node->watchdog.health, peers, count);
@@ -95,57 +90,10 @@ static void send_probes(struct tide_raft_node *node, const struct tide__health *
         const struct tide__probe probe = tide__health_probe(health, i, tide_clock_mono_ms());
         struct tide_buf frame = {0};
 
-        if (!health->peers[i].id.is_legacy && tide__probe_write(&probe, &frame) == TIDE_OK)
-            transport->send(transport->context, health->peers[i].id.node, &frame);
+        if (tide__probe_write(&probe, &frame) == TIDE_OK)
+            transport->send(transport->context, health->peers[i].node, &frame);
         tide_buf_deinit(&frame);
     }
-}
-
-/* ---- The time of commits, which stands in for the probes of legacy peers ---- */
-
-static void note_commit(struct tide__watchdog *watchdog, uint64_t start_ms, bool leads)
-{
-    const uint64_t now_ms = tide__now_ms();
-
-    if (leads)
-        atomic_store_explicit(&watchdog->leader_timed_ms, now_ms, memory_order_relaxed);
-    else if (now_ms < atomic_load_explicit(&watchdog->leader_timed_ms, memory_order_relaxed) +
-                          LEADER_TIMING_MS)
-        return;
-    atomic_store_explicit(&watchdog->commit_ms, now_ms - start_ms, memory_order_relaxed);
-}
-
-/* Only entries that arrive before their commit are timed. Those with which a replica catches up say
- * nothing about the other disks. */
-void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__group_status *status)
-{
-    struct tide__watchdog *watchdog = &group->node->watchdog;
-    struct tide__commit_timer *timer = &group->commit_timer;
-    bool overtaken;
-
-    if (group->node->options.node == 0)
-        return;
-    if (timer->term != status->term) /* An election is no part of a commit. */
-        timer->index = 0;
-    timer->term = status->term;
-    if (timer->index != 0 && timer->index <= status->commit_index) {
-        note_commit(watchdog, timer->start_ms, status->state == TIDE__LEADER);
-        timer->committed_index = timer->index;
-        timer->index = 0;
-    }
-    if (timer->index == 0 && status->last_index > timer->last_index &&
-        status->last_index > status->commit_index && !status->installing) {
-        timer->index = status->last_index;
-        timer->start_ms = tide__now_ms();
-    }
-    timer->last_index = status->last_index;
-    if (group->core == NULL || status->installing)
-        timer->committed_index = 0;
-    overtaken = status->stored_index < timer->committed_index;
-    if (overtaken != timer->overtaken)
-        atomic_fetch_add_explicit(&watchdog->overtaken_groups, overtaken ? 1 : -1,
-                                  memory_order_relaxed);
-    timer->overtaken = overtaken;
 }
 
 /* ---- Checks ---- */
@@ -200,9 +148,6 @@ static bool check_disk(struct tide_raft_node *node, struct tide__health_check *c
     check->write_waits = timing.is_writing && same_write;
     check->write_failed = timing.last_failed;
     check->read_stalled = atomic_load_explicit(&watchdog->reads_stalled, memory_order_relaxed);
-    check->commit_ms = (int64_t)atomic_load_explicit(&watchdog->commit_ms, memory_order_relaxed);
-    check->is_overtaken =
-        atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0;
     return !timing.is_writing && same_write;
 }
 

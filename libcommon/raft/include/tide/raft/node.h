@@ -337,15 +337,10 @@ enum tide_err tide_raft_node_health(const struct tide_raft_node *node);
 /* Bounds the probes of a node. With copysets it has only a few peers. */
 #define TIDE_RAFT_PEERS_MAX 32
 
-/* A node with which this one exchanges probes. Each votes on the health of the other. */
-struct tide_raft_peer {
-    uint32_t node;
-    bool is_legacy; /* One of the two runs a version without probes, so none are sent. */
-};
-/* Replaces the peers, of which there are none at first. count is at most TIDE_RAFT_PEERS_MAX. A
- * peer counts only while it has this node as a peer, too. Threads: any. */
-void tide_raft_node_set_peers(struct tide_raft_node *node, const struct tide_raft_peer *peers,
-                              uint32_t count);
+/* Replaces the ids of the peers, of which there are none at first. A peer is a node with which this
+ * one exchanges probes, so that each votes on the health of the other. count is at most
+ * TIDE_RAFT_PEERS_MAX. A peer counts only while it has this node as a peer, too. Threads: any. */
+void tide_raft_node_set_peers(struct tide_raft_node *node, const uint32_t *peers, uint32_t count);
 
 /* Why a node should not lead. From DISK_SLOW on, it fails or its peers find it much slower than the
  * others, and the value is the likely cause. */
