@@ -16,14 +16,13 @@ static void respond_status(struct tide_scraper *s, const struct tide_cluster_req
                            struct tide_buf *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    enum tide__message_version version = TIDE__MESSAGES_PROTOBUF;
     const Scraper__StatusRequest *request =
-        arena == NULL ? NULL : tide__status_request_read(broadcast->item, arena, &version);
+        arena == NULL ? NULL : tide__status_request_read(broadcast->item, arena);
     struct tide_buf status = {0};
 
     if (request != NULL &&
         tide__status_write(s, broadcast->tenant, request, &status, NULL) == TIDE_OK)
-        tide__status_response_write(tide_buf_view(&status), version, out);
+        tide__status_response_write(tide_buf_view(&status), out);
     else
         out->failed = true;
     tide_buf_deinit(&status);
@@ -40,7 +39,7 @@ bool tide_scraper_respond(struct tide_scraper *s, const struct tide_cluster_requ
     if (strcmp(request->about, TIDE__ABOUT_CLAIMS) != 0)
         return false;
     pthread_mutex_lock(&s->lock);
-    tide__claims_write_locked(s, tide__claims_request_version(request->item), out);
+    tide__claims_write_locked(s, out);
     pthread_mutex_unlock(&s->lock);
     return true;
 }

@@ -15,21 +15,12 @@
 /* Limit for the encoded items of one scraper, before compression. */
 #define TIDE__STATUS_BYTES_MAX ((size_t)64 << 20)
 
-/* A request names the version that its sender reads best, and a response begins with its own. */
-enum tide__message_version {
-    TIDE__MESSAGES_PACKED = 1, /* The only one that scrapers of 0.2.0 know. */
-    TIDE__MESSAGES_PROTOBUF = 2
-};
-
 /* ---- Claims ---- */
 
 /* Returns the item of a request for claims. It is static. */
 struct tide_slice tide__claims_request(void);
-/* Returns the version in which a request for claims must be answered. */
-enum tide__message_version tide__claims_request_version(struct tide_slice request);
-void tide__claims_response_write(const Scraper__Claims *claims, enum tide__message_version version,
-                                 struct tide_buf *out);
-/* Reads a response of any version into the arena. Returns NULL if it is empty or malformed, or if
+void tide__claims_response_write(const Scraper__Claims *claims, struct tide_buf *out);
+/* Reads a response into the arena. Returns NULL if it is empty or malformed, or if
  * there is no memory. */
 const Scraper__Claims *tide__claims_response_read(struct tide_slice response,
                                                   struct tide_arena *arena);
@@ -37,18 +28,16 @@ const Scraper__Claims *tide__claims_response_read(struct tide_slice response,
 /* ---- Status ---- */
 
 void tide__status_request_write(const Scraper__StatusRequest *request, struct tide_buf *out);
-/* Reads a request into the arena, and sets the version in which it must be answered. The result may
- * borrow from `request`. Returns NULL if it is malformed, or if there is no memory. */
+/* Reads a request into the arena. The result may borrow from `request`. Returns NULL if it is
+ * malformed, or if there is no memory. */
 const Scraper__StatusRequest *tide__status_request_read(struct tide_slice request,
-                                                        struct tide_arena *arena,
-                                                        enum tide__message_version *version);
+                                                        struct tide_arena *arena);
 /* Appends an item to an encoded Status, which may be empty. */
 void tide__status_add_item(Scraper__Section section, struct tide_slice key, struct tide_slice json,
                            struct tide_buf *status);
 /* Appends a response with the items of an encoded Status. Sets out->failed without memory. */
-void tide__status_response_write(struct tide_slice status, enum tide__message_version version,
-                                 struct tide_buf *out);
-/* Appends the items of a response of any version to an encoded Status. One without a version has
+void tide__status_response_write(struct tide_slice status, struct tide_buf *out);
+/* Appends the items of a response to an encoded Status. One without a version has
  * none. After an error, `status` has the same items as before. Errors: TIDE_ERR_CORRUPT;
  * TIDE_ERR_NO_MEMORY; those of tide_write_decompress(). */
 TIDE_CHECK_RESULT enum tide_err tide__status_response_read(struct tide_slice response,

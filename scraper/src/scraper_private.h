@@ -224,8 +224,7 @@ bool tide__progress_get_locked(const struct tide_scraper *s, Scraper__Progress *
 int64_t tide__heartbeat(void *scraper); /* A tide_worker_fn. */
 /* Appends the response to a request for claims. It is empty if this scraper has neither jobs nor
  * queued samples. */
-void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_version version,
-                               struct tide_buf *out);
+void tide__claims_write_locked(const struct tide_scraper *s, struct tide_buf *out);
 /* Returns whether the slot of a job's target with this hash belongs to this scraper. */
 bool tide__owns_locked(const struct tide_scraper *s, const struct tide__job *job, uint64_t hash,
                        int64_t slot_ms);

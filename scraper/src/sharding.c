@@ -100,8 +100,7 @@ static bool claims_fill_locked(const struct tide_scraper *s, struct tide_arena *
     return true;
 }
 
-void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_version version,
-                               struct tide_buf *out)
+void tide__claims_write_locked(const struct tide_scraper *s, struct tide_buf *out)
 {
     Scraper__Claims claims = SCRAPER__CLAIMS__INIT;
     Scraper__Progress progress;
@@ -116,7 +115,7 @@ void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_
     /* Before it has joined, it claims nothing, but rules have to wait for its queue. */
     if (arena != NULL &&
         (!s->has_joined || s->pools.count == 0 || claims_fill_locked(s, arena, &claims)))
-        tide__claims_response_write(&claims, version, out);
+        tide__claims_response_write(&claims, out);
     else
         out->failed = true;
     tide_arena_free(arena);

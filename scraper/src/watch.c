@@ -101,7 +101,6 @@ static void read_response_locked(struct tide_scraper_watch *watch, struct tide_s
     const Scraper__Claims *claims =
         arena == NULL ? NULL : tide__claims_response_read(response, arena);
 
-    /* Scrapers of 0.2.0 have no progress. Rules wait for their usual delay instead. */
     if (claims != NULL && claims->progress != NULL)
         tide__progress_table_set(&watch->table, claims->process, claims->progress, watch->round);
     tide_arena_free(arena);

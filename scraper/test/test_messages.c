@@ -1,4 +1,4 @@
-/* The messages between scrapers, also those to and from scrapers of 0.2.0. */
+/* The messages between scrapers, also those to and from scrapers of 0.3.0. */
 #include "messages_private.h"
 
 #include <setjmp.h>
@@ -7,17 +7,14 @@
 #include <cmocka.h>
 #include <zstd.h>
 
-/* The bytes that 0.2.0 writes for the messages of these tests. */
-#define PACKED_CLAIMS                                                                              \
-    TIDE_SLICE("\1"                                                                                \
-               "\7\0\0\0\0\0\0\0"                                                                  \
-               "\xff\xff\xff\xff\xff\xff\xff\x7f"                                                  \
-               "\1"                                                                                \
-               "\3\0\0\0\0\0\0\0"                                                                  \
-               "\4\0\0\0\0\0\0\0"                                                                  \
-               "\5\0\0\0\0\0\0\0")
-#define PACKED_REQUEST TIDE_SLICE("\x10\2\1p\1m\1t\1l")
-#define PACKED_ITEMS TIDE_SLICE("\3\1j\3\"j\"\0\1k\2{}")
+/* The bytes that 0.3.0 writes for the messages of these tests. */
+#define CLAIMS                                                                                     \
+    TIDE_SLICE("\2"                                                                                \
+               "\x09\7\0\0\0\0\0\0\0"                                                              \
+               "\x10\xfe\xff\xff\xff\xff\xff\xff\xff\xff\1"                                        \
+               "\x1a\x0d\x09\3\0\0\0\0\0\0\0\x10\x08\x18\x0a")
+#define REQUEST_BODY "\2\x08\x10\x10\2\x1a\1p\x22\1m\x2a\1t\x32\1l"
+#define REQUEST TIDE_SLICE("\x10\2\1p\1m\1t\1l" REQUEST_BODY)
 
 static struct tide_arena *arena;
 static struct tide_buf bytes, status;
@@ -55,33 +52,25 @@ static void assert_claims(const Scraper__Claims *claims)
     assert_int_equal(claims->claims[0]->healthy_until_ms, 5);
 }
 
-static void test_messages__claims_are_sent_in_the_version_of_the_request(void **state)
+static void test_messages__claims_have_the_bytes_of_0_3_0(void **state)
 {
-    const Scraper__Claims *claims = tide__claims_response_read(PACKED_CLAIMS, arena);
+    const Scraper__Claims *claims = tide__claims_response_read(CLAIMS, arena);
 
     (void)state;
     assert_claims(claims);
-    tide__claims_response_write(claims, tide__claims_request_version(TIDE_SLICE("")), &bytes);
-    assert_true(tide_slice_eq(tide_buf_view(&bytes), PACKED_CLAIMS));
+    tide__claims_response_write(claims, &bytes);
+    assert_true(tide_slice_eq(tide_buf_view(&bytes), CLAIMS));
 
-    tide_buf_reset(&bytes);
-    tide__claims_response_write(claims, tide__claims_request_version(tide__claims_request()),
-                                &bytes);
-    assert_int_equal(bytes.ptr[0], TIDE__MESSAGES_PROTOBUF);
-    assert_claims(tide__claims_response_read(tide_buf_view(&bytes), arena));
-
-    for (size_t len = 0; len < PACKED_CLAIMS.len; len++)
-        assert_null(tide__claims_response_read((struct tide_slice){PACKED_CLAIMS.ptr, len}, arena));
+    assert_null(tide__claims_response_read(TIDE_SLICE(""), arena));
+    bytes.len--;
+    assert_null(tide__claims_response_read(tide_buf_view(&bytes), arena));
 }
 
-static const Scraper__StatusRequest *read_request(struct tide_slice encoded,
-                                                  enum tide__message_version expected)
+static const Scraper__StatusRequest *read_request(struct tide_slice encoded)
 {
-    enum tide__message_version version;
-    const Scraper__StatusRequest *request = tide__status_request_read(encoded, arena, &version);
+    const Scraper__StatusRequest *request = tide__status_request_read(encoded, arena);
 
     assert_non_null(request);
-    assert_int_equal(version, expected);
     assert_int_equal(request->sections, 1u << SCRAPER__SECTION__METADATA);
     assert_int_equal(request->limit, 2);
     assert_text(request->pool, "p");
@@ -91,23 +80,21 @@ static const Scraper__StatusRequest *read_request(struct tide_slice encoded,
     return request;
 }
 
-static void test_messages__a_status_request_begins_with_the_packed_one(void **state)
+static void test_messages__a_status_request_begins_with_the_fields_of_0_3_0(void **state)
 {
-    enum tide__message_version version;
-
     (void)state;
-    tide__status_request_write(read_request(PACKED_REQUEST, TIDE__MESSAGES_PACKED), &bytes);
-    assert_true(tide_slice_starts(tide_buf_view(&bytes), PACKED_REQUEST));
-    (void)read_request(tide_buf_view(&bytes), TIDE__MESSAGES_PROTOBUF);
+    tide__status_request_write(read_request(REQUEST), &bytes);
+    assert_true(tide_slice_eq(tide_buf_view(&bytes), TIDE_SLICE("\0\0\0\0\0\0" REQUEST_BODY)));
+    (void)read_request(tide_buf_view(&bytes));
     bytes.len--;
-    assert_null(tide__status_request_read(tide_buf_view(&bytes), arena, &version));
-    assert_null(tide__status_request_read(TIDE_SLICE("\x10\2\1"), arena, &version));
+    assert_null(tide__status_request_read(tide_buf_view(&bytes), arena));
+    assert_null(tide__status_request_read(TIDE_SLICE("\x10\2\1"), arena));
 }
 
 /* Reads a response with this content into `status`. */
-static enum tide_err read_response(enum tide__message_version version, struct tide_slice content)
+static enum tide_err read_response(struct tide_slice content)
 {
-    uint8_t response[200] = {(uint8_t)version};
+    uint8_t response[200] = {2};
     const size_t len =
         ZSTD_compress(response + 1, sizeof(response) - 1, content.ptr, content.len, 1);
 
@@ -115,31 +102,21 @@ static enum tide_err read_response(enum tide__message_version version, struct ti
     return tide__status_response_read((struct tide_slice){response, 1 + len}, &status);
 }
 
-static void test_messages__items_of_both_versions_are_joined(void **state)
+static void test_messages__items_of_several_scrapers_are_joined(void **state)
 {
     const Scraper__Status *all;
     enum tide_err err;
-    uint8_t plain[100];
-    size_t len;
 
     (void)state;
-    assert_int_equal(read_response(TIDE__MESSAGES_PACKED, PACKED_ITEMS), TIDE_OK);
-    tide__status_response_write(tide_buf_view(&status), TIDE__MESSAGES_PACKED, &bytes);
-    assert_int_equal(bytes.ptr[0], TIDE__MESSAGES_PACKED);
-    len = ZSTD_decompress(plain, sizeof(plain), bytes.ptr + 1, bytes.len - 1);
-    assert_true(tide_slice_eq((struct tide_slice){plain, len}, PACKED_ITEMS));
-
-    tide_buf_reset(&bytes);
-    tide__status_response_write(tide_buf_view(&status), TIDE__MESSAGES_PROTOBUF, &bytes);
+    tide__status_add_item(SCRAPER__SECTION__POOLS, TIDE_SLICE("j"), TIDE_SLICE("\"j\""), &status);
+    tide__status_add_item(SCRAPER__SECTION__ACTIVE, TIDE_SLICE("k"), TIDE_SLICE("{}"), &status);
+    tide__status_response_write(tide_buf_view(&status), &bytes);
     assert_int_equal(tide__status_response_read(tide_buf_view(&bytes), &status), TIDE_OK);
 
     /* None of these adds an item, or spoils the others. */
     assert_int_equal(tide__status_response_read(TIDE_SLICE(""), &status), TIDE_OK);
-    assert_int_equal(read_response(TIDE__MESSAGES_PROTOBUF, TIDE_SLICE("")), TIDE_OK);
-    assert_int_equal(read_response(TIDE__MESSAGES_PACKED, TIDE_SLICE("\3\1j\0\3\1")),
-                     TIDE_ERR_CORRUPT);
-    assert_int_equal(read_response(TIDE__MESSAGES_PROTOBUF, TIDE_SLICE("\x0a\x05")),
-                     TIDE_ERR_CORRUPT);
+    assert_int_equal(read_response(TIDE_SLICE("")), TIDE_OK);
+    assert_int_equal(read_response(TIDE_SLICE("\x0a\x05")), TIDE_ERR_CORRUPT);
 
     all = tide_proto_read(&scraper__status__descriptor, tide_buf_view(&status), arena, &err);
     assert_non_null(all);
@@ -157,9 +134,9 @@ static void test_messages__items_of_both_versions_are_joined(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(claims_are_sent_in_the_version_of_the_request),
-        TEST(a_status_request_begins_with_the_packed_one),
-        TEST(items_of_both_versions_are_joined),
+        TEST(claims_have_the_bytes_of_0_3_0),
+        TEST(a_status_request_begins_with_the_fields_of_0_3_0),
+        TEST(items_of_several_scrapers_are_joined),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
