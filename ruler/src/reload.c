@@ -352,8 +352,6 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
         ruler->runs[i]->kept = false;
     if (has_rules)
         err = tide__rule_set_make(&ruler->set, files, managed, &set, diag);
-    if (err == TIDE_OK && settings != NULL && publishes_files(ruler, settings))
-        err = tide__rule_set_check_format(&set, diag);
     if (err == TIDE_OK)
         is_same = files == NULL && settings == NULL && tide__rule_set_same(&set, &ruler->set);
     if (err == TIDE_OK && has_rules && !is_same)

@@ -234,7 +234,7 @@ static enum tide_err read_group(const struct tide_ruler *ruler,
     if (err == TIDE_OK && out->groups->interval_ms < INTERVAL_MS_MIN)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "group \"%.*s\": the shortest interval is 1s",
                              TIDE_SLICE_ARGS(out->groups->name));
-    return err == TIDE_OK ? tide__rule_file_check_format(out, diag) : err;
+    return err;
 }
 
 enum tide_err tide__managed_check(const struct tide_ruler *ruler,

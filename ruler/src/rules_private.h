@@ -89,7 +89,6 @@ struct tide__rule_file {
     /* Approximate memory that a ruler needs for the groups, without alerts and results. For a
      * managed group, it also accounts for the time to parse it. */
     size_t memory_bytes;
-    struct tide_slice new_key;      /* One of its keys that 0.2.0 rejects. Empty: there is none. */
     struct tide_slice ignored_keys; /* Its keys that have no effect, as a list such as "a,b". */
 };
 
@@ -121,10 +120,6 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
                                                      struct tide__rule_file *out,
                                                      struct tide_diag *diag);
 void tide__rule_file_deinit(struct tide__rule_file *file);
-/* Checks that every ruler that the current format level admits can read a file. Errors with diag:
- * TIDE_ERR_INVALID. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_file_check_format(const struct tide__rule_file *file,
-                                                             struct tide_diag *diag);
 
 /* Returns the last evaluation time of the group up to now_ns. Prometheus spreads its groups over
  * the interval in the same way, so both record at the same milliseconds. Aligned groups are not

@@ -2,14 +2,12 @@
  * have done so lately, a group belongs to the one with the highest weight (rendezvous hashing). If
  * two think that they own a group, they write the same results, and only one can store the state.
  *
- * Built-in groups are shared only among the rulers that have them, which an older version or one
- * with other settings does not. In the same way, a ruler that knows no other groups gets none.
+ * Built-in groups are shared only among the rulers that have them, which one with other settings
+ * does not. In the same way, a ruler that knows no other groups gets none.
  *
  * A ruler with a wrong clock would read times without data, and send false alerts. So it leaves its
  * groups to those with a right clock, and keeps them only if there is none. It says so in its KV
- * entry. Then it stops renewing that, because rulers of 0.2.0 take over only from one that has
- * gone.
- */
+ * entry. */
 #include "ruler_private.h"
 
 #include "tide/base/assert.h"
@@ -54,7 +52,6 @@ struct tide__sharding {
     struct tide_map members;
     char own_key[sizeof(MEMBERS_PREFIX) + 16];
     uint64_t own_version;
-    bool has_told_wrong_clock; /* The own KV entry says that the clock is wrong. */
     uint64_t files_version;
     bool in_standby;    /* The last list of members came from a standby of the KV store. */
     int64_t settled_ms; /* Monotonic clock: by then, all rulers are in the same list. */
@@ -276,21 +273,12 @@ static void clean_members(struct tide__sharding *sharding)
         }
 }
 
-static bool has_peer_with_right_clock_locked(const struct tide_ruler *ruler)
-{
-    for (size_t i = 0; i < ruler->peer_count; i++)
-        if (!ruler->peers[i].has_wrong_clock)
-            return true;
-    return false;
-}
-
 static enum tide_err renew(struct tide__sharding *sharding)
 {
     const struct tide_kv *kv = sharding->ruler->options.kv;
     Ruler__Member member = RULER__MEMBER__INIT;
     struct tide_buf value = {0};
     const struct member *own;
-    bool has_successor;
     enum tide_err err;
 
     if (!sharding->ruler->options.evaluates)
@@ -300,17 +288,13 @@ static enum tide_err renew(struct tide__sharding *sharding)
     tide__ruler_check_clock(sharding->ruler);
     pthread_mutex_lock(&sharding->ruler->lock);
     member.has_wrong_clock = sharding->ruler->has_wrong_clock;
-    has_successor = has_peer_with_right_clock_locked(sharding->ruler);
     pthread_mutex_unlock(&sharding->ruler->lock);
-    if (member.has_wrong_clock && has_successor && sharding->has_told_wrong_clock)
-        return TIDE_OK;
     member.has_builtin_rules = sharding->ruler->options.builtin_interval_ms > 0;
     member.lacks_user_groups = !has_user_groups(sharding->ruler);
     tide_proto_write(&member, &value);
     err = kv->put(kv->context, tide_slice_str(sharding->own_key), tide_buf_view(&value),
                   sharding->own_version, &sharding->own_version, NULL);
     tide_buf_deinit(&value);
-    sharding->has_told_wrong_clock = err == TIDE_OK && member.has_wrong_clock;
     if (err != TIDE_ERR_CONFLICT)
         return err;
     /* An earlier attempt succeeded without a response, or the KV entry was removed. */
@@ -432,7 +416,7 @@ static int64_t turn(void *context)
     ruler->missing_ms = 0; /* Rulers without rules may not report. */
     if (!shares_builtin)
         sharding->in_standby = false;
-    /* The files come first, because a ruler of 0.2.0 would hand this one groups that it lacks. */
+    /* The files come first, so that this ruler does not say that it lacks their groups. */
     sync_files(sharding);
     if (has_user_groups(ruler))
         return 0;

@@ -292,12 +292,8 @@ static void test_applies_or_names_the_keys_of_other_programs(void **state)
                               TIDE_SLICE("namespace,debug,concurrency,update_entries_limit")));
     tide__rule_file_deinit(&file);
 
-    /* 0.2.0 rejects a key even if its value is empty. */
-    assert_int_equal(read_text("groups: [{name: a, headers: []}]", &file, &diag), TIDE_OK);
-    assert_true(tide_slice_eq(file.new_key, TIDE_SLICE("headers")));
-    tide__rule_file_deinit(&file);
     assert_int_equal(read_text(RULE("alert: a, expr: up, for: 1m"), &file, &diag), TIDE_OK);
-    assert_int_equal(file.new_key.len + file.ignored_keys.len, 0);
+    assert_int_equal(file.ignored_keys.len, 0);
     tide__rule_file_deinit(&file);
 }
 

@@ -6,7 +6,6 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/compare.h"
-#include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"
 #include "tide/base/text.h"
@@ -17,13 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The first format level with other keys than these. A ruler of 0.2.0 rejects them, and would not
- * evaluate its share of the groups. */
-#define NEW_KEYS_FORMAT 8u
-#define OLD_FILE_KEYS "groups"
-#define OLD_LOGQL_FILE_KEYS "groups,namespace"
-#define OLD_GROUP_KEYS "name,interval,query_offset,evaluation_delay,limit,labels,rules"
-#define OLD_RULE_KEYS "record,alert,expr,for,keep_firing_for,labels,annotations"
 /* These keys of vmalert, mimirtool and lokitool change no result, and give a warning. */
 #define IGNORED_KEYS "concurrency,debug,update_entries_limit,namespace"
 /* Limits of a managed group: its rules, the labels and the annotations of each, its YAML with all
@@ -101,10 +93,6 @@ static enum tide_err note_key(struct reader *r, struct tide_slice key)
     struct tide_slice *ignored = &r->out->ignored_keys;
     const char *list;
 
-    if (r->out->new_key.len == 0)
-        r->out->new_key = tide_arena_copy(r->yaml.arena, key);
-    if (r->out->new_key.len == 0)
-        return TIDE_ERR_NO_MEMORY;
     if (!tide_comma_list_has(TIDE_SLICE(IGNORED_KEYS), key) || tide_comma_list_has(*ignored, key))
         return TIDE_OK;
     list = ignored->len == 0 ? tide_arena_printf(r->yaml.arena, "%.*s", TIDE_SLICE_ARGS(key))
@@ -116,9 +104,8 @@ static enum tide_err note_key(struct reader *r, struct tide_slice key)
     return TIDE_OK;
 }
 
-/* Records the keys of a valid mapping that 0.2.0 does not know, and those without an effect. */
-static enum tide_err note_keys(struct reader *r, const struct yaml_node_s *node,
-                               const char *old_keys)
+/* Records the keys of a valid mapping that have no effect. */
+static enum tide_err note_keys(struct reader *r, const struct yaml_node_s *node)
 {
     size_t count = 0;
     enum tide_err err = tide_yaml_pairs(&r->yaml, node, &count);
@@ -129,7 +116,7 @@ static enum tide_err note_keys(struct reader *r, const struct yaml_node_s *node,
 
         (void)tide_yaml_pair(&r->yaml, node, i, &name);
         err = tide_yaml_key_name(&r->yaml, name, &key);
-        if (err == TIDE_OK && !tide_comma_list_has(tide_slice_str(old_keys), key))
+        if (err == TIDE_OK)
             err = note_key(r, key);
     }
     return err;
@@ -332,7 +319,7 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
                    "group \"%.*s\", rule %zu, \"%.*s\": ", TIDE_SLICE_ARGS(r->group),
                    r->rule_number, TIDE_SLICE_ARGS(out->name));
     if (err == TIDE_OK)
-        err = note_keys(r, node, OLD_RULE_KEYS);
+        err = note_keys(r, node);
     if (err == TIDE_OK)
         err = check_rule(r, node, &from);
     if (err == TIDE_OK)
@@ -487,7 +474,7 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
     if (err == TIDE_OK && from.interval_ms > 0 && from.phase_ms > from.interval_ms)
         return tide_yaml_fail(&r->yaml, node, "eval_offset is longer than the interval");
     if (err == TIDE_OK)
-        err = note_keys(r, node, OLD_GROUP_KEYS);
+        err = note_keys(r, node);
     if (err == TIDE_OK)
         err = tide_yaml_items(&r->yaml, from.rules, &count);
     if (err == TIDE_OK && (r->rule_count += count) > TIDE__RULES_MAX)
@@ -593,8 +580,8 @@ static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *roo
     if (root == NULL) /* An empty file. */
         return TIDE_OK;
     err = TIDE_YAML_KEYS(&r->yaml, root, keys, &from);
-    if (err == TIDE_OK)
-        err = note_keys(r, root, r->defaults->is_logql ? OLD_LOGQL_FILE_KEYS : OLD_FILE_KEYS);
+    if (err == TIDE_OK && !r->defaults->is_logql) /* Loki itself knows the namespace of a file. */
+        err = note_keys(r, root);
     if (err == TIDE_OK)
         err = read_tenant(r, from.tenant);
     if (err == TIDE_OK)
@@ -670,17 +657,6 @@ void tide__rule_file_deinit(struct tide__rule_file *file)
 {
     tide_arena_free(file->arena);
     *file = (struct tide__rule_file){0};
-}
-
-enum tide_err tide__rule_file_check_format(const struct tide__rule_file *file,
-                                           struct tide_diag *diag)
-{
-    if (file->new_key.len == 0 || tide_format() >= NEW_KEYS_FORMAT)
-        return TIDE_OK;
-    return tide_diag_err(
-        diag, TIDE_ERR_INVALID,
-        "in rules, the key %.*s needs format level %u, which begins after the upgrade",
-        TIDE_SLICE_ARGS(file->new_key), NEW_KEYS_FORMAT);
 }
 
 /* ---- Evaluation times ---- */

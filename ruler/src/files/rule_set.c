@@ -343,16 +343,6 @@ enum tide_err tide__rule_set_make(const struct tide__rule_set *old, const Ruler_
     return err == TIDE_OK ? index_rules(out) : err;
 }
 
-enum tide_err tide__rule_set_check_format(const struct tide__rule_set *set, struct tide_diag *diag)
-{
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; i < set->file_count && err == TIDE_OK; i++)
-        if (!set->files[i]->is_managed)
-            err = tide__rule_file_check_format(&set->files[i]->file, diag);
-    return err;
-}
-
 void tide__rule_set_deinit(struct tide__rule_set *set)
 {
     for (size_t i = 0; i < set->file_count; i++)

@@ -57,9 +57,6 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_set_make(const struct tide__rule_set 
                                                     struct tide__rule_set *out,
                                                     struct tide_diag *diag);
 void tide__rule_set_deinit(struct tide__rule_set *set);
-/* Calls tide__rule_file_check_format() for the rule files of a set. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_set_check_format(const struct tide__rule_set *set,
-                                                            struct tide_diag *diag);
 /* Returns whether a set has other groups than the built-in ones. */
 static inline bool tide__rule_set_has_user_groups(const struct tide__rule_set *set)
 {
