@@ -185,7 +185,7 @@ static void finish(void *context, enum tide_err err, const struct tide_diag *dia
 
     (void)err, (void)diag;
     for (size_t i = 0; i < others->text_count; i++) {
-        /* A process of 0.2.0 responds with nothing, or with an empty array. */
+        /* Leaves out a process that has responded with no description. */
         if (!tide_slice_starts(others->texts[i], TIDE_SLICE("{")))
             continue;
         tide_buf_byte(&pending->body, ',');

@@ -289,12 +289,8 @@ static enum tide_err check_against(struct check *check, struct dataset *set,
 {
     set->target = retention_find(report, set->tenant, set->signal);
     set->now_ms = report->taken_ms;
-    if (set->target == NULL) {
-        notify(check, set,
-               &(struct tide_diag){"the retention was not checked, because an "
-                                   "ingester runs an older version"});
-        return TIDE_OK;
-    }
+    if (set->target == NULL)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the target has not reported its retention");
     if (!check->target->skips_expired)
         check_times(check, set);
     drop_expired(check, set);

@@ -120,7 +120,7 @@ static enum tide_err announce(const struct tide_backup_options *options, Backup_
     if (err != TIDE_OK)
         return err;
     err = store->announce(store->context, previous, timeline, &cause);
-    if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
+    if (err != TIDE_OK)
         return tide_diag_err(diag, err, "%s", cause.text);
     backup->timeline = timeline->id;
     backup->serial = timeline->count == 0 ? 0 : timeline->serials[timeline->count - 1];

@@ -202,7 +202,6 @@ static void test_multiplexer__a_short_response_overtakes_a_long_one(void **state
     rig_stop(&rig);
 }
 
-/* Servers of 0.2.0 refuse the ticket in the same way. */
 static void test_multiplexer__a_refusal_leaves_other_tcp_streams_alone(void **state)
 {
     struct tide__tcp_streams *streams;

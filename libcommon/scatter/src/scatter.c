@@ -1,7 +1,6 @@
 /* The querier's side. */
 #include "tide/scatter/scatter.h"
 
-#include "tide/labels/policy.h"
 #include "tide/proto/proto.h"
 #include "tide/shardrpc/read_client.h"
 #include "tide/tenant/tenant.h"
@@ -69,17 +68,9 @@ static enum tide_err gather_from_cluster(struct gather *gather)
                                       .context = gather,
                                       .diag = gather->job.diag};
     const enum tide_err err = tide_read_fanout_run(&fanout);
-    struct tide_diag cause;
 
     tide_read_fanout_deinit(&fanout);
-    if (err != TIDE_ERR_UNSUPPORTED || !tide_policy_restricts(fanout.tenant) || fanout.diag == NULL)
-        return err;
-    cause = *fanout.diag;
-    fanout.diag->text[0] = '\0';
-    return tide_diag_err(fanout.diag, err,
-                         "an ingester has refused the query; users with selectors need ingesters "
-                         "newer than 0.2.0: %s",
-                         cause.text);
+    return err;
 }
 
 /* Returns whether a list such as "a|b" has a tenant. */

@@ -122,9 +122,6 @@ enum tide_err tide_shard_call_node(struct tide_cluster_view *view, uint32_t node
 
     if (err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_TIMEOUT)
         tide_cluster_view_probe(view, node);
-    /* 0.2.0 sends a conflict as BUSY. Only a catalog can be in use, by another compactor. */
-    if (err == TIDE_ERR_BUSY && request->ask != SHARD__REQUEST__METHOD__CATALOG)
-        err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK && out != NULL)
         *out = tide_proto_read(&shard__response__descriptor, tide_buf_view(&response), arena, &err);
     tide_buf_deinit(&response);

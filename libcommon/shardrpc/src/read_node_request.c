@@ -191,7 +191,7 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     if (!call->opened)
         call->done_ms = tide_clock_mono_ms();
     if (call->err == TIDE_OK) {
-        call->err = err == TIDE_ERR_BUSY ? TIDE_ERR_OVERLOADED : err; /* 0.2.0 sends BUSY. */
+        call->err = err;
         snprintf(call->detail, sizeof(call->detail), "%s", detail);
     }
     if (call->handler->closed != NULL)

@@ -5,7 +5,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/codec/protobuf.h"
-#include "tide/labels/policy.h"
 
 /* ---- Requests ---- */
 
@@ -45,8 +44,6 @@ enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
     Read__Request request = READ__REQUEST__INIT;
 
     request.signal = fanout->signal;
-    if (tide_policy_restricts(fanout->tenant))
-        request.signal |= TIDE__READ_RESTRICTED;
     request.tenant = tide_proto_bytes(fanout->tenant);
     request.n_shards = options->shard_count;
     request.shards = (uint32_t *)(uintptr_t)options->shards;

@@ -7,8 +7,7 @@
 
 #include "read.pb-c.h"
 
-/* A flag in the signal of a request whose tenant is restricted (tide/labels/policy.h). 0.2.0 would
- * respond that the tenant has no data. With the flag, it refuses an unknown signal. */
+/* 0.3.0 sets this flag in the signal of a request whose tenant is restricted. It is ignored. */
 #define TIDE__READ_RESTRICTED 256u
 
 /* The first byte of a server's message. A new layout gets a new number. */

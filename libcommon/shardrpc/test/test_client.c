@@ -29,7 +29,6 @@ static void test_client__tells_a_conflict_from_a_busy_catalog(void **state)
         enum tide_err sent, received;
     } cases[] = {
         {SHARD__REQUEST__METHOD__KV_PUT, TIDE_ERR_CONFLICT, TIDE_ERR_CONFLICT},
-        {SHARD__REQUEST__METHOD__REPLACE, TIDE_ERR_BUSY, TIDE_ERR_CONFLICT}, /* From 0.2.0. */
         {SHARD__REQUEST__METHOD__CATALOG, TIDE_ERR_BUSY, TIDE_ERR_BUSY},
     };
     const struct tide_rpc_unary method = {.method = TIDE_SHARD_METHOD, .handle = reply};

@@ -63,8 +63,6 @@ static enum tide_err broadcast_call(const struct broadcast *b, const Shard__Requ
     if (err == TIDE_OK)
         *count = tide_shard_count_after(response, *count);
     tide_arena_free(arena);
-    if (err == TIDE_ERR_UNSUPPORTED && request->ask == SHARD__REQUEST__METHOD__AWAIT_ADOPTION)
-        return TIDE_OK; /* The leader is of 0.2.0, which has no manifests to adopt. */
     return err;
 }
 

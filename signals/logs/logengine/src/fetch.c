@@ -27,8 +27,7 @@ static enum tide_err take_record(void *context, struct tide_slice record)
     if (query->clock_ms == 0 || clock_ms < query->clock_ms)
         query->clock_ms = clock_ms;
     query->stats.estimated_lines += tide_get_uvarint(&in);
-    if (in.rest.len > 0) /* 0.2.0 does not send this. */
-        query->misses_late_entries |= tide_get_byte(&in) != 0;
+    query->misses_late_entries |= tide_get_byte(&in) != 0;
     return tide_get_ok(&in); /* A later version may append more. */
 }
 

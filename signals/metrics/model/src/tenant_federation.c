@@ -277,20 +277,6 @@ static enum tide_err request_one(const struct tide_source *source,
     return err;
 }
 
-/* The ingester that evaluates a pushdown reads all tenants itself, and applies their policies. */
-static enum tide_err push_down(const struct tide_source *source,
-                               const struct tide_source_request *request,
-                               struct tide_query_limits *limits, struct tide_response_sink sink,
-                               struct tide_diag *diag)
-{
-    const enum tide_err err = source->request(source->context, request, limits, sink, diag);
-
-    /* An ingester of 0.2.0 refuses policies. That must not pause the pushdown of other users. */
-    if (err == TIDE_ERR_UNSUPPORTED && tide_policy_restricts(request->select.tenant))
-        return TIDE_ERR_TOO_LARGE;
-    return err;
-}
-
 static enum tide_err request_all(void *context, const struct tide_source_request *request,
                                  struct tide_query_limits *limits, struct tide_response_sink sink,
                                  struct tide_diag *diag)
@@ -299,8 +285,10 @@ static enum tide_err request_all(void *context, const struct tide_source_request
     struct tenants tenants;
     enum tide_err err;
 
+    /* The ingester that evaluates a pushdown reads all tenants itself, and applies their policies.
+     */
     if (request->kind == TIDE_REQUEST_PUSHDOWN)
-        return push_down(source, request, limits, sink, diag);
+        return source->request(source->context, request, limits, sink, diag);
     if (is_one(request->select.tenant))
         return tide__restricted_request(source, request, limits, sink, diag);
     err = choose(&request->select, &tenants);

@@ -54,7 +54,7 @@ struct tide_backup_store {
     enum tide_err (*add)(void *context, const struct tide_backup_upload *upload,
                          struct tide_slice block, struct tide_diag *diag);
     /* Appends an encoded backup.Backup with the retention of a tenant for each signal, and the
-     * store's time in taken_ms. It has neither if an ingester of 0.2.0 has responded. */
+     * store's time in taken_ms. */
     enum tide_err (*retention)(void *context, struct tide_slice tenant, struct tide_buf *out,
                                struct tide_diag *diag);
 
@@ -64,7 +64,7 @@ struct tide_backup_store {
      * states of all rule groups if tenant is empty. */
     enum tide_err (*state)(void *context, struct tide_slice tenant, struct tide_buf *out,
                            struct tide_diag *diag);
-    /* Does what tide_timeline_advance() does. Errors: TIDE_ERR_NOT_FOUND, it is of 0.2.0. */
+    /* Does what tide_timeline_advance() does. */
     enum tide_err (*announce)(void *context, uint64_t previous, struct tide_timeline *out,
                               struct tide_diag *diag);
     /* Records that a complete backup of all tenants has just ended. */

@@ -9,7 +9,7 @@
 
 struct tide_cluster_request {
     /* The role of the processes that receive the request, such as "querier". "" stands for all
-     * processes, but an ingester of 0.2.0 then asks only those that have all roles. Not set in a
+     * processes. Not set in a
      * received request. */
     const char *role;
     const char *about; /* The name of a list or an action, such as "top_queries". */

@@ -2,8 +2,7 @@
  * mutual TLS. A message is a sequence of bytes, which this library does not look into. No gRPC type
  * is seen outside this library. Source: gRPC 1.51 C core.
  *
- * The error of a server reaches its client unchanged. Only servers of 0.2.0 send TIDE_ERR_BUSY in
- * place of TIDE_ERR_CONFLICT and TIDE_ERR_OVERLOADED.
+ * The error of a server reaches its client unchanged.
  *
  * Threads: callbacks run on poller threads, never two at once for one call or stream. They must not
  * block: long work is handed to another thread. All functions may be called from any thread and
