@@ -5,8 +5,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-version=0.2.0
-commit=34acaedf565857b5e5a17752c2ff9d813422ca9e
+version=0.3.0
+commit=cb25a56bc374bb5d3e34ada4a827e26306992761
 folder=$PWD/build/tidemark-$version
 
 build_tidemark() {

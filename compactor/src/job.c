@@ -266,7 +266,7 @@ static enum tide_err announce(struct run *run, struct tide_diag *diag)
     const struct tide_catalog *catalog = run->env->catalog;
     enum tide_err err = tide_upload_init(&run->upload, diag);
 
-    if (err != TIDE_OK || run->upload.id == 0 || catalog->announce == NULL)
+    if (err != TIDE_OK || catalog->announce == NULL)
         return err;
     err = catalog->announce(catalog->context, run->compaction.input.entries[0].shard,
                             run->upload.id, diag);

@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "tide/base/format.h"
 #include "tide/distributor/distributor.h"
 #include "tide/formats/write_encode.h"
 
@@ -171,13 +170,9 @@ static void test_scraped__an_exempt_push_that_waits_for_a_flush_pauses_no_shard(
     assert_int_equal(w.write.failed.words[0], 2);
 }
 
-static void test_scraped__its_kind_of_push_waits_for_the_format_level(void **state)
+static void test_scraped__has_its_own_kind_of_push(void **state)
 {
     (void)state;
-    tide_format_set(TIDE_FORMAT_SCRAPED_PUSHES - 1);
-    write_body(0, false);
-    assert_int_equal(w.kind, TIDE_PUSH_SAMPLES);
-    tide_format_set(TIDE_FORMAT_SCRAPED_PUSHES);
     write_body(0, false);
     assert_int_equal(w.kind, TIDE_PUSH_SCRAPED);
 }
@@ -210,7 +205,7 @@ int main(void)
         TEST(test_scraped__new_series_under_memory_pressure_are_not_retried),
         TEST(test_scraped__only_exempt_records_pass_the_limits_of_labels),
         TEST(test_scraped__an_exempt_push_that_waits_for_a_flush_pauses_no_shard),
-        TEST(test_scraped__its_kind_of_push_waits_for_the_format_level),
+        TEST(test_scraped__has_its_own_kind_of_push),
         TEST(test_scraped__the_rate_limit_spares_small_targets_and_backlogs),
     };
 

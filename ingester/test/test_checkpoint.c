@@ -556,7 +556,6 @@ static void open_with_fragments(struct store *store)
     store->options.checkpoint_log_bytes = 64u << 10;
     store->options.clock_ms = no_clock;
     store_open(store);
-    assert_true(tide_format() >= TIDE_FORMAT_FRAGMENTS);
 }
 
 /* Writes scrapes of 30 series, whose values do not compress. */

@@ -80,22 +80,24 @@ static void test_format_level__a_new_store_has_the_newest_level(void **state)
     assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
 }
 
-static void test_format_level__level_6_is_left_at_once_and_level_7_after_the_delay(void **state)
+static void test_format_level__levels_6_and_7_are_left_at_once_and_8_after_the_delay(void **state)
 {
+    static const char *const files[] = {"level 6\nnext 7\nwaited-ms 5\nprogram 0.2.0\n",
+                                        "level 7\nnext 0\nwaited-ms 0\nprogram 0.2.0\n",
+                                        "level 7\nnext 8\nwaited-ms 5\nprogram 0.3.0\n"};
     struct store *store = *state;
     struct tide_format_state saved;
 
-    store_open(store);
-    store_close(store);
-    assert_int_equal(tide__text_write(store->dir, "format",
-                                      "level 6\nnext 7\nwaited-ms 5\nprogram 0.2.0\n", NULL),
-                     TIDE_OK);
-    become_next(true);
     store->options.format_upgrade_delay_ms = 3600000;
     store_open(store);
-    assert_int_equal(tide__format_read(store->dir, &saved, NULL), TIDE_OK);
-    assert_int_equal(saved.level, 7);
-    assert_int_equal(tide_format(), 7);
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        store_close(store);
+        assert_int_equal(tide__text_write(store->dir, "format", files[i], NULL), TIDE_OK);
+        store_open(store);
+        assert_int_equal(tide__format_read(store->dir, &saved, NULL), TIDE_OK);
+        assert_int_equal(saved.level, 8);
+        assert_int_equal(tide_format(), 8);
+    }
 }
 
 static void test_format_level__a_store_stays_closed_until_its_level_is_saved(void **state)
@@ -149,7 +151,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_format_level__a_new_store_has_the_newest_level,
                                         store_setup, teardown),
         cmocka_unit_test_setup_teardown(
-            test_format_level__level_6_is_left_at_once_and_level_7_after_the_delay, store_setup,
+            test_format_level__levels_6_and_7_are_left_at_once_and_8_after_the_delay, store_setup,
             teardown),
         cmocka_unit_test_setup_teardown(
             test_format_level__a_store_stays_closed_until_its_level_is_saved, store_setup,

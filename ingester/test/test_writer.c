@@ -9,7 +9,6 @@
 #include "support_blocks.h"
 #include "support_ingester.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <stdio.h>
@@ -23,7 +22,6 @@ static int setup(void **state)
 {
     static struct cluster c;
 
-    tide_format_set(TIDE_FORMAT_MANIFESTS);
     cluster_init(&c, &tide_metrics_signal);
     blocks_init(&c);
     for (uint32_t node = 1; node <= 3; node++)

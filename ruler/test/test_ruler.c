@@ -13,7 +13,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/http/client.h"
 #include "tide/proto/proto.h"
@@ -492,7 +491,6 @@ static void test_ruler__a_group_with_partial_responses_has_a_grace_period(void *
                              .alert = "\"alertname\":\"A\""};
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_LAST);
     run_with_alertmanager(&w, shard_comes_back);
 }
 

@@ -159,10 +159,8 @@ class Upgrade(OnMachine):
 
     UPGRADE, GO_BACK = "Upgrading the package", "Going back to the old package"
     RESTORE = "Going back after the first day"
-    # As the documents of 0.2.0 advise. So the configuration differs from the packaged one, and names a packaged file.
+    # With this, the configuration differs from the packaged one, and names a packaged file.
     OWN_ALERTS = "ruler: {rule_files: [/usr/share/doc/tidemark/alerts.yaml], tenant: _tidemark}"
-    # The production checklist asks for this key, and 0.2.0 does not know it.
-    NEW_KEY = "backup: {store: /var/lib/tidemark/backups}"
 
     @classmethod
     def setUpClass(cls):
@@ -198,7 +196,6 @@ class Upgrade(OnMachine):
         new one, and after a crash its log."""
         for crash in False, True:
             self.follow(self.UPGRADE)
-            self.configure(self.NEW_KEY)
             self.assert_serves(load, True, level)
             if crash:
                 self.sh("systemctl kill --signal=KILL tidemark; systemctl stop tidemark")

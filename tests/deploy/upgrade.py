@@ -5,7 +5,6 @@ import collections
 import contextlib
 import json
 import os
-import pathlib
 import subprocess
 import sys
 import tempfile
@@ -15,6 +14,7 @@ import unittest
 import golden
 import history
 import label_access
+import programs
 import tiers
 from clocks import DAY
 from cluster import Cluster
@@ -190,7 +190,7 @@ class Upgrade(WithPrevious):
 
 
 class Manifests(WithPrevious):
-    def test_a_store_of_the_previous_release_gets_manifests_under_load(self):
+    def test_a_store_with_manifests_of_both_versions_is_attached(self):
         store = self.enterContext(tempfile.TemporaryDirectory())
         more = tiers.SETTINGS + "blocks: {store: '%s'}\n" % store
         cluster = self.cluster = Cluster(distributors=1, queriers=1, shards=2, more=more)
@@ -205,9 +205,8 @@ class Manifests(WithPrevious):
                 tiers.admin(querier, "tsdb/delete_series?match[]=m{n='1'}")
                 for node in cluster.nodes.values():
                     self.restart([node], True)
-                self.assertEqual(history.manifests(store), [])
                 cluster.cli("set", "format_upgrade_delay=0s")
-                wait_until(lambda: len({path.parent for path in history.manifests(store)}) == 2)
+                wait_until(lambda: cluster.status()["format"]["level"] == programs.format_level())
                 load.wait_for_progress()
             tiers.flush(querier)
             cluster.compare_digests()
@@ -245,7 +244,7 @@ class Scrapers(WithPrevious):
                 wait_until(lambda: scraper.metrics()["tide_scraper_peers"] == 1)
             for querier in cluster.queriers:
                 eventually(lambda: check_shared(querier))
-            # Only the newer scraper reports its progress, and only the newer ruler asks for it.
+            # Each ruler reads the progress of both scrapers.
             for newer in True, False:
                 ruler.stop()
                 self.switch(ruler, newer)
@@ -255,8 +254,7 @@ class Scrapers(WithPrevious):
 
 
 class LabelAccess(WithPrevious):
-    def test_an_ingester_of_the_previous_release_shows_nothing_hidden(self):
-        """PromQL works without it evaluating anything. It refuses the other queries, until it is upgraded."""
+    def test_both_versions_show_nothing_hidden(self):
         cluster = self.cluster = Cluster(ingesters=1, distributors=1, queriers=1, shards=2, replication=1)
         ingester, querier = cluster.ingesters[0], cluster.queriers[0]
         self.switch(ingester, False)
@@ -265,82 +263,46 @@ class LabelAccess(WithPrevious):
         bob, probes = label_access.bearer("bob"), label_access.PROBES
         count = label_access.get("/api/v1/query", query="count(lag)", time=label_access.INSTANT)
         others = [probes[path][0] for path in ("/loki/api/v1/label/*/values", "/jaeger/api/services")]
-        with cluster:
-            label_access.write(cluster.distributors[0], 0, with_hidden=True)
-            self.assertEqual(count(querier, bob).json()["data"]["result"][0]["value"][1], "4")
-            for probe in others:
-                reply = probe(querier, bob)
-                self.assertEqual((reply.status >= 400, b"newer than 0.2.0" in reply.body), (True, True), reply)
-            self.restart([ingester], True)
+
+        def check():
             self.assertEqual(count(querier, bob).json()["data"]["result"][0]["value"][1], "4")
             self.assertEqual(
                 [probe(querier, bob).json()["data"] for probe in others], [["a", "b"], ["api", "batch", "db"]]
             )
 
-
-class RuleFiles(WithPrevious):
-    def test_keys_that_the_previous_release_rejects_are_refused(self):
-        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "rules.yml")
-        group = {"name": "g", "rules": [{"record": "r", "expr": "vector(1)"}]}
-        path.write_text(json.dumps({"groups": [group]}))
-        more = "ruler: {rule_files: ['%s']}\n" % path
-        cluster = Cluster(ingesters=1, distributors=0, queriers=0, shards=1, replication=1, more=more)
-        self.switch(cluster.ingesters[0], False)
         with cluster:
-            ruler = cluster.add("r1", "ruler").start()
-            for key, content in (
-                ("tenant", {"tenant": "shop", "groups": [group]}),
-                ("partial_response_strategy", {"groups": [dict(group, partial_response_strategy="abort")]}),
-            ):
-                path.write_text(json.dumps(content))
-                reply = ruler.request("POST", "/-/reload")
-                self.assertNotEqual(reply.status, 200)
-                self.assertIn("the key %s needs format level 8" % key, reply.body.decode())
+            label_access.write(cluster.distributors[0], 0, with_hidden=True)
+            check()
+            self.restart([querier], False)
+            self.restart([ingester], True)
+            check()
 
 
 class Doctor(WithPrevious):
-    """What only this version reports is unchecked for a process of the previous release, and never passes."""
-
-    def findings(self, node):
-        url = "http://%s:%d" % (node.host, node.port)
-        done = subprocess.run([PROGRAM, "doctor", "--json", "--url", url], capture_output=True, text=True)
-        self.assertEqual(done.returncode, 3, done.stderr)
-        return {check["name"]: (check["outcome"], check["seen"]) for check in json.loads(done.stdout)["checks"]}
-
-    def assert_finding(self, finding, outcome, text):
-        self.assertEqual((finding[0], text in finding[1]), (outcome, True), finding)
-
-    def test_a_single_process_of_the_previous_release(self):
-        tide = Tidemark()
-        self.switch(tide, False)
-        with tide:
-            findings = self.findings(tide.wait_for("/-/ready"))
-        self.assert_finding(findings["replication"], "failed", "a single process")
-        for name in "authentication", "backup", "retention":
-            self.assert_finding(findings[name], "unchecked", "older than 0.3.0")
-
-    def test_a_cluster_of_both_versions(self):
+    def test_it_finds_the_older_processes_of_a_cluster(self):
         cluster = Cluster(ingesters=1, distributors=0, queriers=2, shards=1, replication=1)
-        old, new = cluster.queriers
-        for node in cluster.ingesters[0], old:
+        for node in cluster.ingesters[0], cluster.queriers[0]:
             self.switch(node, False)
 
-        def check(querier, why):
-            findings = self.findings(querier)
-            self.assert_finding(findings["versions"], "failed", "runs 0.2.0")
-            for name in "authentication", "cluster-ports", "admin-api":
-                self.assert_finding(findings[name], "unchecked", why)
+        def check(querier):
+            url = "http://%s:%d" % (querier.host, querier.port)
+            done = subprocess.run([PROGRAM, "doctor", "--json", "--url", url], capture_output=True, text=True)
+            self.assertEqual(done.returncode, 3, done.stderr)
+            findings = {check["name"]: check for check in json.loads(done.stdout)["checks"]}
+            self.assertEqual(findings["versions"]["outcome"], "failed")
+            self.assertIn("runs 0.3.0", findings["versions"]["seen"])
+            self.assertNotEqual(findings["authentication"]["outcome"], "unchecked")
 
         with cluster:
-            eventually(lambda: check(new, "of version 0.2.0, has not described itself"))
-            eventually(lambda: check(old, "older than 0.3.0"))
+            for querier in cluster.queriers:
+                eventually(lambda: check(querier))
 
 
-class Level6(WithPrevious):
-    """A cluster of 0.2.0 in its first day after 0.1.0. This program cannot write its format level."""
+class Level7(WithPrevious):
+    """A cluster of 0.3.0 in its first day after 0.2.0. This program cannot write its format level."""
 
     def setUp(self):
-        self.cluster, self.folder = golden.cluster_of_level_6(self.enterContext(tempfile.TemporaryDirectory()))
+        self.cluster, self.folder = golden.cluster_of("0.2.0", self.enterContext(tempfile.TemporaryDirectory()))
         for node in self.cluster.nodes.values():
             self.switch(node, False)
 
@@ -357,7 +319,7 @@ class Level6(WithPrevious):
             self.switch(first, True)
             first.launch().wait_for_log("tidemark cluster set format_upgrade_delay=0s")
             self.restart([first], False, kill=True)  # It has written nothing that keeps it from going back.
-            self.check(level=6)
+            self.check(level=7)
 
             self.assertEqual(first.stop(), 0)
             self.switch(first, True)
@@ -369,15 +331,15 @@ class Level6(WithPrevious):
             cluster.compare_digests()
             golden.compare_responses(self, first, self.folder, "cluster")
 
-    def test_a_stopped_cluster_moves_to_level_7(self):
+    def test_a_stopped_cluster_moves_to_level_8(self):
         with self.cluster as cluster:
-            self.assertEqual(cluster.wait_settled()["format"]["level"], 6)
+            self.assertEqual(cluster.wait_settled()["format"]["level"], 7)
             for node in cluster.ingesters:
                 node.kill()
             for node in cluster.ingesters:
                 self.switch(node, True)
             cluster.start()
-            self.check(level=7)
+            self.check(level=8)
 
 
 if __name__ == "__main__":

@@ -201,7 +201,7 @@ class PreviousRelease(Installed):
         with release.under_load() as load:
             self.assert_runs(load, newer=False)
             old_level = self.level()
-            release.follow("kubectl annotate deployment")
+            release.follow("helm upgrade metrics helm/tidemark --reset-then-reuse-values")
             self.assertEqual(self.assert_runs(load, newer=True), 0)
 
             self.assertEqual(self.level(), old_level)

@@ -7,7 +7,11 @@ The files are tidemark.yaml, rules.yml, data/, backup/ and answers.json, which h
 reader needs nothing else, and what is written here may change without a change of older files.
 
 0.2.0-level-6.tar.gz was written by 0.2.0 in a directory of format level 6. Its log has entries that no later version
-writes, and that all of them must apply as 0.2.0 did."""
+writes, and that all of them must apply as 0.2.0 did.
+
+0.3.0-level-7.tar.gz was written by 0.3.0 in a directory of format level 7, and serves the same purpose. After its
+checkpoints, its log also has a flush that ends at once, samples that came during the flush, pushes with the references
+that their series got from it, and an HA pair that the rules of level 8 would merge differently."""
 import contextlib
 import json
 import math
@@ -393,10 +397,10 @@ def compare_responses(test, tide, folder, source):
             test.assertEqual(found.split("},"), expected.split("},"))
 
 
-def cluster_of_level_6(parent):
+def cluster_of(version, parent):
     """Returns a cluster that has not started yet, and the folder with its responses. Its first node has the directory of
-    0.1.0, and founds the cluster at that format level."""
-    folder = unpack("0.1.0", parent)
+    a release, and founds the cluster at the format level of that."""
+    folder = unpack(version, parent)
     cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=2, more="retention: 0s\n")
     shutil.copytree(folder / "data", cluster.ingesters[0].data_dir, dirs_exist_ok=True)
     return cluster, folder

@@ -111,17 +111,14 @@ static enum tide_err finish_vacuum(struct flusher *flusher, struct tide_shard *s
     return err;
 }
 
-/* Makes sure that the flush will end with a vacuum, if the format level allows that, and that no
- * earlier vacuum is left. */
+/* Makes sure that the flush will end with a vacuum, and that no earlier vacuum is left. */
 static enum tide_err prepare_vacuum(struct flusher *flusher, struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const bool has_vacuums = atomic_load_explicit(&state->has_vacuums, memory_order_relaxed);
 
     tide__state_unref(state);
-    if (!has_vacuums && tide_format() >= TIDE_FORMAT_VACUUMS)
-        return tide__vacuum_propose(shard);
-    return finish_vacuum(flusher, shard);
+    return has_vacuums ? finish_vacuum(flusher, shard) : tide__vacuum_propose(shard);
 }
 
 /* Moves the items before m.cut_ms from the heads of a shard into blocks. The store is checked

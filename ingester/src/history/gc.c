@@ -173,49 +173,17 @@ bool tide__listing_has(const struct store_listing *listing, struct tide_slice na
 
 /* ---- Changing marks ---- */
 
-struct local_change {
-    struct tide_shard *shard;
-    struct tide_slice changes;
-    enum tide_err err;
-};
-
-/* Runs on the loop thread of the shard. */
-static void change_locally(void *context, uint64_t applied)
-{
-    struct local_change *change = context;
-    struct shard_state *state = change->shard->state;
-
-    (void)applied;
-    if (tide__state_is_retired(state))
-        return;
-    pthread_rwlock_wrlock(&state->lock);
-    change->err = tide__catalog_apply(&state->marked, change->shard->id, change->changes, true);
-    tide__tombstones_expire(&state->marked);
-    pthread_rwlock_unlock(&state->lock);
-    tide__history_note_change(change->shard);
-}
-
-/* Changes the marks, unless the last index of the catalog is no longer `seen`. Below format level 8
- * the log has no item for that. Nothing can be undeleted then, so this replica does it alone. */
+/* Changes the marks, unless the last index of the catalog is no longer `seen`. */
 static enum tide_err change_marks(const struct gc_run *run, uint64_t seen,
                                   const struct tide_buf *changes)
 {
-    struct local_change change = {.changes = tide_buf_view(changes), .err = TIDE_ERR_CONFLICT};
     History__Edit edit = HISTORY__EDIT__INIT;
-    enum tide_err err;
 
     if (changes->len == 0 || changes->failed)
         return tide_buf_ok(changes);
     edit.seen = seen;
-    edit.marked = tide_proto_bytes(change.changes);
-    if (tide_format() >= TIDE_FORMAT_MANIFESTS)
-        return tide__history_propose(run->ingester, run->shard, TIDE__ITEM_EDIT, &edit);
-    change.shard = tide__shard_use(run->ingester, run->shard);
-    if (change.shard == NULL)
-        return TIDE_ERR_NOT_LEADER;
-    err = tide_raft_group_call(change.shard->group, change_locally, &change);
-    tide__shard_release(change.shard);
-    return err == TIDE_OK ? change.err : err;
+    edit.marked = tide_proto_bytes(tide_buf_view(changes));
+    return tide__history_propose(run->ingester, run->shard, TIDE__ITEM_EDIT, &edit);
 }
 
 /* ---- From restorable to final ---- */

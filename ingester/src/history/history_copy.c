@@ -232,8 +232,6 @@ enum tide_err tide__history_announce(struct tide_ingester *ingester, uint32_t sh
 
     if (upload == 0)
         return TIDE_OK;
-    if (tide_format() < TIDE_FORMAT_MANIFESTS) /* The writer has heard of the new level first. */
-        return TIDE_ERR_UNAVAILABLE;
     message.id = upload;
     message.left_ms = TIDE__UPLOAD_MS + (int64_t)(bytes / SLOWEST_BYTES_PER_MS);
     return tide__history_propose(ingester, shard, TIDE__ITEM_UPLOAD, &message);

@@ -28,7 +28,7 @@ bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier
  * folder of this node. NULL if there is no store. */
 struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester,
                                                enum tier tier);
-/* Returns whether a tier has a store that gets manifests at the current format level. */
+/* Returns whether a tier has a store that gets manifests. */
 bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier);
 /* Returns whether the store of a tier is in the data directories. A copy of those then has its own
  * copy of the store. */
@@ -113,8 +113,7 @@ TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *inge
                                                       uint32_t shard, uint8_t kind,
                                                       const void *message);
 /* Announces an upload, unless its id is 0. It is published within TIDE__UPLOAD_MS and the time that
- * the slowest store takes for so many bytes, or never. Errors: TIDE_ERR_UNAVAILABLE below format
- * level 8; those of tide__history_propose(). */
+ * the slowest store takes for so many bytes, or never. Errors: those of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_announce(struct tide_ingester *ingester,
                                                        uint32_t shard, uint64_t upload,
                                                        uint64_t bytes);
@@ -490,7 +489,7 @@ struct undelete_result {
     uint64_t missing_blocks; /* Their objects are gone. */
 };
 /* These have the errors, with diag, of tide__history_check_writer(), tide__history_check_current()
- * and tide__history_edit(), and TIDE_ERR_UNSUPPORTED below format level 8. */
+ * and tide__history_edit(). */
 TIDE_CHECK_RESULT enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
                                                const struct undelete *request,
                                                struct undelete_result *out, struct tide_diag *diag);

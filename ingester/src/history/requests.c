@@ -226,13 +226,9 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
 static enum tide_err edit(struct attempt *attempt, uint32_t shard,
                           enum tide_err (*change)(struct attempt *attempt))
 {
-    enum tide_err err;
+    enum tide_err err =
+        tide__history_check_writer(attempt->ingester, TIER_HOT, shard, attempt->diag);
 
-    if (tide_format() < TIDE_FORMAT_MANIFESTS)
-        return tide_diag_err(attempt->diag, TIDE_ERR_UNSUPPORTED,
-                             "this needs format level %u: finish the upgrade first",
-                             TIDE_FORMAT_MANIFESTS);
-    err = tide__history_check_writer(attempt->ingester, TIER_HOT, shard, attempt->diag);
     if (err == TIDE_OK) /* An adoption that is still to come would bring other marks. */
         err = tide__history_check_current(attempt->ingester, TIER_COLD, shard, attempt->diag);
     if (err != TIDE_OK)

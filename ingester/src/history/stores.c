@@ -49,8 +49,7 @@ struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *inges
 
 bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier)
 {
-    return tide__tier_manifest_store(ingester, tier) != NULL &&
-           tide_format() >= TIDE_FORMAT_MANIFESTS;
+    return tide__tier_manifest_store(ingester, tier) != NULL;
 }
 
 /* Returns whether a folder is a symbolic link, or on another file system than dir. */

@@ -178,7 +178,7 @@ static void note_failure(struct repair *repair, struct repair_task *repair_task,
     if (err == TIDE_ERR_DISK_FULL) /* The other blocks would fail, too. */
         tide_mover_note_result(&repair->mover, err);
     if (err == TIDE_ERR_NOT_FOUND && repair_task->restorable) {
-        /* Below format level 8, a leader deletes a block without telling its followers. */
+        /* A leader may have deleted it at format level 7, without telling its followers. */
         tide_log(TIDE_LOG_DEBUG, "ingester", "no node has a copy of a marked block",
                  "shard=%u block=%.*s", shard, TIDE_SLICE_ARGS(repair_task->name));
     } else if (lost && !has_lost(&repair->repairs[shard])) {

@@ -143,7 +143,7 @@ static bool has_manifests(const struct tide_ingester *ingester, uint32_t child)
     if (objects != NULL && tide_objects_is_peerstore(objects))
         objects = tide_objects_cold(objects);
     snprintf(prefix, sizeof(prefix), TIDE_MANIFEST_PREFIX "%u/", child);
-    if (objects != NULL && tide_format() >= TIDE_FORMAT_MANIFESTS)
+    if (objects != NULL)
         (void)!tide_objects_list(objects, prefix, note_object, &found, NULL);
     return found;
 }

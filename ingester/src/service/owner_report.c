@@ -195,9 +195,6 @@ enum tide_err tide__owner_changes_propose(struct tide_ingester *ingester,
 
     if (request->owner_changes == NULL)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the request has no changes of owners");
-    if (tide_format() < TIDE__FORMAT_OWNERS)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "owners need format level %u",
-                             TIDE__FORMAT_OWNERS);
     shard = tide__shard_use(ingester, request->shard);
     if (shard == NULL)
         return TIDE_ERR_NOT_LEADER;

@@ -98,8 +98,6 @@ enum tide_err tide_owner_usage_get(const struct tide_shard_client *client, struc
     const int64_t deadline_ms = tide_clock_mono_ms() + GET_MS;
 
     *out = (struct tide_tenant_owners){.tenant = tenant};
-    if (tide_format() < TIDE__FORMAT_OWNERS) /* An ingester may not know the request. */
-        return TIDE_OK;
     while (true) {
         struct tide_diag cause = {{0}};
         struct gathering gathering;
@@ -141,7 +139,7 @@ bool tide_ingester_coordinates_owners(struct tide_ingester *ingester)
     pthread_mutex_lock(&ingester->settings_lock);
     has_owners = has_label(&ingester->options.limits);
     pthread_mutex_unlock(&ingester->settings_lock);
-    if (!has_owners || tide_format() < TIDE__FORMAT_OWNERS)
+    if (!has_owners)
         return false;
     if (ingester->replicas == NULL)
         return true;

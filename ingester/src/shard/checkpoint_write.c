@@ -340,8 +340,7 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
     if (taken)
         return TIDE_OK; /* The log has no new entries since the last checkpoint. */
     checkpoint_path(shard, frozen->index, path, sizeof(path));
-    err = tide_format() >= TIDE_FORMAT_FRAGMENTS ? write_fragments(frozen, path, &manifest, diag)
-                                                 : write_plain(frozen, path, &manifest, diag);
+    err = write_fragments(frozen, path, &manifest, diag);
     /* The log has not heard of this file, so a cleanup may go on, and free space for a retry. */
     if (err != TIDE_OK)
         return err;

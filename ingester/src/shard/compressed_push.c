@@ -13,7 +13,6 @@
 #include "shard_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 /* The Raft layer bounds its queues and the work of a turn by the size of items. So an item is
@@ -43,8 +42,7 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
     enum tide_err err;
 
     if (signal == NULL || signal->compress == NULL || !signal->peek(push, &tenant, &has_series) ||
-        !has_series || tide_format() < TIDE_FORMAT_COMPRESSED_PUSHES ||
-        !tide__shard_proposes(shard))
+        !has_series || !tide__shard_proposes(shard))
         return false;
     state = tide__shard_state(shard);
     head = tide__state_head_use(state, signal->id, tenant);

@@ -153,7 +153,7 @@ void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t
     deletion.tombstone = arena == NULL ? NULL : tide_tombstone_to_message(t, arena);
     deletion.first_key = first_key;
     deletion.last_key = last_key;
-    deletion.takes_index = tide_format() >= TIDE_FORMAT_MANIFESTS;
+    deletion.takes_index = true;
     item->failed = item->failed || deletion.tombstone == NULL;
     tide__item_write(kind, &deletion, item);
     tide_arena_free(arena);

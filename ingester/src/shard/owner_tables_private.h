@@ -9,8 +9,6 @@
 
 struct shard_state;
 
-/* The format level from which on the settings in the log have cost attribution. */
-#define TIDE__FORMAT_OWNERS 8u
 /* No owner expires before it has been idle for this long. */
 #define TIDE__OWNER_IDLE_MS_MIN INT64_C(3600000)
 

@@ -236,8 +236,7 @@ static Store__CostAttribution *attribution_to_message(const struct tide_cost_att
 }
 
 /* Returns false if there is no memory. */
-static bool series_to_message(const struct shard_settings *settings,
-                              const struct tide_limits_override *own, struct tide_arena *arena,
+static bool series_to_message(const struct tide_limits_override *own, struct tide_arena *arena,
                               Store__SeriesLimits *out)
 {
     store__series_limits__init(out);
@@ -245,8 +244,7 @@ static bool series_to_message(const struct shard_settings *settings,
     out->series_max = own->limits.series_max;
     out->series_per_metric_max = own->limits.series_per_metric_max;
     /* The overrides of the table are needed even without a label: tenants may inherit them. */
-    if (settings->omits_attribution ||
-        (own->attribution.label.len == 0 && own->attribution.override_count == 0))
+    if (own->attribution.label.len == 0 && own->attribution.override_count == 0)
         return true;
     out->attribution =
         attribution_to_message(&own->attribution, own->limits.series_per_owner_max, arena);
@@ -275,7 +273,7 @@ static bool add_series(const struct shard_settings *settings, struct tide_arena 
     if (messages == NULL || out->tenant_series == NULL)
         return false;
     for (size_t i = 0; i <= table->count; i++) {
-        if (!series_to_message(settings, i < table->count ? &table->tenants[i] : &others, arena,
+        if (!series_to_message(i < table->count ? &table->tenants[i] : &others, arena,
                                &messages[i]))
             return false;
         some = some || has_series_limit(&messages[i]);

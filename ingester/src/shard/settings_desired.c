@@ -86,7 +86,6 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     settings.has_grace_for_parts = true;
     settings.size_factor = ingester->initial_count;
     settings.series = options->limits;
-    settings.omits_attribution = tide_format() < TIDE__FORMAT_OWNERS;
     tide__shard_settings_write(&settings, ingester->initial_count, out);
     pthread_mutex_unlock(&ingester->settings_lock);
 }

@@ -56,7 +56,6 @@ struct shard_settings {
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
-    bool omits_attribution; /* Its message leaves out cost attribution, for format level 7. */
     /* It has no effect, but it is part of the digest that replicas of two versions compare. */
     bool has_grace_for_parts;
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */

@@ -32,7 +32,7 @@ enum tide_err tide__digest(struct shard_state *state, struct tide_hash128 *out)
     TIDE__EACH_HEAD (head, state)
         heads[count++] = head;
     tide__heads_sort(heads, count);
-    /* Replicas may differ in their deletion marks, because 0.2.0 has kept none. */
+    /* Replicas may differ in deletion marks from format level 7, where each kept its own. */
     tide__state_write(state, 0, 0, TIDE_SLICE(""), &bytes);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = add_head(heads[i], &bytes);

@@ -5,8 +5,9 @@
  * step, and each VACUUM item takes another. Since the steps are in the log, all replicas have
  * vacuumed the same series when they apply a push.
  *
- * 0.2.0 does all that work at once. So does a shard until its log has had a VACUUM item, which a
- * leader writes only at format level 8. */
+ * Logs of format level 7 and below have no such items, and that work was done at once. So a shard
+ * applies its log in that way up to the first VACUUM item. A leader proposes one before it flushes.
+ */
 #include "shard_private.h"
 
 #include "tide/base/knobs.h"

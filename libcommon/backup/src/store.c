@@ -394,7 +394,7 @@ static enum tide_err upload_file(const struct store *store, const struct tide_bl
     struct tide_upload upload;
     enum tide_err err = tide_upload_init(&upload, diag);
 
-    if (err == TIDE_OK && upload.id != 0)
+    if (err == TIDE_OK)
         err = announce(store, entry, upload.id, diag);
     if (err == TIDE_OK)
         err = tide_block_name_new(entry, name, diag);

@@ -129,8 +129,8 @@ bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
 
 /* ---- Proxies ---- */
 
-/* A node of 0.1.0 may run while this process waits for the format level. As a target, it would
- * grant a caller the rights of the proxy. */
+/* Older nodes may run while this process waits for the format level. As a target, one of 0.1.0
+ * would grant a caller the rights of the proxy. */
 static bool supports_proxies(const struct tide_cluster_node *node)
 {
     return node != NULL && node->state != TIDE_NODE_REMOVED &&

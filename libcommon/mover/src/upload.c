@@ -2,7 +2,7 @@
  * count its objects, some of which may have the same tenant and times. */
 #include "tide/mover/upload.h"
 
-#include "tide/base/format.h"
+#include "tide/base/assert.h"
 #include "tide/base/random.h"
 #include "tide/mover/mover.h"
 
@@ -13,7 +13,7 @@ enum tide_err tide_upload_init(struct tide_upload *upload, struct tide_diag *dia
     enum tide_err err = TIDE_OK;
 
     *upload = (struct tide_upload){.id = 0};
-    while (err == TIDE_OK && upload->id == 0 && tide_format() >= TIDE_FORMAT_MANIFESTS) {
+    while (err == TIDE_OK && upload->id == 0) {
         err = tide_random_bytes(&upload->id, sizeof(upload->id), diag);
         upload->id &= ~COUNTER_MASK;
     }
@@ -27,8 +27,8 @@ void tide_upload_deinit(struct tide_upload *upload)
 
 enum tide_err tide_upload_add(struct tide_upload *upload, struct tide_block_name *name)
 {
-    if (upload->id != 0)
-        tide_block_name_set_random(name, upload->id | (upload->count & COUNTER_MASK));
+    TIDE_ASSERT(upload->id != 0);
+    tide_block_name_set_random(name, upload->id | (upload->count & COUNTER_MASK));
     tide_buf_add(&upload->names, name->text, strlen(name->text) + 1);
     if (upload->names.failed)
         return TIDE_ERR_NO_MEMORY;

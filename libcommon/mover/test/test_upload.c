@@ -5,7 +5,6 @@
 
 #include <cmocka.h>
 
-#include "tide/base/format.h"
 #include "tide/mover/upload.h"
 
 static struct tide_block_name new_name(enum tide_signal_id signal)
@@ -24,7 +23,6 @@ static void test_upload__its_names_differ_and_carry_its_id(void **state)
     struct tide_upload upload;
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_MANIFESTS);
     assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
     assert_int_not_equal(upload.id, 0);
     assert_int_equal(tide_upload_add(&upload, &first), TIDE_OK);
@@ -45,7 +43,6 @@ static void test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one(v
     struct tide_upload upload;
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_MANIFESTS);
     assert_true(tide_block_name_link(tide_slice_str(hot[0].text), 3, &hot[1]));
     assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
     for (size_t i = 0; i < 2; i++) {
@@ -58,27 +55,11 @@ static void test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one(v
     tide_upload_deinit(&upload);
 }
 
-static void test_upload__nothing_changes_below_format_level_8(void **state)
-{
-    const struct tide_block_name before = new_name(TIDE_SIGNAL_METRICS);
-    struct tide_block_name name = before;
-    struct tide_upload upload;
-
-    (void)state;
-    tide_format_set(TIDE_FORMAT_MANIFESTS - 1);
-    assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
-    assert_int_equal(upload.id, 0);
-    assert_int_equal(tide_upload_add(&upload, &name), TIDE_OK);
-    assert_string_equal(name.text, before.text);
-    tide_upload_deinit(&upload);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_upload__its_names_differ_and_carry_its_id),
         cmocka_unit_test(test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one),
-        cmocka_unit_test(test_upload__nothing_changes_below_format_level_8),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,7 +18,6 @@
 #include "push_wire_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -325,8 +324,7 @@ static bool abbreviate(struct push *push, struct tide_buf *out)
     const struct tide_push_client_options *options = &push->sink->options;
     struct shard_state *shard = &push->sink->shards[push->shard];
 
-    if (options->abbreviate == NULL || push->needs_labels ||
-        tide_format() < TIDE_FORMAT_COMPRESSED_PUSHES)
+    if (options->abbreviate == NULL || push->needs_labels)
         return false;
     tide_buf_reset(out);
     tide_buf_byte(out, TIDE_PUSH_ABBREVIATED);

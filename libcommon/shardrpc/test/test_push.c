@@ -10,7 +10,6 @@
 #include "support_view.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
@@ -272,10 +271,6 @@ static void test_push__labels_are_left_out_while_the_leader_knows_them(void **st
     assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
     node_start(&node, view, 1);
     fake_view_lead_all(view, 1);
-    tide_format_set(TIDE_FORMAT_COMPRESSED_PUSHES - 1);
-    assert_int_equal(attempts(remote, &node, "x:labels", 1), 1);
-    check_last(&node, "x:labels");
-    tide_format_set(TIDE_FORMAT_COMPRESSED_PUSHES);
     assert_int_equal(attempts(remote, &node, "x:labels", 3), 3);
     check_last(&node, "\x80x");
     assert_int_equal(attempts(remote, &node, "many samples:labels", 1), 1);

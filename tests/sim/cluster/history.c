@@ -11,6 +11,8 @@
 #include "workload.h"
 #include "workloads/workloads.h"
 
+#include "tide/base/format.h"
+
 #include <inttypes.h>
 
 /* So long a history has complete block ranges, which can be downsampled. */
@@ -146,20 +148,22 @@ static void restart_as(struct sim_machine *machine, bool is_one_behind)
     cluster_await_stable();
 }
 
-/* Each shard writes its first manifest within a minute after the level has risen. */
-static void await_manifests(void)
+/* A single process does not report its level. */
+static void await_last_level(void)
 {
-    const enum bucket bucket = stores_have_hot_bucket() ? BUCKET_HOT : BUCKET_COLD;
+    for (int seconds = 0; !cluster_is_single(); seconds++) {
+        const json_t *format = json_object_get(cluster_status(), "format");
 
-    for (int seconds = 0; newest_manifests[bucket][0].id.number == 0; seconds++) {
+        if (json_number_value(json_object_get(format, "level")) == TIDE_FORMAT_LAST)
+            return;
         if (seconds == 120)
-            sim_fail("there is no manifest after the upgrade");
+            sim_fail("the last format level has not begun after the upgrade");
         sim_sleep(SIM_SECOND);
     }
 }
 
 /* The installation fills and cleans its stores at the level before the last. It is upgraded process
- * by process under load, with a downgrade in between, and then gets its manifests. */
+ * by process under load, with a downgrade in between, and then begins the last level. */
 void history_upgrade(void)
 {
     for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
@@ -183,7 +187,7 @@ void history_upgrade(void)
     for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
         machine->is_one_behind = false;
     cluster_change_setting("format_upgrade_delay=0s");
-    await_manifests();
+    await_last_level();
     begin_checks();
     reader_check();
     operations_run(2);

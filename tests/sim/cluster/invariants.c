@@ -52,10 +52,6 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
         sim_fail("%s was overwritten", object->key);
     if (!manifests_parse_key(object->key, &id) || !manifests_note(id, object->network))
         return;
-    for (int i = 0; i < SIM_MACHINES_MAX; i++)
-        if (sim_machines[i].is_running && sim_machines[i].is_one_behind)
-            sim_fail("%s was written while %s is one level behind", object->key,
-                     sim_machines[i].name);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].live);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].marked);
 }

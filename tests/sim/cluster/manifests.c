@@ -3,6 +3,7 @@
 #include "cluster.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
@@ -71,6 +72,15 @@ static void apply_changes(struct tide_map *list, ProtobufCBinaryData bytes,
     }
 }
 
+/* A process that is one level behind could not read a manifest of the last level. */
+static void check_level(const History__Manifest *manifest, const char *key)
+{
+    for (int i = 0; manifest->format_level == TIDE_FORMAT_LAST && i < SIM_MACHINES_MAX; i++)
+        if (sim_machines[i].is_running && sim_machines[i].is_one_behind)
+            sim_fail("%s has the last format level while %s is one level behind", key,
+                     sim_machines[i].name);
+}
+
 static void apply(struct newest_manifest *newest, const struct sim_object *object)
 {
     const struct tide_slice message = {object->bytes.ptr + strlen(MAGIC),
@@ -82,6 +92,7 @@ static void apply(struct newest_manifest *newest, const struct sim_object *objec
 
     if (manifest == NULL)
         sim_fail("%s is malformed", object->key);
+    check_level(manifest, object->key);
     apply_changes(&newest->live, manifest->live, arena);
     apply_changes(&newest->marked, manifest->marked, arena);
     tide_arena_free(arena);

@@ -9,7 +9,6 @@
 #include "support_allocations.h"
 #include "support_labels.h"
 
-#include "tide/base/format.h"
 #include "tide/logblock/writer.h"
 
 #include <stdio.h>
@@ -173,6 +172,5 @@ int main(void)
         cmocka_unit_test(test_block__survives_each_failed_allocation),
     };
 
-    tide_format_set(TIDE_FORMAT_LAST);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,6 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
@@ -145,7 +144,6 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     const size_t end_max =
         start + (start / STORED_PART > by_lines ? start / STORED_PART : by_lines);
     struct splitter s = {.writer = writer, .line_count = lines->count, .has_all_names = true};
-    const unsigned omitted = tide_format() >= TIDE_FORMAT_KEY_BITS ? 0 : TIDE__LOGS_KEY_BITS;
     uint8_t *syntaxes;
 
     if (lines->count < tide_knobs.log_field_lines_min)
@@ -157,8 +155,7 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     if (syntaxes == NULL || s.fields == NULL || directory->fields == NULL)
         return;
     for (; s.line < lines->count; s.line++)
-        syntaxes[s.line] =
-            (uint8_t)(tide__logs_fields_scan(lines->texts[s.line], add_field, &s) & ~omitted);
+        syntaxes[s.line] = (uint8_t)tide__logs_fields_scan(lines->texts[s.line], add_field, &s);
     tide_frame_put(writer, (struct tide_slice){syntaxes, lines->count});
     directory->syntaxes = tide__logs_section_end(writer, start);
     directory->has_all_fields = s.has_all_names;

@@ -2,7 +2,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
-#include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/text.h"
 #include "tide/logblock/writer.h"
@@ -317,7 +316,6 @@ void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts)
         lines[count++] = tide_slice_split(&input, 0);
     if (count == 0)
         return;
-    tide_format_set(queries.len % 4 == 0 ? TIDE_FORMAT_WRITABLE_MIN : TIDE_FORMAT_LAST);
     file_write(lines, count, &s.file);
     blob.size = s.file.len;
     must(tide_blockfile_open(&tide_logs_block_format, &blob, NULL, NULL, &s.reader.block, NULL));

@@ -309,6 +309,8 @@ static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
     push(store.now_ms, 16);
     seal.signal = TIDE_SIGNAL_LOGS;
     seal.cut_ms = INT64_MAX;
+    assert_int_equal(tide_upload_init(&job.upload, NULL), TIDE_OK);
+    seal.upload = publish.upload = job.upload.id;
     tide__item_write(TIDE__ITEM_SEAL, &seal, &item);
     assert_int_equal(tide__shard_propose_wait(store.ingester->shards[0], &item, &publish.seal),
                      TIDE_OK);

@@ -9,7 +9,6 @@
 #include "support_allocations.h"
 #include "support_random.h"
 
-#include "tide/base/format.h"
 #include "tide/block/block.h"
 
 #include <math.h>
@@ -188,6 +187,5 @@ int main(void)
         cmocka_unit_test(test_block__survives_each_failed_allocation),
     };
 
-    tide_format_set(TIDE_FORMAT_LAST);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

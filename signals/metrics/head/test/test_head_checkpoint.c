@@ -1,7 +1,6 @@
 #include "checkpoint/checkpoint_private.h"
 #include "support_model.h"
 
-#include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -300,19 +299,43 @@ static void test_checkpoint__old_sealed_chunks_keep_their_bytes(void **state)
     model_deinit(&m);
 }
 
-static void test_checkpoint__has_no_generations_at_level_7(void **state)
+/* The golden file was written by 0.3.0 at format level 7, and cannot be written again. It has the
+ * sealed chunks with their series. Of these, the last one has timestamps of its own. */
+#define GOLDEN "test/golden/level_7.checkpoint"
+#define GOLDEN_SERIES 4u
+#define GOLDEN_SCRAPES 400u
+
+static int64_t golden_time_ms(uint32_t ref, size_t scrape)
+{
+    const size_t jitter_ms = ref == GOLDEN_SERIES - 1 ? scrape * scrape % 9973 : 0;
+
+    return (int64_t)(scrape * SCRAPE_MS + jitter_ms);
+}
+
+static void test_checkpoint__of_format_level_7_restores(void **state)
 {
     struct tide_slice sections[SECTIONS_MAX];
-    struct tide_buf bytes;
-    struct model m;
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_buf bytes = {0};
+    struct tide_reader reader;
+    struct tide_head *head;
 
     (void)state;
-    fill(&m, 40, 100);
-    bytes = model_checkpoint(m.head);
-    assert_int_equal(find_sealed(tide_buf_view(&bytes), sections) > 0,
-                     tide_format() >= TIDE_FORMAT_FRAGMENTS);
+    assert_int_equal(tide_file_read(GOLDEN, SIZE_MAX, &bytes, NULL), TIDE_OK);
+    assert_int_equal(find_sealed(tide_buf_view(&bytes), sections), 0);
+    reader = tide_reader(tide_buf_view(&bytes));
+    assert_int_equal(tide_head_restore(&tide_head_options_default, &reader, &head, NULL), TIDE_OK);
+    for (uint32_t ref = 0; ref < GOLDEN_SERIES; ref++) {
+        assert_int_equal(tide_head_read(head, ref, &batch), TIDE_OK);
+        assert_int_equal(batch.series[0].count, GOLDEN_SCRAPES);
+        for (size_t i = 0; i < GOLDEN_SCRAPES; i++) {
+            assert_int_equal(batch.series[0].times_ms[i], golden_time_ms(ref, i));
+            assert_true(batch.series[0].values[i] == (double)(i * i * ref) / 7);
+        }
+    }
+    tide_head_free(head);
+    tide_arena_free(batch.arena);
     tide_buf_deinit(&bytes);
-    model_deinit(&m);
 }
 
 static void test_checkpoint__refuses_sealed_chunks_that_come_twice(void **state)
@@ -399,16 +422,11 @@ int main(void)
         cmocka_unit_test(test_checkpoint__refuses_every_cut_and_changed_bytes),
         cmocka_unit_test(test_checkpoint__keeps_its_partitions_whatever_the_options_say),
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
-        cmocka_unit_test(test_checkpoint__has_no_generations_at_level_7),
-    };
-    const struct CMUnitTest newest_level_tests[] = {
+        cmocka_unit_test(test_checkpoint__of_format_level_7_restores),
         cmocka_unit_test(test_checkpoint__old_sealed_chunks_keep_their_bytes),
         cmocka_unit_test(test_checkpoint__refuses_sealed_chunks_that_come_twice),
         cmocka_unit_test(test_copy__its_journal_reserves_memory),
     };
-    int failures = cmocka_run_group_tests(tests, NULL, NULL);
 
-    tide_format_set(TIDE_FORMAT_LAST);
-    failures += cmocka_run_group_tests(tests, NULL, NULL);
-    return failures + cmocka_run_group_tests(newest_level_tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,5 @@
 #include "support_model.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -50,7 +49,6 @@ static void test_head__equals_arrays_of_samples(void **state)
         struct model m;
 
         print_message("seed %d\n", (int)seed);
-        tide_format_set(seed % 3 == 0 ? TIDE_FORMAT_WRITABLE_MIN : TIDE_FORMAT_LAST);
         model_init_with(&m, seed, seed % 2 == 0 ? file : NULL);
         work(&m, 400, true);
         assert_int_equal(tide_chunk_file_stats(file).write_failures, 0);

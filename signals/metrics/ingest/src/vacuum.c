@@ -314,7 +314,9 @@ enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step)
 
 /* ---- What begins a vacuum ---- */
 
-/* Ends a flush as 0.2.0 does, for a shard without vacuums. Readers wait meanwhile. */
+/* Ends a flush that was logged at format level 7 or below. No leader begins such a flush any more,
+ * but a vacuum cannot replay it: this gives other references to the series with deferred samples,
+ * and the pushes that follow in the log use those. Readers wait meanwhile. */
 static enum tide_err commit_at_once(struct tenant *tenant, const struct tide_flush_commit *commit)
 {
     enum tide_err err;

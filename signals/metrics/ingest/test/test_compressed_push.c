@@ -9,7 +9,6 @@
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/model/push_compression.h"
 
 #define SERIES 1000
@@ -84,12 +83,6 @@ static void test_compressed_push__known_labels_are_not_logged_again(void **state
     store_close(store);
     store_open(store);
     assert_int_equal(head_samples(store), 2 * SERIES);
-}
-
-static void test_compressed_push__is_not_written_at_the_level_of_older_programs(void **state)
-{
-    tide_format_set(TIDE_FORMAT_COMPRESSED_PUSHES - 1);
-    assert_in_range(write_all(*state, 1000), sizeof(NAME), 200);
 }
 
 struct race {
@@ -209,7 +202,6 @@ int main(void)
         TEST(test_compressed_push__is_repeated_with_labels_if_its_series_have_gone),
         TEST(test_compressed_push__hashes_are_enough_for_known_series),
         TEST(test_compressed_push__a_single_new_series_does_not_repeat_known_labels),
-        TEST(test_compressed_push__is_not_written_at_the_level_of_older_programs),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,7 +8,6 @@
 
 #include "support_ingester.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -378,23 +377,18 @@ static void test_ha_dedup__are_remembered_by_log_and_checkpoint(void **state)
                         "x{n=\"1\"} 10000:1 20000:1 30000:1 42000:2 52000:2\n");
 }
 
-/* The first replica has only two samples, which are an hour apart, and then dies. Below the level
- * of the correction, the shard must decide as 0.2.0 does. */
+/* The first replica has only two samples, which are an hour apart, and then dies. */
 static void test_ha_dedup__the_other_replica_corrects_a_long_interval(void **state)
 {
     struct store *store = *state;
 
     store_open(store);
-    for (int n = 0; n < 2; n++) {
-        tide_format_set(n == 0 ? TIDE_FORMAT_HA_INTERVALS - 1 : TIDE_FORMAT_HA_INTERVALS);
-        send(store, "a", n, 400000, 1);
-        send(store, "a", n, 4000000, 1);
-        for (int64_t t = 4002000; t < 4050000; t += 10000)
-            send(store, "b", n, t, 2);
-    }
-    for (int i = 0; i < 2; i++) { /* The log is replayed by the rules of each push. */
+    send(store, "a", 1, 400000, 1);
+    send(store, "a", 1, 4000000, 1);
+    for (int64_t t = 4002000; t < 4050000; t += 10000)
+        send(store, "b", 1, t, 2);
+    for (int i = 0; i < 2; i++) {
         assert_string_equal(read_all(store, "t", "x"),
-                            "x{n=\"0\"} 400000:1 4000000:1\n"
                             "x{n=\"1\"} 400000:1 4000000:1 4032000:2 4042000:2\n");
         store_close(store);
         store_open(store);

@@ -391,33 +391,6 @@ static void test_owners__a_full_tenant_keeps_room_for_small_ones(void **state)
     assert_int_equal(offer(store, "large", 3000), large);
 }
 
-/* ---- Beside 0.2.0 ---- */
-
-static void test_owners__the_log_of_format_level_7_does_not_have_them(void **state)
-{
-    struct store *store = &((struct flush_store *)*state)->store;
-    struct tide_buf with = {0}, without = {0};
-    const uint32_t level = tide_format();
-
-    /* The background thread would set the level again, and waits for this lock. */
-    pthread_mutex_lock(&store->ingester->lock);
-    tide_format_set(7);
-    tide__desired_settings_write(store->ingester, &without);
-    store->options.limits.others.series_per_owner_max = 5;
-    store->options.limits.attribution =
-        (struct tide_cost_attribution){.label = TIDE_SLICE("team"), .owners_max = 10};
-    assert_int_equal(tide__desired_settings_set(store->ingester, &store->options), TIDE_OK);
-    tide__desired_settings_write(store->ingester, &with);
-    assert_false(tide_ingester_coordinates_owners(store->ingester));
-    tide_format_set(level);
-    pthread_mutex_unlock(&store->ingester->lock);
-
-    assert_true(tide_slice_eq(tide_buf_view(&with), tide_buf_view(&without)));
-    assert_true(tide_ingester_coordinates_owners(store->ingester));
-    tide_buf_deinit(&with);
-    tide_buf_deinit(&without);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(test_owners__##name, flush_setup, flush_teardown)
 
 int main(void)
@@ -430,8 +403,7 @@ int main(void)
                                        TEST(a_larger_newcomer_displaces_no_confirmed_owner),
                                        TEST(idle_ones_expire_and_make_room),
                                        TEST(remember_their_series_of_a_day_ago),
-                                       TEST(a_full_tenant_keeps_room_for_small_ones),
-                                       TEST(the_log_of_format_level_7_does_not_have_them)};
+                                       TEST(a_full_tenant_keeps_room_for_small_ones)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -282,9 +282,8 @@ static uint8_t kind_of(const struct tide_push_builder *b)
     if (b->results)
         return TIDE_PUSH_RULE_RESULTS;
     if (b->ha_replica_count > 0)
-        return tide_format() >= TIDE_FORMAT_HA_INTERVALS ? TIDE_PUSH_HA_INTERVALS
-                                                         : TIDE_PUSH_HA_REPLICAS;
-    if (b->scraped && tide_format() >= TIDE_FORMAT_SCRAPED_PUSHES)
+        return TIDE_PUSH_HA_INTERVALS;
+    if (b->scraped)
         return TIDE_PUSH_SCRAPED;
     return tide_format() > TIDE_FORMAT_LAST ? KIND_NEXT : TIDE_PUSH_SAMPLES;
 }

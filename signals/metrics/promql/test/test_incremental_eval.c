@@ -6,8 +6,6 @@
 #include "support_sharded.h"
 #include "support_source.h"
 
-#include "tide/base/format.h"
-
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -480,6 +478,5 @@ int main(void)
         cmocka_unit_test(test_incremental_eval__of_nested_subqueries_costs_little),
     };
 
-    tide_format_set(TIDE_FORMAT_LAST); /* Requests then name the disabled passes. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,6 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -60,7 +59,6 @@ static int world_begin(void **state)
 {
     static struct world w;
 
-    tide_format_set(TIDE_FORMAT_LAST);
     w = (struct world){.single = engine_new(false, 0),
                        .querier = engine_new(true, 0),
                        .splitting_querier = engine_new(true, 512),
@@ -450,7 +448,6 @@ static void test_optimizer__does_not_change_random_joins(void **state)
         params.start_ms = params.instant ? 1000000 : params.start_ms;
         params.wants_sample_stats = params.wants_node_stats = i % 7 == 0;
         params.disabled_passes = support_pass_in_turn((uint64_t)i);
-        tide_format_set(i % 13 == 0 ? TIDE_FORMAT_WRITABLE_MIN : TIDE_FORMAT_LAST);
         saved = compare(w, w->single, params);
         (void)compare(w, i % 11 == 0 ? w->splitting_querier : w->querier, params);
         failed += saved < 0;

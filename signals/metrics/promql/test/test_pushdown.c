@@ -7,7 +7,6 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -966,6 +965,5 @@ int main(void)
         cmocka_unit_test(test_pushdown__with_long_labels_take_little_memory),
     };
 
-    tide_format_set(TIDE_FORMAT_LAST); /* Requests then name the disabled passes. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,7 +5,6 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -439,6 +438,5 @@ int main(void)
         cmocka_unit_test(test_split__survives_the_failure_of_each_allocation),
     };
 
-    tide_format_set(TIDE_FORMAT_LAST); /* Requests then name the disabled passes. */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,8 +3,8 @@
  * level. docs/reference/format-levels.md, "Activation", says when the level rises. New
  * fields in Protocol Buffers need no new level, because older programs ignore them.
  *
- * Level 6 has the formats of 0.1.0. It is only read. Lower levels belonged to development builds.
- * Level 7 has those of 0.2.0, which docs/reference/format-levels.md lists.
+ * Level 6 has the formats of 0.1.0. Lower levels belonged to development builds.
+ * Level 7 has those of 0.2.0, which docs/reference/format-levels.md lists. Both are only read.
  * Level 8 stores checkpoints in fragments, and their sealed chunks by time.
  * It also adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
  * Level 9 keeps the samples of each HA replica in the head, and chooses among them by their
@@ -22,15 +22,10 @@
 #define TIDE_FORMAT_FIRST 6u
 #define TIDE_FORMAT_LAST 9u
 #define TIDE_FORMAT_MANIFESTS 8u
-#define TIDE_FORMAT_VACUUMS 8u
-#define TIDE_FORMAT_FRAGMENTS 8u
-#define TIDE_FORMAT_COMPRESSED_PUSHES 8u
-#define TIDE_FORMAT_KEY_BITS 8u     /* The syntax of a log line also describes its JSON keys. */
-#define TIDE_FORMAT_PLAN_OPTIONS 8u /* Pushdown requests say how to plan the query. */
 #define TIDE_FORMAT_HA_REPLICAS 9u
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */
-#define TIDE_FORMAT_WRITABLE_MIN 7u
+#define TIDE_FORMAT_WRITABLE_MIN 8u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */

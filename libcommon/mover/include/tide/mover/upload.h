@@ -12,7 +12,7 @@
 #include "tide/signal/block_name.h"
 
 struct tide_upload {
-    uint64_t id; /* 0 below format level 8: the log cannot record it, so nothing is announced. */
+    uint64_t id;           /* Never 0, which stands for no upload in messages. */
     struct tide_buf names; /* Those that were given out. A NUL follows each. */
     uint32_t count;
 };

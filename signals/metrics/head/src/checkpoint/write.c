@@ -3,8 +3,8 @@
  * and rows of columns are read in place: while the view exists, the writer only adds to them, and
  * memory that it drops is freed only with the view.
  *
- * From format level 8 on, the bytes of old sealed chunks stay the same from one checkpoint to the
- * next, so that they need not be stored again (docs/design/checkpoints.md). The chunks are then not
+ * The bytes of old sealed chunks stay the same from one checkpoint to the
+ * next, so that they need not be stored again (docs/design/checkpoints.md). The chunks are not
  * written with their series, but in *generations*: those of one partition that were sealed in the
  * same window of time. A chunk is sealed by the first sample of the next one, so the time of that
  * sample is used. It depends only on the content of the head, and unless old samples are being
@@ -13,7 +13,6 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -346,8 +345,7 @@ struct output {
     uint32_t column_count;
     uint32_t *ids; /* Chunks of the current series, newest first. */
     size_t id_capacity;
-    /* For each partition, NULL or its GENERATIONS_PER_PARTITION generations. NULL itself if chunks
-     * are written with their series. */
+    /* For each partition, NULL or its GENERATIONS_PER_PARTITION generations. */
     struct generation **generations;
     uint8_t scratch[TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX) + TIDE_CHUNK_PAD];
 };
@@ -438,25 +436,6 @@ static void write_offsets(struct tide_buf *buf, struct tide__sealed *chunk)
     tide_buf_uvarint(buf, last);
 }
 
-static void write_sealed(struct output *out, uint32_t id)
-{
-    const struct frozen_slab *slab = slab_of(out, id);
-    struct tide__sealed *chunk = tide__slab_chunk(slab->memory, id);
-    struct tide_slice stream = tide__sealed_stream(chunk);
-    struct tide_buf *buf = &out->series;
-
-    tide_buf_byte(buf, sealed_kind(chunk));
-    if (chunk->timed) {
-        tide_buf_varint(buf, partition_number(out, slab->start_ms));
-        write_offsets(buf, chunk);
-    } else {
-        tide_buf_uvarint(buf, column_number(out, chunk->first));
-        tide_buf_uvarint(buf, chunk->row);
-    }
-    tide_buf_uvarint(buf, chunk->count);
-    tide_buf_bytes(buf, stream);
-}
-
 static void write_open(struct output *out, const struct tide__record *r)
 {
     struct tide_head_frozen *frozen = out->frozen;
@@ -542,19 +521,17 @@ static enum tide_err list_sealed(struct output *out, struct listed_chunk listed,
     return err;
 }
 
-/* Writes or lists the `count` sealed chunks in out->ids, from old to new. */
-static enum tide_err write_chain(struct output *out, uint32_t ref, const struct tide__record *r,
-                                 size_t count)
+/* Lists the `count` sealed chunks in out->ids, from old to new. */
+static enum tide_err list_chain(struct output *out, uint32_t ref, const struct tide__record *r,
+                                size_t count)
 {
     enum tide_err err = TIDE_OK;
 
-    tide_buf_uvarint(&out->series, out->generations == NULL ? count : 0);
+    tide_buf_uvarint(&out->series, 0); /* Up to format level 7, they were written here. */
     while (err == TIDE_OK && count-- > 0) {
         const struct listed_chunk listed = {ref, out->ids[count]};
 
-        if (out->generations == NULL)
-            write_sealed(out, listed.id);
-        else if (count > 0)
+        if (count > 0)
             err = list_sealed(out, listed, sealed_first_ms(out, out->ids[count - 1]));
         else
             err = list_sealed(out, listed, open_first_ms(out, r));
@@ -579,7 +556,7 @@ static enum tide_err write_record(struct output *out, uint32_t ref, const struct
     }
     tide_buf_uvarint(&out->series, gap);
     tide_buf_byte(&out->series, r->misfits);
-    err = write_chain(out, ref, r, count);
+    err = list_chain(out, ref, r, count);
     if (err != TIDE_OK)
         return err;
     tide_buf_byte(&out->series, r->count > 0);
@@ -771,7 +748,7 @@ static enum tide_err write_generations(struct output *out)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; out->generations != NULL && i < out->frozen->partition_count; i++) {
+    for (size_t i = 0; i < out->frozen->partition_count; i++) {
         const struct generation *generations = out->generations[i];
 
         for (size_t k = 0; err == TIDE_OK && generations != NULL && k < GENERATIONS_PER_PARTITION;
@@ -833,19 +810,15 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
                                      struct tide_file_writer *writer, struct tide_diag *diag)
 {
     struct output *out = tide_mem_new(sizeof(*out));
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     if (out == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->frozen = frozen;
     out->writer = writer;
     out->diag = diag;
-    if (tide_format() >= TIDE_FORMAT_FRAGMENTS) {
-        out->generations = tide_mem_array(frozen->partition_count, sizeof(struct generation *));
-        err = out->generations == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    }
-    if (err == TIDE_OK)
-        err = write_start(out);
+    out->generations = tide_mem_array(frozen->partition_count, sizeof(struct generation *));
+    err = out->generations == NULL ? TIDE_ERR_NO_MEMORY : write_start(out);
     if (err == TIDE_OK)
         err = write_index(out);
     if (err == TIDE_OK)

@@ -5,7 +5,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -20,9 +19,6 @@
  * is not evaluated twice each time. The engine remembers about this many guards. */
 #define REFUTED_MS 600000
 #define REFUTED_SLOTS 1024
-/* An ingester of 0.2.0 reports a failed guard like any other error. This stands for it, and is the
- * id of no guard. */
-#define ANY_GUARD 2u
 
 TIDE_COUNTER(fallbacks_total, "tide_promql_optimizer_fallbacks_total", "",
              "Optimized queries that were evaluated again with fewer rewrites.");
@@ -263,11 +259,6 @@ static struct tide__plan_options first_options(const struct tide_engine *engine,
         options.disabled_passes |= TIDE_PASSES_OPTIMIZER;
     if (!asks_ingesters || !is_wanted)
         options.disabled_passes |= TIDE_PASS_BIT(TIDE_PASS_PUSHDOWN) | TIDE_PASSES_WIDER_PUSHDOWN;
-    /* A request for ingesters of 0.2.0 can only say that all their rules apply, or none. */
-    options.has_old_rules = asks_ingesters && tide_format() < TIDE_FORMAT_PLAN_OPTIONS;
-    if (options.has_old_rules &&
-        ((options.disabled_passes & TIDE_PASSES_OPTIMIZER) != 0 || options.refuted_count > 0))
-        options.disabled_passes |= TIDE_PASSES_OPTIMIZER;
     return options;
 }
 
@@ -299,7 +290,7 @@ static bool revise_options(struct tide_engine *engine, const struct tide_engine_
                            const struct tide__query *query, enum tide_err err,
                            struct tide__plan_options *options)
 {
-    const uint32_t guard = options->has_old_rules ? ANY_GUARD : query->storage.refuted_guard;
+    const uint32_t guard = query->storage.refuted_guard;
     const bool refutes =
         err == TIDE_ERR_EXECUTION && guard != 0 && options->refuted_count < TIDE__REFUTED_MAX;
 
@@ -308,7 +299,7 @@ static bool revise_options(struct tide_engine *engine, const struct tide_engine_
     tide_metric_add(&fallbacks_total, 1);
     if (refutes)
         add_refuted(engine, refuted_key(params, tide_clock_mono_ms()), guard, options);
-    if (!refutes || options->has_old_rules)
+    else
         options->disabled_passes |= TIDE_PASSES_OPTIMIZER;
     return true;
 }

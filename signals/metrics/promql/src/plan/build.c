@@ -139,16 +139,16 @@ static uint32_t lineage_of_join(const struct tide_binary *binary)
     return matching->card == TIDE_CARD_ONE_TO_MANY ? 1 : 0;
 }
 
-static bool call_has_lineage(const struct tide__node *node, bool has_old_rules)
+static bool call_has_lineage(const struct tide__node *node)
 {
     if (tide__is_label_function(node))
         return !tide__is_metadata_label(node->inputs[1]->expr->u.string);
-    return tide__is_row_function(node) || (tide__is_bucket_function(node) && !has_old_rules);
+    return tide__is_row_function(node) || tide__is_bucket_function(node);
 }
 
 /* No lineage passes `or` or a node that sets the metric name. So either all rows of a node are
  * marked to lose their names or none, and tide__matrix_merge_named() cannot fail. */
-static uint32_t lineage_of(const struct tide__node *node, bool has_old_rules)
+static uint32_t lineage_of(const struct tide__node *node)
 {
     const struct tide_expr *expr = node->expr;
 
@@ -156,7 +156,7 @@ static uint32_t lineage_of(const struct tide__node *node, bool has_old_rules)
         return lineage_of_join(&expr->u.binary);
     if (node->op == TIDE__PLAN_AGGREGATE && expr->u.aggregation.op == TIDE_AGG_COUNT_VALUES)
         return TIDE__NO_INPUT;
-    if (expr->kind == TIDE_EXPR_CALL && !call_has_lineage(node, has_old_rules))
+    if (expr->kind == TIDE_EXPR_CALL && !call_has_lineage(node))
         return TIDE__NO_INPUT;
     for (uint32_t i = 0; i < node->input_count; i++) {
         const enum tide_promql_type type = node->inputs[i]->expr->type;
@@ -201,7 +201,7 @@ static enum tide_err build_node(struct builder *b, const struct tide_expr *synta
             return err;
     }
     node->is_step_invariant = is_step_invariant(node);
-    node->lineage = lineage_of(node, b->plan->options.has_old_rules);
+    node->lineage = lineage_of(node);
     if (node->op == TIDE__PLAN_SUBQUERY)
         b->plan->has_subqueries = true;
     *out = node;

@@ -92,10 +92,7 @@ struct tide__node {
 
 /* With the text and the times of a query, these determine its plan. */
 struct tide__plan_options {
-    unsigned disabled_passes; /* As in struct tide_engine_params. */
-    /* Joins are narrowed only where release 0.2.0 does so. Its ingesters then make the same plan.
-     */
-    bool has_old_rules;
+    unsigned disabled_passes;            /* As in struct tide_engine_params. */
     uint32_t refuted[TIDE__REFUTED_MAX]; /* Guards that do not hold: tide__guard_id(). */
     size_t refuted_count;
 };

@@ -133,8 +133,7 @@ static bool is_refuted(const struct tide__plan_options *options, const struct ti
     for (size_t i = 0; i < written->matcher_count; i++)
         if (tide_slice_eq(written->matchers[i].name, label))
             return true;
-    if (!options->has_old_rules && tide_slice_eq(label, bucket_label) &&
-        tide_slice_ends(written->name, TIDE_SLICE("_bucket")))
+    if (tide_slice_eq(label, bucket_label) && tide_slice_ends(written->name, TIDE_SLICE("_bucket")))
         return true;
     for (size_t i = 0; i < options->refuted_count; i++)
         if (options->refuted[i] == tide__guard_id(scan, label))
@@ -258,12 +257,11 @@ bool tide__prove_input_unique(struct tide__proof *proof, struct tide__node *node
 
 /* ---- Errors and annotations ---- */
 
-static bool call_may_report(const struct tide__proof *proof, const struct tide_expr *call,
-                            struct tide_slice metric)
+static bool call_may_report(const struct tide_expr *call)
 {
     switch (tide_call_properties(call)->notes) {
     case TIDE_NOTES_NAME: /* This info is about the series that are read, like most others. */
-        return proof->options->has_old_rules && (metric.len == 0 || !tide__is_counter_name(metric));
+        return false;
     case TIDE_NOTES_QUANTILE:
         return !is_number_within(call->u.call.args[0], 0, 1);
     case TIDE_NOTES_PARAMETER:
@@ -274,8 +272,7 @@ static bool call_may_report(const struct tide__proof *proof, const struct tide_e
 }
 
 /* Returns whether a node may fail, or warn about a parameter, merely because it has an input. */
-static bool may_report(const struct tide__proof *proof, const struct tide_expr *expr,
-                       struct tide_slice metric)
+static bool may_report(const struct tide_expr *expr)
 {
     const struct tide_aggregation *agg = &expr->u.aggregation;
 
@@ -286,7 +283,7 @@ static bool may_report(const struct tide__proof *proof, const struct tide_expr *
     case TIDE_EXPR_BINARY:
         return expr->u.binary.op == TIDE_OP_TRIM_UPPER || expr->u.binary.op == TIDE_OP_TRIM_LOWER;
     case TIDE_EXPR_CALL:
-        return call_may_report(proof, expr, metric);
+        return call_may_report(expr);
     default:
         return false;
     }
@@ -294,14 +291,11 @@ static bool may_report(const struct tide__proof *proof, const struct tide_expr *
 
 bool tide__prove_filterable(struct tide__proof *proof, struct tide__node *node)
 {
-    const struct tide__node *scan = tide__lineage_scan(node);
-
-    if (scan == NULL)
+    if (tide__lineage_scan(node) == NULL)
         return false;
     /* The scan of a range has no value that could be shared. */
     for (; node != NULL && node->op != TIDE__PLAN_RANGE; node = tide__input_of(node))
-        if (node->is_repeated || may_report(proof, node->expr, scan->scan->selector.name) ||
-            !tide__prove_input_unique(proof, node) ||
+        if (node->is_repeated || may_report(node->expr) || !tide__prove_input_unique(proof, node) ||
             (node->op == TIDE__PLAN_JOIN && !tide__prove_lookup_unique(proof, node)))
             return false;
     return true;

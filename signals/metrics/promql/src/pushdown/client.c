@@ -319,8 +319,6 @@ static uint64_t affinity_of(const struct tide__eval *eval)
 /* Returns the oldest version of a request with which an ingester makes the same plan. */
 static enum tide__pushdown_version version_of(const struct tide__pushdown_use *use)
 {
-    if (use->plan->options.has_old_rules)
-        return use->plan->is_optimized ? TIDE__PUSHDOWN_OLD_RULES : TIDE__PUSHDOWN_AS_WRITTEN;
     if (use->plan->is_optimized || (use->disabled_passes & PASSES_OF_INGESTERS) != 0)
         return TIDE__PUSHDOWN_OPTIONS;
     return TIDE__PUSHDOWN_AS_WRITTEN;

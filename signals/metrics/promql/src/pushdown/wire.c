@@ -85,8 +85,6 @@ static void get_options(struct tide_reader *r, enum tide__pushdown_version versi
 {
     if (version == TIDE__PUSHDOWN_AS_WRITTEN) {
         out->disabled_passes = TIDE_PASSES_OPTIMIZER;
-    } else if (version == TIDE__PUSHDOWN_OLD_RULES) {
-        out->has_old_rules = true;
     } else {
         /* A pass that only a later version knows is not run here anyway. */
         out->disabled_passes = (unsigned)tide_get_uvarint_max(r, UINT32_MAX);
@@ -140,8 +138,7 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
     enum tide_err err = TIDE_OK;
 
     *out = (struct tide__pushdown_request){0};
-    if (version != TIDE__PUSHDOWN_AS_WRITTEN && version != TIDE__PUSHDOWN_OLD_RULES &&
-        version != TIDE__PUSHDOWN_OPTIONS)
+    if (version != TIDE__PUSHDOWN_AS_WRITTEN && version != TIDE__PUSHDOWN_OPTIONS)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
     out->version = (enum tide__pushdown_version)version;
     get_options(&r, out->version, &out->options);

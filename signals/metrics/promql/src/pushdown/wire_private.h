@@ -20,17 +20,17 @@ struct tide__pushdown_target {
     struct tide_slice broadcast;              /* See broadcast_private.h. Empty if there is none. */
 };
 
-/* The first byte of a request. A new layout or a changed meaning of states gets a new version. */
+/* The first byte of a request. A new layout or a changed meaning of states gets a new version.
+ * Version 4 belonged to 0.2.0. */
 enum tide__pushdown_version {
     TIDE__PUSHDOWN_AS_WRITTEN = 3, /* The optimizer has not changed the plan. */
-    TIDE__PUSHDOWN_OLD_RULES = 4,  /* It has, with all rules of release 0.2.0. */
     TIDE__PUSHDOWN_BATCH = 5,      /* Several requests of the other versions. */
     TIDE__PUSHDOWN_OPTIONS = 6     /* It has the options of the planner. */
 };
 
 struct tide__pushdown_request {
     enum tide__pushdown_version version;
-    /* Only TIDE__PUSHDOWN_OPTIONS sends these. For the others, reading sets what they stand for. */
+    /* Only TIDE__PUSHDOWN_OPTIONS sends these. Otherwise reading disables the optimizer. */
     struct tide__plan_options options;
     struct tide_engine_params params; /* The tenant is not sent. */
     int64_t subquery_step_ms;

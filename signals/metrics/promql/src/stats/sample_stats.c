@@ -204,8 +204,8 @@ void tide__sample_stats_forget(struct tide__eval *eval, const struct tide__sampl
         *bucket_of(stats, stats->samples->key) = stats->samples->next_in_bucket;
 }
 
-/* ---- Between processes. The message has three columns of steps and one more number, which release
- * 0.2.0 needs for its peakSamples. Here only the first step of the last two columns has a use. ----
+/* ---- Between processes. The message has three columns of steps and one more number, because
+ * 0.3.0 expects them. Only the first step of the last two columns has a use. ----
  */
 
 static void write_column(uint64_t first, size_t step_count, struct tide_buf *out)

@@ -18,7 +18,7 @@
  * of the same series and time. Otherwise they are encoded in the same way. */
 #define TIDE_PUSH_RULE_RESULTS 6
 #define TIDE_PUSH_REPLACES 7
-/* The kind of pushes that name their HA replicas. */
+/* The kind of pushes that name their HA replicas, up to format level 7. It is only read. */
 #define TIDE_PUSH_HA_REPLICAS 8
 /* The kind of pushes with a rule range. Only 0.1.0 wrote them. */
 #define TIDE_PUSH_RULE_RANGE 9
@@ -28,13 +28,11 @@
 #define TIDE_PUSH_SERIES_STATES 11
 /* The kind of pushes with series that Tidemark generates. */
 #define TIDE_PUSH_GENERATED 12
-/* The kind of pushes from scrapers, and the format level from which it is written. */
+/* The kind of pushes from scrapers. */
 #define TIDE_PUSH_SCRAPED 13
-#define TIDE_FORMAT_SCRAPED_PUSHES 8u
-/* The kind that replaces TIDE_PUSH_HA_REPLICAS, and the format level from which it is written. It
- * is encoded in the same way, but the shard learns scrape intervals from both replicas. */
+/* The kind that replaces TIDE_PUSH_HA_REPLICAS from format level 8 on. It is encoded in the same
+ * way, but the shard learns scrape intervals from both replicas. */
 #define TIDE_PUSH_HA_INTERVALS 14
-#define TIDE_FORMAT_HA_INTERVALS 8u
 /* The newest kind. */
 #define TIDE_PUSH_KIND_LAST TIDE_PUSH_HA_INTERVALS
 /* Returns the newest kind that this program reads: TIDE_PUSH_KIND_LAST, except in tests that
@@ -77,7 +75,7 @@ struct tide_push_builder {
      * with labels in this push are exempt from the tenant's limits. Stays set after a reset. */
     bool generated;
     /* The samples are from a scraper, which tells rules its progress. So they do not count in the
-     * arrival statistics. It has no effect beside another flag, or below its format level. */
+     * arrival statistics. It has no effect beside another flag. */
     bool scraped;
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;

@@ -44,8 +44,8 @@ void tide_pushdown_batch_free(struct tide_pushdown_batch *batch); /* NULL is all
 /* Adds the request of a query, if it begins with one and there is room for it. */
 void tide_pushdown_batch_add(struct tide_pushdown_batch *batch, struct tide_engine_params params);
 size_t tide_pushdown_batch_count(const struct tide_pushdown_batch *batch);
-/* Sends the requests, once. It fails as a whole if one of them does. Errors: those of the source;
- * TIDE_ERR_UNSUPPORTED from an ingester of 0.2.0. */
+/* Sends the requests, once. It fails as a whole if one of them does. Errors: those of the source.
+ */
 TIDE_CHECK_RESULT enum tide_err tide_pushdown_batch_send(struct tide_pushdown_batch *batch);
 /* Returns a source that has the responses to these requests, if sending has succeeded. It passes
  * all other calls on. It lives as long as the batch. */
