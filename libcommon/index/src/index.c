@@ -339,6 +339,28 @@ enum tide_err tide_index_add(struct tide_index *index, struct tide_hash128 ident
     return TIDE_OK;
 }
 
+static void mark_dead(struct tide_index *index, uint32_t ref)
+{
+    if (index->dead == NULL)
+        index->dead = roaring_bitmap_create();
+    TIDE_ASSERT(index->dead != NULL);
+    roaring_bitmap_add(index->dead, ref);
+}
+
+enum tide_err tide_index_reserve(struct tide_index *index, uint32_t *ref)
+{
+    enum tide_err err;
+
+    if (index->ref_count >= TIDE_INDEX_REF_MAX)
+        return TIDE_ERR_LIMIT;
+    err = reserve_entry(index, index->ref_count); /* It stays zeroed, so it has no labels. */
+    if (err != TIDE_OK)
+        return err;
+    mark_dead(index, index->ref_count);
+    *ref = index->ref_count++;
+    return TIDE_OK;
+}
+
 /* ---- Removing ---- */
 
 static void remove_one(struct tide_index *index, uint32_t ref)
@@ -362,10 +384,7 @@ static void remove_one(struct tide_index *index, uint32_t ref)
                        tide__series_fingerprint(tide__series_at(index, ref)->key), ref);
     index->series_count--;
     index->removed_count++;
-    if (index->dead == NULL)
-        index->dead = roaring_bitmap_create();
-    TIDE_ASSERT(index->dead != NULL);
-    roaring_bitmap_add(index->dead, ref);
+    mark_dead(index, ref);
 }
 
 void tide_index_remove(struct tide_index *index, const uint32_t *refs, size_t count)
@@ -407,10 +426,12 @@ static enum tide_err repeat_removals(struct tide_index *copy, const struct tide_
 static enum tide_err repeat_addition(struct tide_index *copy, const struct tide_index *original,
                                      struct tide_arena *arena)
 {
-    const uint32_t ref = copy->ref_count;
+    uint32_t ref = copy->ref_count;
     struct tide_labels labels;
     enum tide_err err = tide_index_labels(original, ref, arena, &labels);
 
+    if (err == TIDE_ERR_NOT_FOUND)
+        return tide_index_reserve(copy, &ref);
     if (err == TIDE_OK)
         err = add(copy, tide__series_at(original, ref)->key, labels);
     if (err == TIDE_OK && !tide_index_contains(original, ref))

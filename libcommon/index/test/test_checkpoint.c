@@ -271,6 +271,7 @@ static void test_checkpoint__a_copy_catches_up_with_its_original(void **state)
     tide_index_remove(index, &(uint32_t){3}, 1);
     assert_int_equal(support_add(index, arena, "a=1"), 4);
     support_add(index, arena, "a=5,b=1");
+    assert_int_equal(tide_index_reserve(index, &(uint32_t){0}), TIDE_OK);
     assert_int_equal(tide_index_snapshot_copy(snapshot, &copy), TIDE_OK);
     tide_index_snapshot_free(snapshot);
     assert_string_equal(support_select(copy, arena, &any, 1), "1 2");
@@ -279,10 +280,10 @@ static void test_checkpoint__a_copy_catches_up_with_its_original(void **state)
         if (calls == 3)
             tide_index_remove(index, &(uint32_t){2}, 1);
     assert_int_equal(err, TIDE_END);
-    assert_int_equal(calls, 6);
+    assert_int_equal(calls, 7);
     assert_string_equal(support_select(copy, arena, &any, 1), "4 5");
     assert_int_equal(tide_index_label(copy, 5, TIDE_SLICE("b")).len, 1);
-    assert_int_equal(support_add(copy, arena, "a=2"), 6);
+    assert_int_equal(support_add(copy, arena, "a=2"), 7);
     tide_index_unref(copy);
     tide_index_unref(index);
     tide_arena_free(arena);

@@ -109,6 +109,21 @@ static void test_index__never_gives_a_reference_again(void **state)
     assert_int_equal(tide_index_labels(f->index, 3, f->arena, &labels), TIDE_ERR_NOT_FOUND);
 }
 
+static void test_index__a_reserved_reference_is_no_series(void **state)
+{
+    struct fixture *f = *state;
+    struct tide_labels labels;
+    uint32_t ref = 0;
+
+    support_add(f->index, f->arena, "a=1");
+    assert_int_equal(tide_index_reserve(f->index, &ref), TIDE_OK);
+    assert_int_equal(ref, 1);
+    assert_int_equal(support_add(f->index, f->arena, "a=2"), 2);
+    assert_false(tide_index_contains(f->index, ref));
+    assert_int_equal(tide_index_labels(f->index, ref, f->arena, &labels), TIDE_ERR_NOT_FOUND);
+    assert_string_equal(select_one(f, "a", TIDE_MATCH_NE, "1"), "2");
+}
+
 static void test_index__takes_an_absent_label_as_empty(void **state)
 {
     struct fixture *f = *state;
@@ -547,6 +562,7 @@ int main(void)
         TEST(test_index__counts_references_up_and_finds_series_again),
         TEST(test_index__tells_series_of_one_identity_apart),
         TEST(test_index__never_gives_a_reference_again),
+        TEST(test_index__a_reserved_reference_is_no_series),
         TEST(test_index__takes_an_absent_label_as_empty),
         TEST(test_index__orders_by_content_not_by_arrival),
         TEST(test_index__settles_equal_keys_by_labels),

@@ -46,6 +46,10 @@ TIDE_CHECK_RESULT enum tide_err tide_index_add(struct tide_index *index,
                                                struct tide_hash128 identity,
                                                struct tide_labels labels, uint32_t *ref,
                                                bool *created);
+/* [exclusive] Takes the next reference for the caller's own use. The index treats it like that of a
+ * series which was removed before a restore. Errors: TIDE_ERR_LIMIT, there are no references left;
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_index_reserve(struct tide_index *index, uint32_t *ref);
 /* [shared] Gets the reference of an existing series. Errors: TIDE_ERR_NOT_FOUND. */
 TIDE_CHECK_RESULT enum tide_err tide_index_find(const struct tide_index *index,
                                                 struct tide_hash128 identity,
