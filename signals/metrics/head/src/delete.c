@@ -1,6 +1,6 @@
 /* Deletes the samples of single series. Slabs hold chunks of many series, and so does the index
  * their labels, so the memory of removed ones is freed by copying the remaining ones. */
-#include "head_private.h"
+#include "query/replicas_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/knobs.h"
@@ -10,67 +10,6 @@
 /* Sealed chunks are copied if one in so many of their bytes is removed. A split removes about half,
  * so this is safely less. */
 #define CHUNKS_REMOVED_RATIO 3u
-
-/* ---- Extent of a series ---- */
-
-static void include(struct tide_head_extent *extent, uint64_t samples, int64_t first_ms,
-                    int64_t last_ms)
-{
-    if (extent->samples == 0 || first_ms < extent->first_ms)
-        extent->first_ms = first_ms;
-    if (extent->samples == 0 || last_ms > extent->last_ms)
-        extent->last_ms = last_ms;
-    extent->samples += samples;
-}
-
-static void include_ooo(struct tide_head_extent *extent, const struct tide__ooo *ooo)
-{
-    if (ooo->count > 0) {
-        struct tide__ooo_place first = {0, 0};
-
-        include(extent, ooo->count, tide__ooo_next(ooo, &first)->ts_ms,
-                tide__ooo_before(ooo, INT64_MAX)->ts_ms);
-    }
-    for (size_t i = 0; i < ooo->chunk_count; i++) {
-        const struct tide__ooo_chunk *chunk = ooo->chunks[i];
-
-        include(extent, chunk->count, chunk->start_ms + chunk->first,
-                chunk->start_ms + chunk->last);
-    }
-}
-
-static void include_histograms(struct tide_head_extent *extent,
-                               const struct tide__histograms *series)
-{
-    for (size_t i = 0; i < series->count; i++)
-        include(extent, series->chunks[i]->count, series->chunks[i]->first_ms,
-                series->chunks[i]->last_ms);
-    include(extent, series->open.count, series->open.first_ms, series->open.last_ms);
-}
-
-void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_extent *out)
-{
-    const struct tide__record *r;
-    struct tide__sealed *chunk;
-
-    *out = (struct tide_head_extent){.samples = 0};
-    tide__head_lock_read(head);
-    r = tide__record(&head->records, ref);
-    if (r != NULL && r->count > 0)
-        include(out, r->count, tide__open_first_ms(head, r), tide__open_last_ms(head, r));
-    for (uint32_t id = r == NULL ? 0 : r->sealed; (chunk = tide__chain_at(head, r, id));
-         id = chunk->older) {
-        int64_t first_ms, last_ms;
-
-        tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
-        include(out, chunk->count, first_ms, last_ms);
-    }
-    if (r != NULL && (r->open.owner & TIDE__OOO) != 0)
-        include_ooo(out, tide__ooo_at(&head->ooo, ref));
-    if (r != NULL && (r->open.owner & TIDE__HISTOGRAMS) != 0)
-        include_histograms(out, tide__histograms_find(&head->histograms, ref));
-    tide__head_unlock(head);
-}
 
 /* ---- Removing ---- */
 
@@ -99,8 +38,11 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
 
 static void mark_all_changed_locked(struct tide_head *head)
 {
+    /* The stale marker of a replica can take effect after its timestamp. */
+    const int64_t reach_ms = tide__replicas_total(head->replicas) > 0 ? TIDE__MARGIN_MS_MAX : 0;
+
     if (head->min_ms <= head->max_ms)
-        tide_changes_mark(&head->changes, head->min_ms, head->max_ms);
+        tide_changes_mark(&head->changes, head->min_ms, head->max_ms + reach_ms);
 }
 
 /* Resets the time range if there are no samples left. */
@@ -112,6 +54,28 @@ static void forget_times_locked(struct tide_head *head)
     head->max_ms = INT64_MIN;
 }
 
+static enum tide_err remove_record(struct tide_head *head, uint32_t ref)
+{
+    struct tide__record *r = tide__record(&head->records, ref);
+    enum tide_err err;
+
+    if (tide__record_has_samples(r))
+        mark_all_changed_locked(head);
+    err = clear_locked(head, ref, r);
+    if (err == TIDE_OK)
+        tide__head_record_remove(head, ref);
+    return err;
+}
+
+static enum tide_err remove_series(struct tide_head *head, uint32_t ref)
+{
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && tide__first_replica(head->replicas, ref) != 0)
+        err = remove_record(head, tide__first_replica(head->replicas, ref));
+    return err == TIDE_OK ? remove_record(head, ref) : err;
+}
+
 enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs, size_t count)
 {
     enum tide_err err = TIDE_OK;
@@ -119,16 +83,10 @@ enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs, siz
 
     tide__head_lock_write(head);
     while (removed < count) {
-        struct tide__record *r = tide__record(&head->records, refs[removed]);
-
-        if (r != NULL && (r->open.owner & TIDE__LIVE) != 0) {
-            if (r->count > 0 || (r->open.owner & TIDE__HISTOGRAMS) != 0)
-                mark_all_changed_locked(head);
-            err = clear_locked(head, refs[removed], r);
-            if (err != TIDE_OK)
-                break;
-            tide__head_record_remove(head, refs[removed]);
-        }
+        if (tide__is_series(tide__record(&head->records, refs[removed])))
+            err = remove_series(head, refs[removed]);
+        if (err != TIDE_OK)
+            break;
         removed++;
     }
     tide__index_remove(head, refs, removed);
@@ -137,16 +95,71 @@ enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs, siz
     return err;
 }
 
-enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref)
+/* Returns the samples from `first` to before `end`. */
+static struct tide_series_samples part_of(struct tide_series_samples samples, size_t first,
+                                          size_t end)
 {
+    samples.count = end - first;
+    samples.times_ms += first;
+    samples.values += first;
+    samples.histograms = samples.histograms == NULL ? NULL : samples.histograms + first;
+    samples.starts_ms = samples.starts_ms == NULL ? NULL : samples.starts_ms + first;
+    return samples;
+}
+
+/* Deletes a part of a record by writing the rest of it again. */
+static enum tide_err cut_record(struct tide_head *head, uint32_t ref,
+                                const struct tide_series_samples *all,
+                                struct tide_head_time_range range)
+{
+    const struct tide__tail *tail = tide__tail(head->replicas, ref);
+    const size_t low = tide_search_times(all->times_ms, all->count, range.oldest_ms);
     struct tide__record *r = tide__record(&head->records, ref);
+    struct tide_series_samples before, after;
+    size_t high = low;
     enum tide_err err;
 
-    TIDE_ASSERT(r != NULL);
-    TIDE_ASSERT(tide__head_is_flushing(head));
-    tide__head_lock_write(head);
+    if (tail != NULL && tide_head_time_range_check(&range, tail->last_ms) == TIDE_OK) {
+        mark_all_changed_locked(head);
+        tide__tail_remove(head->replicas, ref);
+        head->epoch++; /* A copy of the head cannot follow this. */
+    }
+    while (high < all->count && all->times_ms[high] <= range.newest_ms)
+        high++;
+    if (low == high)
+        return TIDE_OK;
+    before = part_of(*all, 0, low);
+    after = part_of(*all, high, all->count);
     mark_all_changed_locked(head);
     err = clear_locked(head, ref, r);
+    if (err == TIDE_OK)
+        err = tide__append_again(head, ref, r, &before);
+    return err == TIDE_OK ? tide__append_again(head, ref, r, &after) : err;
+}
+
+enum tide_err tide_head_delete(struct tide_head *head, uint32_t ref,
+                               struct tide_head_time_range range, struct tide_batch *scratch)
+{
+    uint32_t refs[TIDE__REPLICAS_MAX];
+    const size_t count = tide__list_records(head, ref, refs);
+    struct tide_head_extent extent;
+    bool is_touched;
+    enum tide_err err;
+
+    TIDE_ASSERT(tide_head_contains(head, ref));
+    tide_head_extent(head, ref, &extent);
+    is_touched = extent.samples > 0 && extent.first_ms <= range.newest_ms &&
+                 extent.last_ms >= range.oldest_ms;
+    /* Without samples in the range, there is nothing to read. But a tail may be in it. */
+    if (!is_touched && tide__replica_set(head->replicas, ref) == NULL)
+        return TIDE_OK;
+    err = tide_head_read_range(head, refs, count, is_touched ? INT64_MIN : INT64_MAX, INT64_MAX,
+                               scratch);
+    if (err != TIDE_OK)
+        return err;
+    tide__head_lock_write(head);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = cut_record(head, refs[i], &scratch->series[i], range);
     forget_times_locked(head);
     tide__head_unlock(head);
     return err;

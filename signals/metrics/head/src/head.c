@@ -113,6 +113,7 @@ void tide_head_free(struct tide_head *head)
     tide__head_free_slab_pool(head, &head->slab_pool);
     tide__mapping_deinit(head);
     tide__starts_deinit(&head->starts);
+    tide__replica_table_free(head->replicas);
     tide__columns_deinit(&head->columns);
     tide_segments_deinit(&head->segments);
     tide_pages_deinit(&head->clocks);
@@ -238,6 +239,27 @@ struct tide__record *tide__record_next(const struct tide_sparse_array *records, 
     return r;
 }
 
+bool tide_head_awaits_truncation(struct tide_head *head, uint32_t ref)
+{
+    const struct tide__record *r = tide__record(&head->records, ref);
+
+    return tide__is_series(r) && r->generation != head->generation;
+}
+
+bool tide_head_contains(struct tide_head *head, uint32_t ref)
+{
+    return tide__is_series(tide__record(&head->records, ref));
+}
+
+bool tide_head_next(struct tide_head *head, uint32_t *ref)
+{
+    const struct tide__record *r;
+
+    while ((r = tide__record_next(&head->records, ref)) != NULL && !tide__is_series(r))
+        ++*ref;
+    return r != NULL;
+}
+
 enum tide_err tide__head_record_add(struct tide_head *head, uint32_t ref)
 {
     struct tide__record *r;
@@ -270,8 +292,16 @@ void tide__head_record_remove(struct tide_head *head, uint32_t ref)
 
     TIDE_ASSERT(r != NULL);
     TIDE_ASSERT(r->count == 0);
+    TIDE_ASSERT((r->open.owner & TIDE__HAS_REPLICAS) == 0);
     if (r->generation != head->generation)
-        head->truncation->series_left--;
+        head->truncation->records_left--;
+    if (r->open.owner & TIDE__IS_REPLICA) {
+        const uint32_t series = tide__replica(head->replicas, ref)->series;
+
+        tide__replicas_remove(head->replicas, ref);
+        if (tide__first_replica(head->replicas, series) == 0)
+            tide__record(&head->records, series)->open.owner &= (uint8_t)~TIDE__HAS_REPLICAS;
+    }
     if (r->open.owner & TIDE__STARTS)
         tide__starts_remove(&head->starts, ref);
     tide_sparse_remove(&head->records, ref, sizeof(*r));
@@ -513,7 +543,7 @@ static struct tide_head_stats own_stats_locked(const struct tide_head *head)
         .chunks = head->slab_pool.chunks + head->ooo.chunks + head->histograms.chunks,
         .min_ms = head->min_ms,
         .max_ms = head->max_ms,
-        .bytes_records = head->records.bytes + sizeof(*head),
+        .bytes_records = head->records.bytes + tide__replicas_bytes(head->replicas) + sizeof(*head),
         .bytes_open = tide_segments_bytes(&head->segments) +
                       tide_pages_bytes(&head->clocks, sizeof(struct tide__clock)),
         .bytes_sealed = head->slab_pool.bytes - head->slab_pool.mapped +

@@ -7,6 +7,7 @@
 #include "histograms/histograms_private.h"
 #include "index_hibernation_private.h"
 #include "out_of_order/ooo_private.h"
+#include "replicas/table_private.h"
 #include "slab_pool_private.h"
 #include "start_timestamps_private.h"
 #include "timestamp_columns_private.h"
@@ -30,11 +31,13 @@
 #define TIDE__MISFITS_TIMED 6u
 
 enum tide__record_flags {
-    TIDE__LIVE = 1,       /* The series is in the index. */
-    TIDE__TIMED = 2,      /* The open chunk is timed, so `column` is the id of a clock. */
-    TIDE__OOO = 4,        /* The series has an entry in the table of out-of-order samples. */
-    TIDE__HISTOGRAMS = 8, /* The series has an entry in the table of histograms. */
-    TIDE__STARTS = 16,    /* The series has an entry in the table of start timestamps. */
+    TIDE__LIVE = 1,          /* The record is in use. */
+    TIDE__TIMED = 2,         /* The open chunk is timed, so `column` is the id of a clock. */
+    TIDE__OOO = 4,           /* The series has an entry in the table of out-of-order samples. */
+    TIDE__HISTOGRAMS = 8,    /* The series has an entry in the table of histograms. */
+    TIDE__STARTS = 16,       /* The series has an entry in the table of start timestamps. */
+    TIDE__HAS_REPLICAS = 32, /* The series has replica records: replicas/table_private.h. */
+    TIDE__IS_REPLICA = 64,   /* It is such a record, and no series of the index. */
 };
 
 /* The frequently used state of a series. open.owner holds the flags. A live series without an open
@@ -73,9 +76,19 @@ struct tide__scratch {
 struct tide__truncation {
     int64_t cut_ms;
     int64_t min_ms, max_ms; /* The time range that the head will have at the end. */
-    uint32_t series_left;   /* Those that await it. */
+    uint32_t records_left;  /* Those that await it. */
     bool has_empty;         /* A series stays without samples. */
     bool recycles;          /* Chains are cut, so that dead slab numbers can be used again. */
+};
+
+/* What the records of a series with replicas keep at the end of a flush. */
+struct tide_head_remains {
+    size_t count;
+    struct tide__record_remains {
+        uint32_t ref;
+        struct tide__tail tail;
+        struct tide_series_samples kept;
+    } records[];
 };
 
 /* A sample in a journal. The encoding of a histogram follows it. */
@@ -139,6 +152,7 @@ struct tide_head {
 
     struct tide__histogram_table histograms; /* Guarded by the lock as well. */
     struct tide__starts_table starts;
+    struct tide__replica_table *replicas; /* NULL until there is one, so small heads stay small. */
     struct tide__mapping mapping;
 
     /* Ingestion delays in the current period and in the two before it. Relaxed: statistics. */
@@ -197,8 +211,18 @@ static inline struct tide__record *tide__record(const struct tide_sparse_array *
 {
     return tide_sparse_find(records, ref, sizeof(struct tide__record));
 }
-/* Returns the record of the first series from *ref on, and sets *ref to its reference. Returns NULL
- * if there is none. */
+/* Returns whether a record, which may be NULL, is that of a series. */
+static inline bool tide__is_series(const struct tide__record *r)
+{
+    return r != NULL && (r->open.owner & (TIDE__LIVE | TIDE__IS_REPLICA)) == TIDE__LIVE;
+}
+static inline bool tide__record_has_samples(const struct tide__record *r)
+{
+    /* A record has out-of-order samples only while it has a newer open chunk. */
+    return r->count > 0 || (r->open.owner & TIDE__HISTOGRAMS) != 0;
+}
+/* Returns the first record from *ref on, which may be a replica record, and sets *ref to its
+ * reference. Returns NULL if there is none. */
 struct tide__record *tide__record_next(const struct tide_sparse_array *records, uint32_t *ref);
 
 /* Returns a chunk in the chain of a series, or NULL where the chain ends. For a truncated series,
@@ -263,9 +287,17 @@ TIDE_CHECK_RESULT static inline enum tide_err tide__decode_values(struct tide_sl
     return err;
 }
 
-/* Add and remove the record of a series. Errors: TIDE_ERR_NO_MEMORY. */
+/* Add and remove a record. One that is removed has no samples, and no replica records. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__head_record_add(struct tide_head *head, uint32_t ref);
 void tide__head_record_remove(struct tide_head *head, uint32_t ref);
+/* Take the next reference under the lock: for nothing, or for a new replica record of a series.
+ * Errors: TIDE_ERR_LIMIT, and nothing has changed; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_reserve_ref(struct tide_head *head, uint32_t *ref);
+TIDE_CHECK_RESULT enum tide_err tide__replica_record_add(struct tide_head *head, uint32_t series,
+                                                         uint32_t id, uint32_t *ref);
+/* Does what tide_head_extent() does. The caller holds the lock. */
+void tide__series_extent(const struct tide_head *head, uint32_t ref, struct tide_head_extent *out);
 /* Gets an uninitialised clock. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__clock_take(struct tide_head *head, uint32_t *id);
 /* Drops the open chunk with its samples. */
@@ -295,6 +327,15 @@ TIDE_CHECK_RESULT enum tide_err tide__histogram_append(struct tide_head *head, u
                                                        struct tide__record *r, int64_t ts_ms,
                                                        const struct tide_histogram *h,
                                                        enum tide__outcome *outcome);
+/* Append one sample under the lock, with all that tracks it: an encoded histogram to any record,
+ * and a float or such a histogram to a replica record. *why is TIDE_OK, TIDE_ERR_EXISTS for a
+ * duplicate, or the reason to reject it. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__histogram_take(struct tide_head *head, struct tide__record *r,
+                                                     const struct tide__journal_entry *sample,
+                                                     const uint8_t *histogram, enum tide_err *why);
+TIDE_CHECK_RESULT enum tide_err tide__replica_append(struct tide_head *head,
+                                                     const struct tide__journal_entry *sample,
+                                                     const uint8_t *histogram, enum tide_err *why);
 /* Appends a sample that is older than the newest one of its series. Errors: TIDE_ERR_NO_MEMORY;
  * TIDE_ERR_CORRUPT, a chunk from a corrupt checkpoint cannot be decoded. */
 TIDE_CHECK_RESULT enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref,
@@ -319,6 +360,9 @@ TIDE_CHECK_RESULT enum tide_err tide__histogram_exists(struct tide_head *head, u
  * samples. */
 bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
                      int64_t *ts_ms);
+/* Returns whether a series has a sample from mint_ms on in any of its records. */
+bool tide__has_since(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
+                     int64_t mint_ms);
 /* Stores the start timestamp (0: none) of a sample that was just appended. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__start_store(struct tide_head *head, uint32_t ref,

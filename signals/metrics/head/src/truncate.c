@@ -71,7 +71,7 @@ enum tide_err tide_head_truncate_begin(struct tide_head *head, int64_t before_ms
         .cut_ms = cut_ms,
         .min_ms = INT64_MAX,
         .max_ms = INT64_MIN,
-        .series_left = tide__index_series(head),
+        .records_left = tide__index_series(head) + tide__replicas_total(head->replicas),
         /* A frozen view reads the chains in place. */
         .recycles = head->frozen == NULL &&
                     slab_pool->dead_count + slab_pool->retired_slabs >= DEAD_SLABS_MAX};
@@ -86,19 +86,6 @@ enum tide_err tide_head_truncate_begin(struct tide_head *head, int64_t before_ms
 }
 
 /* ---- Single series ---- */
-
-bool tide_head_awaits_truncation(struct tide_head *head, uint32_t ref)
-{
-    const struct tide__record *r = tide__record(&head->records, ref);
-
-    return r != NULL && (r->open.owner & TIDE__LIVE) != 0 && r->generation != head->generation;
-}
-
-static bool has_samples(const struct tide__record *r)
-{
-    /* A series has out-of-order samples only while it has a newer open chunk. */
-    return r->count > 0 || (r->open.owner & TIDE__HISTOGRAMS) != 0;
-}
 
 /* Cuts the chain of a truncated series where it refers to a retired or dropped slab. */
 static enum tide_err cut_chain(struct tide_head *head, struct tide__record *r)
@@ -121,7 +108,7 @@ static enum tide_err cut_chain(struct tide_head *head, struct tide__record *r)
 
 static void cut_starts(struct tide_head *head, uint32_t ref, struct tide__record *r)
 {
-    if (!has_samples(r))
+    if (!tide__record_has_samples(r))
         tide__starts_remove(&head->starts, ref);
     else if (tide__starts_cut(&head->starts, ref, head->truncation->cut_ms))
         return;
@@ -136,7 +123,7 @@ static enum tide_err drop_samples(struct tide_head *head, uint32_t ref, struct t
 
     TIDE_ASSERT(r->generation != head->generation);
     r->generation = head->generation;
-    truncation->series_left--;
+    truncation->records_left--;
     if (r->open.owner & TIDE__OOO)
         err = tide__ooo_truncate(head, ref, cut_ms);
     if (err == TIDE_OK && (r->open.owner & TIDE__HISTOGRAMS) != 0)
@@ -164,6 +151,80 @@ static enum tide_err keep_samples(struct tide_head *head, uint32_t ref, struct t
     return tide__append_again(head, ref, r, kept);
 }
 
+/* Returns what a record keeps, or NULL if no flush has said so. */
+static const struct tide__record_remains *remains_of(const struct tide_head_remains *remains,
+                                                     uint32_t ref)
+{
+    for (size_t i = 0; remains != NULL && i < remains->count; i++)
+        if (remains->records[i].ref == ref)
+            return &remains->records[i];
+    return NULL;
+}
+
+/* Gives a record its next tail. Without a flush, samples are gone, and so are no context. */
+static enum tide_err update_tail(struct tide_head *head, uint32_t ref,
+                                 const struct tide__record_remains *remains)
+{
+    const struct tide__tail *tail = tide__tail(head->replicas, ref);
+
+    if (remains != NULL)
+        return tide__tail_set(head->replicas, ref, remains->tail);
+    if (tail != NULL && tail->last_ms < head->truncation->cut_ms)
+        tide__tail_remove(head->replicas, ref);
+    return TIDE_OK;
+}
+
+static enum tide_err truncate_replica(struct tide_head *head, uint32_t series, uint32_t ref,
+                                      const struct tide__record_remains *remains)
+{
+    struct tide__record *r = tide__record(&head->records, ref);
+    enum tide_err err = drop_samples(head, ref, r);
+
+    if (err == TIDE_OK && remains != NULL)
+        err = keep_samples(head, ref, r, &remains->kept);
+    if (remains != NULL && remains->kept.count > 0) {
+        struct tide__zone *zone = tide__zone_of(&head->zones, series);
+
+        tide__zone_extend(zone, remains->kept.times_ms[0]);
+        tide__zone_extend(zone, remains->kept.times_ms[remains->kept.count - 1]);
+    }
+    return err == TIDE_OK ? update_tail(head, ref, remains) : err;
+}
+
+/* Removes the replica records of a series that have no samples, and no tail from since_ms on. */
+static void remove_empty_replicas(struct tide_head *head, uint32_t series, int64_t since_ms)
+{
+    for (uint32_t ref = tide__first_replica(head->replicas, series), next; ref != 0; ref = next) {
+        const struct tide__tail *tail = tide__tail(head->replicas, ref);
+
+        next = tide__next_replica(head->replicas, ref);
+        if (!tide__record_has_samples(tide__record(&head->records, ref)) &&
+            (tail == NULL || tail->last_ms < since_ms))
+            tide__head_record_remove(head, ref);
+    }
+}
+
+/* Truncates the replica records of a series, and removes those of replicas that have long ended. */
+static enum tide_err truncate_replicas(struct tide_head *head,
+                                       const struct tide_head_truncated *series)
+{
+    int64_t newest_ms = -TIDE_HEAD_TIME_MS_MAX; /* Of the tails. */
+    enum tide_err err = update_tail(head, series->ref, remains_of(series->remains, series->ref));
+
+    for (uint32_t ref = tide__first_replica(head->replicas, series->ref);
+         err == TIDE_OK && ref != 0; ref = tide__next_replica(head->replicas, ref)) {
+        const struct tide__tail *tail;
+
+        err = truncate_replica(head, series->ref, ref, remains_of(series->remains, ref));
+        tail = tide__tail(head->replicas, ref);
+        if (tail != NULL && tail->last_ms > newest_ms)
+            newest_ms = tail->last_ms;
+    }
+    if (err == TIDE_OK)
+        remove_empty_replicas(head, series->ref, newest_ms - TIDE__MARGIN_MS_MAX);
+    return err;
+}
+
 /* Truncates at most tide_knobs.head_truncate_slice_series series. */
 static enum tide_err truncate_slice(struct tide_head *head,
                                     const struct tide_head_truncated *series, size_t count)
@@ -180,11 +241,15 @@ static enum tide_err truncate_slice(struct tide_head *head,
         err = drop_samples(head, ref, r);
         for (size_t k = 0; k < 2 && err == TIDE_OK; k++)
             err = keep_samples(head, ref, r, series[i].kept[k]);
-        if (err != TIDE_OK || has_samples(r))
+        if (err == TIDE_OK && (r->open.owner & TIDE__HAS_REPLICAS) != 0)
+            err = truncate_replicas(head, &series[i]);
+        if (err != TIDE_OK ||
+            tide__has_since(head, ref, tide__record(&head->records, ref), INT64_MIN))
             continue;
         if (series[i].stays) {
             head->has_empty = head->truncation->has_empty = true;
         } else {
+            remove_empty_replicas(head, ref, INT64_MAX);
             tide__head_record_remove(head, ref);
             removed[removed_count++] = ref;
         }
@@ -262,7 +327,7 @@ enum tide_err tide_head_truncate_end(struct tide_head *head)
     struct tide__truncation *truncation = head->truncation;
     enum tide_err err;
 
-    TIDE_ASSERT(truncation->series_left == 0);
+    TIDE_ASSERT(truncation->records_left == 0);
     err = drop_slabs(head);
     if (err != TIDE_OK)
         return err;
@@ -337,12 +402,10 @@ static enum tide_err truncate_all(struct tide_head *head, const struct keeping *
     uint32_t ref = 0;
     enum tide_err err = TIDE_OK;
 
-    while (err == TIDE_OK && head->truncation->series_left > 0) {
+    while (err == TIDE_OK && head->truncation->records_left > 0) {
         size_t count = 0;
 
-        for (; count < tide_knobs.head_truncate_slice_series &&
-               tide__record_next(&head->records, &ref) != NULL;
-             ref++)
+        for (; count < tide_knobs.head_truncate_slice_series && tide_head_next(head, &ref); ref++)
             slice[count++] =
                 (struct tide_head_truncated){.ref = ref, .stays = is_kept(keeping, ref)};
         TIDE_ASSERT(count > 0);

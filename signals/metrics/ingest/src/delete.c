@@ -41,50 +41,6 @@ uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct ti
     return SERIES_SAMPLES + (is_covered(&extent, t) ? 0 : extent.samples);
 }
 
-/* Returns the samples from low to high - 1 of a series. */
-static struct tide_series_samples run_of(const struct tide_series_samples *s, size_t low,
-                                         size_t high)
-{
-    struct tide_series_samples run = *s;
-
-    run.count = high - low;
-    run.times_ms += low;
-    run.values += low;
-    run.histograms = s->histograms == NULL ? NULL : s->histograms + low;
-    run.starts_ms = s->starts_ms == NULL ? NULL : s->starts_ms + low;
-    return run;
-}
-
-/* Deletes a part of a series by writing the rest of it again. */
-static enum tide_err cut_series(struct tide_head *head, uint32_t ref,
-                                const struct tide_tombstone *t, struct tide_batch *batch)
-{
-    const struct tide_series_samples *s;
-    struct tide_series_samples before, after;
-    size_t low = 0, high;
-    enum tide_err err = tide_head_read(head, ref, batch);
-
-    if (err != TIDE_OK)
-        return err;
-    s = &batch->series[0];
-    while (low < s->count && s->times_ms[low] < t->min_ms)
-        low++;
-    for (high = low; high < s->count && s->times_ms[high] <= t->max_ms;)
-        high++;
-    if (low == high)
-        return TIDE_OK;
-    before = run_of(s, 0, low);
-    after = run_of(s, high, s->count);
-    tide_head_flush_begin(head, INT64_MAX);
-    err = tide_head_clear(head, ref);
-    if (err == TIDE_OK)
-        err = tide__append_series(head, ref, &before);
-    if (err == TIDE_OK)
-        err = tide__append_series(head, ref, &after);
-    tide_head_flush_end(head);
-    return err;
-}
-
 /* A deletion in one head. */
 struct deleting {
     struct tide_head *head;
@@ -120,7 +76,10 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
     }
     if (d->tenant != NULL)
         err = tide__ha_series_delete(&d->tenant->tables[TABLE_HA], ref, t->min_ms, t->max_ms);
-    return err == TIDE_OK && is_touched(&extent, t) ? cut_series(d->head, ref, t, &d->batch) : err;
+    if (err != TIDE_OK)
+        return err;
+    return tide_head_delete(d->head, ref, (struct tide_head_time_range){t->min_ms, t->max_ms},
+                            &d->batch);
 }
 
 static enum tide_err delete_in_head(struct tide_head *head, struct tenant *tenant,

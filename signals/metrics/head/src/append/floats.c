@@ -12,17 +12,19 @@
 
 /* Returns a hash of the labels job and instance, which identify a scrape target, or 0 if one of
  * them is missing. If two targets have the same hash, they share columns, which only costs
- * space. */
+ * space. Each HA replica scrapes a target at its own times, and so has its own hash. */
 static uint64_t target_of(struct tide_head *head, uint32_t ref)
 {
     const struct tide_index *index = tide__head_index_briefly(head);
-    struct tide_slice job = tide_index_label(index, ref, TIDE_SLICE("job"));
-    struct tide_slice instance = tide_index_label(index, ref, TIDE_SLICE("instance"));
+    const struct tide__replica *replica = tide__replica(head->replicas, ref);
+    const uint32_t series = replica == NULL ? ref : replica->series;
+    struct tide_slice job = tide_index_label(index, series, TIDE_SLICE("job"));
+    struct tide_slice instance = tide_index_label(index, series, TIDE_SLICE("instance"));
     uint64_t hash;
 
     if (job.len == 0 || instance.len == 0)
         return 0;
-    hash = tide_hash64(instance, tide_hash64(job, 0));
+    hash = tide_hash64(instance, tide_hash64(job, replica == NULL ? 0 : replica->id));
     return hash == 0 ? 1 : hash;
 }
 
@@ -134,6 +136,8 @@ static uint16_t choose_cut(struct tide_head *head, uint32_t ref, const struct ti
     if (tide__slab_pool_at(&head->slab_pool, r->sealed) != NULL &&
         tide__slab_pool_start(&head->slab_pool, r->sealed) == start_ms)
         return (uint16_t)samples;
+    if (r->open.owner & TIDE__IS_REPLICA)
+        ref = tide__replica(head->replicas, ref)->series;
     return (uint16_t)(samples - samples / 2 +
                       tide_index_order_key(tide__head_index_briefly(head), ref) % samples);
 }
@@ -506,7 +510,7 @@ static enum tide_err check_odd(struct tide_head *head, uint32_t ref, const struc
     enum tide_err err = TIDE_OK;
 
     *why = TIDE_ERR_NOT_FOUND;
-    if (r != NULL && (r->open.owner & TIDE__LIVE) != 0)
+    if (tide__is_series(r))
         *why = tide_head_time_range_check(time_range, ts_ms);
     if (*why == TIDE_OK)
         err = tide__histogram_exists(head, ref, ts_ms, &exists);
@@ -563,7 +567,8 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
         if (at % MISS_SAMPLES == 0)
             chains_step(head, &chains);
         r = records[at];
-        if (r == NULL || (r->open.owner & (TIDE__LIVE | TIDE__HISTOGRAMS)) != TIDE__LIVE ||
+        if (r == NULL ||
+            (r->open.owner & (TIDE__LIVE | TIDE__HISTOGRAMS | TIDE__IS_REPLICA)) != TIDE__LIVE ||
             times_ms[i] < oldest_ms || times_ms[i] > newest_ms) {
             err = check_odd(head, refs[i], r, times_ms[i], time_range, &why);
             if (err == TIDE_OK && why != TIDE_OK) {

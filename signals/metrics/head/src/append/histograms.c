@@ -128,21 +128,6 @@ enum tide_err tide__histogram_exists(struct tide_head *head, uint32_t ref, int64
     return err;
 }
 
-bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
-                     int64_t *ts_ms)
-{
-    if (r->count > 0)
-        *ts_ms = tide__open_last_ms(head, r);
-    if (r->open.owner & TIDE__HISTOGRAMS) {
-        int64_t newest_ms = tide__histograms_find(&head->histograms, ref)->open.last_ms;
-
-        if (r->count == 0 || newest_ms > *ts_ms)
-            *ts_ms = newest_ms;
-        return true;
-    }
-    return r->count > 0;
-}
-
 /* ---- Inserting ---- */
 
 static void map_later(struct tide_head *head, uint32_t ref, struct tide__histogram_chunk *chunk)
@@ -339,25 +324,17 @@ enum tide_err tide__histogram_append(struct tide_head *head, uint32_t ref, struc
     return arena == NULL ? TIDE_ERR_NO_MEMORY : append_one(head, ref, r, ts_ms, h, arena, outcome);
 }
 
-/* Decodes and appends one histogram. If it is rejected, *why is the reason. It is TIDE_ERR_EXISTS
- * for a duplicate. */
-static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
-                          struct tide_slice bytes, int64_t start_ms,
-                          const struct tide_head_time_range *time_range, enum tide_err *why)
+enum tide_err tide__histogram_take(struct tide_head *head, struct tide__record *r,
+                                   const struct tide__journal_entry *sample,
+                                   const uint8_t *histogram, enum tide_err *why)
 {
-    struct tide__record *r = tide__record(&head->records, ref);
-    struct tide_arena *arena;
-    struct tide_reader reader = tide_reader(bytes);
+    struct tide_arena *arena = tide__histogram_arena(&head->histograms);
+    struct tide_reader reader =
+        tide_reader((struct tide_slice){histogram, sample->histogram_bytes});
     struct tide_histogram h;
     enum tide__outcome outcome;
     enum tide_err err;
 
-    *why = TIDE_ERR_NOT_FOUND;
-    if (r != NULL && (r->open.owner & TIDE__LIVE) != 0)
-        *why = tide_head_time_range_check(time_range, ts_ms);
-    if (*why != TIDE_OK)
-        return TIDE_OK;
-    arena = tide__histogram_arena(&head->histograms);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     TIDE_ASSERT(r->generation == head->generation);
@@ -365,24 +342,30 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
     if (err == TIDE_OK && reader.rest.len > 0)
         err = TIDE_ERR_CORRUPT;
     if (err == TIDE_OK)
-        err = append_one(head, ref, r, ts_ms, &h, arena, &outcome);
+        err = append_one(head, sample->ref, r, sample->ts_ms, &h, arena, &outcome);
     if (err != TIDE_OK)
         return err;
-    if (outcome == TIDE__CONFLICT)
-        *why = TIDE_ERR_DUPLICATE_TIMESTAMP;
-    if (outcome == TIDE__DUPLICATE)
-        *why = TIDE_ERR_EXISTS;
-    if (outcome == TIDE__STORED) {
-        const struct tide__journal_entry entry = {.ref = ref,
-                                                  .histogram_bytes = (uint32_t)bytes.len,
-                                                  .ts_ms = ts_ms,
-                                                  .start_ms = start_ms};
+    *why = outcome == TIDE__CONFLICT    ? TIDE_ERR_DUPLICATE_TIMESTAMP
+           : outcome == TIDE__DUPLICATE ? TIDE_ERR_EXISTS
+                                        : TIDE_OK;
+    if (outcome != TIDE__STORED)
+        return TIDE_OK;
+    tide__journals_add(head, sample, histogram);
+    tide__head_track_sample(head, sample->ts_ms);
+    return tide__start_store(head, sample->ref, r, sample->ts_ms, sample->start_ms);
+}
 
-        tide__journals_add(head, &entry, bytes.ptr);
-        tide__head_track_sample(head, ts_ms);
-        return tide__start_store(head, ref, r, ts_ms, start_ms);
-    }
-    return TIDE_OK;
+/* Decodes and appends one histogram of a series. *why is as for tide__histogram_take(). */
+static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
+                          struct tide_slice bytes, int64_t start_ms,
+                          const struct tide_head_time_range *time_range, enum tide_err *why)
+{
+    struct tide__record *r = tide__record(&head->records, ref);
+    const struct tide__journal_entry sample = {
+        .ref = ref, .histogram_bytes = (uint32_t)bytes.len, .ts_ms = ts_ms, .start_ms = start_ms};
+
+    *why = tide__is_series(r) ? tide_head_time_range_check(time_range, ts_ms) : TIDE_ERR_NOT_FOUND;
+    return *why == TIDE_OK ? tide__histogram_take(head, r, &sample, bytes.ptr, why) : TIDE_OK;
 }
 
 /* Prefetches the entry of the second series, and what that of the first one points to. GCC would

@@ -115,10 +115,29 @@ enum tide_err tide_head_copy_new(struct tide_head *head, const struct tide_copy_
     return err;
 }
 
+/* Copies what appends have noted about replicas, because the journal has only the samples. */
+static void copy_replica_state(const struct tide__replica_table *from,
+                               struct tide__replica_table *to)
+{
+    struct tide__replica *replica;
+
+    if (to == NULL)
+        return;
+    for (uint32_t ref = 0; (replica = tide_sparse_next(&to->replicas, &ref, sizeof(*replica)));
+         ref++) {
+        if (replica->id == 0)
+            continue;
+        *replica = *tide__replica(from, ref);
+        *tide__replica_set(to, replica->series) = *tide__replica_set(from, replica->series);
+    }
+}
+
 struct tide_head *tide_head_copy_take(struct tide_head_copy *copy)
 {
     struct tide_head *head = copy->head;
 
+    TIDE_ASSERT(copy->epoch == copy->original->epoch);
+    copy_replica_state(copy->original->replicas, head->replicas);
     copy->head = NULL;
     return head;
 }
@@ -144,7 +163,7 @@ void tide_head_copy_free(struct tide_head_copy *copy)
 
 /* ---- Updating it ---- */
 
-/* Creates the series with the next reference. */
+/* Creates the series with the next reference. Errors: TIDE_ERR_NOT_FOUND, it is no series. */
 static enum tide_err add_series(struct tide_head *head, const struct tide_index *original,
                                 uint32_t ref, struct tide_arena *arena)
 {
@@ -163,6 +182,30 @@ static enum tide_err add_series(struct tide_head *head, const struct tide_index 
     return err;
 }
 
+/* Creates the replica record with the next reference, or only takes that reference if its series
+ * has been left out. */
+static enum tide_err add_replica(struct tide_head_copy *copy, uint32_t ref)
+{
+    struct tide_head *head = copy->head;
+    struct tide__replica replica = {0};
+    uint32_t own_ref = 0;
+    enum tide_err err;
+
+    tide__head_lock_read(copy->original);
+    if (tide__replica(copy->original->replicas, ref) != NULL)
+        replica = *tide__replica(copy->original->replicas, ref);
+    tide__head_unlock(copy->original);
+    if (replica.id == 0) /* It has been removed meanwhile. */
+        return TIDE_ERR_CONFLICT;
+    tide__head_lock_write(head);
+    err = tide_head_contains(head, replica.series)
+              ? tide__replica_record_add(head, replica.series, replica.id, &own_ref)
+              : tide__head_reserve_ref(head, &own_ref);
+    tide__head_unlock(head);
+    TIDE_ASSERT(err != TIDE_OK || own_ref == ref);
+    return err;
+}
+
 /* Creates the series before the reference `end`. Those with other keys are removed again, so that
  * the later ones get the same references as in the original. */
 static enum tide_err add_all_series(struct tide_head_copy *copy, const struct tide_index *original,
@@ -175,7 +218,9 @@ static enum tide_err add_all_series(struct tide_head_copy *copy, const struct ti
 
     for (uint32_t ref = tide_head_ref_count(copy->head); err == TIDE_OK && ref < end; ref++) {
         err = add_series(copy->head, original, ref, arena);
-        if (!tide_keys_have(copy->keys, tide_index_order_key(original, ref)))
+        if (err == TIDE_ERR_NOT_FOUND)
+            err = add_replica(copy, ref);
+        else if (!tide_keys_have(copy->keys, tide_index_order_key(original, ref)))
             others[count++] = ref;
         if (err == TIDE_OK && (count == tide_knobs.split_removal_slice_series || ref + 1 == end)) {
             err = tide_head_remove(copy->head, others, count);
@@ -184,6 +229,18 @@ static enum tide_err add_all_series(struct tide_head_copy *copy, const struct ti
     }
     tide_arena_free(arena);
     return err;
+}
+
+static enum tide_err add_replica_sample(struct tide_head *head,
+                                        const struct tide__journal_entry *entry,
+                                        struct tide_slice histogram)
+{
+    enum tide_err why = TIDE_OK, err;
+
+    tide__head_lock_write(head);
+    err = tide__replica_append(head, entry, histogram.len == 0 ? NULL : histogram.ptr, &why);
+    tide__head_unlock(head);
+    return err == TIDE_OK && why != TIDE_OK ? TIDE_ERR_CONFLICT : err;
 }
 
 static enum tide_err add_samples(struct tide_head *head, struct tide_slice journal)
@@ -198,9 +255,11 @@ static enum tide_err add_samples(struct tide_head *head, struct tide_slice journ
 
         memcpy(&entry, tide_get_slice(&reader, sizeof(entry)).ptr, sizeof(entry));
         histogram = tide_get_slice(&reader, entry.histogram_bytes);
-        if (!tide_head_contains(head, entry.ref))
+        if (tide__replica(head->replicas, entry.ref) != NULL)
+            err = add_replica_sample(head, &entry, histogram);
+        else if (!tide_head_contains(head, entry.ref))
             continue;
-        if (histogram.len == 0)
+        else if (histogram.len == 0)
             err = tide_head_append(head, &entry.ref, &entry.ts_ms, &entry.bits, &entry.start_ms, 1,
                                    NULL, &rejects);
         else

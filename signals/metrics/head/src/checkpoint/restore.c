@@ -16,6 +16,8 @@ struct input {
     uint32_t ref_count; /* That of the index. */
     uint32_t next_ref;  /* The reference after the one read last. */
     uint32_t series_count;
+    uint32_t replica_count; /* Records without a series in the index. */
+    uint32_t next_replicas;
     uint32_t next_ooo;
     uint32_t next_histograms;
     uint32_t next_starts;
@@ -272,8 +274,6 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     if (r->failed || gap >= in->ref_count - in->next_ref)
         return TIDE_ERR_CORRUPT;
     ref = in->next_ref + gap;
-    if (!tide_index_contains(tide__head_index(head), ref))
-        return TIDE_ERR_CORRUPT;
     err = tide__head_record_add(head, ref);
     /* References rise, so this is the first series of a zone that is still unknown. */
     if (err == TIDE_OK && tide__zone_of(&head->zones, ref) == NULL)
@@ -283,7 +283,12 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     record = tide__record(&head->records, ref);
     record->misfits = misfits;
     in->next_ref = ref + 1;
-    in->series_count++;
+    if (tide_index_contains(tide__head_index(head), ref)) {
+        in->series_count++;
+    } else { /* A later section must say whose it is. */
+        record->open.owner |= TIDE__IS_REPLICA;
+        in->replica_count++;
+    }
     for (uint32_t i = 0; i < sealed && err == TIDE_OK; i++)
         err = read_sealed(in, r, ref, record, &last_ms);
     if (err != TIDE_OK)
@@ -580,6 +585,39 @@ static enum tide_err read_starts(struct input *in, struct tide_reader *r)
     return err;
 }
 
+/* ---- HA replicas ---- */
+
+static enum tide_err read_replicas(struct input *in, struct tide_reader *r)
+{
+    struct tide_head *head = in->head;
+    const uint32_t gap = get_u32(r, UINT32_MAX);
+    struct tide_head_extent extent;
+    uint32_t series;
+    enum tide_err err;
+
+    if (r->failed || gap >= in->ref_count - in->next_replicas)
+        return TIDE_ERR_CORRUPT;
+    series = in->next_replicas + gap;
+    in->next_replicas = series + 1;
+    if (!tide_head_contains(head, series))
+        return TIDE_ERR_CORRUPT;
+    err = tide__replicas_read(&head->replicas, series, in->ref_count, r);
+    if (err != TIDE_OK)
+        return err;
+    for (uint32_t ref = tide__first_replica(head->replicas, series); ref != 0;
+         ref = tide__next_replica(head->replicas, ref)) {
+        const struct tide__record *record = tide__record(&head->records, ref);
+
+        if (record == NULL || (record->open.owner & TIDE__IS_REPLICA) == 0)
+            return TIDE_ERR_CORRUPT;
+    }
+    tide__record(&head->records, series)->open.owner |= TIDE__HAS_REPLICAS;
+    tide__series_extent(head, series, &extent);
+    if (extent.samples > 0)
+        zone_extend(head, series, extent.first_ms, extent.last_ms);
+    return TIDE_OK;
+}
+
 /* ---- Sections ---- */
 
 static enum tide_err read_section(struct input *in, struct tide_reader *r, uint32_t *kind,
@@ -646,6 +684,7 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
         [TIDE__SECTION_HISTOGRAMS] = {read_histograms, "histograms are malformed"},
         [TIDE__SECTION_STARTS] = {read_starts, "start timestamps are malformed"},
         [TIDE__SECTION_SEALED] = {read_sealed_section, "a sealed chunk is malformed"},
+        [TIDE__SECTION_REPLICAS] = {read_replicas, "the HA replicas of a series are malformed"},
     };
     enum tide_err err = TIDE_OK;
 
@@ -680,7 +719,7 @@ static enum tide_err read_all(struct input *in, struct tide_reader *r)
         err = read_section(in, r, &kind, &payload);
         if (err != TIDE_OK)
             break;
-        if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_SEALED ||
+        if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_REPLICAS ||
             (before >= TIDE__SECTION_OOO && kind < before && kind != TIDE__SECTION_END))
             return corrupt(in, "a section is unknown or out of order");
         if (kind == TIDE__SECTION_END && payload.rest.len > 0)
@@ -689,6 +728,8 @@ static enum tide_err read_all(struct input *in, struct tide_reader *r)
     }
     if (err == TIDE_OK && in->series_count != tide__index_series(in->head))
         return corrupt(in, "series are missing");
+    if (err == TIDE_OK && in->replica_count != tide__replicas_total(in->head->replicas))
+        return corrupt(in, "samples belong to no series");
     return err;
 }
 

@@ -83,6 +83,7 @@ struct tide_head_frozen {
     struct frozen_starts *starts; /* Sorted by reference. */
     size_t start_count;
     struct tide__start *changes; /* The changes of all series, copied. */
+    struct tide__replica_table *replicas;
     int64_t min_ms, max_ms;
 };
 
@@ -228,6 +229,7 @@ static void frozen_destroy(struct tide_head_frozen *frozen)
     tide_mem_free(frozen->histograms);
     tide_mem_free(frozen->starts);
     tide_mem_free(frozen->changes);
+    tide__replica_table_free(frozen->replicas);
     tide_mem_free(frozen->slabs);
     tide_mem_free(frozen->columns);
     tide_mem_free(frozen);
@@ -266,6 +268,8 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
         err = copy_histograms(&head->histograms, frozen);
     if (err == TIDE_OK)
         err = copy_starts(&head->starts, frozen);
+    if (err == TIDE_OK)
+        err = tide__replicas_copy(head->replicas, &frozen->replicas);
     tide__head_unlock(head);
     if (err != TIDE_OK) {
         tide_head_frozen_free(frozen);
@@ -315,7 +319,9 @@ enum tide_err tide_head_frozen_restrict(struct tide_head_frozen *frozen, uint32_
     if (frozen->index == NULL)
         return TIDE_OK;
     for (uint32_t ref = 0; (r = tide__record_next(&frozen->records, &ref)) != NULL; ref++) {
-        const uint32_t key = tide_index_order_key(frozen->labels, ref);
+        const struct tide__replica *replica = tide__replica(frozen->replicas, ref);
+        const uint32_t key =
+            tide_index_order_key(frozen->labels, replica == NULL ? ref : replica->series);
 
         if (key < first_key || key > last_key)
             r->open.owner = 0;
@@ -768,6 +774,29 @@ static void generations_free(struct output *out)
     tide_mem_free(out->generations);
 }
 
+static enum tide_err write_replicas(struct output *out)
+{
+    const struct tide_head_frozen *frozen = out->frozen;
+    struct tide_buf *buf = &out->series; /* Free for reuse by now. */
+    const struct tide__record *r;
+    uint32_t next = 0;
+    enum tide_err err = TIDE_OK;
+
+    if (tide__replicas_total(frozen->replicas) == 0)
+        return TIDE_OK;
+    for (uint32_t ref = 0;
+         err == TIDE_OK && (r = tide__record_next(&frozen->records, &ref)) != NULL; ref++) {
+        if ((r->open.owner & TIDE__HAS_REPLICAS) == 0)
+            continue;
+        tide_buf_uvarint(buf, ref - next);
+        next = ref + 1;
+        tide__replicas_write(frozen->replicas, ref, buf);
+        if (buf->len >= tide_knobs.checkpoint_section_bytes)
+            err = write_section(out, TIDE__SECTION_REPLICAS, buf);
+    }
+    return err == TIDE_OK && buf->len > 0 ? write_section(out, TIDE__SECTION_REPLICAS, buf) : err;
+}
+
 static enum tide_err write_start(struct output *out)
 {
     struct tide_buf *buf = &out->series;
@@ -831,6 +860,8 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
         err = write_starts(out);
     if (err == TIDE_OK)
         err = write_generations(out);
+    if (err == TIDE_OK)
+        err = write_replicas(out);
     if (err == TIDE_OK)
         err = write_section(out, TIDE__SECTION_END, &out->series);
     /* Afterwards, because a page that is corrupt on the disk may be read again at any time. */

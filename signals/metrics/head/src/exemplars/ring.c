@@ -15,10 +15,15 @@
 struct entry {
     struct tide__exemplar_series *series;
     uint8_t *labels; /* Packed. */
-    uint32_t labels_bytes;
+    uint16_t labels_bytes;
+    bool is_dropped; /* It waits for tide_exemplars_sweep(). */
+    uint32_t older;  /* The position of the series' entry before it, if that has one. */
     int64_t ts_ms;
     uint64_t bits;
 };
+
+/* Packing adds at most the lengths, and a pair has at least two bytes. */
+_Static_assert(4 * TIDE_EXEMPLAR_LABELS_BYTES_MAX <= UINT16_MAX, "labels_bytes is too narrow");
 
 struct tide_exemplars {
     pthread_mutex_t lock; /* Level 6 in docs/design/locks.md. Guards all fields. */
@@ -91,9 +96,10 @@ static void release(struct tide_exemplars *store, const struct entry *entry)
 }
 
 /* Adds an entry. If the ring is full, it replaces the oldest one. */
-static void put(struct tide_exemplars *store, const struct entry *entry)
+static void put(struct tide_exemplars *store, struct entry *entry)
 {
     TIDE_ASSERT(store->ring != NULL);
+    entry->older = entry->series->newest;
     entry->series->exemplar_count++;
     entry->series->newest = store->next;
     store->labels_bytes += entry->labels_bytes;
@@ -110,9 +116,11 @@ static enum tide_err insert(struct tide_exemplars *store, struct tide__exemplar_
                             struct tide_slice packed)
 {
     struct entry entry = {
-        .series = series, .labels_bytes = (uint32_t)packed.len, .ts_ms = ts_ms, .bits = bits};
+        .series = series, .labels_bytes = (uint16_t)packed.len, .ts_ms = ts_ms, .bits = bits};
     enum tide_err err = TIDE_OK;
 
+    if (packed.len > UINT16_MAX)
+        return TIDE_ERR_TOO_LARGE;
     if (store->count == store->capacity && store->capacity < store->count_max)
         err = grow(store);
     if (err == TIDE_OK) {
@@ -266,7 +274,38 @@ static void number_series_locked(struct tide_exemplars *store, const struct foun
 
 static bool is_selected(const struct entry *entry, int64_t mint_ms, int64_t maxt_ms)
 {
-    return entry->series->number != NONE && entry->ts_ms >= mint_ms && entry->ts_ms <= maxt_ms;
+    return entry->series->number != NONE && !entry->is_dropped && entry->ts_ms >= mint_ms &&
+           entry->ts_ms <= maxt_ms;
+}
+
+/* Removes the entries that are dropped. Errors: TIDE_ERR_NO_MEMORY, and they stay hidden. */
+static enum tide_err sweep_locked(struct tide_exemplars *store)
+{
+    struct entry *ring;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < store->count; i++)
+        kept += !store->ring[i].is_dropped;
+    if (kept == store->count)
+        return TIDE_OK;
+    ring = tide_mem_array(store->capacity, sizeof(*ring));
+    if (ring == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0, to = 0; i < store->count; i++) {
+        const struct entry *entry = nth(store, i);
+
+        if (entry->is_dropped) {
+            release(store, entry);
+            continue;
+        }
+        ring[to] = *entry;
+        ring[to].older = entry->series->newest;
+        entry->series->newest = to++;
+    }
+    tide_mem_free(store->ring);
+    store->ring = ring;
+    store->count = store->next = kept;
+    return TIDE_OK;
 }
 
 enum tide_err tide_exemplars_delete(struct tide_exemplars *store,
@@ -274,8 +313,6 @@ enum tide_err tide_exemplars_delete(struct tide_exemplars *store,
                                     int64_t mint_ms, int64_t maxt_ms)
 {
     struct found found = {.count = 0};
-    struct entry *ring = NULL;
-    uint32_t old_count, kept = 0;
     enum tide_err err;
 
     if (store == NULL)
@@ -283,32 +320,53 @@ enum tide_err tide_exemplars_delete(struct tide_exemplars *store,
     err = find_series(store, matchers, matcher_count, NULL, &found);
     pthread_mutex_lock(&store->lock);
     number_series_locked(store, &found);
-    old_count = store->count;
-    for (uint32_t i = 0; err == TIDE_OK && i < old_count; i++)
-        kept += !is_selected(&store->ring[i], mint_ms, maxt_ms);
-    if (err == TIDE_OK && kept < old_count) {
-        ring = tide_mem_array(store->capacity, sizeof(*ring));
-        err = ring == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    }
-    if (ring != NULL) {
-        uint32_t to = 0;
-
-        for (uint32_t i = 0; i < old_count; i++) {
-            const struct entry *entry = nth(store, i);
-
-            if (is_selected(entry, mint_ms, maxt_ms)) {
-                release(store, entry);
-                continue;
-            }
-            entry->series->newest = to;
-            ring[to++] = *entry;
-        }
-        tide_mem_free(store->ring);
-        store->ring = ring;
-        store->count = store->next = kept;
-    }
+    for (uint32_t i = 0; err == TIDE_OK && i < store->count; i++)
+        if (is_selected(&store->ring[i], mint_ms, maxt_ms))
+            store->ring[i].is_dropped = true;
+    if (err == TIDE_OK)
+        err = sweep_locked(store);
     pthread_mutex_unlock(&store->lock);
     found_release(store, &found);
+    return err;
+}
+
+void tide_exemplars_times(struct tide_exemplars *store, struct tide_labels labels,
+                          struct tide_buf *times_ms)
+{
+    const struct tide__exemplar_series *series;
+
+    pthread_mutex_lock(&store->lock);
+    series = tide__exemplar_series_find(&store->table, labels);
+    for (uint32_t i = 0, at = series == NULL ? 0 : series->newest;
+         series != NULL && i < series->exemplar_count; i++, at = store->ring[at].older)
+        tide_buf_add(times_ms, &store->ring[at].ts_ms, sizeof(int64_t));
+    pthread_mutex_unlock(&store->lock);
+}
+
+void tide_exemplars_drop(struct tide_exemplars *store, struct tide_labels labels, const bool *keeps)
+{
+    const struct tide__exemplar_series *series;
+
+    pthread_mutex_lock(&store->lock);
+    series = tide__exemplar_series_find(&store->table, labels);
+    TIDE_ASSERT(series != NULL);
+    for (uint32_t i = 0, at = series->newest; i < series->exemplar_count;
+         i++, at = store->ring[at].older) {
+        TIDE_ASSERT(store->ring[at].series == series);
+        store->ring[at].is_dropped |= !keeps[i];
+    }
+    pthread_mutex_unlock(&store->lock);
+}
+
+enum tide_err tide_exemplars_sweep(struct tide_exemplars *store)
+{
+    enum tide_err err;
+
+    if (store == NULL)
+        return TIDE_OK;
+    pthread_mutex_lock(&store->lock);
+    err = sweep_locked(store);
+    pthread_mutex_unlock(&store->lock);
     return err;
 }
 

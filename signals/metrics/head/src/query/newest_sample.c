@@ -33,27 +33,9 @@ static enum tide_err newest_histogram(const struct tide_histogram_chunk *open,
     return TIDE_OK;
 }
 
-bool tide_head_contains(struct tide_head *head, uint32_t ref)
-{
-    const struct tide__record *r = tide__record(&head->records, ref);
-
-    return r != NULL && (r->open.owner & TIDE__LIVE) != 0;
-}
-
-bool tide_head_next(struct tide_head *head, uint32_t *ref)
-{
-    return tide__record_next(&head->records, ref) != NULL;
-}
-
 uint32_t tide_head_order_key(struct tide_head *head, uint32_t ref)
 {
     return tide_index_order_key(tide__head_index(head), ref);
-}
-
-bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms)
-{
-    return tide_head_contains(head, ref) &&
-           tide__newest_ms(head, ref, tide__record(&head->records, ref), ts_ms);
 }
 
 enum tide_err tide_head_newest(struct tide_head *head, uint32_t ref, struct tide_arena *arena,
@@ -66,7 +48,7 @@ enum tide_err tide_head_newest(struct tide_head *head, uint32_t ref, struct tide
     enum tide_err err;
 
     *out = (struct tide_head_newest){.is_there = false};
-    if (!tide_head_newest_ms(head, ref, &out->ts_ms))
+    if (!tide__is_series(r) || !tide__newest_ms(head, ref, r, &out->ts_ms))
         return TIDE_OK;
     out->is_there = true;
     if (starts != NULL)

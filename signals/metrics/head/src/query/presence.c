@@ -72,12 +72,29 @@ static enum presence test_out_of_order(const struct slice *s, uint32_t ref)
     return found;
 }
 
+/* Tests a series with replicas. A sample of one may not be chosen, but then a sample is chosen that
+ * is less than a margin away. So the newest sample decides if it is well within the range. */
+static enum presence test_replicas(const struct slice *s, uint32_t ref)
+{
+    int64_t newest_ms;
+
+    if (!tide_head_newest_ms(s->head, ref, &newest_ms) || newest_ms < s->mint_ms)
+        return ABSENT;
+    if (newest_ms - TIDE__MARGIN_MS_MAX >= s->mint_ms && newest_ms <= s->maxt_ms)
+        return PRESENT;
+    return UNCERTAIN;
+}
+
 /* Tests all of series i but its sealed chunks, and notes whether those have to be examined. */
 static void test_record(struct slice *s, size_t i)
 {
     const struct tide__record *r = s->records[i];
     enum presence found = ABSENT;
 
+    if (r->open.owner & TIDE__HAS_REPLICAS) {
+        s->found[i] = test_replicas(s, s->refs[i]);
+        return;
+    }
     if (r->count > 0) {
         const int64_t first_ms = tide__open_first_ms(s->head, r);
 
@@ -148,6 +165,7 @@ static void test_slice(struct slice *s)
 static enum tide_err read_uncertain(struct slice *s, uint64_t flushes,
                                     struct tide_query_limits *limits)
 {
+    const struct tide__view view = {tide__read_chosen_slice, flushes, INT64_MIN};
     uint32_t refs[TIDE_KNOB_MAX(head_presence_slice_series)];
     struct tide_batch batch = {.arena = NULL};
     size_t count = 0;
@@ -161,7 +179,7 @@ static enum tide_err read_uncertain(struct slice *s, uint64_t flushes,
     batch.arena = tide_arena_new(0);
     if (batch.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__head_read(s->head, refs, count, s->mint_ms, s->maxt_ms, flushes, limits, &batch);
+    err = tide__head_read(s->head, refs, count, s->mint_ms, s->maxt_ms, &view, limits, &batch);
     for (size_t i = 0, k = 0; err == TIDE_OK && i < s->count; i++)
         if (s->found[i] == UNCERTAIN)
             s->found[i] = batch.series[k++].count > 0 ? PRESENT : ABSENT;

@@ -382,8 +382,8 @@ static void prefetch_segments(const struct tide__reader *rd, size_t count)
     for (size_t i = 0; i < count; i++) {
         const struct tide__read_plan *plan = &rd->plans[i];
 
-        if (plan->piece_count > 0 && rd->pieces[plan->piece].stream == NULL &&
-            plan->r->open.newest != 0)
+        if (plan->piece_count > 0 && !plan->skips_values &&
+            rd->pieces[plan->piece].stream == NULL && plan->r->open.newest != 0)
             chains[n++] = plan->r->open.newest;
     }
     while (n > 0) {
@@ -414,12 +414,12 @@ static enum tide_err read_starts(struct tide__reader *rd, const struct tide__rea
 }
 
 static enum tide_err decode_slice(struct tide__reader *rd, size_t count, size_t values_count,
-                                  size_t times_count, struct tide_series_samples *out,
-                                  uint64_t *total)
+                                  size_t times_count, struct tide_series_samples *out)
 {
     double *values = tide_arena_alloc(rd->arena, values_count * sizeof(*values));
     int64_t *times = tide_arena_alloc(rd->arena, times_count * sizeof(*times));
-    size_t sharing = SIZE_MAX; /* The last series with shared timestamps. */
+    /* The last records with shared timestamps: those whose values are read, and the others. */
+    size_t sharing[2] = {SIZE_MAX, SIZE_MAX};
     enum tide_err err = TIDE_OK;
 
     if (values == NULL || times == NULL)
@@ -431,7 +431,7 @@ static enum tide_err decode_slice(struct tide__reader *rd, size_t count, size_t 
         out[i] = (struct tide_series_samples){0};
         if (plan->samples == 0)
             continue;
-        out[i].values = values;
+        out[i].values = plan->skips_values ? NULL : values;
         if (plan->has_own_times) {
             out[i].times_ms = times;
             rd->gave_own_times = true;
@@ -440,22 +440,25 @@ static enum tide_err decode_slice(struct tide__reader *rd, size_t count, size_t 
                 err = merge_histograms(rd, plan, times, values, &n, &out[i].histograms);
             times += plan->samples;
         } else {
-            for (uint32_t k = plan->piece_count; k-- > 0 && err == TIDE_OK;) {
-                err = decode_rows(rd, plan, &rd->pieces[plan->piece + k], values + n);
+            const size_t like = sharing[plan->skips_values];
+
+            n = plan->skips_values ? plan->samples : 0;
+            for (uint32_t k = plan->piece_count; n < plan->samples && err == TIDE_OK;) {
+                err = decode_rows(rd, plan, &rd->pieces[plan->piece + --k], values + n);
                 n += rd->pieces[plan->piece + k].count;
             }
-            if (err == TIDE_OK && sharing != SIZE_MAX &&
-                has_same_rows(rd, &rd->plans[sharing], plan))
-                out[i].times_ms = out[sharing].times_ms;
+            if (err == TIDE_OK && like != SIZE_MAX && has_same_rows(rd, &rd->plans[like], plan))
+                out[i].times_ms = out[like].times_ms;
             else if (err == TIDE_OK)
                 err = share_times(rd, plan, n, &out[i].times_ms);
-            sharing = i;
+            sharing[plan->skips_values] = i;
         }
         out[i].count = n;
+        if (plan->skips_values)
+            continue;
         if (err == TIDE_OK && plan->starts != NULL)
             err = read_starts(rd, plan, &out[i]);
         values += plan->samples;
-        *total += n;
     }
     return err;
 }
@@ -488,8 +491,6 @@ static enum tide_err plan_slice(struct tide__reader *rd, const uint32_t *refs, s
     *done = 0;
     if (count > tide_knobs.head_read_slice_series)
         count = tide_knobs.head_read_slice_series;
-    if (tide__head_has_flushed(rd->head, rd->flushes, rd->wanted_mint_ms))
-        return TIDE_ERR_UNAVAILABLE;
     if (rd->epoch != rd->head->epoch)
         begin_epoch(rd);
     if (walk_count > 0)
@@ -514,27 +515,98 @@ static enum tide_err plan_slice(struct tide__reader *rd, const uint32_t *refs, s
     return err;
 }
 
-/* Reads at least one of the count series. *done is the number read. */
-static enum tide_err read_slice(struct tide__reader *rd, const uint32_t *refs, size_t count,
-                                size_t walk_count, struct tide_query_limits *limits,
-                                struct tide_series_samples *out, size_t *done)
+/* Decodes the count series that have just been planned. */
+static enum tide_err decode_planned(struct tide__reader *rd, size_t count, const struct room *room,
+                                    struct tide_series_samples *out)
+{
+    const uint64_t bytes =
+        (room->values + room->times + room->starts) * sizeof(double) + room->histogram_bytes;
+    const enum tide_err err = tide_query_memory_charge(&rd->memory, bytes);
+
+    if (err != TIDE_OK)
+        return err;
+    prefetch_segments(rd, count);
+    return decode_slice(rd, count, room->values, room->times, out);
+}
+
+void tide__reader_set_range(struct tide__reader *rd, int64_t mint_ms, int64_t maxt_ms)
+{
+    const int64_t partition_ms = rd->head->options.partition_ms;
+
+    if (rd->wanted_mint_ms == mint_ms && rd->maxt_ms == maxt_ms)
+        return;
+    rd->wanted_mint_ms = mint_ms;
+    rd->maxt_ms = maxt_ms;
+    rd->whole_max_ms = maxt_ms < INT64_MIN + partition_ms ? INT64_MIN : maxt_ms - partition_ms + 1;
+    rd->epoch = 0;
+    rd->walk_count = 0;
+}
+
+enum tide_err tide__read_stored_slice(struct tide__reader *rd,
+                                      const struct tide__read_request *read, size_t *done)
 {
     struct room room;
+    enum tide_err err;
+
+    tide__reader_set_range(rd, read->mint_ms, read->maxt_ms);
+    err = plan_slice(rd, read->refs, read->count, read->walk_count, &room, done);
+    return err == TIDE_OK ? decode_planned(rd, *done, &room, read->out) : err;
+}
+
+/* Returns whether it pays to walk the chains of so many series first. */
+static bool is_worth_walking(const struct tide_head *head, size_t count, int64_t mint_ms,
+                             int64_t maxt_ms)
+{
+    const int64_t long_ms = head->options.partition_ms / WALK_PART;
+
+    return count >= WALK_SERIES_MIN && maxt_ms > INT64_MIN + long_ms && mint_ms < maxt_ms - long_ms;
+}
+
+enum tide_err tide__read_records(struct tide__reader *rd, const uint32_t *refs, size_t count,
+                                 const bool *begins_series, struct tide_series_samples *out)
+{
+    const bool walks = is_worth_walking(rd->head, count, rd->wanted_mint_ms, rd->maxt_ms);
+    bool has_values = false; /* An earlier record of the group has samples. */
+    enum tide_err err = TIDE_OK;
+
+    rd->walk_count = 0;
+    for (size_t first = 0, done = 0; err == TIDE_OK && first < count; first += done) {
+        struct room room;
+
+        err = plan_slice(rd, refs + first, count - first, walks && first == 0 ? count : 0, &room,
+                         &done);
+        for (size_t i = 0; err == TIDE_OK && begins_series != NULL && i < done; i++) {
+            struct tide__read_plan *plan = &rd->plans[i];
+
+            has_values = has_values && !begins_series[first + i];
+            plan->skips_values = has_values && !plan->has_own_times;
+            room.values -= plan->skips_values ? plan->samples : 0;
+            has_values = has_values || plan->samples > 0;
+        }
+        if (err == TIDE_OK)
+            err = decode_planned(rd, done, &room, out + first);
+    }
+    return err;
+}
+
+/* Reads at least one of the series. *done is the number read. */
+static enum tide_err read_slice(struct tide__reader *rd, const struct tide__view *view,
+                                const struct tide__read_request *read,
+                                struct tide_query_limits *limits, size_t *done)
+{
     uint64_t total = 0;
-    uint64_t bytes;
     enum tide_err err;
 
     tide__head_lock_read(rd->head);
-    err = plan_slice(rd, refs, count, walk_count, &room, done);
-    bytes = (room.values + room.times + room.starts) * sizeof(double) + room.histogram_bytes;
-    if (err == TIDE_OK)
-        err = tide_query_memory_charge(&rd->memory, bytes);
-    if (err == TIDE_OK) {
-        prefetch_segments(rd, *done);
-        err = decode_slice(rd, *done, room.values, room.times, out, &total);
-    }
+    err = tide__head_has_flushed(rd->head, view->flushes, read->mint_ms)
+              ? TIDE_ERR_UNAVAILABLE
+              : view->read_slice(rd, read, done);
     tide__head_unlock(rd->head);
-    return err == TIDE_OK ? tide_query_count_samples(limits, total) : err;
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < *done; i++)
+        total += read->out[i].count;
+    return tide_query_count_samples(limits, total);
 }
 
 /* ---- Reading a batch ---- */
@@ -577,7 +649,7 @@ static enum tide_err reader_new(struct tide_head *head, struct tide_query_limits
     rd->times = batch->keeps ? tide_arena_new(0) : batch->arena;
     rd->evicted_bytes = 0;
     rd->gave_own_times = false;
-    rd->wanted_mint_ms = INT64_MIN;
+    rd->wanted_mint_ms = INT64_MAX; /* No read has this range. */
     rd->maxt_ms = INT64_MIN;
     rd->epoch = 0; /* The head's epoch is never 0. */
     rd->shared_slots = shared_slots(batch);
@@ -615,9 +687,8 @@ static bool is_mostly_evicted(const struct tide__reader *rd)
 
 /* Returns the reader that is kept with the batch, or a new one, which is kept if the caller wants
  * that. */
-static enum tide_err reader_of(struct tide_head *head, int64_t mint_ms, int64_t maxt_ms,
-                               struct tide_query_limits *limits, struct tide_batch *batch,
-                               struct tide__reader **out)
+static enum tide_err reader_of(struct tide_head *head, struct tide_query_limits *limits,
+                               struct tide_batch *batch, struct tide__reader **out)
 {
     struct tide__reader *rd = batch->kept;
     enum tide_err err = TIDE_OK;
@@ -644,24 +715,14 @@ static enum tide_err reader_of(struct tide_head *head, int64_t mint_ms, int64_t 
     rd->gave_own_times = false;
     rd->arena = batch->arena;
     rd->edges = batch->edges;
-    if (rd->wanted_mint_ms != mint_ms || rd->maxt_ms != maxt_ms) {
-        rd->wanted_mint_ms = mint_ms;
-        rd->maxt_ms = maxt_ms;
-        rd->whole_max_ms = maxt_ms < INT64_MIN + head->options.partition_ms
-                               ? INT64_MIN
-                               : maxt_ms - head->options.partition_ms + 1;
-        rd->epoch = 0;
-        rd->walk_count = 0;
-    }
     *out = rd;
     return TIDE_OK;
 }
 
 enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size_t count,
-                              int64_t mint_ms, int64_t maxt_ms, uint64_t flushes,
+                              int64_t mint_ms, int64_t maxt_ms, const struct tide__view *view,
                               struct tide_query_limits *limits, struct tide_batch *batch)
 {
-    const int64_t long_ms = head->options.partition_ms / WALK_PART;
     struct tide__reader *rd;
     size_t done = 0;
     bool walks;
@@ -672,22 +733,26 @@ enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size
     batch->count = count;
     if (batch->series == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = reader_of(head, mint_ms, maxt_ms, limits, batch, &rd);
+    err = reader_of(head, limits, batch, &rd);
     if (err != TIDE_OK)
         return err;
-    rd->flushes = flushes;
+    rd->sealed_ms = view->sealed_ms;
     /* Walk the chains at the first of several reads, when it is known which series follow. */
     walks = (batch->ahead > 0 || rd->walk_at >= rd->walk_count) &&
-            count + batch->ahead >= WALK_SERIES_MIN && maxt_ms > INT64_MIN + long_ms &&
-            mint_ms < maxt_ms - long_ms;
+            is_worth_walking(head, count + batch->ahead, mint_ms, maxt_ms);
     while (done < count && err == TIDE_OK && mint_ms <= maxt_ms) {
+        const struct tide__read_request read = {.refs = refs + done,
+                                                .count = count - done,
+                                                .walk_count =
+                                                    done == 0 && walks ? count + batch->ahead : 0,
+                                                .mint_ms = mint_ms,
+                                                .maxt_ms = maxt_ms,
+                                                .out = batch->series + done};
         size_t n = 0;
 
         err = tide_query_check(limits);
         if (err == TIDE_OK)
-            err = read_slice(rd, refs + done, count - done,
-                             done == 0 && walks ? count + batch->ahead : 0, limits,
-                             batch->series + done, &n);
+            err = read_slice(rd, view, &read, limits, &n);
         done += n;
     }
     if (rd->gave_own_times)
@@ -700,28 +765,72 @@ enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size
     return err;
 }
 
+enum tide_err tide__head_read_locked(struct tide_head *head, const uint32_t *refs, size_t count,
+                                     int64_t maxt_ms, struct tide_batch *batch,
+                                     struct tide_series_samples *out)
+{
+    struct tide__reader *rd;
+    enum tide_err err;
+
+    tide_arena_reset(batch->arena);
+    batch->count = count;
+    err = reader_of(head, NULL, batch, &rd);
+    if (err != TIDE_OK)
+        return err;
+    tide__reader_set_range(rd, INT64_MIN, maxt_ms);
+    err = tide__read_records(rd, refs, count, NULL, out);
+    if (!batch->keeps)
+        reader_free(rd);
+    return err;
+}
+
+/* Adds the size of at least one of the count records, and sets *done to their number. The caller
+ * holds the lock. */
+static enum tide_err count_records(struct tide__reader *rd, const uint32_t *refs, size_t count,
+                                   struct tide_read_size *size, size_t *done)
+{
+    struct room room;
+    const enum tide_err err = plan_slice(rd, refs, count, 0, &room, done);
+
+    size->samples += room.values;
+    size->bytes += 2 * room.values * sizeof(double) + room.histogram_bytes;
+    return err;
+}
+
+/* Does the same for series. Any sample of their replicas may be chosen. */
+static enum tide_err count_series(struct tide__reader *rd, const uint32_t *refs, size_t count,
+                                  struct tide_read_size *size, size_t *done)
+{
+    const struct tide__replica_table *table = rd->head->replicas;
+    enum tide_err err = count_records(rd, refs, count, size, done);
+
+    for (size_t i = 0, one; tide__replicas_total(table) > 0 && i < *done; i++)
+        for (uint32_t ref = tide__first_replica(table, refs[i]); err == TIDE_OK && ref != 0;
+             ref = tide__next_replica(table, ref))
+            err = count_records(rd, &ref, 1, size, &one);
+    return err;
+}
+
 enum tide_err tide__head_count(struct tide_head *head, const uint32_t *refs, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, uint64_t flushes,
                                struct tide_query_limits *limits, struct tide_read_size *size)
 {
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     struct tide__reader *rd = NULL;
-    enum tide_err err = batch.arena == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : reader_of(head, mint_ms, maxt_ms, limits, &batch, &rd);
+    enum tide_err err =
+        batch.arena == NULL ? TIDE_ERR_NO_MEMORY : reader_of(head, limits, &batch, &rd);
 
+    if (err == TIDE_OK)
+        tide__reader_set_range(rd, mint_ms, maxt_ms);
     for (size_t done = 0, n = 0; err == TIDE_OK && done < count && mint_ms <= maxt_ms; done += n) {
-        struct room room;
-
-        rd->flushes = flushes;
         err = tide_query_check(limits);
         if (err != TIDE_OK)
             break;
         tide__head_lock_read(head);
-        err = plan_slice(rd, refs + done, count - done, 0, &room, &n);
+        err = tide__head_has_flushed(head, flushes, mint_ms)
+                  ? TIDE_ERR_UNAVAILABLE
+                  : count_series(rd, refs + done, count - done, size, &n);
         tide__head_unlock(head);
-        size->samples += room.values;
-        size->bytes += 2 * room.values * sizeof(double) + room.histogram_bytes;
     }
     if (rd != NULL)
         reader_free(rd);

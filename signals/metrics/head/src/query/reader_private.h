@@ -63,6 +63,7 @@ struct tide__read_plan {
     uint32_t samples;                  /* Upper limit, histograms included. */
     const struct tide__starts *starts; /* NULL if the series has no start timestamps. */
     bool has_own_times;
+    bool skips_values; /* Only the timestamps are needed. Never set with has_own_times. */
 };
 
 /* The chain of chunks of one series, as far as the time range needs it. Link k is links[k *
@@ -89,8 +90,8 @@ struct tide__reader {
     int64_t whole_max_ms; /* Partitions that start after this may extend beyond maxt_ms. */
     struct tide_arena *arena;
     const struct tide_window_edges *edges; /* See tide_batch. Only histograms use them. */
-    uint32_t epoch; /* Value of head->epoch to which mint_ms, windows and shared apply. */
-    uint64_t flushes;
+    uint32_t epoch;    /* Value of head->epoch to which mint_ms, windows and shared apply. */
+    int64_t sealed_ms; /* See struct tide__view. */
     struct tide__chunk_slice *pieces;
     size_t piece_count;
     size_t piece_capacity;
@@ -126,6 +127,15 @@ static inline void tide__ooo_range(const struct tide__reader *rd, const struct t
     *high = rd->maxt_ms == INT64_MAX ? ooo->chunk_count : tide__ooo_chunk_at(ooo, rd->maxt_ms + 1);
 }
 
+/* Sets the time range of the next reads. What the reader remembers is lost if that changes. */
+void tide__reader_set_range(struct tide__reader *rd, int64_t mint_ms, int64_t maxt_ms);
+/* Reads some records. The caller holds the lock.
+ * begins_series  NULL, or whether each record is the first of a group. The samples of a group's
+ *                records may then lack their values, except those of the first that has any.
+ * Errors: those of tide__head_read(). */
+TIDE_CHECK_RESULT enum tide_err tide__read_records(struct tide__reader *rd, const uint32_t *refs,
+                                                   size_t count, const bool *begins_series,
+                                                   struct tide_series_samples *out);
 /* Walks along the chunks of the first count series and remembers them. The series must be read in
  * this order. The caller holds the lock. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs,

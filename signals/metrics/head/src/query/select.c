@@ -12,8 +12,9 @@ struct set {
     struct tide_index *index; /* Keeps the index alive, because the head may replace it. */
     struct tide_query_limits *limits;
     struct tide_index_refs refs;
-    uint64_t flushes; /* Value of head->moves at the time of the selection. */
-    bool any_order;   /* The series are not sorted by identity. */
+    uint64_t flushes;  /* Value of head->moves at the time of the selection. */
+    int64_t sealed_ms; /* See tide_head_select_sealed(). INT64_MIN: all samples are read. */
+    bool any_order;    /* The series are not sorted by identity. */
 };
 
 static struct set *set_of(struct tide_series_set *set)
@@ -52,11 +53,12 @@ static enum tide_err set_read(struct tide_series_set *set, size_t first, size_t 
                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
     struct set *s = set_of(set);
+    const struct tide__view view = {tide__read_chosen_slice, s->flushes, s->sealed_ms};
 
     if (batch->ahead > s->refs.count - first - count)
         batch->ahead = s->refs.count - first - count;
-    return tide__head_read(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->flushes,
-                           s->limits, batch);
+    return tide__head_read(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, &view, s->limits,
+                           batch);
 }
 
 static enum tide_err set_count(struct tide_series_set *set, size_t first, size_t count,
@@ -142,13 +144,15 @@ static const struct tide_series_set_ops set_ops = {
 
 enum tide_err tide_head_read(struct tide_head *head, uint32_t ref, struct tide_batch *batch)
 {
-    return tide__head_read(head, &ref, 1, INT64_MIN, INT64_MAX, head->flushes, NULL, batch);
+    return tide_head_read_range(head, &ref, 1, INT64_MIN, INT64_MAX, batch);
 }
 
 enum tide_err tide_head_read_range(struct tide_head *head, const uint32_t *refs, size_t count,
                                    int64_t min_ms, int64_t max_ms, struct tide_batch *batch)
 {
-    return tide__head_read(head, refs, count, min_ms, max_ms, head->flushes, NULL, batch);
+    const struct tide__view view = {tide__read_stored_slice, head->flushes, INT64_MIN};
+
+    return tide__head_read(head, refs, count, min_ms, max_ms, &view, NULL, batch);
 }
 
 uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i)
@@ -188,7 +192,6 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t flushes,
         tide__head_lock_read(head);
         for (size_t i = first; i < end; i++) {
             const struct tide__record *r = tide__record(&head->records, refs->refs[i]);
-            int64_t newest_ms;
 
             if (i + PREFETCH_AHEAD < end) {
                 const struct tide__record *later =
@@ -197,9 +200,8 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t flushes,
                 if (later != NULL)
                     __builtin_prefetch(&later->column);
             }
-            if (r != NULL &&
-                (tide__newest_ms(head, refs->refs[i], r, &newest_ms) ? newest_ms >= mint_ms
-                                                                     : with_empty))
+            if (r != NULL && (tide__has_since(head, refs->refs[i], r, mint_ms) ||
+                              (with_empty && !tide__has_since(head, refs->refs[i], r, INT64_MIN))))
                 refs->refs[kept++] = refs->refs[i];
         }
         moved = tide__head_has_flushed(head, flushes, mint_ms);
@@ -239,7 +241,11 @@ static enum tide_err select_series(struct tide_head *head, const struct tide_sel
 
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *set = (struct set){.base.ops = &set_ops, .head = head, .limits = limits, .any_order = true};
+    *set = (struct set){.base.ops = &set_ops,
+                        .head = head,
+                        .limits = limits,
+                        .sealed_ms = INT64_MIN,
+                        .any_order = true};
     tide__head_lock_read(head);
     set->flushes = head->flushes;
     set->index = tide__index_hold(head);
@@ -275,6 +281,16 @@ enum tide_err tide_head_select(struct tide_head *head, const struct tide_select 
                                struct tide_query_limits *limits, struct tide_series_set **out)
 {
     return select_series(head, select, false, limits, out);
+}
+
+enum tide_err tide_head_select_sealed(struct tide_head *head, const struct tide_select *select,
+                                      int64_t cut_ms, struct tide_series_set **out)
+{
+    const enum tide_err err = select_series(head, select, false, NULL, out);
+
+    if (err == TIDE_OK)
+        set_of(*out)->sealed_ms = cut_ms;
+    return err;
 }
 
 enum tide_err tide_head_select_with_empty(struct tide_head *head, const struct tide_select *select,

@@ -32,11 +32,24 @@ TIDE_CHECK_RESULT enum tide_err tide_exemplars_add(struct tide_exemplars *store,
                                                    const struct tide_exemplar *exemplar,
                                                    bool shares_time);
 /* Deletes the exemplars with mint_ms <= ts <= maxt_ms of all series that satisfy the matchers.
- * Without matchers, these are all series. Errors: TIDE_ERR_NO_MEMORY, and nothing is deleted. */
+ * Without matchers, these are all series. Errors: TIDE_ERR_NO_MEMORY, and the store must not be
+ * written to a checkpoint. */
 TIDE_CHECK_RESULT enum tide_err tide_exemplars_delete(struct tide_exemplars *store,
                                                       const struct tide_matcher *matchers,
                                                       size_t matcher_count, int64_t mint_ms,
                                                       int64_t maxt_ms);
+
+/* These delete single exemplars of many series, in a time that does not grow with the store for
+ * each series. No other thread may change the store between the first two. */
+/* Appends the time of each exemplar of a series as an int64_t, the newest first. */
+void tide_exemplars_times(struct tide_exemplars *store, struct tide_labels series,
+                          struct tide_buf *times_ms);
+/* Hides exemplars of a series that has some. `keeps` has an item for each of these times. */
+void tide_exemplars_drop(struct tide_exemplars *store, struct tide_labels series,
+                         const bool *keeps);
+/* Deletes the hidden exemplars. Call it before the store is copied or written to a checkpoint.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_exemplars_sweep(struct tide_exemplars *store);
 
 /* Adds the exemplars of the series for which `keeps` returns true to an empty store, the oldest
  * first. No other thread may have either store. Errors: TIDE_ERR_NO_MEMORY. */

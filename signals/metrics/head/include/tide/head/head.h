@@ -14,6 +14,7 @@ struct tide_applier_call;
 struct tide_chunk_file;
 struct tide_copy_request;
 struct tide_head;
+struct tide_head_remains;
 
 /* The default length of a time partition: two hours. */
 #define TIDE_HEAD_PARTITION_MS (INT64_C(2) * 60 * 60 * 1000)
@@ -109,6 +110,60 @@ TIDE_CHECK_RESULT enum tide_err tide_head_append_histograms(
     const struct tide_slice *histograms, const int64_t *starts_ms, size_t count, size_t first_index,
     const struct tide_head_time_range *time_range, struct tide_head_rejects *rejects);
 
+/* ---- HA replicas ---- */
+
+/* A series can have samples of several HA replicas. The head keeps them apart, and selections read
+ * those that are chosen (docs/design/ha-deduplication.md). Samples from the two functions above
+ * count as one more replica, which has the highest priority. Each named replica of a series takes
+ * one of the head's references. */
+
+/* The most named replicas of one series. Each rollout of a Deployment brings new names, and those
+ * of the last three hours are in the head. */
+#define TIDE_HEAD_REPLICAS_MAX 32u
+
+/* Floats or histograms of one replica, as columns. */
+struct tide_head_replica_samples {
+    uint32_t replica; /* Identifies it; not 0. A lower number has a higher priority. */
+    size_t count;
+    const uint32_t *refs;
+    const int64_t *times_ms;
+    const uint64_t *bits;                /* NULL if they are histograms. */
+    const struct tide_slice *histograms; /* NULL if they are floats. */
+    const int64_t *starts_ms;            /* Works as for tide_head_append(). */
+    /* Only the samples with TIDE_OK are appended. Those then get the reason why they are rejected,
+     * as in tide_head_append(); LIMIT also if the series has too many replicas. Or they get
+     * TIDE_ERR_EXISTS, if they are accepted but do not count as usage: they are duplicates, or a
+     * sample of another replica has counted for their scrape. */
+    enum tide_err *whys;
+    /* The cut of a running flush, or INT64_MIN. Samples before it are deferred until
+     * tide_head_unseal(): tide_head_select_sealed() leaves them out, and a truncation keeps them.
+     */
+    int64_t sealed_ms;
+    uint64_t late_count; /* Is raised for each deferred sample that is out of order. */
+};
+/* Appends the samples of a replica, in any order. Errors: those of tide_head_append_histograms().
+ */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_append_replica(struct tide_head *head, struct tide_head_replica_samples *samples,
+                         const struct tide_head_time_range *time_range);
+/* Forgets which samples of replicas are deferred. */
+void tide_head_unseal(struct tide_head *head);
+
+/* Gets the ids of the named replicas of a series, and returns their number. Only for the writer. */
+size_t tide_head_replicas(struct tide_head *head, uint32_t ref,
+                          uint32_t out[TIDE_HEAD_REPLICAS_MAX]);
+/* Says for some times whether the next sample of a replica from then on is the next chosen one of
+ * its series. After all chosen samples, the last one decides. The result is also true if the head
+ * knows no better: that sample has been flushed, or the series does not have the replica.
+ * Threads: any. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide_head_find_chosen(struct tide_head *head,
+                                                      struct tide_hash128 identity,
+                                                      struct tide_labels labels, uint32_t replica,
+                                                      const int64_t *times_ms, size_t count,
+                                                      bool *is_chosen);
+
+/* ---- Truncation ---- */
+
 /* Drops all partitions that end at or before before_ms, and the series that have no samples left. A
  * partition that contains before_ms stays whole. Errors: TIDE_ERR_NO_MEMORY, after which the head
  * is unusable. */
@@ -139,7 +194,33 @@ struct tide_head_truncated {
     /* Samples of the dropped partitions that are appended again. Each is NULL, or has timestamps
      * that the other has not. Readers never miss them. */
     const struct tide_series_samples *kept[2];
+    /* What its replicas keep: see tide_head_prepare_truncation(). NULL: nothing. */
+    const struct tide_head_remains *remains;
 };
+
+/* Chosen samples of one replica without a gap. Stale markers are in no run. */
+struct tide_head_run {
+    uint32_t replica; /* 0 for samples without a replica. */
+    int64_t first_ms, last_ms;
+    int64_t interval_ms; /* The scrape interval at its end, at most five minutes; 0: unknown. */
+};
+struct tide_head_run_sink {
+    void *context;
+    enum tide_err (*add)(void *context, const struct tide_head_run *run);
+    /* Returns whether flushed samples make one of this replica at this time a duplicate. */
+    bool (*covers)(void *context, uint32_t replica, int64_t ts_ms);
+};
+/* Prepares the truncation of a series at the end of a flush, if it has replicas. It gives the sink
+ * the runs that the flush has written, in the order of time. Then it sets series->remains to the
+ * context of later choices, and to the deferred samples that the sink does not cover.
+ * scratch  For reading. It may be kept for the next series.
+ * arena    Gets series->remains.
+ * samples  Set to the number of samples read, which depends only on the content of the head.
+ * Errors: also those of the sink. */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_prepare_truncation(struct tide_head *head, const struct tide_head_run_sink *sink,
+                             struct tide_batch *scratch, struct tide_arena *arena,
+                             struct tide_head_truncated *series, uint64_t *samples);
 /* Truncates series that await it. Pass some hundreds at a time, because readers wait meanwhile. */
 TIDE_CHECK_RESULT enum tide_err tide_head_truncate_series(struct tide_head *head,
                                                           const struct tide_head_truncated *series,
@@ -159,11 +240,11 @@ bool tide_head_contains(struct tide_head *head, uint32_t ref);
 bool tide_head_next(struct tide_head *head, uint32_t *ref);
 /* Returns the order key of an existing series: the top of its identity. Only for the writer. */
 uint32_t tide_head_order_key(struct tide_head *head, uint32_t ref);
-/* Gets the time of the newest sample of a series. Returns false if it has none, or does not exist.
- * Only for the writer. */
+/* Gets the time of the newest sample of a series, of any replica. Returns false if it has none, or
+ * does not exist. Only for the writer. */
 bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms);
 
-/* Number and time range of a series' samples. */
+/* Number and time range of a series' samples, of all replicas. */
 struct tide_head_extent {
     uint64_t samples; /* Includes histograms. If 0, the times have no meaning. */
     int64_t first_ms, last_ms;
@@ -171,8 +252,8 @@ struct tide_head_extent {
 /* Gets the extent of a series by walking along its chunks. An unknown reference has no samples.
  * Threads: any. */
 void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_extent *out);
-/* Reads all samples of one series into batch. Also works between tide_head_flush_begin() and
- * tide_head_flush_end(). Errors: TIDE_ERR_NO_MEMORY. */
+/* Reads all samples of one series into batch, without those of named replicas. Also works between
+ * tide_head_flush_begin() and tide_head_flush_end(). Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_read(struct tide_head *head, uint32_t ref,
                                                struct tide_batch *batch);
 /* Does the same for the samples of several series from min_ms to max_ms. */
@@ -188,9 +269,9 @@ struct tide_head_newest {
     const struct tide_histogram *histogram; /* NULL: the value is a float. */
     int64_t start_ms;                       /* The start timestamp; 0: unknown. */
 };
-/* Gets the newest sample of a series, in constant time. It depends on the samples alone, not on how
- * they are stored. The histogram is in arena. Only for the writer. Errors: TIDE_ERR_NO_MEMORY;
- * TIDE_ERR_CORRUPT as for tide_head_append(). */
+/* Gets the newest sample of a series without a named replica, in constant time. It depends on the
+ * samples alone, not on how they are stored. The histogram is in arena. Only for the writer.
+ * Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_CORRUPT as for tide_head_append(). */
 TIDE_CHECK_RESULT enum tide_err tide_head_newest(struct tide_head *head, uint32_t ref,
                                                  struct tide_arena *arena,
                                                  struct tide_head_newest *out);
@@ -198,13 +279,15 @@ TIDE_CHECK_RESULT enum tide_err tide_head_newest(struct tide_head *head, uint32_
  * meanwhile. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs,
                                                  size_t count);
-/* Deletes all samples of an existing series, but keeps its reference. Call it between
- * tide_head_flush_begin() and tide_head_flush_end(), and then append the samples that are to stay.
- * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref);
-/* Replaces all samples of an existing series. Readers see either the old ones or the new ones.
- * min_ms and max_ms are the time range in which they differ.
- * Errors: TIDE_ERR_NO_MEMORY, after which the head is unusable. */
+/* Deletes the samples of an existing series in a time range, of all replicas, by writing the others
+ * again. Readers see all or none of that. scratch is for reading. Errors: TIDE_ERR_NO_MEMORY, after
+ * which the head is unusable. */
+TIDE_CHECK_RESULT enum tide_err tide_head_delete(struct tide_head *head, uint32_t ref,
+                                                 struct tide_head_time_range range,
+                                                 struct tide_batch *scratch);
+/* Replaces the samples that tide_head_read() gets of an existing series. Readers see either the old
+ * ones or the new ones. min_ms and max_ms are the time range in which they differ. Errors:
+ * TIDE_ERR_NO_MEMORY, after which the head is unusable. */
 TIDE_CHECK_RESULT enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
                                                   const struct tide_series_samples *with,
                                                   int64_t min_ms, int64_t max_ms);
@@ -258,7 +341,13 @@ TIDE_CHECK_RESULT enum tide_err tide_head_select(struct tide_head *head,
                                                  const struct tide_select *select,
                                                  struct tide_query_limits *limits,
                                                  struct tide_series_set **out);
-/* Does the same, but also selects series that have no samples. */
+/* Does the same for the flush with this cut: reads choose among the samples of replicas that are
+ * not deferred. */
+TIDE_CHECK_RESULT enum tide_err tide_head_select_sealed(struct tide_head *head,
+                                                        const struct tide_select *select,
+                                                        int64_t cut_ms,
+                                                        struct tide_series_set **out);
+/* Does what tide_head_select() does, but also selects series that have no samples. */
 TIDE_CHECK_RESULT enum tide_err tide_head_select_with_empty(struct tide_head *head,
                                                             const struct tide_select *select,
                                                             struct tide_query_limits *limits,
@@ -382,7 +471,8 @@ TIDE_CHECK_RESULT enum tide_err tide_head_copy_new(struct tide_head *head,
  * the copy can only be freed: TIDE_ERR_CONFLICT, the original has changed in another way, or has
  * got millions of samples; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_copy_update(struct tide_head_copy *copy);
-/* Returns the copied head, which the caller then owns. The copy can only be freed afterwards. */
+/* Returns the copied head, which the caller then owns. It must be up to date, and the writer of the
+ * original is the caller. The copy can only be freed afterwards. */
 struct tide_head *tide_head_copy_take(struct tide_head_copy *copy);
 /* Call it before the original is freed. NULL is allowed. */
 void tide_head_copy_free(struct tide_head_copy *copy);
