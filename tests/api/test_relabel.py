@@ -138,14 +138,15 @@ class Relabel(unittest.TestCase):
                 return {tuple(sorted(s["metric"].items()))[1:]: [v for _, v in s["values"]] for s in result}
 
             alone = {(("__replica__", "a"),): ["0"] * 6, (("__replica__", "b"),): ["1"] * 6}
-            self.assertEqual(found(), {(("cluster", "eu"),): ["0"] * 6, **alone})
+            # In this cluster, `b` is preferred.
+            self.assertEqual(found(), {(("cluster", "eu"),): ["1"] * 6, **alone})
             self.assertEqual(found("apart"), {key + (("cluster", "eu"),): values for key, values in alone.items()})
             metrics = self.tide.metrics()
             self.assertEqual(
                 metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="a", tenant="anonymous"}'], 6
             )
             self.assertEqual(
-                metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="b", tenant="anonymous"}'], 0
+                metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="b", tenant="anonymous"}'], 6
             )
             self.assertEqual(metrics["tide_ingester_ha_deduplicated_samples_total"], 6)
 

@@ -14,14 +14,12 @@ import unittest
 import urllib.parse
 import urllib.request
 
-from cluster import Cluster
 from seed import SEED
-from tidemark import Tidemark, free_port, v1_series
+from tidemark import Tidemark, free_port
 from waiting import eventually, wait_until
 
 SECONDS = int(os.environ.get("PAIRS_SECONDS", "6"))
 INTERVAL = 0.5
-DEADLINE = os.environ.get("PAIRS_DEADLINE", "300ms")
 MERGED = "ha: {replica_label: __replica__, cluster_label: cluster}\n"
 PROGRAM = os.environ.get("PROMETHEUS", "prometheus")
 
@@ -35,7 +33,7 @@ scrape_configs:
   - {job_name: tidemark, static_configs: [{targets: ["127.0.0.1:%(tidemark)d"]}]}
 remote_write:
   - url: http://127.0.0.1:%(tidemark)d/api/v1/write
-    queue_config: {batch_send_deadline: %(deadline)s, min_backoff: 30ms, max_backoff: 200ms}
+    queue_config: {batch_send_deadline: 300ms, min_backoff: 30ms, max_backoff: 200ms}
 """
 
 
@@ -70,7 +68,7 @@ class Prometheus:
         self.dir, self.port = tempfile.mkdtemp(prefix="tidemark-pairs-"), free_port()
         self.away_at = []  # A time within each outage.
         with open(self.dir + "/prometheus.yml", "w") as f:
-            f.write(CONFIG % dict(ports, replica=replica, deadline=DEADLINE))
+            f.write(CONFIG % dict(ports, replica=replica))
         self.start()
 
     def start(self):
@@ -161,7 +159,7 @@ class Pairs(unittest.TestCase):
     def both_send(self, since):
         """Waits until both have sent samples that are newer than `since`, and returns the time of the newest."""
 
-        def taken():
+        def senders():
             return {
                 line.split('replica="')[1][0]
                 for line in self.tide.get("/metrics").body.decode().splitlines()
@@ -169,7 +167,7 @@ class Pairs(unittest.TestCase):
             }
 
         self.wait_for("both scrape", lambda: all(newest(p.port) > since for p in self.pair))
-        self.wait_for("both write", lambda: len(taken()) == 2)
+        self.wait_for("both write", lambda: len(senders()) == 2)
         self.wait_for("samples arrive", lambda: newest(self.tide.port) > since)
         return newest(self.tide.port)
 
@@ -221,67 +219,6 @@ class Pairs(unittest.TestCase):
         ):
             result = self.tide.get("/api/v1/query", query=query % window, time="%.3f" % end).json()["data"]["result"]
             self.assertEqual([float(r["value"][1]) for r in result], [expected], query)
-
-
-class Replicas(unittest.TestCase):
-    """Two senders write to different distributors at their own pace, and an ingester is killed meanwhile. All its
-    shards' replicas take the same samples."""
-
-    SCRAPES, INTERVAL_MS = 80, 15000
-
-    def turns(self):
-        """Returns (replica, scrape) in the order of their writes. It is fixed, because each time that one sender
-        overtakes the other costs a part of a sample, and the test counts the samples."""
-        turns = []
-        for replica in 0, 1:
-            chance, due = random.Random(replica), 0
-            for i in range(self.SCRAPES):
-                if i % 16 == 0:  # Nobody gets ahead by more than one time that the other is away.
-                    due = i
-                if i // 20 % 2 == replica and i % 20 > 12:  # One at a time is away.
-                    continue
-                due += chance.random()
-                turns.append((due, replica, i))
-        return [(replica, i) for _, replica, i in sorted(turns)]
-
-    def send(self, nodes, start_ms):
-        for replica, i in self.turns():
-            at = start_ms + i * self.INTERVAL_MS + replica * 6000
-            body = b"".join(
-                v1_series(
-                    {"__name__": "x", "n": str(n), "cluster": "c", "__replica__": "ab"[replica]},
-                    [(at, float(at - start_ms))],
-                )
-                for n in range(50)
-            )
-            time.sleep(0.01)  # So the writes go on while the ingester comes back.
-            while not self.accepted(nodes[replica], body):
-                time.sleep(0.1)
-
-    @staticmethod
-    def accepted(node, body):
-        try:
-            return node.write(body).status == 204
-        except OSError:
-            return False
-
-    def test_replicas_decide_alike(self):
-        start_ms = int(time.time() * 1000) - self.SCRAPES * self.INTERVAL_MS - 60000
-        with Cluster(queriers=1, shards=4, more=MERGED) as cluster:
-            sender = threading.Thread(target=self.send, args=(cluster.distributors, start_ms))
-            sender.start()
-            cluster.ingesters[0].kill()
-            cluster.ingesters[0].start()
-            sender.join()
-            cluster.wait_settled()
-            self.assertEqual(cluster.compare_digests(), 12)
-            series = cluster.queriers[0].query("x[1h]", time.time())
-            self.assertEqual(len(series), 50)
-            for one in series:
-                times = [at * 1000 for at, _ in one["values"]]
-                steps = [after - before for before, after in zip([start_ms] + times, times)]
-                self.assertLessEqual(max(steps), 2 * self.INTERVAL_MS, one)
-                self.assertGreaterEqual(len(times), self.SCRAPES - 5)
 
 
 if __name__ == "__main__":

@@ -265,11 +265,12 @@ class SplitBlocks(unittest.TestCase):
             rounds = 4
             for step in range(1, rounds + 1):
                 for tenant in TENANTS:
-                    # The other replica is first, and would take over a series that had lost its state.
+                    # `b` is preferred. `a` would fill the flushed time of a series that had lost its state.
                     if step > 1:
-                        scrape(tenant, "b", begin_ms + (step - 1) * 15000 + 5000, 100.0)
+                        scrape(tenant, "a", begin_ms + 20000, 100.0)
+                        scrape(tenant, "a", begin_ms + (step - 1) * 15000 + 5000, 100.0)
                         add(tenant, begin_ms + (step - 1) * 15000)
-                    scrape(tenant, "a", begin_ms + step * 15000, 1.0)
+                    scrape(tenant, "b", begin_ms + step * 15000, 1.0)
                     add(tenant, begin_ms + step * 15000)
                     send(tenant, range(1, step + 1))
                     write(

@@ -8,6 +8,8 @@ from .state import (
     GAUGE,
     HISTOGRAM,
     OLD_DAYS,
+    PAIR,
+    PAIR_OFFSETS,
     RULE_INTERVAL,
     SPAN_TENANT,
     TODAY,
@@ -78,6 +80,14 @@ def expect(promise, subject, found, required, allowed=None):
         raise Mismatch(promise, "%s lacks %s and has in excess %s" % (subject, describe(missing), describe(surplus)))
 
 
+def as_first_replica(points):
+    """Returns the samples that the replica `a` has for the scrapes of a pair's samples."""
+    scrapes = {ms - PAIR_OFFSETS[chr(int(value))] + PAIR_OFFSETS["a"]: float(ord("a")) for ms, value in points.items()}
+    if len(scrapes) < len(points):
+        raise Mismatch("a scrape of a pair gives one sample", points)
+    return scrapes
+
+
 def compare_samples(system, data):
     found = {}
     for tenant in TENANTS:
@@ -85,6 +95,8 @@ def compare_samples(system, data):
             if series["metric"].keys() != {"__name__", "id"}:
                 raise Mismatch("series have the labels that were sent", series["metric"])
             found[Series(tenant, series["metric"]["__name__"], series["metric"]["id"])] = points_of(series)
+    if PAIR in found:
+        found[PAIR] = as_first_replica(found[PAIR])
     for series in sorted(found.keys() | data.samples.keys()):
         samples = data.samples.get(series, {})
         required = {ms: value for ms, value in samples.items() if not data.is_downsampled(series, ms)}

@@ -23,6 +23,8 @@ from .state import (
     MINUTE,
     OLD,
     OLD_DAYS,
+    PAIR,
+    PAIR_OFFSETS,
     RECENT_DAYS,
     RETENTION,
     RULE_INTERVAL,
@@ -179,17 +181,13 @@ def write_limited(system, model, protocol, numbers):
 # ---- An HA pair ----
 
 SCRAPE_INTERVAL = 15 * SECOND
-# The replicas scrape almost at the same time. So each scrape that one of them delivers must give exactly one sample:
-# the first that arrives.
-OFFSETS = {"a": 0, "b": 300}
 
 
 def deliver(system, model, protocol, replica, scrapes):
-    series = Series("one", "pair", "a")
-    samples = [(LIVE + scrape * SCRAPE_INTERVAL + OFFSETS[replica], float(ord(replica))) for scrape in scrapes]
-    stored(protocols.SENDERS[protocol](system, series, samples, {"__replica__": replica}))
-    taken = {(ms - LIVE) // SCRAPE_INTERVAL for ms in model.data.samples.get(series, {})}
-    model.data.add(series, [sample for scrape, sample in zip(scrapes, samples) if scrape not in taken])
+    times = [LIVE + scrape * SCRAPE_INTERVAL for scrape in scrapes]
+    samples = [(ms + PAIR_OFFSETS[replica], float(ord(replica))) for ms in times]
+    stored(protocols.SENDERS[protocol](system, PAIR, samples, {"__replica__": replica}))
+    model.data.add(PAIR, [(ms + PAIR_OFFSETS["a"], float(ord("a"))) for ms in times])
 
 
 @operation(5, protocol=PROTOCOLS[:2], missed=[0, 0, 2, 5], replicas=["ab", "ba", "a", "b"])

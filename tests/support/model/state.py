@@ -36,6 +36,9 @@ Series = collections.namedtuple("Series", "tenant name id")
 GAUGE, HISTOGRAM = "load_value", "latency"
 # The alerting rule is active while the last sample of this series is 1.
 ALERT_INPUT = Series("rules", "alarm", "a")
+# The replicas of an HA pair scrape almost at the same time. So each scrape that one of them delivers must give exactly
+# one sample. Whose that is depends on the flushes, so the model has that of `a` for either.
+PAIR, PAIR_OFFSETS = Series("one", "pair", "a"), {"a": 1000, "b": 1300}
 Alert = collections.namedtuple("Alert", "active_at is_firing")
 # A log line. Lines are numbered as they are sent, so sorted lines are in the order in which a query must return them.
 # The lines of a repeated event differ only in `repetition`.

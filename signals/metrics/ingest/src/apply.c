@@ -118,58 +118,6 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
 
 /* ---- Applying ---- */
 
-/* Gets the labels of the series of an exemplar, in arena or borrowed from the push. Errors:
- * TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
-static enum tide_err exemplar_series(struct tenant *tenant, const struct tide_push *push,
-                                     uint32_t ref, struct tide_arena *arena,
-                                     struct tide_labels *out)
-{
-    uint32_t resolved = 0;
-
-    if ((ref & TIDE_PUSH_NEW) == 0)
-        return tide_head_labels(tenant->head, ref - tenant->ref_base, arena, out);
-    if (tide_push_series_resolved(&push->series[ref & ~TIDE_PUSH_NEW], &resolved))
-        return tide_head_labels(tenant->head, resolved, arena, out);
-    *out = push->series[ref & ~TIDE_PUSH_NEW].labels;
-    return TIDE_OK;
-}
-
-static enum tide_err apply_exemplars(struct tenant *tenant, const struct tide_push *push,
-                                     struct tide_head_time_range range, uint32_t *rejected)
-{
-    struct tide_labels series = {NULL, 0};
-    struct tide_exemplars *store = NULL;
-    struct tide_arena *arena;
-    enum tide_err known; /* TIDE_OK if the series of the last exemplar was found. */
-
-    if (push->exemplar_count == 0)
-        return TIDE_OK;
-    known = tide__tenant_exemplars(tenant, &store);
-    arena = tide_arena_new(0);
-    if (arena == NULL)
-        known = TIDE_ERR_NO_MEMORY;
-    for (uint32_t i = 0; known != TIDE_ERR_NO_MEMORY && i < push->exemplar_count; i++) {
-        const struct tide_exemplar *exemplar = &push->exemplars[i].exemplar;
-        enum tide_err err;
-
-        if (i == 0 || push->exemplars[i].ref != push->exemplars[i - 1].ref) {
-            tide_arena_reset(arena);
-            known = exemplar_series(tenant, push, push->exemplars[i].ref, arena, &series);
-        }
-        err = tide_head_time_range_check(&range, exemplar->ts_ms);
-        if (err == TIDE_OK)
-            err = known;
-        if (err == TIDE_OK)
-            err = tide_exemplars_add(store, series, exemplar, push->has_rules_0_2);
-        if (err == TIDE_ERR_NO_MEMORY)
-            known = err;
-        else if (err != TIDE_OK)
-            (*rejected)++;
-    }
-    tide_arena_free(arena);
-    return known == TIDE_ERR_NO_MEMORY ? known : TIDE_OK;
-}
-
 /* Stores metadata. What does not fit is dropped, since it is only informational. */
 static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_push *push)
 {
@@ -258,43 +206,7 @@ static enum tide_err append_all(struct applier *applier, struct tenant *tenant,
     if (err == TIDE_OK && push->replaces)
         err = tide__overwrite(applier, tenant, push, refs->samples, refs->histograms);
     if (err == TIDE_OK)
-        err = apply_exemplars(tenant, push, *range, &result->exemplar_reject_count);
-    return err;
-}
-
-/* Appends what is taken of a push that names its senders. */
-static enum tide_err append_deduplicated(struct applier *applier, struct tenant *tenant,
-                                         const struct tide_push *push,
-                                         const struct tide__resolved *refs,
-                                         const struct tide_head_time_range *range,
-                                         struct tide_push_result *result)
-{
-    const struct tide__ha_push ha_push = {.table = &tenant->tables[TABLE_HA],
-                                          .head = tenant->head,
-                                          .push = push,
-                                          .refs = refs->samples,
-                                          .histogram_refs = refs->histograms,
-                                          .new_refs =
-                                              (const uint32_t *)(const void *)applier->new_refs.ptr,
-                                          .ref_base = tenant->ref_base,
-                                          .range = range,
-                                          .arena = tide_arena_new(0)};
-    struct tide__ha_accepted taken;
-    enum tide_err err =
-        ha_push.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__ha_dedup(&ha_push, &taken);
-
-    if (err == TIDE_OK) {
-        tide__ha_counters_add(&applier->ingest->ha_counters, push, &taken);
-        applier->duplicates += push->sample_count - taken.push.sample_count +
-                               push->histogram_count - taken.push.histogram_count;
-        err = tide__append(applier, tenant, &taken.push,
-                           &(struct tide__resolved){taken.refs, taken.histogram_refs}, range);
-    }
-    for (size_t i = 0; err == TIDE_OK && i < applier->rejects.count; i++)
-        applier->rejects.items[i].index = taken.places[applier->rejects.items[i].index];
-    if (err == TIDE_OK)
-        err = apply_exemplars(tenant, &taken.push, *range, &result->exemplar_reject_count);
-    tide_arena_free(ha_push.arena);
+        err = tide__exemplars_append(applier, tenant, push, *range, &result->exemplar_reject_count);
     return err;
 }
 
@@ -323,9 +235,9 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     if (err == TIDE_OK)
         err = tide__vacuum_ahead(tenant, refs.histograms, push->histogram_count);
     if (err == TIDE_OK)
-        err = push->ha_replica_count > 0
-                  ? append_deduplicated(applier, tenant, push, &refs, &range, result)
-                  : append_all(applier, tenant, push, &refs, &range, result);
+        err = push->ha_replica_count > 0 ? tide__ha_append(applier, tenant, push, &refs, &range,
+                                                           &result->exemplar_reject_count)
+                                         : append_all(applier, tenant, push, &refs, &range, result);
     if (err == TIDE_OK)
         err = apply_metadata(tenant, push);
     if (err != TIDE_OK)

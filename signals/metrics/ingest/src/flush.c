@@ -220,7 +220,7 @@ static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
         .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1, .any_order = true};
     struct census census;
     struct tide_series_set *set;
-    enum tide_err err = tide_head_select(tenant->head, &select, NULL, &set);
+    enum tide_err err = tide_head_select_sealed(tenant->head, &select, cut_ms, &set);
 
     if (err != TIDE_OK)
         return err;
@@ -244,16 +244,16 @@ enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tid
 {
     struct tenant *tenant = head;
     struct tide_exemplars *ring = atomic_load(&tenant->exemplars);
+    const struct tide_select old = {.mint_ms = INT64_MIN, .maxt_ms = flush->cut_ms - 1};
     struct writer writer = {.flush = flush, .diag = diag};
     struct tide_arena *arena = NULL;
     enum tide_err err = TIDE_OK;
 
     if (ring != NULL) {
         arena = tide_arena_new(0);
-        err = arena == NULL
-                  ? TIDE_ERR_NO_MEMORY
-                  : tide_exemplars_collect(ring, NULL, 0, INT64_MIN, flush->cut_ms - 1, NULL, arena,
-                                           &writer.exemplars, &writer.exemplar_series);
+        err = arena == NULL ? TIDE_ERR_NO_MEMORY
+                            : tide__exemplars_find(tenant, &old, NULL, arena, &writer.exemplars,
+                                                   &writer.exemplar_series);
     }
     if (err == TIDE_OK)
         err = make_blocks(&writer, tenant);

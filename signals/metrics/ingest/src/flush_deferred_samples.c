@@ -425,6 +425,7 @@ void tide__unseal(void *head)
 
     if (tide__is_truncating(tenant)) /* The end of the vacuum calls this again. */
         return;
+    tide_head_unseal(tenant->head);
     tide__series_table_deinit(&tenant->tables[TABLE_DEFERRED]);
     tide__deferred_unref(tenant->deferred);
     tenant->deferred = NULL;

@@ -1,4 +1,4 @@
-/* Counts the samples that were accepted from each HA replica, for /metrics. */
+/* Counts the samples that each HA replica has sent, for /metrics. */
 #include "ha_private.h"
 
 #include "tide/base/mem.h"
@@ -10,11 +10,11 @@
 
 TIDE_COUNTER(
     samples_left_out, "tide_ingester_ha_deduplicated_samples_total", "",
-    "Samples dropped by HA deduplication because another Prometheus replica writes the series.");
+    "Samples of HA replicas that do not count as usage, because their scrape has been counted.");
 
 struct tide__ha_counter {
     uint64_t key;
-    uint64_t taken;
+    uint64_t received;
     char *labels;
 };
 
@@ -85,31 +85,21 @@ static struct tide__ha_counter *find_locked(struct tide__ha_counters *counts,
 }
 
 void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_push *push,
-                           const struct tide__ha_accepted *taken)
+                           size_t duplicates)
 {
-    const uint32_t samples = taken->push.sample_count;
-    const uint32_t all = samples + taken->push.histogram_count;
-    uint32_t at = 0, histogram_at = samples;
-
-    tide_metric_add(&samples_left_out,
-                    (int64_t)push->sample_count + push->histogram_count - (int64_t)all);
+    tide_metric_add(&samples_left_out, (int64_t)duplicates);
     pthread_mutex_lock(&counts->lock);
     for (uint32_t i = 0; i < push->ha_replica_count; i++) {
         const struct tide_push_ha_replica *s = &push->ha_replicas[i];
         const bool last = i + 1 == push->ha_replica_count;
-        const uint32_t end = last ? push->sample_count : s[1].first_sample;
-        const uint32_t histogram_end =
-            push->sample_count + (last ? push->histogram_count : s[1].first_histogram);
         struct tide__ha_counter *count =
             s->replica.len == 0 ? NULL : find_locked(counts, push->tenant, s);
-        uint64_t sum = 0;
 
-        for (; at < samples && taken->places[at] < end; at++)
-            sum += taken->places[at] >= s->first_sample;
-        for (; histogram_at < all && taken->places[histogram_at] < histogram_end; histogram_at++)
-            sum += taken->places[histogram_at] >= push->sample_count + s->first_histogram;
-        if (count != NULL)
-            count->taken += sum;
+        if (count == NULL)
+            continue;
+        count->received += (last ? push->sample_count : s[1].first_sample) - s->first_sample;
+        count->received +=
+            (last ? push->histogram_count : s[1].first_histogram) - s->first_histogram;
     }
     pthread_mutex_unlock(&counts->lock);
 }
@@ -117,10 +107,10 @@ void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_p
 void tide__ha_counters_print(struct tide__ha_counters *counts, struct tide_buf *out)
 {
     tide_metrics_family(out, "tide_ingester_ha_replica_samples_total", "counter",
-                        "Samples accepted from each replica of a Prometheus HA pair.");
+                        "Samples received from each replica of a Prometheus HA pair.");
     pthread_mutex_lock(&counts->lock);
     for (size_t i = 0; i < counts->count; i++)
         tide_metrics_sample(out, "tide_ingester_ha_replica_samples_total", counts->items[i].labels,
-                            (double)counts->items[i].taken);
+                            (double)counts->items[i].received);
     pthread_mutex_unlock(&counts->lock);
 }

@@ -1,27 +1,10 @@
-/* Deduplicates the series that several replicas write. Two or more Prometheus servers scrape the
- * same targets, so that no gap arises when one of them stops. Each has a replica label, which the
- * distributor removes: so their samples meet in one series.
+/* What a tenant keeps beside its head for series that several HA replicas write.
  *
- * A series takes the samples of one replica at a time. Another one takes over when its sample is
- * nearly a scrape interval newer than the last one taken. So neighbouring samples are less than two
- * intervals apart while any replica lives. A scrape may take at most one interval, so the counter
- * was read again after the last sample taken, and cannot seem to go back.
- *
- * A shard cannot tell a late replica from a dead one, so lateness causes failovers, too. A change
- * to the other replica and back takes two steps for three intervals, and so costs one sample. That
- * is the price of the two promises above: to wait for the late replica would lengthen the gap after
- * a dead one, and its sample, once it comes, is too near to the next one. The change in one
- * direction needs a lead of the offset between the replicas' scrapes, and the change back a lead of
- * the rest of the interval. So nothing is lost while the delay of each replica varies by less than
- * half an interval, however long it is.
- *
- * Older samples may be in blocks, so each series remembers the time ranges that its samples cover.
- * An out-of-order sample is taken if it is outside of these ranges and an interval away from
- * samples of other replicas, or within a range that only its own replica has written. After a
- * stale marker the series would be absent, so there half an interval before the next sample is
- * enough.
- *
- * Decisions depend on the log alone, and what they need is in checkpoints. */
+ * The head has the samples of all replicas, and chooses among them when they are read or flushed
+ * (docs/design/ha-deduplication.md). Blocks then have the chosen ones for good, and applying a push
+ * cannot read blocks. So each series remembers the time ranges that it has flushed. A later sample
+ * is stored if it is outside of these ranges and an interval away from the samples of other
+ * replicas, or within a range that only its own replica has written. */
 #ifndef TIDE_INGEST_HA_PRIVATE_H
 #define TIDE_INGEST_HA_PRIVATE_H
 
@@ -31,7 +14,7 @@
 
 /* ---- One series ---- */
 
-/* Most recent distances between two samples of one replica; the median is the scrape interval. */
+/* Distances between two samples of one replica; the median is the scrape interval. */
 #define TIDE__HA_SERIES_STEPS 3u
 
 /* Samples farther from 1970 are not deduplicated, so that differences of times do not overflow. */
@@ -41,43 +24,42 @@
  * covered. */
 #define TIDE__HA_SERIES_GAPS_MAX 255u
 
-/* Samples that were taken, without a gap that another one would fit into. */
+/* Samples that are final, without a gap that another one would fit into. */
 struct tide__ha_series_range {
     int64_t from_ms, to_ms; /* Both inclusive. */
     uint32_t first, last;   /* The replicas of these two samples. */
     bool mixed;             /* The samples are of several replicas. */
-    bool ends_stale;        /* The last sample is a stale marker. Never set below format level 7. */
+    bool ends_stale;        /* The last sample is a stale marker. Only ha_tracker.c sets it. */
 };
 
-/* A series that several replicas write. Replicas are known by a hash of their names. */
+/* A series that several replicas write. Replicas are known by tide__ha_replica_id(). */
 struct tide__ha_series {
-    uint32_t replica; /* Its samples are taken. 0: this record is unused. */
+    /* Not 0 while the item is used. These and the last two are otherwise for ha_tracker.c alone. */
+    uint32_t replica; /* Its samples are taken. */
     uint32_t other;   /* A replica whose samples are not taken; 0: none is known. */
-    int64_t other_ms; /* The newest sample of the other one; INT64_MIN: it says that the series has
-                         ended. */
-    struct tide__ha_series_range newest; /* Its replicas are 0 until a sample is taken. */
+    int64_t other_ms; /* Its newest sample; INT64_MIN: it says that the series has ended. */
+
+    struct tide__ha_series_range newest; /* Its replicas are 0 while there is no range. */
     struct tide__ha_series_range *older; /* By rising time. */
     uint32_t older_count;
     uint32_t steps_ms[TIDE__HA_SERIES_STEPS]; /* 0: not known yet. */
-    bool ended;                               /* For its replica the series has ended. */
-    bool marked;                              /* The newest sample taken is a stale marker. */
+
+    bool ended;  /* For its replica the series has ended. */
+    bool marked; /* The newest sample taken is a stale marker. */
 };
 
-/* The rules by which a sample is decided. A push names them, because all replicas of a shard must
- * decide alike, whichever version they run. Each has the changes of those before it. */
-enum tide__ha_rules {
-    TIDE__HA_RULES_0_1,
-    TIDE__HA_RULES_0_2, /* A stale marker ends its range. */
-    TIDE__HA_RULES_0_3  /* The other replica corrects the scrape interval, too. */
-};
-
-/* Begins a series for the first sample of a named replica. */
-void tide__ha_series_begin(struct tide__ha_series *m, uint32_t replica);
-void tide__ha_series_deinit(struct tide__ha_series *m);
-/* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica,
-                                                     int64_t ts_ms, bool stale,
-                                                     enum tide__ha_rules rules, bool *taken);
+/* Returns how far from a sample that of another replica must be. */
+int64_t tide__ha_reach(const struct tide__ha_series *m);
+/* Returns whether a time is within one of the ranges. */
+bool tide__ha_series_spans(const struct tide__ha_series *m, int64_t ts_ms);
+/* Returns whether the ranges leave room for a sample. is_marker: it is known to be a stale marker.
+ */
+bool tide__ha_series_has_room(const struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
+                              bool is_marker);
+/* Adds a range, and joins it with those from which no gap separates it. Errors: TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_add(struct tide__ha_series *m,
+                                                    struct tide__ha_series_range range);
 /* Adds the time ranges that another record of the series covers. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_merge(struct tide__ha_series *m,
                                                       const struct tide__ha_series *from);
@@ -86,6 +68,21 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_series_merge(struct tide__ha_series *m,
 
 /* For a table of struct tide__ha_series. */
 extern const struct series_table_type tide__ha_series_type;
+/* Gets the item of a series, which begins without a range. replica is not 0. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_get(struct series_table *table, uint32_t ref,
+                                                    uint32_t replica, struct tide__ha_series **out);
+/* Adds samples that a flush has written. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
+                                                        const struct tide_head_run *run);
+/* Returns whether the flushed samples of a series make one of a replica a duplicate. */
+static inline bool tide__ha_is_flushed(const struct series_table *table, uint32_t ref,
+                                       uint32_t replica, int64_t ts_ms)
+{
+    const struct tide__ha_series *m = tide__series_table_find(table, ref);
+
+    return m != NULL && !tide__ha_series_has_room(m, replica, ts_ms, false);
+}
 /* Makes a gap of a time range whose samples are deleted, if the table has the series. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref,
@@ -93,8 +90,22 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_series_delete(struct series_table *tabl
 
 /* ---- Pushes ---- */
 
-/* The part of a push that is stored. */
-struct tide__ha_accepted {
+/* Returns the number by which heads know a replica: a hash of its names. 0: it has no name. */
+uint32_t tide__ha_replica_id(const struct tide_push_ha_replica *replica);
+
+enum tide__ha_part { TIDE__HA_SAMPLES, TIDE__HA_HISTOGRAMS, TIDE__HA_EXEMPLARS, TIDE__HA_PARTS };
+/* A walk through one part of a push. Set the first two, and zero the others. */
+struct tide__ha_walk {
+    const struct tide_push *push;
+    enum tide__ha_part part;
+    uint32_t next;    /* The next of the push's replicas. */
+    uint32_t replica; /* The id of the present one. */
+};
+/* Returns the id of the replica of item i, which is not before that of the last call. */
+uint32_t tide__ha_replica_of(struct tide__ha_walk *walk, uint32_t i);
+
+/* Some of the items of a push. */
+struct tide__ha_subset {
     struct tide_push push;
     const uint32_t *refs, *histogram_refs; /* References of the head. */
     const uint32_t *places; /* Where its samples, then its histograms, are in the whole push. */
@@ -111,14 +122,33 @@ struct tide__ha_push {
     const struct tide_head_time_range *range;
     struct tide_arena *arena;
 };
-/* Drops the samples that another replica has written already. The result is in the arena. Errors:
- * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
-TIDE_CHECK_RESULT enum tide_err tide__ha_dedup(const struct tide__ha_push *m,
-                                               struct tide__ha_accepted *out);
+/* Copies some items of a push into the arena. `places` has the indexes of so many items of each
+ * part in turn, and becomes out->places. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_subset(const struct tide__ha_push *m, uint32_t *places,
+                                                const uint32_t counts[TIDE__HA_PARTS],
+                                                struct tide__ha_subset *out);
+
+/* ---- The tracker of format level 8 and before ---- */
+
+/* The rules by which a sample is decided. A push names them. Each has the changes of those before.
+ */
+enum tide__ha_rules {
+    TIDE__HA_RULES_0_1,
+    TIDE__HA_RULES_0_2, /* A stale marker ends its range. */
+    TIDE__HA_RULES_0_3  /* The other replica corrects the scrape interval, too. */
+};
+
+/* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica,
+                                                     int64_t ts_ms, bool stale,
+                                                     enum tide__ha_rules rules, bool *taken);
+/* Gets the items that a push of format level 8 or before stores. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_track(const struct tide__ha_push *m,
+                                               struct tide__ha_subset *out);
 
 /* ---- Metrics ---- */
 
-/* Counts the accepted samples by HA replica. */
+/* Counts the samples that each HA replica has sent. */
 struct tide__ha_counters {
     pthread_mutex_t lock;           /* Guards the others. No other lock is taken under it. */
     struct tide__ha_counter *items; /* By rising key. */
@@ -126,8 +156,9 @@ struct tide__ha_counters {
 };
 void tide__ha_counters_init(struct tide__ha_counters *counts);
 void tide__ha_counters_deinit(struct tide__ha_counters *counts);
+/* Counts a push, so many of whose samples were duplicates. */
 void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_push *push,
-                           const struct tide__ha_accepted *taken);
+                           size_t duplicates);
 void tide__ha_counters_print(struct tide__ha_counters *counts, struct tide_buf *out);
 
 #endif

@@ -1,43 +1,17 @@
-/* Decides for one series which HA replica's samples are accepted: see ha_private.h. */
+/* The deduplication of format level 8 and before, which decides by the order of arrival. It applies
+ * only the pushes of those levels, because an ingester of 0.3.0 in the same shard must get the same
+ * result. So nothing here may change.
+ *
+ * A series takes the samples of one replica at a time. Another one takes over when its sample is
+ * nearly a scrape interval newer than the last one taken, and the rest are dropped. The interval is
+ * learned from the samples. The time ranges of the series cover what was taken, as they cover what
+ * was flushed at later levels. */
 #include "ha_private.h"
 
-#include "tide/base/assert.h"
-#include "tide/base/mem.h"
-#include "tide/base/search.h"
-
-/* The distance after which another replica takes over while the interval is not known. */
-#define REACH_UNKNOWN_MS 60000
 /* A replica lives if it has sent a value within this many intervals. */
 #define LIVES_INTERVALS 3
 
 /* ---- One series ---- */
-
-/* Returns a scrape interval less a sixteenth, because scrapes are not quite punctual. */
-static int64_t reach_for(uint32_t interval_ms)
-{
-    return interval_ms == 0 ? REACH_UNKNOWN_MS : (int64_t)interval_ms - interval_ms / 16;
-}
-
-/* Returns how far from a sample that of another replica must be. */
-static int64_t reach_of(const struct tide__ha_series *m)
-{
-    const uint32_t a = m->steps_ms[0], b = m->steps_ms[1], c = m->steps_ms[2];
-    const uint32_t low = a < b ? a : b, high = a < b ? b : a;
-
-    return reach_for(c < low ? low : c > high ? high : c);
-}
-
-/* Returns whether another sample may fit between a range and a later sample. It uses the shortest
- * recent distance, because two gaps in a row make the median too long. */
-static bool is_gap(const struct tide__ha_series *m, const struct tide__ha_series_range *range,
-                   int64_t to_ms)
-{
-    uint32_t shortest_ms = m->steps_ms[0];
-
-    for (size_t i = 1; i < TIDE__HA_SERIES_STEPS; i++)
-        shortest_ms = m->steps_ms[i] < shortest_ms ? m->steps_ms[i] : shortest_ms;
-    return range->ends_stale || to_ms - range->to_ms >= 2 * reach_for(shortest_ms);
-}
 
 static void learn(struct tide__ha_series *m, int64_t step_ms)
 {
@@ -56,7 +30,8 @@ static void note_other(struct tide__ha_series *m, uint32_t replica, int64_t ts_m
             learn(m, ts_ms - m->other_ms);
         m->other_ms = stale ? INT64_MIN : ts_ms;
     } else if (replica != m->other && !stale &&
-               (m->other_ms == INT64_MIN || ts_ms - m->other_ms >= LIVES_INTERVALS * reach_of(m))) {
+               (m->other_ms == INT64_MIN ||
+                ts_ms - m->other_ms >= LIVES_INTERVALS * tide__ha_reach(m))) {
         m->other = replica;
         m->other_ms = ts_ms;
     }
@@ -65,7 +40,7 @@ static void note_other(struct tide__ha_series *m, uint32_t replica, int64_t ts_m
 /* Returns whether a value that is newer than all others follows them. */
 static bool value_follows(const struct tide__ha_series *m, uint32_t replica, int64_t ts_ms)
 {
-    return replica == m->replica || m->marked || ts_ms - m->newest.to_ms >= reach_of(m);
+    return replica == m->replica || m->marked || ts_ms - m->newest.to_ms >= tide__ha_reach(m);
 }
 
 /* Returns whether a stale marker ends the series: it does so if the series has ended for every
@@ -75,149 +50,7 @@ static bool marker_ends(struct tide__ha_series *m, uint32_t replica, int64_t ts_
     if (m->marked || replica != m->replica)
         return !m->marked && m->ended;
     m->ended = true;
-    return m->other_ms == INT64_MIN || ts_ms - m->other_ms > LIVES_INTERVALS * reach_of(m);
-}
-
-/* ---- The time ranges of a series ---- */
-
-/* All ranges of a series while they change, with room for one too many. */
-struct ranges {
-    struct tide__ha_series_range list[TIDE__HA_SERIES_GAPS_MAX + 2];
-    size_t count;
-};
-
-static struct tide__ha_series_range joined(struct tide__ha_series_range a,
-                                           struct tide__ha_series_range b)
-{
-    return (struct tide__ha_series_range){
-        a.from_ms, b.to_ms, a.first, b.last, a.mixed || b.mixed || a.last != b.first, b.ends_stale};
-}
-
-static void ranges_get(const struct tide__ha_series *m, struct ranges *out)
-{
-    out->count = m->older_count;
-    if (m->older_count > 0)
-        memcpy(out->list, m->older, out->count * sizeof(*out->list));
-    if (m->newest.last != 0)
-        out->list[out->count++] = m->newest;
-}
-
-/* Joins range i and the next one. */
-static void ranges_join(struct ranges *r, size_t i)
-{
-    r->list[i] = joined(r->list[i], r->list[i + 1]);
-    r->count--;
-    memmove(&r->list[i + 1], &r->list[i + 2], (r->count - i - 1) * sizeof(*r->list));
-}
-
-/* Returns the range after which the gap is missed least: the shortest one. Gaps come last whose
- * loss would keep a replica from adding to its own range. */
-static size_t least_gap(const struct ranges *r)
-{
-    uint64_t least = UINT64_MAX;
-    size_t at = 0;
-
-    for (size_t i = 0; i + 1 < r->count; i++) {
-        const struct tide__ha_series_range a = r->list[i], b = r->list[i + 1];
-        const bool mixes = joined(a, b).mixed && !(a.mixed && b.mixed);
-        const uint64_t weight = (uint64_t)mixes << 63 | (uint64_t)(b.from_ms - a.to_ms);
-
-        if (weight < least) {
-            least = weight;
-            at = i;
-        }
-    }
-    return at;
-}
-
-/* Replaces the ranges of a series. There must be at least one. */
-static enum tide_err ranges_set(struct tide__ha_series *m, struct ranges *r)
-{
-    size_t older_count;
-
-    TIDE_ASSERT(r->count > 0);
-    if (r->count > TIDE__HA_SERIES_GAPS_MAX + 1)
-        ranges_join(r, least_gap(r));
-    older_count = r->count - 1;
-    if (older_count != m->older_count) {
-        void *older = older_count == 0 ? NULL : tide_mem_alloc(older_count * sizeof(*m->older));
-
-        if (older == NULL && older_count > 0)
-            return TIDE_ERR_NO_MEMORY;
-        tide_mem_free(m->older);
-        m->older = older;
-        m->older_count = (uint32_t)older_count;
-    }
-    tide_copy(m->older, r->list, older_count * sizeof(*m->older));
-    m->newest = r->list[older_count];
-    return TIDE_OK;
-}
-
-/* Adds a sample that is in no range, and comes before range `at`. */
-static enum tide_err ranges_add(struct tide__ha_series *m, size_t at,
-                                struct tide__ha_series_range sample)
-{
-    struct ranges r;
-
-    ranges_get(m, &r);
-    memmove(&r.list[at + 1], &r.list[at], (r.count++ - at) * sizeof(*r.list));
-    r.list[at] = sample;
-    if (at + 1 < r.count && !is_gap(m, &sample, r.list[at + 1].from_ms))
-        ranges_join(&r, at);
-    if (at > 0 && !is_gap(m, &r.list[at - 1], sample.from_ms))
-        ranges_join(&r, at - 1);
-    return ranges_set(m, &r);
-}
-
-/* Returns the index of the first range that ends at or after ts_ms, or else of the newest one. */
-static size_t range_at(const struct tide__ha_series *m, int64_t ts_ms)
-{
-    size_t low = 0, high = m->older_count;
-
-    if (ts_ms >= m->newest.from_ms) /* Usual for the replica whose samples are not taken. */
-        return high;
-    TIDE_SEARCH(low, high, mid, m->older[mid].to_ms < ts_ms);
-    return low;
-}
-
-/* ---- Samples ---- */
-
-/* Decides about a sample that is not newer than all others. At the distance of an interval, it is
- * not visible that two replicas read a counter at different times. */
-static enum tide_err take_out_of_order(struct tide__ha_series *m,
-                                       struct tide__ha_series_range sample, bool *taken)
-{
-    const uint32_t replica = sample.first;
-    const int64_t ts_ms = sample.from_ms;
-    const size_t at = range_at(m, ts_ms);
-    const struct tide__ha_series_range *next = at < m->older_count ? &m->older[at] : &m->newest;
-    const struct tide__ha_series_range *previous = at > 0 ? &m->older[at - 1] : NULL;
-
-    if (ts_ms >= next->from_ms) {
-        *taken = !next->mixed && next->first == replica;
-        return TIDE_OK;
-    }
-    *taken =
-        (next->first == replica || next->from_ms - ts_ms >= reach_of(m)) &&
-        (previous == NULL || previous->last == replica || ts_ms - previous->to_ms >= reach_of(m));
-    if (previous != NULL && previous->ends_stale && !sample.ends_stale)
-        *taken = *taken || next->from_ms - ts_ms >= reach_of(m) / 2;
-    return *taken ? ranges_add(m, at, sample) : TIDE_OK;
-}
-
-void tide__ha_series_begin(struct tide__ha_series *m, uint32_t replica)
-{
-    /* Anybody may write the first sample, at any time. */
-    *m = (struct tide__ha_series){.replica = replica,
-                                  .newest.to_ms = -TIDE__HA_SERIES_TIME_MS_MAX - 1,
-                                  .other_ms = INT64_MIN,
-                                  .ended = true,
-                                  .marked = true};
-}
-
-void tide__ha_series_deinit(struct tide__ha_series *m)
-{
-    tide_mem_free(m->older);
+    return m->other_ms == INT64_MIN || ts_ms - m->other_ms > LIVES_INTERVALS * tide__ha_reach(m);
 }
 
 static enum tide_err take_sample(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
@@ -231,8 +64,12 @@ static enum tide_err take_sample(struct tide__ha_series *m, uint32_t replica, in
         note_other(m, replica, ts_ms, stale);
     else if (ts_ms > last_ms && !m->marked)
         learn(m, ts_ms - last_ms);
-    if (ts_ms <= last_ms)
-        return take_out_of_order(m, sample, taken);
+    if (ts_ms <= last_ms) {
+        *taken = tide__ha_series_has_room(m, replica, ts_ms, ends_range);
+        if (!*taken || tide__ha_series_spans(m, ts_ms))
+            return TIDE_OK;
+        return tide__ha_series_add(m, sample);
+    }
     *taken = stale ? marker_ends(m, replica, ts_ms) : value_follows(m, replica, ts_ms);
     if (!*taken)
         return TIDE_OK;
@@ -243,10 +80,7 @@ static enum tide_err take_sample(struct tide__ha_series *m, uint32_t replica, in
     }
     m->ended = stale;
     m->marked = stale;
-    if (m->newest.last != 0 && is_gap(m, &m->newest, ts_ms))
-        return ranges_add(m, m->older_count + 1, sample);
-    m->newest = m->newest.last == 0 ? sample : joined(m->newest, sample);
-    return TIDE_OK;
+    return tide__ha_series_add(m, sample);
 }
 
 /* Returns the distance of a sample of the other replica from its previous one. Returns 0 if that is
@@ -272,179 +106,120 @@ enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica, 
      * too short, every sample takes over, and no replica is elected for two samples in a row.
      * Further steps of the other replica are ignored, or an outage of both would count twice and
      * become the median. */
-    if (step_ms < reach_of(m) || took_over)
+    if (step_ms < tide__ha_reach(m) || took_over)
         learn(m, step_ms);
     return TIDE_OK;
 }
 
-/* Adds a range, and joins it with those that it overlaps. */
-static void ranges_cover(struct ranges *r, struct tide__ha_series_range range)
+/* ---- Pushes ---- */
+
+static enum tide__ha_rules rules_of(const struct tide_push *push)
 {
-    size_t at = 0, end;
-
-    while (at < r->count && r->list[at].to_ms < range.from_ms)
-        at++;
-    for (end = at; end < r->count && r->list[end].from_ms <= range.to_ms; end++) {
-        const struct tide__ha_series_range old = r->list[end];
-
-        range.mixed = range.mixed || old.mixed || old.first != range.first;
-        if (old.from_ms <= range.from_ms) {
-            range.from_ms = old.from_ms;
-            range.first = old.first;
-        }
-        if (old.to_ms >= range.to_ms) {
-            range.to_ms = old.to_ms;
-            range.last = old.last;
-            range.ends_stale = old.ends_stale;
-        }
-    }
-    memmove(&r->list[at + 1], &r->list[end], (r->count - end) * sizeof(*r->list));
-    r->list[at] = range;
-    r->count = r->count + 1 - (end - at);
-    if (r->count > TIDE__HA_SERIES_GAPS_MAX + 1)
-        ranges_join(r, least_gap(r));
+    if (push->has_rules_0_3)
+        return TIDE__HA_RULES_0_3;
+    return push->has_rules_0_2 ? TIDE__HA_RULES_0_2 : TIDE__HA_RULES_0_1;
 }
 
-enum tide_err tide__ha_series_merge(struct tide__ha_series *m, const struct tide__ha_series *from)
+/* Decides about one sample. Those without a named replica are taken, and so are those that the head
+ * rejects, for it says why. */
+static enum tide_err decide(const struct tide__ha_push *m, uint32_t replica, uint32_t ref,
+                            int64_t ts_ms, bool stale, bool *taken)
 {
-    struct ranges all, more;
+    struct tide__ha_series *series = NULL;
+    enum tide_err err;
 
-    if (m->steps_ms[0] == 0)
-        memcpy(m->steps_ms, from->steps_ms, sizeof(m->steps_ms));
-    if (from->newest.to_ms > m->newest.to_ms) { /* These describe the newest sample. */
-        m->replica = from->replica;
-        m->other = from->other;
-        m->other_ms = from->other_ms;
-        m->ended = from->ended;
-        m->marked = from->marked;
-    }
-    ranges_get(m, &all);
-    ranges_get(from, &more);
-    for (size_t i = 0; i < more.count; i++)
-        ranges_cover(&all, more.list[i]);
-    return all.count == 0 ? TIDE_OK : ranges_set(m, &all);
-}
-
-/* ---- The series of a tenant ---- */
-
-enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, int64_t min_ms,
-                                     int64_t max_ms)
-{
-    struct tide__ha_series *m = tide__series_table_find(table, ref);
-    struct ranges before, left;
-
-    if (m == NULL || min_ms > max_ms)
+    *taken = true;
+    if (replica == 0 || ts_ms < -TIDE__HA_SERIES_TIME_MS_MAX ||
+        ts_ms > TIDE__HA_SERIES_TIME_MS_MAX ||
+        tide_head_time_range_check(m->range, ts_ms) != TIDE_OK || !tide_head_contains(m->head, ref))
         return TIDE_OK;
-    ranges_get(m, &before);
-    left.count = 0;
-    for (size_t i = 0; i < before.count; i++) {
-        const struct tide__ha_series_range range = before.list[i];
+    err = tide__ha_series_get(m->table, ref, replica, &series);
+    return err == TIDE_OK
+               ? tide__ha_series_take(series, replica, ts_ms, stale, rules_of(m->push), taken)
+               : err;
+}
 
-        if (range.from_ms < min_ms) {
-            left.list[left.count] = range;
-            left.list[left.count].ends_stale &= range.to_ms < min_ms;
-            left.list[left.count++].to_ms = range.to_ms < min_ms ? range.to_ms : min_ms - 1;
-        }
-        if (range.to_ms > max_ms) {
-            left.list[left.count] = range;
-            left.list[left.count++].from_ms = range.from_ms > max_ms ? range.from_ms : max_ms + 1;
-        }
+static bool is_stale_histogram(struct tide_slice encoded)
+{
+    struct tide_reader reader = tide_reader(encoded);
+    struct tide_histogram h;
+
+    return tide_histogram_decode(&reader, NULL, &h) == TIDE_OK && tide_histogram_is_stale(&h);
+}
+
+/* Writes the indexes of the samples that are taken to places, and their number to *kept. */
+static enum tide_err choose_samples(const struct tide__ha_push *m, uint32_t *places, uint32_t *kept)
+{
+    const struct tide_push *push = m->push;
+    struct tide__ha_walk walk = {.push = push, .part = TIDE__HA_SAMPLES};
+
+    for (uint32_t i = 0; i < push->sample_count; i++) {
+        bool taken;
+        enum tide_err err = decide(m, tide__ha_replica_of(&walk, i), m->refs[i], push->times_ms[i],
+                                   push->bits[i] == TIDE_STALE_BITS, &taken);
+
+        if (err != TIDE_OK)
+            return err;
+        places[*kept] = i;
+        *kept += taken;
     }
-    if (left.count > 0)
-        return ranges_set(m, &left);
-    tide__series_table_remove(table, ref);
     return TIDE_OK;
 }
 
-/* ---- Checkpoints ---- */
-
-enum { FLAG_ENDED = 1, FLAG_MARKED = 2, FLAGS_ALL = 3 };
-enum { RANGE_MIXED = 1, RANGE_ENDS_STALE = 2, RANGE_FLAGS_ALL = 3 };
-
-static void write_series(const void *item, struct tide_buf *out)
+/* Does the same for histograms. */
+static enum tide_err choose_histograms(const struct tide__ha_push *m, uint32_t *places,
+                                       uint32_t *kept)
 {
-    const struct tide__ha_series *m = item;
-    struct ranges r;
+    const struct tide_push *push = m->push;
+    struct tide__ha_walk walk = {.push = push, .part = TIDE__HA_HISTOGRAMS};
 
-    tide_buf_u32(out, m->replica);
-    tide_buf_u32(out, m->other);
-    tide_buf_byte(out, (uint8_t)((m->ended ? FLAG_ENDED : 0u) | (m->marked ? FLAG_MARKED : 0u)));
-    tide_buf_varint(out, m->other_ms);
-    for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
-        tide_buf_uvarint(out, m->steps_ms[i]);
-    ranges_get(m, &r);
-    tide_buf_uvarint(out, r.count);
-    for (size_t i = 0; i < r.count; i++) {
-        tide_buf_varint(out, r.list[i].from_ms);
-        tide_buf_varint(out, r.list[i].to_ms);
-        tide_buf_u32(out, r.list[i].first);
-        tide_buf_u32(out, r.list[i].last);
-        tide_buf_byte(out, (uint8_t)((r.list[i].mixed ? RANGE_MIXED : 0u) |
-                                     (r.list[i].ends_stale ? RANGE_ENDS_STALE : 0u)));
+    for (uint32_t i = 0; i < push->histogram_count; i++) {
+        bool taken;
+        enum tide_err err =
+            decide(m, tide__ha_replica_of(&walk, i), m->histogram_refs[i],
+                   push->histogram_times_ms[i], is_stale_histogram(push->histograms[i]), &taken);
+
+        if (err != TIDE_OK)
+            return err;
+        places[*kept] = i;
+        *kept += taken;
+    }
+    return TIDE_OK;
+}
+
+/* Chooses exemplars: those of the replicas whose samples are taken. The others have the same
+ * exemplars, often with other times. */
+static void choose_exemplars(const struct tide__ha_push *m, uint32_t *places, uint32_t *kept)
+{
+    const struct tide_push *push = m->push;
+    struct tide__ha_walk walk = {.push = push, .part = TIDE__HA_EXEMPLARS};
+
+    for (uint32_t i = 0; i < push->exemplar_count; i++) {
+        const uint32_t ref = push->exemplars[i].ref, replica = tide__ha_replica_of(&walk, i);
+        const struct tide__ha_series *series = tide__series_table_find(
+            m->table,
+            (ref & TIDE_PUSH_NEW) != 0 ? m->new_refs[ref & ~TIDE_PUSH_NEW] : ref - m->ref_base);
+
+        places[*kept] = i;
+        *kept += replica == 0 || series == NULL || series->replica == replica;
     }
 }
 
-static bool is_time(int64_t ts_ms)
+enum tide_err tide__ha_track(const struct tide__ha_push *m, struct tide__ha_subset *out)
 {
-    return ts_ms >= -TIDE__HA_SERIES_TIME_MS_MAX && ts_ms <= TIDE__HA_SERIES_TIME_MS_MAX;
+    const struct tide_push *push = m->push;
+    const size_t all = push->sample_count + (size_t)push->histogram_count + push->exemplar_count;
+    uint32_t *places = tide_arena_alloc(m->arena, all * sizeof(*places));
+    uint32_t samples = 0, histograms = 0, exemplars = 0;
+    enum tide_err err;
+
+    if (places == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = choose_samples(m, places, &samples);
+    if (err == TIDE_OK)
+        err = choose_histograms(m, places + samples, &histograms);
+    if (err != TIDE_OK)
+        return err;
+    choose_exemplars(m, places + samples + histograms, &exemplars);
+    return tide__ha_subset(m, places, (const uint32_t[]){samples, histograms, exemplars}, out);
 }
-
-static enum tide_err read_ranges(struct tide_reader *reader, struct tide__ha_series *m)
-{
-    struct ranges r;
-
-    r.count = (size_t)tide_get_uvarint_max(reader, TIDE__HA_SERIES_GAPS_MAX + 1);
-    if (r.count == 0)
-        return m->ended && m->marked ? TIDE_OK : TIDE_ERR_CORRUPT;
-    for (size_t i = 0; i < r.count; i++) {
-        struct tide__ha_series_range *range = &r.list[i];
-        uint8_t flags;
-
-        range->from_ms = tide_get_varint(reader);
-        range->to_ms = tide_get_varint(reader);
-        range->first = tide_get_u32(reader);
-        range->last = tide_get_u32(reader);
-        flags = tide_get_kind(reader, RANGE_FLAGS_ALL);
-        range->mixed = (flags & RANGE_MIXED) != 0;
-        range->ends_stale = (flags & RANGE_ENDS_STALE) != 0;
-        if (!is_time(range->from_ms) || !is_time(range->to_ms) || range->from_ms > range->to_ms ||
-            range->last == 0 || (i > 0 && r.list[i - 1].to_ms >= range->from_ms))
-            return TIDE_ERR_CORRUPT;
-    }
-    return ranges_set(m, &r);
-}
-
-static void read_senders(struct tide_reader *r, struct tide__ha_series *m)
-{
-    uint8_t flags;
-
-    tide__ha_series_begin(m, tide_get_u32(r));
-    m->other = tide_get_u32(r);
-    flags = tide_get_kind(r, FLAGS_ALL);
-    m->ended = (flags & FLAG_ENDED) != 0;
-    m->marked = (flags & FLAG_MARKED) != 0;
-}
-
-static void read_steps(struct tide_reader *r, struct tide__ha_series *m)
-{
-    for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
-        m->steps_ms[i] = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
-}
-
-static enum tide_err read_series(struct tide_reader *r, void *item)
-{
-    struct tide__ha_series *m = item;
-
-    read_senders(r, m);
-    m->other_ms = tide_get_varint(r);
-    read_steps(r, m);
-    return m->other_ms == INT64_MIN || is_time(m->other_ms) ? read_ranges(r, m) : TIDE_ERR_CORRUPT;
-}
-
-static void deinit_series(void *item)
-{
-    tide__ha_series_deinit(item);
-}
-
-const struct series_table_type tide__ha_series_type = {sizeof(struct tide__ha_series),
-                                                       deinit_series, write_series, read_series};

@@ -123,7 +123,7 @@ static enum tide_err give_strings(struct tide_head *head,
 }
 
 /* Gives the exemplars of one tenant in one shard. */
-static enum tide_err give_exemplars(struct tide_exemplars *store, const struct tide_select *select,
+static enum tide_err give_exemplars(struct tenant *tenant, const struct tide_select *select,
                                     const struct filter *filter, struct tide_query_limits *limits,
                                     struct tide_response_sink sink)
 {
@@ -134,9 +134,7 @@ static enum tide_err give_exemplars(struct tide_exemplars *store, const struct t
     bool more = true;
 
     if (arena != NULL)
-        err =
-            tide_exemplars_collect(store, select->matchers, select->matcher_count, select->mint_ms,
-                                   select->maxt_ms, limits, arena, &found, &count);
+        err = tide__exemplars_find(tenant, select, limits, arena, &found, &count);
     for (size_t i = 0; err == TIDE_OK && more && i < count; i++) {
         err = tide_query_check(limits);
         for (size_t k = 0; err == TIDE_OK && more && k < found[i].count; k++) {
@@ -175,8 +173,7 @@ static enum tide_err tenant_ask(struct tenant *tenant,
     case TIDE_REQUEST_LABELS:
         return give_strings(tenant->head, source_request, filter, limits, listing);
     case TIDE_REQUEST_EXEMPLARS:
-        return give_exemplars(atomic_load(&tenant->exemplars), &source_request->select, filter,
-                              limits, sink);
+        return give_exemplars(tenant, &source_request->select, filter, limits, sink);
     case TIDE_REQUEST_METADATA:
         return tide_metadata_table_each(atomic_load(&tenant->metadata), source_request->name, sink);
     case TIDE_REQUEST_STATS:

@@ -60,7 +60,7 @@ struct deferred {
 
 /* The state of single series beside their samples. Checkpoints have this order. */
 enum tenant_table {
-    TABLE_HA,       /* HA deduplication: ha_tracker.c. */
+    TABLE_HA,       /* Flushed time ranges of HA replicas: ha_ranges.c. */
     TABLE_DELTAS,   /* Sums of deltas: delta_to_cumulative.c. */
     TABLE_IDLE,     /* Series that stay without samples: idle_series.c. */
     TABLE_EXEMPT,   /* Series that count towards no limit: exempt_series.c. */
@@ -202,6 +202,8 @@ void tide__owner_set_exempt(struct tenant *tenant, uint32_t ref, bool is_exempt)
 /* Take a series that leaves the head from its owner, or all those that have left it. */
 void tide__owner_release(struct tenant *tenant, uint32_t ref);
 void tide__owners_prune(struct tenant *tenant);
+/* Counts one sample of a series. The tenant has owners. */
+void tide__owners_count_sample(const struct tenant *tenant, uint32_t ref);
 /* Counts the samples of a push that the head has just stored. The tenant has owners. */
 TIDE_CHECK_RESULT enum tide_err tide__owners_count_samples(struct applier *applier,
                                                            const struct tenant *tenant,
@@ -246,6 +248,40 @@ TIDE_CHECK_RESULT enum tide_err tide__append(struct applier *applier, struct ten
                                              const struct tide_push *push,
                                              const struct tide__resolved *refs,
                                              const struct tide_head_time_range *range);
+
+/* ---- ha_append.c ---- */
+
+/* Does what tide__append() does for a push that names HA replicas, and also adds its exemplars. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_append(struct applier *applier, struct tenant *tenant,
+                                                const struct tide_push *push,
+                                                const struct tide__resolved *refs,
+                                                const struct tide_head_time_range *range,
+                                                uint32_t *exemplar_reject_count);
+
+/* ---- tenant_exemplars.c ---- */
+
+/* Adds the exemplars of a push, and counts those that it rejects. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__exemplars_append(const struct applier *applier,
+                                                       struct tenant *tenant,
+                                                       const struct tide_push *push,
+                                                       struct tide_head_time_range range,
+                                                       uint32_t *rejected);
+/* Hides the exemplars of a series before the cut of a flush whose HA replica is not chosen. Call it
+ * before the series is truncated, and tide_exemplars_sweep() after all. arena is scratch memory.
+ * *count is set to the number of exemplars looked at. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__exemplars_drop_unchosen(struct tenant *tenant, uint32_t ref,
+                                                              int64_t cut_ms,
+                                                              struct tide_arena *arena,
+                                                              size_t *count);
+/* Does what tide_exemplars_collect() does for the matchers and times of a selection, but finds only
+ * the exemplars of the chosen HA replicas. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err
+tide__exemplars_find(struct tenant *tenant, const struct tide_select *select,
+                     const struct tide_query_limits *limits, struct tide_arena *arena,
+                     struct tide_series_exemplars **out, size_t *count);
+/* Turns labels from the ring into those of the series, and returns the HA replica; 0: none. */
+uint32_t tide__exemplars_take_replica(struct tide_labels *labels);
 
 /* ---- delta_to_cumulative.c ---- */
 

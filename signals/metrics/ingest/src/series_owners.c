@@ -172,6 +172,11 @@ static void count_column(const struct tenant *tenant, const uint32_t *refs, size
     count_run(tenant, run_item, count - run_first);
 }
 
+void tide__owners_count_sample(const struct tenant *tenant, uint32_t ref)
+{
+    count_column(tenant, &ref, 1);
+}
+
 enum tide_err tide__owners_count_samples(struct applier *applier, const struct tenant *tenant,
                                          const struct tide_push *push,
                                          const struct tide__resolved *refs)

@@ -64,21 +64,6 @@ void tide__tenant_free(void *head)
     tide_mem_free(tenant);
 }
 
-enum tide_err tide__tenant_exemplars(struct tenant *tenant, struct tide_exemplars **out)
-{
-    /* The shard's part of the limit. The additional key makes up for ranges that were rounded. */
-    const uint64_t count =
-        tenant->ingest->exemplars_max * (tide_keys_count(tenant->keys) + 1) >> 32;
-    enum tide_err err = TIDE_OK;
-
-    *out = atomic_load(&tenant->exemplars);
-    if (*out == NULL)
-        err = tide_exemplars_new(count < UINT32_MAX ? (uint32_t)count + 1 : UINT32_MAX, out);
-    if (err == TIDE_OK)
-        atomic_store(&tenant->exemplars, *out);
-    return err;
-}
-
 enum tide_err tide__tenant_metadata(struct tenant *tenant, struct tide_metadata_table **out)
 {
     enum tide_err err = TIDE_OK;
@@ -96,9 +81,10 @@ enum tide_err tide__tenant_metadata(struct tenant *tenant, struct tide_metadata_
 static bool owns_series(void *context, struct tide_labels series)
 {
     const struct tenant *tenant = context;
-    const struct tide_hash128 identity =
-        tide_labels_identity(tenant->name, series, tenant->ingest->identity_seed);
+    struct tide_hash128 identity;
 
+    (void)tide__exemplars_take_replica(&series);
+    identity = tide_labels_identity(tenant->name, series, tenant->ingest->identity_seed);
     return tide_keys_have(tenant->keys, tide_identity_key(identity));
 }
 

@@ -20,6 +20,10 @@
  * series needs. So these times may differ only a little. */
 #define GROUP_SPREAD_MS UINT64_C(600000)
 
+/* Choosing among so many samples of HA replicas costs 1 of a step's budget. All ingesters must
+ * count alike, so this belongs to the format of the log. */
+#define REPLICA_SAMPLES_PER_COST 16u
+
 /* ---- Truncating groups of series ---- */
 
 struct group {
@@ -35,6 +39,8 @@ struct group {
     int64_t from_min_ms, from_max_ms;
 
     struct tide_batch batch, late_batch;
+    struct tide_batch replica_batch; /* The samples of one series with HA replicas. */
+    struct tide_arena *remains;      /* What those series of the group keep. */
 };
 
 static void group_free(struct group *group)
@@ -43,6 +49,9 @@ static void group_free(struct group *group)
         return;
     tide_arena_free(group->batch.arena);
     tide_arena_free(group->late_batch.arena);
+    tide_batch_end(&group->replica_batch);
+    tide_arena_free(group->replica_batch.arena);
+    tide_arena_free(group->remains);
     tide_mem_free(group);
 }
 
@@ -56,7 +65,10 @@ static struct group *group_new(struct tenant *tenant)
     group->tenant = tenant;
     group->batch.arena = tide_arena_new(0);
     group->late_batch.arena = tide_arena_new(0);
-    if (group->batch.arena != NULL && group->late_batch.arena != NULL)
+    group->replica_batch = (struct tide_batch){.arena = tide_arena_new(0), .keeps = true};
+    group->remains = tide_arena_new(0);
+    if (group->batch.arena != NULL && group->late_batch.arena != NULL &&
+        group->replica_batch.arena != NULL && group->remains != NULL)
         return group;
     group_free(group);
     return NULL;
@@ -118,6 +130,7 @@ static enum tide_err group_truncate(struct group *group, int64_t *budget)
         tide__tenant_forget(tenant, group->series[i].ref);
     }
     group->count = group->deferred_count = 0;
+    tide_arena_reset(group->remains);
     return err;
 }
 
@@ -156,6 +169,48 @@ static enum tide_err truncate_with_late(struct group *group, int64_t *budget)
     return group_truncate(group, budget);
 }
 
+/* The time ranges that one series has flushed. */
+struct flushed {
+    struct series_table *table;
+    uint32_t ref;
+};
+
+static enum tide_err add_run(void *context, const struct tide_head_run *run)
+{
+    const struct flushed *flushed = context;
+
+    return tide__ha_series_add_run(flushed->table, flushed->ref, run);
+}
+
+static bool is_flushed(void *context, uint32_t replica, int64_t ts_ms)
+{
+    const struct flushed *flushed = context;
+
+    return tide__ha_is_flushed(flushed->table, flushed->ref, replica, ts_ms);
+}
+
+/* Notes what the flush has chosen among the HA replicas of a series, if it has any. */
+static enum tide_err prepare_replicas(struct group *group, struct tide_head_truncated *series,
+                                      int64_t *budget)
+{
+    struct flushed flushed = {&group->tenant->tables[TABLE_HA], series->ref};
+    const struct tide_head_run_sink sink = {&flushed, add_run, is_flushed};
+    uint64_t samples = 0;
+    size_t exemplars = 0;
+    enum tide_err err = tide_head_prepare_truncation(
+        group->tenant->head, &sink, &group->replica_batch, group->remains, series, &samples);
+
+    if (err != TIDE_OK || series->remains == NULL)
+        return err;
+    err = tide__exemplars_drop_unchosen(group->tenant, series->ref,
+                                        group->tenant->vacuum->rules.cut_ms,
+                                        group->replica_batch.arena, &exemplars);
+    if (exemplars > 0) /* The choice has been made again for each replica. */
+        samples *= 8;
+    *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)(samples / REPLICA_SAMPLES_PER_COST);
+    return err;
+}
+
 /* Adds a series that awaits the truncation, and is not in the group yet. */
 static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use, int64_t *budget)
 {
@@ -163,17 +218,20 @@ static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use
     const struct deferred_series *item = deferred_of(tenant, ref);
     /* A copy, because truncating the group moves the items. */
     const struct deferred_series deferred = item != NULL ? *item : (struct deferred_series){0};
+    struct tide_head_truncated series = {.ref = ref};
     enum tide_err err = TIDE_OK;
 
     if (group->count == tide_knobs.vacuum_group_series ||
         (deferred.count > 0 && !fits(group, deferred.from_ms)))
         err = group_truncate(group, budget);
+    if (err == TIDE_OK) /* A series stays idle for its flushed ranges, so those come first. */
+        err = prepare_replicas(group, &series, budget);
     if (err == TIDE_OK)
         err = tide__idle_decide(tenant, &tenant->vacuum->rules, ref, is_in_use);
     if (err != TIDE_OK)
         return err;
-    group->series[group->count++] =
-        (struct tide_head_truncated){.ref = ref, .stays = is_in_use || tide__is_idle(tenant, ref)};
+    series.stays = is_in_use || tide__is_idle(tenant, ref);
+    group->series[group->count++] = series;
     if (deferred.count == 0)
         return TIDE_OK;
     *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)deferred.count;
@@ -246,6 +304,8 @@ static enum tide_err truncate_some(struct tenant *tenant, int64_t *budget)
     if (err != TIDE_OK || tide_head_next(tenant->head, ref))
         return err;
     err = tide_head_truncate_end(tenant->head);
+    if (err == TIDE_OK)
+        err = tide_exemplars_sweep(atomic_load(&tenant->exemplars));
     return err == TIDE_OK ? TIDE_END : err;
 }
 

@@ -388,7 +388,7 @@ static void test_idle__a_replica_fills_only_what_a_backup_lacks(void **state)
     for (int64_t second = 12; second < 190; second += 10)
         send_to(&a->store, "new", "b", second * SECOND_MS);
     assert_string_equal(read_all(&a->store, "new", "x"),
-                        "x{n=\"0\"} 52000:2 112000:2 162000:2 172000:2\n");
+                        "x{n=\"0\"} 52000:2 112000:2 152000:2 162000:2 172000:2\n");
 }
 
 static void test_idle__states_are_listed_in_parts(void **state)

@@ -21,7 +21,7 @@ enum {
     PART_RULES_0_2 = 128, /* From format level 7 on. In a push of deltas, it has their ids. */
     PARTS_ALL = PART_SERIES | PART_SAMPLES | PART_EXEMPLARS | PART_METADATA | PART_HISTOGRAMS |
                 PART_STARTS | PART_RULES_0_2,
-    PART_HA_REPLICAS = 64 /* Only in the two kinds that name HA replicas. */
+    PART_HA_REPLICAS = 64 /* Only in the kinds that name HA replicas. */
 };
 
 /* Smallest encoded size of an item, to check a count before memory is spent on it. Samples may take
@@ -281,6 +281,8 @@ static uint8_t kind_of(const struct tide_push_builder *b)
         return TIDE_PUSH_REPLACES;
     if (b->results)
         return TIDE_PUSH_RULE_RESULTS;
+    if (b->ha_replica_count > 0 && tide_format() >= TIDE_FORMAT_HA_REPLICAS)
+        return TIDE_PUSH_HA_KEPT;
     if (b->ha_replica_count > 0)
         return TIDE_PUSH_HA_INTERVALS;
     if (b->scraped)
@@ -616,7 +618,8 @@ uint8_t tide_push_kind_last(void)
 static enum tide_err decode_start(struct tide_reader *r, uint8_t *parts)
 {
     const uint8_t kind = tide_get_byte(r);
-    const bool names_replicas = kind == TIDE_PUSH_HA_REPLICAS || kind == TIDE_PUSH_HA_INTERVALS;
+    const bool names_replicas = kind == TIDE_PUSH_HA_REPLICAS || kind == TIDE_PUSH_HA_INTERVALS ||
+                                kind == TIDE_PUSH_HA_KEPT;
     const uint8_t possible = names_replicas ? PARTS_ALL | PART_HA_REPLICAS : PARTS_ALL;
 
     if (kind < TIDE_PUSH_SAMPLES || (kind > TIDE_PUSH_KIND_LAST && kind > tide_push_kind_last()))
@@ -661,6 +664,7 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RULE_RESULTS;
     push.has_rules_0_2 = (parts & PART_RULES_0_2) != 0;
     push.has_rules_0_3 = bytes.ptr[0] == TIDE_PUSH_HA_INTERVALS;
+    push.keeps_replicas = bytes.ptr[0] == TIDE_PUSH_HA_KEPT;
     push.tenant = tide_get_bytes(&r);
     push.now_ms = tide_get_varint(&r);
     err = tide_get_ok(&r);

@@ -33,8 +33,11 @@
 /* The kind that replaces TIDE_PUSH_HA_REPLICAS from format level 8 on. It is encoded in the same
  * way, but the shard learns scrape intervals from both replicas. */
 #define TIDE_PUSH_HA_INTERVALS 14
+/* The kind that replaces both from TIDE_FORMAT_HA_REPLICAS on. It is encoded in the same way, but
+ * the shard keeps the samples of all replicas. */
+#define TIDE_PUSH_HA_KEPT 15
 /* The newest kind. */
-#define TIDE_PUSH_KIND_LAST TIDE_PUSH_HA_INTERVALS
+#define TIDE_PUSH_KIND_LAST TIDE_PUSH_HA_KEPT
 /* Returns the newest kind that this program reads: TIDE_PUSH_KIND_LAST, except in tests that
  * simulate a later version. */
 uint8_t tide_push_kind_last(void);
@@ -193,6 +196,8 @@ struct tide_push {
     bool has_rules_0_2;
     /* HA replicas are applied by the rules of format level 8. */
     bool has_rules_0_3;
+    /* The samples of all HA replicas are stored, as from format level 9 on. */
+    bool keeps_replicas;
     /* NULL: none. The samples replace all results of this range, also results in blocks. If a
      * sample is rejected, the results in blocks stay. Implies `replaces`. */
     const struct tide_push_rule_range *rule_range;
