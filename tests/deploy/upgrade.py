@@ -3,11 +3,13 @@ spans are written, rules are evaluated and targets are scraped. scripts/build-pr
 its program."""
 import collections
 import contextlib
+import http.client
 import json
 import os
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 
@@ -213,6 +215,75 @@ class Manifests(WithPrevious):
         with Tidemark(config=more) as attached:
             self.assertEqual(tiers.counts(attached.wait_for("/-/ready")), history.EXPECTED[0])
             self.assertGreater(load.check(attached), 0)
+
+
+class PairWriter(threading.Thread):
+    """Two HA replicas in each of two clusters. `a` always sends first, but only in `us` is it preferred."""
+
+    INTERVAL_MS, OFFSETS_MS, CLUSTERS, SERIES = 15000, {"a": 0, "b": 4000}, ["us", "eu"], 20
+
+    def __init__(self, distributors):
+        super().__init__(daemon=True)
+        self.distributors, self.scrapes, self.stopping = distributors, 0, threading.Event()
+
+    def send(self, replica):
+        ms = START_MS + self.scrapes * self.INTERVAL_MS + self.OFFSETS_MS[replica]
+        body = b"".join(
+            v1_series({"__name__": "x", "n": str(n), "cluster": cluster, "__replica__": replica}, [(ms, 1.0)])
+            for cluster in self.CLUSTERS
+            for n in range(self.SERIES)
+        )
+
+        def is_stored(distributor):
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                return distributor.write(body).status == 204
+
+        wait_until(lambda: any(map(is_stored, self.distributors)))
+
+    def run(self):
+        while not self.stopping.wait(0.05):
+            for replica in self.OFFSETS_MS:
+                self.send(replica)
+            self.scrapes += 1
+
+    def wait_for_progress(self):
+        goal = self.scrapes + 10
+        wait_until(lambda: self.scrapes >= goal)
+
+
+class Pair(WithPrevious):
+    def check(self, pair):
+        reply = Retrying(self.cluster.queriers[0]).get("/api/v1/query", query="x[1d]", time=START_MS / 1000 + DAY - 1)
+        result = reply.json()["data"]["result"]
+        self.assertEqual(len(result), len(pair.CLUSTERS) * pair.SERIES)
+        for series in result:
+            scrapes = [(round(at * 1000) - START_MS) // pair.INTERVAL_MS for at, _ in series["values"]]
+            self.assertEqual(scrapes, list(range(pair.scrapes)), series["metric"])
+
+    def test_each_scrape_is_stored_once_through_an_upgrade(self):
+        cluster = self.cluster = Cluster(
+            queriers=1, shards=2, more="ha: {replica_label: __replica__, cluster_label: cluster}\n"
+        )
+        for node in cluster.nodes.values():
+            self.switch(node, False)
+        with cluster:
+            pair = PairWriter(cluster.distributors)
+            pair.start()
+            for node in cluster.nodes.values():
+                pair.wait_for_progress()
+                self.restart([node], True, kill=node.name == "i2")
+                if node.name == "i1":
+                    admin(cluster.queriers[0], "compact?wait=true")
+            cluster.cli("set", "format_upgrade_delay=0s")
+            wait_until(lambda: cluster.status()["format"]["level"] == programs.format_level())
+            pair.wait_for_progress()
+            pair.wait_for_progress()
+            pair.stopping.set()
+            pair.join()
+            self.check(pair)
+            cluster.compare_digests()
+            admin(cluster.queriers[0], "compact?wait=true")
+            self.check(pair)
 
 
 class Scrapers(WithPrevious):
