@@ -69,7 +69,6 @@ struct write_request {
     struct tide__staged staged;   /* The pushes of this pass. */
     enum write_state state;
     uint32_t losing_passes;          /* Passes in which references were lost. */
-    bool is_counted;                 /* The tenant's limit of samples per second knows them. */
     uint64_t samples_stored_earlier; /* By earlier passes. In this one they look like duplicates. */
 
     pthread_mutex_t lock; /* Guards the fields below while pushes are out. */
@@ -186,6 +185,11 @@ static void respond(struct write_request *request, int status, const char *text)
     tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
     tide_metric_add(&samples_dropped, (int64_t)(sent.relabeled + outcome->samples_superseded));
     tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
+    /* Only what is stored uses up the rate. Otherwise the refused flood of one owner, or the second
+     * replica of an HA pair, would take it from the others. */
+    if (request->body.scraped == NULL)
+        tide_usage_add(request->base.distributor->options.usage, request->body.tenant,
+                       TIDE_RATE_SAMPLES, stored);
     tide__request_end(&request->base, &sent);
     if (status < 300)
         send_token(request);
@@ -294,20 +298,6 @@ static enum tide_err check_rate(struct write_request *request)
     tide_usage_reject(options->usage, tenant, "ingestion_rate", 1, request->outcome.diag.text,
                       now_ms);
     return err;
-}
-
-/* Counts the samples of a request once, even if it is retried. */
-static void count_samples(struct write_request *request)
-{
-    uint64_t samples = 0;
-
-    for (uint32_t i = 0; i < request->staged.count; i++)
-        samples +=
-            request->staged.pushes[i].sample_count + request->staged.pushes[i].histogram_count;
-    if (!request->is_counted)
-        tide_usage_add(request->base.distributor->options.usage, request->body.tenant,
-                       TIDE_RATE_SAMPLES, samples);
-    request->is_counted = true;
 }
 
 static void push_done(void *context, const struct tide_push_result *result);
@@ -493,7 +483,6 @@ static void run(struct write_request *request)
         refuse(request, err);
         return;
     }
-    count_samples(request);
     if (count == 0) {
         finish(request);
         return;
@@ -931,8 +920,7 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
     else
         err = tide__request_admit(&request->base, body->bytes.len, &request->outcome.diag);
     /* The scraper has applied the rate limit before it queued the samples. */
-    request->is_counted = body->scraped != NULL;
-    if (err == TIDE_OK && !request->is_counted)
+    if (err == TIDE_OK && body->scraped == NULL)
         err = check_rate(request);
     if (err != TIDE_OK) {
         refuse(request, err);

@@ -89,6 +89,12 @@ class Limits(unittest.TestCase):
         self.change("ingestion_rate: 1000000")
         wait_until(lambda: self.write("x", 1).status == 204)  # What was too much is made up for within a moment.
 
+    def test_only_stored_samples_use_up_the_rate(self):
+        self.change("ingestion_rate: 1, ingestion_burst_size: 100, max_global_series_per_metric: 20")
+        self.assertEqual(self.write("flood", 5000).status, 400)
+        for _ in range(20):  # All but the first are duplicates.
+            self.assertEqual(self.write("calm", 10).status, 204)
+
 
 if __name__ == "__main__":
     unittest.main()
