@@ -13,6 +13,7 @@ import urllib.parse
 import certificates
 from alertmanager import Alertmanager
 from targets import Handler, Response, Scraper, Targets, targets_of, write_json
+from tidemark import Tidemark
 from waiting import eventually, wait_until
 
 ALWAYS_FIRING = {"groups": [{"name": "g", "interval": "1s", "rules": [{"alert": "A", "expr": "vector(time())"}]}]}
@@ -236,6 +237,13 @@ class Client(unittest.TestCase):
         self.assertIn(manager.authorization + " None", self.tide.now("last_over_time(x[1h])", "got"))
         write_json(secret, 2)
         wait_until(lambda: tokens(2) == [30])
+
+    def test_a_request_for_a_token_is_no_local_administrator(self):
+        with Tidemark() as other:
+            url = "http://127.0.0.1:%d/api/v1/admin/compact" % other.port
+            self.start(self.server.job("j", "echo", **self.oauth2("", token_url=url)))
+            other.wait_for_log("path=/api/v1/admin/compact")
+            self.assertRegex(other.log(), 'msg="rejected a change".*status=403')
 
     def test_a_token_endpoint_that_fails_costs_only_its_jobs(self):
         self.scripts |= {"form": self.token_endpoint(in_form=True), "short": self.token_endpoint(expires_in=1)}

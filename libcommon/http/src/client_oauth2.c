@@ -62,7 +62,9 @@ static struct tide_slice escaped(struct tide_slice text, struct tide_arena *aren
 /* Sets lookup->request. Returns false if there is no memory. */
 static bool write_request(struct tide__token_lookup *lookup)
 {
-    static const char *const headers[] = {"Accept: application/json"};
+    /* The author of a monitor chooses the URL. `Via` says that the request is made for somebody
+     * else, so the admin API of this machine does not take it for that of a local administrator. */
+    static const char *const headers[] = {"Accept: application/json", "Via: 1.1 tidemark"};
     const struct tide_oauth2_config *oauth2 = lookup->oauth2;
     const struct tide_slice id = escaped(oauth2->http.username.text, lookup->arena);
     const struct tide_slice secret = escaped(oauth2->http.password.text, lookup->arena);
@@ -84,15 +86,16 @@ static bool write_request(struct tide__token_lookup *lookup)
         form = tide_slice_str(text);
         lookup->config.username.text.len = 0;
     }
-    lookup->request = (struct tide_http_client_request){.method = "POST",
-                                                        .url = url,
-                                                        .headers = headers,
-                                                        .header_count = 1,
-                                                        .body = form,
-                                                        .config = &lookup->config,
-                                                        .timeout_ms = REQUEST_TIMEOUT_MS,
-                                                        .into = &lookup->body,
-                                                        .into_bytes_max = RESPONSE_BYTES_MAX};
+    lookup->request =
+        (struct tide_http_client_request){.method = "POST",
+                                          .url = url,
+                                          .headers = headers,
+                                          .header_count = sizeof(headers) / sizeof(headers[0]),
+                                          .body = form,
+                                          .config = &lookup->config,
+                                          .timeout_ms = REQUEST_TIMEOUT_MS,
+                                          .into = &lookup->body,
+                                          .into_bytes_max = RESPONSE_BYTES_MAX};
     return true;
 }
 
