@@ -97,6 +97,7 @@ class Tls(unittest.TestCase):
             self.assertEqual(
                 [run("reader", "set", "retention=90d"), run("admin", "set", "retention=90d", timeout="60s")], [1, 0]
             )
+            cluster.nodes["i1"].wait_for_log("user=admin address=127.0.0.1 key=retention value=90d")
             for name, answers in (("node", True), ("reader", False), ("admin", False)):
                 self.assertEqual(hello(cluster.nodes["i1"].rpc, context=self.context_of(name)), answers, name)
             cluster.nodes["i1"].wait_for_log("not allowed")

@@ -114,6 +114,20 @@ void tide__rpc_caller_names(const struct tide_rpc_call *call, struct tide_buf *o
     add_names(call, false, out);
 }
 
+struct tide_rpc_caller tide_rpc_call_caller(const struct tide_rpc_call *call)
+{
+    struct tide_rpc_caller caller = {.name = ""};
+    struct tide_buf names = {0};
+
+    _Static_assert(sizeof(caller.address) >= TIDE__RPC_ADDRESS_BYTES, "an address does not fit");
+    tide__rpc_peer(call->call, caller.address, NULL);
+    tide__rpc_caller_names(call, &names);
+    if (!names.failed && names.len > 0)
+        snprintf(caller.name, sizeof(caller.name), "%s", (const char *)names.ptr);
+    tide_buf_deinit(&names);
+    return caller;
+}
+
 /* A caller gains nothing by forging the names that a proxy passes on, because its own count too. */
 static bool has_name(const struct tide_rpc_env *env, const struct tide_rpc_call *call,
                      const char *method)

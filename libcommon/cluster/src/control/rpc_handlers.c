@@ -2,10 +2,16 @@
  * group 0 passes joins, commands and requests on to the one that does, once. */
 #include "control_private.h"
 
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
+#include "tide/cluster/settings.h"
 #include "tide/proto/proto.h"
+#include "tide/rpc/authorize.h"
 
 #define FORWARD_MS 3000
+/* The audit log has so much of the value of a setting. */
+#define AUDITED_BYTES_MAX 1000u
 
 /* ---- Passing on ---- */
 
@@ -46,6 +52,40 @@ static bool leads(struct tide_control *control)
     is_leader = control->running && tide__control_leads_locked(control);
     pthread_mutex_unlock(&control->lock);
     return is_leader;
+}
+
+/* ---- The audit log ---- */
+
+/* Logs a command, with a line for each of its settings. Each node that gets a command does so: only
+ * the first one sees the caller, and a caller could claim that its command was passed on. */
+static void audit_command(const struct tide_rpc_call *call, const Cluster__Command *command)
+{
+    const struct tide_rpc_caller caller = tide_rpc_call_caller(call);
+    const ProtobufCEnumDescriptor *types = &cluster__command__what__descriptor;
+    const unsigned what = (unsigned)command->what; /* The types are numbered from 0. */
+    struct tide_slice settings = tide_proto_slice(command->settings);
+    struct tide_setting setting;
+
+    tide_log(TIDE_LOG_INFO, "audit", "received a cluster command",
+             "user=%s address=%s command=%s node=%u to_node=%u shard=%u replication=%u force=%d "
+             "forwarded=%d",
+             caller.name, caller.address,
+             what < types->n_values ? types->values[what].name : "unknown", command->node,
+             command->to_node, command->shard, command->replication, command->force,
+             command->forwarded);
+    while (tide_settings_next(&settings, &setting))
+        tide_log(TIDE_LOG_INFO, "audit", "received a cluster setting",
+                 "user=%s address=%s key=%.*s value=%.*s", caller.name, caller.address,
+                 TIDE_SLICE_ARGS(setting.key),
+                 TIDE_SLICE_ARGS(tide_slice_cut_utf8(setting.value, AUDITED_BYTES_MAX)));
+}
+
+static void audit_recovery(const struct tide_rpc_call *call, uint32_t shard)
+{
+    const struct tide_rpc_caller caller = tide_rpc_call_caller(call);
+
+    tide_log(TIDE_LOG_INFO, "audit", "received a cluster command",
+             "user=%s address=%s command=RECOVER shard=%u", caller.name, caller.address, shard);
 }
 
 /* ---- Jobs ---- */
@@ -140,6 +180,8 @@ static void handle_admin(void *context, struct tide_rpc_call *call, struct tide_
     Cluster__Command *command =
         tide_proto_read_new(&cluster__command__descriptor, tide_buf_view(request), &arena, &err);
 
+    if (command != NULL)
+        audit_command(call, command);
     if (command != NULL && !command->forwarded && !leads(control)) {
         command->forwarded = true;
         forward(control, call, TIDE__CLUSTER_ADMIN, command, arena);
@@ -170,6 +212,8 @@ static void handle_recover(void *context, struct tide_rpc_call *call, struct tid
     const Cluster__RecoverRequest *recover = tide_proto_read_new(
         &cluster__recover_request__descriptor, tide_buf_view(request), &arena, &err);
 
+    if (recover != NULL && recover->alone != NULL) /* Otherwise it only asks. */
+        audit_recovery(call, recover->shard);
     if (recover == NULL)
         refuse(call, err, "malformed recovery request", arena);
     else if (!is_node(control, recover->node))

@@ -181,6 +181,13 @@ static bool sim_tide_rpc_call_admits(const struct tide_rpc_call *call, const cha
 }
 REPLACE(tide_rpc_call_admits);
 
+static struct tide_rpc_caller sim_tide_rpc_call_caller(const struct tide_rpc_call *call)
+{
+    (void)call;
+    return (struct tide_rpc_caller){.name = ""};
+}
+REPLACE(tide_rpc_call_caller);
+
 /* ---- Channels ---- */
 
 static enum tide_err sim_tide_rpc_channel_new(struct tide_rpc_env *env, const char *address,
