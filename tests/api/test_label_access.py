@@ -73,6 +73,9 @@ class Policies(unittest.TestCase):
             tokens=[
                 {**entry, "group": "sre"},
                 {**entry, "group": "c", "selectors": ['{team="c"}'], "selectors_claim": "sees"},
+                {**entry, "group": "b", "selectors": ['{team="b"}']},
+                {**entry, "group": "elsewhere", "selectors": ['{team="a"}'], "tenants": ["other"]},
+                {**entry, "group": "unrestricted"},
                 {**entry, "selectors_claim": "sees"},
             ]
         )
@@ -83,6 +86,8 @@ class Policies(unittest.TestCase):
         for claims, expected in [
             ({"groups": ["sre"]}, "abc"),
             ({"groups": ["c"]}, "c"),
+            ({"groups": ["b", "c"]}, "bc"),
+            ({"groups": ["b", "elsewhere", "unrestricted"], "sees": '{team="a"}'}, "b"),
             ({"groups": ["c"], "sees": '{team="a"}'}, "a"),
             ({"sees": ['{team="a"}', '{team!="a", team!="b"}']}, "ac"),
             ({}, 401),

@@ -41,6 +41,11 @@ struct tide_identity {
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
                                          const struct tide_yaml_strings *tenants,
                                          struct tide_slice policy);
+/* Returns a copy of the holder of a token with another policy, or NULL if there is no memory. */
+struct tide_identity *tide__identity_with_policy(const struct tide_identity *identity,
+                                                 struct tide_slice policy);
+bool tide__identity_has_tenants_of(const struct tide_identity *identity,
+                                   const struct tide_identity *other);
 struct tide_identity *tide__identity_ref(struct tide_identity *identity);
 /* Reads names of rights, such as "read". Returns false for an unknown one. */
 bool tide__right_add(struct tide_slice name, uint32_t *rights);

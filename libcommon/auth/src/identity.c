@@ -51,6 +51,20 @@ struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights
     return identity;
 }
 
+struct tide_identity *tide__identity_with_policy(const struct tide_identity *identity,
+                                                 struct tide_slice policy)
+{
+    const struct tide_yaml_strings tenants = {.list = identity->tenants,
+                                              .count = identity->tenant_count};
+    struct tide_identity *copy =
+        tide__identity_new(identity->name, identity->rights, &tenants, policy);
+
+    TIDE_ASSERT(!identity->is_user);
+    if (copy != NULL)
+        copy->all_tenants = identity->all_tenants;
+    return copy;
+}
+
 struct tide_identity *tide__identity_ref(struct tide_identity *identity)
 {
     atomic_fetch_add_explicit(&identity->refs, 1, memory_order_relaxed);
@@ -101,6 +115,15 @@ static bool owns(const struct tide_identity *identity, struct tide_slice tenant)
         if (tide_slice_eq(identity->tenants[i], tenant))
             return true;
     return identity->all_tenants;
+}
+
+bool tide__identity_has_tenants_of(const struct tide_identity *identity,
+                                   const struct tide_identity *other)
+{
+    for (size_t i = 0; i < other->tenant_count; i++)
+        if (!owns(identity, other->tenants[i]))
+            return false;
+    return identity->all_tenants || !other->all_tenants;
 }
 
 enum tide_err tide_auth_tenant(const struct tide_identity *identity, struct tide_slice named,

@@ -362,6 +362,58 @@ static enum tide_err check_signature(const struct tide__issuer *issuer, const st
     return check_provider_keys(issuer->provider, token);
 }
 
+/* Appends the policy that the entry of a further group gives a token, if it holds for all tenants
+ * of the identity. An entry without selectors adds nothing, so it never lifts a restriction. */
+static enum tide_err append_policy(const struct tide__issuer *issuer, const struct token *token,
+                                   const struct tide_identity *identity, struct tide_arena *arena,
+                                   int64_t now_s, struct tide_buf *policies)
+{
+    struct tide_identity *other = NULL;
+    enum tide_err err;
+
+    if (issuer->settings->group.len == 0 ||
+        check_claims(issuer->settings, token->claims, now_s) != NULL ||
+        check_signature(issuer, token) != TIDE_OK)
+        return TIDE_OK;
+    err = identify(issuer->settings, token->claims, arena, &other, NULL);
+    if (err == TIDE_OK && tide__identity_has_tenants_of(other, identity))
+        tide_buf_slice(policies, other->policy);
+    tide_identity_unref(other);
+    return err == TIDE_ERR_DENIED ? TIDE_OK : err;
+}
+
+/* Lets a restricted member of a group also see what its groups in the later entries may see. After
+ * an error, *identity is NULL. */
+static enum tide_err add_further_groups(const struct tide__issuer *later, size_t count,
+                                        const struct token *token, struct tide_arena *arena,
+                                        int64_t now_s, struct tide_identity **identity,
+                                        struct tide_diag *diag)
+{
+    struct tide_identity *first = *identity;
+    struct tide_buf policies = {0}, all = {0};
+    struct tide_diag why = {{0}};
+    enum tide_err err = TIDE_OK;
+
+    tide_buf_slice(&policies, first->policy);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = append_policy(&later[i], token, first, arena, now_s, &policies);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&policies);
+    if (err == TIDE_OK && policies.len == first->policy.len) {
+        tide_buf_deinit(&policies);
+        return TIDE_OK;
+    }
+    if (err == TIDE_OK)
+        err = tide_policy_union(tide_buf_view(&policies), &all, &why);
+    *identity = err == TIDE_OK ? tide__identity_with_policy(first, tide_buf_view(&all)) : NULL;
+    if (err == TIDE_OK && *identity == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    tide_identity_unref(first);
+    tide_buf_deinit(&policies);
+    tide_buf_deinit(&all);
+    return err == TIDE_ERR_INVALID ? denied(diag, why.text) : err;
+}
+
 static enum tide_err check(const struct tide__issuer *issuers, size_t count,
                            const struct token *token, struct tide_arena *arena, int64_t now_s,
                            struct tide__jwt_result *out, struct tide_diag *diag)
@@ -370,7 +422,7 @@ static enum tide_err check(const struct tide__issuer *issuers, size_t count,
     bool lacks_keys = false;
 
     for (size_t i = 0; i < count; i++) {
-        const enum tide_err err = check_signature(&issuers[i], token);
+        enum tide_err err = check_signature(&issuers[i], token);
 
         out->names_provider = out->names_provider || names_provider(&issuers[i], token);
         lacks_keys = lacks_keys || err == TIDE_ERR_UNAVAILABLE;
@@ -383,7 +435,11 @@ static enum tide_err check(const struct tide__issuer *issuers, size_t count,
         out->valid_s = valid_for(json_object_get(token->claims, "exp"), now_s);
         if (issuers[i].provider != NULL && out->valid_s > PROVIDER_RECHECK_S)
             out->valid_s = PROVIDER_RECHECK_S;
-        return identify(issuers[i].settings, token->claims, arena, &out->identity, diag);
+        err = identify(issuers[i].settings, token->claims, arena, &out->identity, diag);
+        if (err != TIDE_OK || out->identity->policy.len == 0 || issuers[i].settings->group.len == 0)
+            return err;
+        return add_further_groups(&issuers[i + 1], count - i - 1, token, arena, now_s,
+                                  &out->identity, diag);
     }
     if (lacks_keys)
         return tide_diag_err(

@@ -472,3 +472,22 @@ enum tide_err tide_policy_encode(const struct tide_slice *selectors, size_t coun
     tide_policy_deinit(&policy);
     return err == TIDE_ERR_LIMIT ? too_complex(diag) : err;
 }
+
+enum tide_err tide_policy_union(struct tide_slice policies, struct tide_buf *out,
+                                struct tide_diag *diag)
+{
+    struct tide_policy policy;
+    size_t count = 0;
+    enum tide_err err;
+
+    TIDE_ASSERT(policies.len > 0);
+    for (size_t i = 0; i < policies.len; i++) /* Within a selector, this byte is escaped. */
+        count += policies.ptr[i] == '{';
+    err = policy_begin(&policy, count);
+    while (err == TIDE_OK && policies.len > 0)
+        err = add_selector(&policy, &policies, false, diag);
+    if (err == TIDE_OK)
+        err = encode_parsed(&policy, out);
+    tide_policy_deinit(&policy);
+    return err == TIDE_ERR_LIMIT ? too_complex(diag) : err;
+}

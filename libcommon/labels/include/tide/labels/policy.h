@@ -23,6 +23,11 @@
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_policy_encode(const struct tide_slice *selectors, size_t count,
                                                    struct tide_buf *out, struct tide_diag *diag);
+/* Appends the encoded policy that allows what one of several does. `policies` has at least one
+ * encoded policy, each right after the other. Errors: TIDE_ERR_INVALID with diag, a limit above is
+ * exceeded; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_policy_union(struct tide_slice policies, struct tide_buf *out,
+                                                  struct tide_diag *diag);
 
 /* Returns whether a tenant, or one in a list, is restricted. */
 bool tide_policy_restricts(struct tide_slice tenants);
