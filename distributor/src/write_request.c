@@ -750,6 +750,8 @@ static struct tide_slice refusal_text(const struct write_request *request)
 {
     if (request->refusal.len > 0)
         return tide_buf_view(&request->refusal);
+    if (request->refused_why == TIDE_ERR_UNSUPPORTED)
+        return TIDE_SLICE("too many HA replicas write this series (ha.replica_label)");
     return tide_slice_str(
         request->refused_why == TIDE_ERR_LIMIT
             ? "more than 10 million series or 28 GiB of samples of a tenant in a shard"

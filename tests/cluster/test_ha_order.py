@@ -36,7 +36,7 @@ def scrape_points(period, labels, ms, read_ms, outcome, was_up):
     def point(name, value, more=(), exemplars=()):
         return Point(period, ms, dict(labels, __name__=name, **dict(more)), [[(ms, value, 1000)], exemplars, None])
 
-    points = [point("up", float(outcome == "scraped"))]
+    points = [point(name, float(outcome == "scraped")) for name in ("up", "scrape_samples_scraped")]
     if outcome == "failed" and not was_up:
         return points
     failed = outcome == "failed"
@@ -167,6 +167,7 @@ class Order(unittest.TestCase):
             times = [at for at, _ in samples["owner"]]
             self.assertIn(len(times) - PERIODS * SCRAPES, range(8))
             self.assertEqual(samples["up"], [[at, "1"] for at in times])
+            self.assertEqual(samples["scrape_samples_scraped"], samples["up"])
             for name in "seconds_bucket0.1", "seconds_bucket1", "native":
                 self.assertEqual([at for at, _ in samples[name]], [at for at, _ in samples["seconds_bucket+Inf"]])
             self.assertLessEqual({at for at, _ in samples["native"]}, set(times))

@@ -3,6 +3,7 @@
 #include "query/replicas_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -68,6 +69,42 @@ static bool continues_run(const struct series *s, const struct tide__chosen *cho
     return !tide__is_gap(distance_ms, *interval_ms);
 }
 
+/* Returns when the run begins whose first sample is not the first chosen one. It includes the
+ * sample before, if that was left out for being near the last chosen one. Otherwise that would seem
+ * to fill a gap when it is sent again, although it may have been a false reset. */
+static int64_t run_begin(const struct series *s, const struct tide__chosen *chosen)
+{
+    struct tide__chosen before = *chosen;
+    int64_t interval_ms;
+
+    if (chosen->index == 0)
+        return chosen->ts_ms;
+    before.ts_ms = s->samples[before.replica].times_ms[--before.index];
+    if (before.ts_ms <= chosen[-1].ts_ms || is_marker(s, &before))
+        return chosen->ts_ms;
+    interval_ms = tide__interval_at(&s->chooser.choice, before.ts_ms);
+    return tide__distance(chosen[-1].ts_ms, before.ts_ms) < interval_ms &&
+                   !tide__is_gap(tide__distance(before.ts_ms, chosen->ts_ms), interval_ms)
+               ? before.ts_ms
+               : chosen->ts_ms;
+}
+
+/* Returns the scrape interval at the end of the run from `first` to end - 1, or 0. */
+static int64_t run_interval(const struct series *s, size_t first, size_t end)
+{
+    const struct tide__chosen *chosen = s->chooser.chosen;
+    /* At the very end of a series, the estimate would have the fewest distances. */
+    const size_t at = end < TIDE__CONTEXT_SAMPLES ? 0 : end - TIDE__CONTEXT_SAMPLES;
+    const int64_t interval_ms = tide__interval_at(&s->chooser.choice, chosen[at].ts_ms);
+
+    /* The estimate is also that long if it has fewer than two distances. */
+    if (interval_ms < TIDE__INTERVAL_MS_MAX)
+        return interval_ms;
+    if (end - first < 2)
+        return 0;
+    return tide_min_i64(tide__distance(chosen[end - 2].ts_ms, chosen[end - 1].ts_ms), interval_ms);
+}
+
 /* Gives the sink the runs of the chosen samples. */
 static enum tide_err report_runs(const struct series *s, const struct tide_head_run_sink *sink)
 {
@@ -86,12 +123,9 @@ static enum tide_err report_runs(const struct series *s, const struct tide_head_
         while (end < count && continues_run(s, &chosen[end], &run.interval_ms))
             end++;
         run.last_ms = chosen[end - 1].ts_ms;
-        /* At the very end of a series, the estimate would have the fewest distances. */
-        run.interval_ms = tide__interval_at(
-            &s->chooser.choice,
-            chosen[end < TIDE__CONTEXT_SAMPLES ? 0 : end - TIDE__CONTEXT_SAMPLES].ts_ms);
-        if (count == 1 && run.interval_ms == TIDE__INTERVAL_MS_MAX)
-            run.interval_ms = 0;
+        run.interval_ms = run_interval(s, first, end);
+        if (first > 0)
+            run.first_ms = run_begin(s, &chosen[first]);
         err = sink->add(sink->context, &run);
     }
     return err;

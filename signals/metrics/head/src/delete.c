@@ -199,6 +199,7 @@ enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
     TIDE_ASSERT(r != NULL);
     tide__head_lock_write(head);
     tide_changes_mark(&head->changes, min_ms, max_ms);
+    tide__mark_choice_changed(head, (uint32_t[]){ref, ref}, (int64_t[]){min_ms, max_ms}, 2);
     err = clear_locked(head, ref, r);
     if (err == TIDE_OK)
         err = tide__append_again(head, ref, r, with);

@@ -336,6 +336,10 @@ TIDE_CHECK_RESULT enum tide_err tide__histogram_take(struct tide_head *head, str
 TIDE_CHECK_RESULT enum tide_err tide__replica_append(struct tide_head *head,
                                                      const struct tide__journal_entry *sample,
                                                      const uint8_t *histogram, enum tide_err *why);
+/* Tells the results cache that samples without a replica may have changed the choice in those of
+ * their series that have replicas. The caller holds the lock. */
+void tide__mark_choice_changed(struct tide_head *head, const uint32_t *refs,
+                               const int64_t *times_ms, size_t count);
 /* Appends a sample that is older than the newest one of its series. Errors: TIDE_ERR_NO_MEMORY;
  * TIDE_ERR_CORRUPT, a chunk from a corrupt checkpoint cannot be decoded. */
 TIDE_CHECK_RESULT enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref,

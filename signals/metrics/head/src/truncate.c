@@ -220,8 +220,13 @@ static enum tide_err truncate_replicas(struct tide_head *head,
         if (tail != NULL && tail->last_ms > newest_ms)
             newest_ms = tail->last_ms;
     }
+    /* A full series gives up its context, or no new replica could ever write it. */
+    if (tide__replicas_count(head->replicas, series->ref) < TIDE_HEAD_REPLICAS_MAX)
+        newest_ms -= TIDE__MARGIN_MS_MAX;
+    else
+        newest_ms = INT64_MAX;
     if (err == TIDE_OK)
-        remove_empty_replicas(head, series->ref, newest_ms - TIDE__MARGIN_MS_MAX);
+        remove_empty_replicas(head, series->ref, newest_ms);
     return err;
 }
 

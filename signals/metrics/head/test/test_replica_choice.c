@@ -221,9 +221,12 @@ static void test_choice__has_a_limit_of_replicas(void **state)
 
     (void)state;
     while (++sample.replica <= TIDE_HEAD_REPLICAS_MAX)
-        assert_int_not_equal(replicas_append(head, ref, sample, INT64_MIN), TIDE_ERR_LIMIT);
-    assert_int_equal(replicas_append(head, ref, sample, INT64_MIN), TIDE_ERR_LIMIT);
+        assert_int_not_equal(replicas_append(head, ref, sample, INT64_MIN), TIDE_ERR_UNSUPPORTED);
+    assert_int_equal(replicas_append(head, ref, sample, INT64_MIN), TIDE_ERR_UNSUPPORTED);
     assert_int_equal(tide_head_series_count(head), 1);
+    replicas_truncate(head, tide_head_options_default.partition_ms); /* It makes room. */
+    sample.ts_ms = tide_head_options_default.partition_ms;
+    assert_int_equal(replicas_append(head, ref, sample, INT64_MIN), TIDE_OK);
     /* The reference of a replica record is that of no series. */
     sample.replica = 0;
     assert_int_equal(replicas_append(head, ref + 1, sample, INT64_MIN), TIDE_ERR_NOT_FOUND);

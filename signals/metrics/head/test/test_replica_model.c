@@ -386,6 +386,7 @@ static void test_replicas__report_each_time_whose_choice_has_changed(void **stat
         world_init(w, seed, false);
         sent = arrivals(w, 1 + below(w, 3) * below(w, 3) * w->interval_ms);
         for (size_t i = 0; i < w->count; i++) {
+            struct sent next = sent[i];
             const uint32_t ref = w->refs[sent[i].series];
             const struct tide_changes_sink sink = {pair, forget_range};
             const uint64_t epoch = tide_epoch_end();
@@ -394,7 +395,9 @@ static void test_replicas__report_each_time_whose_choice_has_changed(void **stat
             if (sent[i].series != seed % SERIES)
                 continue;
             replicas_read(w->head, ref, INT64_MIN, INT64_MAX, INT64_MIN, &pair[0]);
-            (void)deliver(w, &sent[i]);
+            if (seed % 5 == 0) /* The first replica has no name. */
+                next.sample.replica--;
+            (void)deliver(w, &next);
             replicas_read(w->head, ref, INT64_MIN, INT64_MAX, INT64_MIN, &pair[1]);
             tide_head_changes(w->head, epoch, INT64_MIN, INT64_MAX, &sink);
             replicas_assert_equal(&pair[0], &pair[1]);

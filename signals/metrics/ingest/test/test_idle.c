@@ -255,15 +255,22 @@ static void test_idle__a_long_push_of_deltas_counts_once_in_any_order(void **sta
 
 /* ---- HA pairs ---- */
 
-static void send_to(struct store *store, const char *tenant, const char *replica, int64_t ts_ms)
+static void send_value(struct store *store, const char *tenant, const char *replica,
+                       const char *name, int64_t ts_ms, double value)
 {
     struct request request;
 
     request_init(&request, store, tenant);
     for (size_t i = 0; i < STORE_SHARDS; i++)
         tide_push_ha_replica(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
-    request_sample(&request, "x", 0, ts_ms, replica[0] - 'a' + 1);
+    request_sample(&request, name, 0, ts_ms, value);
     assert_int_equal(send_one(&request), TIDE_OK);
+}
+
+/* In this cluster, `b` is preferred. */
+static void send_to(struct store *store, const char *tenant, const char *replica, int64_t ts_ms)
+{
+    send_value(store, tenant, replica, "x", ts_ms, replica[0] - 'a' + 1);
 }
 
 static void send_as(struct store *store, const char *replica, int64_t ts_ms)
@@ -279,6 +286,34 @@ static void write_with_gaps(struct flush_store *a)
     for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++)
         send_as(&a->store, "a", seconds[i] * SECOND_MS);
     flush_and_restart(a);
+}
+
+static void test_idle__a_replica_continues_a_series_with_two_flushed_samples(void **state)
+{
+    struct flush_store *a = *state;
+
+    send_as(&a->store, "b", 10 * SECOND_MS);
+    send_as(&a->store, "b", 20 * SECOND_MS);
+    flush_and_restart(a);
+    for (int64_t second = 32; second < 60; second += 10)
+        send_as(&a->store, "a", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 32000:1 42000:1 52000:1\n");
+}
+
+/* The last scrape of `b` was so slow that it has read the counter after the next one of `a`. */
+static void test_idle__a_retry_after_a_flush_makes_no_false_reset(void **state)
+{
+    struct flush_store *a = *state;
+
+    for (int second = 10; second <= 50; second += 10)
+        send_value(&a->store, "t", "b", "x_total", second * SECOND_MS, second < 50 ? second : 60);
+    for (int tries = 0; tries < 2; tries++) {
+        for (int second = 19; second < 100; second += 10)
+            send_value(&a->store, "t", "a", "x_total", second * SECOND_MS + 700, second);
+        if (tries == 0)
+            flush_and_restart(a);
+    }
+    assert_string_equal(read_all(&a->store, "t", "x_total"), "");
 }
 
 static void test_idle__a_replica_fills_only_the_gaps_in_blocks(void **state)
@@ -635,6 +670,8 @@ int main(void)
         FLUSHED(test_idle__heads_list_no_labels_of_idle_series),
         FLUSHED(test_idle__sums_of_deltas_go_on),
         FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
+        FLUSHED(test_idle__a_replica_continues_a_series_with_two_flushed_samples),
+        FLUSHED(test_idle__a_retry_after_a_flush_makes_no_false_reset),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),
         FLUSHED(test_idle__the_newer_sum_goes_on_after_a_restore),

@@ -629,6 +629,7 @@ enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
 
         tide__head_lock_write(head);
         err = append_slice(head, refs, times_ms, bits, starts_ms, first, end, &accepted, rejects);
+        tide__mark_choice_changed(head, refs + first, times_ms + first, end - first);
         tide__head_unlock(head);
     }
     return err;

@@ -405,6 +405,7 @@ enum tide_err tide_head_append_histograms(
                          : i + tide_knobs.head_append_slice_histograms;
 
         tide__head_lock_write(head);
+        tide__mark_choice_changed(head, refs + i, times_ms + i, end - i);
         for (; i < end && err == TIDE_OK; i++) {
             enum tide_err why;
 

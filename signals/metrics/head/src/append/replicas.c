@@ -46,7 +46,9 @@ static uint32_t traits_of(struct tide_head *head, uint32_t ref)
     if (tide_slice_ends(name, TIDE_SLICE("_total")) || tide_slice_ends(name, TIDE_SLICE("_sum")) ||
         tide_slice_ends(name, TIDE_SLICE("_count")) || tide_slice_ends(name, TIDE_SLICE("_bucket")))
         traits |= TIDE__TRAIT_COUNTER;
-    if (tide_slice_eq(name, TIDE_SLICE("up")))
+    if (tide_slice_eq(name, TIDE_SLICE("up")) ||
+        tide_slice_eq(name, TIDE_SLICE("scrape_samples_scraped")) ||
+        tide_slice_eq(name, TIDE_SLICE("scrape_samples_post_metric_relabeling")))
         traits |= TIDE__TRAIT_UP;
     /* The buckets of a histogram must never stay with different replicas. */
     if (is_rule_result(index, ref, name) && !has_label(index, ref, "le"))
@@ -159,13 +161,32 @@ static void mark_changed(struct appending *a)
     a->changed_max_ms = INT64_MIN;
 }
 
+/* Returns the last time whose choice a new sample may change. */
+static int64_t changed_until(uint32_t traits, int64_t ts_ms)
+{
+    return traits & TIDE__TRAIT_STICKY ? INT64_MAX : ts_ms + TIDE__MARGIN_MS_MAX;
+}
+
+void tide__mark_choice_changed(struct tide_head *head, const uint32_t *refs,
+                               const int64_t *times_ms, size_t count)
+{
+    for (size_t i = 0; head->replicas != NULL && i < count; i++) {
+        const struct tide__replica_set *set = tide__replica_set(head->replicas, refs[i]);
+
+        if (set != NULL && times_ms[i] >= -TIDE_HEAD_TIME_MS_MAX &&
+            times_ms[i] <= TIDE_HEAD_TIME_MS_MAX)
+            tide_changes_mark(&head->changes, times_ms[i] - TIDE__CONTEXT_MS_MAX,
+                              changed_until(set->traits, times_ms[i]));
+    }
+}
+
 /* Notes the times whose choice a new sample may change, for the results cache. They begin at the
  * third sample before it. last_ms is the time of the newest one before; INT64_MIN: none. */
 static void note_changed(struct appending *a, const struct tide__replica *replica, int64_t ts_ms,
                          int64_t last_ms)
 {
     const uint32_t traits = tide__replica_set(a->head->replicas, replica->series)->traits;
-    const int64_t max_ms = traits & TIDE__TRAIT_STICKY ? INT64_MAX : ts_ms + TIDE__MARGIN_MS_MAX;
+    const int64_t max_ms = changed_until(traits, ts_ms);
     int64_t min_ms = ts_ms - TIDE__CONTEXT_MS_MAX;
 
     if (last_ms < ts_ms && last_ms > min_ms && replica->distances_s[1] > 0) {
@@ -277,7 +298,10 @@ static enum tide_err append_one(struct appending *a, size_t i, uint32_t ref)
         err = tide__replica_record_add(head, s->refs[i], s->replica, &ref);
     }
     if (err == TIDE_ERR_LIMIT) {
-        *why = err;
+        const bool is_full =
+            tide__replicas_count(head->replicas, s->refs[i]) == TIDE_HEAD_REPLICAS_MAX;
+
+        *why = is_full ? TIDE_ERR_UNSUPPORTED : err;
         return TIDE_OK;
     }
     if (err != TIDE_OK)

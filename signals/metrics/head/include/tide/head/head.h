@@ -131,7 +131,7 @@ struct tide_head_replica_samples {
     const struct tide_slice *histograms; /* NULL if they are floats. */
     const int64_t *starts_ms;            /* Works as for tide_head_append(). */
     /* Only the samples with TIDE_OK are appended. Those then get the reason why they are rejected,
-     * as in tide_head_append(); LIMIT also if the series has too many replicas. Or they get
+     * as in tide_head_append(); or UNSUPPORTED if the series has too many replicas. Or they get
      * TIDE_ERR_EXISTS, if they are accepted but do not count as usage: they are duplicates, or a
      * sample of another replica has counted for their scrape. */
     enum tide_err *whys;
