@@ -17,6 +17,7 @@
 #   clients      virtual environments of Python, and rsyslog
 #   coverage     llvm-cov
 #   arm64        the cross compiler and qemu-user
+#   kernel       QEMU, and what makes the disks and the initramfs of its guests
 #
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
 # machine's apt sources.
@@ -47,6 +48,7 @@ for group in "$@"; do
     clients) more="python3-venv rsyslog rsyslog-elasticsearch" ;;
     coverage) more="llvm" ;;
     arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
+    kernel) more="e2fsprogs kmod qemu-system-x86 xfsprogs" ;;
     *)
         echo "install-deps: unknown group \"$group\"" >&2
         exit 2

@@ -33,6 +33,8 @@
 #   kubernetes  the Helm chart on a real Kubernetes
 #   operator    the resources of the Prometheus Operator: against its own tests, and on that Kubernetes
 #   soak        an hour of load and faults on that Kubernetes
+#   power_cuts  power cuts of Debian's kernel in QEMU, on ext4 and XFS, and of a cluster of three guests
+#   cgroup2     the tests of memory limits under that kernel, with control groups of version 2
 #   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #   seaweedfs   the tests of S3 with SeaweedFS
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
@@ -53,7 +55,7 @@ default_steps="format unit system"
 ci_steps="$default_steps extended upgrade sim asan"
 full_steps="$ci_steps tooling asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
-nightly_steps="$full_steps fuzz coverage day systemd containers kubernetes operator soak arm64 seaweedfs clouds migration discovery fleet sources $internet_steps"
+nightly_steps="$full_steps fuzz coverage day systemd containers kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration discovery fleet sources $internet_steps"
 
 case $* in
 -h | --help)
@@ -384,6 +386,18 @@ step_soak() {
     unset SOAK_SECONDS
 }
 
+step_power_cuts() {
+    say "Power cuts of a real kernel"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/kernel/power_cuts.py
+}
+
+step_cgroup2() {
+    say "Memory limits with control groups of version 2"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/kernel/cgroup2.py
+}
+
 step_day() {
     say "An operator's day with the program of the packages"
     scripts/operators-day.sh
@@ -447,6 +461,7 @@ for step in $steps; do
     operator | kube_prometheus) packages="$packages unit system kubernetes quickstart clients" ;;
     fleet | mixins) packages="$packages unit system quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
+    power_cuts | cgroup2) packages="$packages unit kernel" ;;
     arm64) packages="$packages unit package arm64" ;;
     clients | clouds | migration | discovery) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;

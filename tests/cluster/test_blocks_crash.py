@@ -10,7 +10,7 @@ import time
 import unittest
 
 from long_mode import amount
-from moving import AT, TIMES, Refusing, compacting, deleting, tidy
+from moving import AT, MOMENTS, TIMES, Refusing, compacting, deleting, tidy
 from seed import SEED
 from steps import Load, Watcher
 from tidemark import PROGRAM, Tidemark, no_room_for_chunks, v1_series
@@ -19,14 +19,6 @@ SECONDS = amount("BLOCKS_SECONDS", short=15, long=300)
 
 # The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.
 BLOCKS_MAX = 6
-# A kill waits until one of these files exists, which shows that a step is finished or half finished.
-MOMENTS = {
-    "a block is being built": "archive/*",
-    "a block is in the store": "blocks/*/*/*-0-*.block",
-    "blocks are being merged": "merge*/*",
-    "a merged block is in the store": "blocks/*/*/*-[1-9]*-*.block",
-    "any": None,
-}
 
 
 def wait_for(pattern, timeout=1.5):

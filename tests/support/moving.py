@@ -24,6 +24,15 @@ TIMES = (
 # At this time, a range of 30 days includes all of them.
 AT = NOW_MS / 1000 + 10 * 86400
 
+# A crash waits for a new one of these files in the data directory, which shows that a step is finished or half finished.
+MOMENTS = {
+    "a block is being built": "archive/*",
+    "a block is in the store": "blocks/*/*/*-0-*.block",
+    "blocks are being merged": "merge*/*",
+    "a merged block is in the store": "blocks/*/*/*-[1-9]*-*.block",
+    "a checkpoint is being written": "shards/*/checkpoint-*.tmp",
+    "any": None,
+}
 
 # For tiered().
 TIERING = "tiering: {store: %s, after: 1d, interval: 20ms}\n"
