@@ -2,17 +2,25 @@
 """Makes and checks a release. It neither commits nor publishes.
 
     scripts/release.py prepare VERSION    sets the version, dates the changelog, and writes the golden files
-    scripts/release.py check              runs the nightly tests on the current commit, and builds its packages
+    scripts/release.py check [STEP...]    says which steps the record lacks for the current commit, and runs them
+        --list                            runs nothing
+        --minutes N                       starts no run that would end later, judging by its last time or else by 30 minutes
 
-`check` takes many hours, and needs root permissions. If it is repeated on a commit, it leaves out the steps that passed.
-Only the steps that need the internet may be skipped. Its last lines name them, and they do not count as passed."""
+`check` needs root permissions. It adds each run to tests/release-record.jsonl, which you then commit. It exits with 0 if
+nothing is missing, apart from the steps that need the internet. With STEP, only those steps count."""
 import argparse
 import datetime
+import fcntl
+import math
 import os
 import pathlib
 import re
 import subprocess
 import sys
+import time
+
+import release_record as record
+from release_steps import STEPS
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 VERSION = r"\d+\.\d+\.\d+"
@@ -25,7 +33,15 @@ PLACES = {
     "docs/openapi.json": r'^  "version": "',
 }
 UNRELEASED = "tests/golden/unreleased.tar.gz"
-SKIPPED = 77  # The exit code of a step that this machine cannot run.
+EXIT_SKIPPED = 77  # This machine cannot run the step.
+EXIT_INTERRUPTED = 130
+# Steps get only the variables that describe the machine and its way to the package registries. Others, such as TIDEMARK
+# or CRASH_ROUNDS, would test another program or test less.
+INHERITED = re.compile(
+    r"PATH|HOME|USER|LOGNAME|LANG|TERM|TMPDIR|MIXINS|KUBE_PROMETHEUS(_STACK)?"
+    r"|(LC_|GO|PIP_|PYENV_|NPM_|NODE_|COREPACK_|CONDA|MAMBA_|CCACHE_).*|CMAKE_.*_LAUNCHER|.*(PROXY|SSL|CA_BUNDLE).*",
+    re.IGNORECASE,
+)
 
 
 def read(path):
@@ -40,14 +56,19 @@ def versions_in(path):
     return re.findall(f"{PLACES[path]}({VERSION})", read(path), re.M)
 
 
-def run(command, may_skip=False):
-    """Returns whether the command has passed. Exits if it has failed."""
+def output_of(*command):
+    return subprocess.check_output(command, text=True)
+
+
+def environment():
+    inherited = {name: value for name, value in os.environ.items() if INHERITED.fullmatch(name)}
+    return {**inherited, "PYTHONPATH": "tests/support"}
+
+
+def run(command):
     print("release: " + command, flush=True)
-    env = {**os.environ, "PYTHONPATH": "tests/support", "TEST_LONG": "1", "TEST_NO_SKIP": "1"}
-    code = subprocess.call(command.split(), env=env)
-    if code != 0 and not (may_skip and code == SKIPPED):
+    if subprocess.call(command.split(), env=environment()) != 0:
         sys.exit(f"release: {command} has failed")
-    return code == 0
 
 
 def numbers(version):
@@ -70,6 +91,7 @@ def prepare(version):
 
 
 def faults(version):
+    """Yields what keeps the files from being those of a release."""
     for path in PLACES:
         if set(versions_in(path)) != {version}:
             yield f"{path} names {versions_in(path)} instead of {version}"
@@ -82,52 +104,155 @@ def faults(version):
         yield f"README.md does not name {version}"
     if os.path.exists(UNRELEASED) or not os.path.exists(f"tests/golden/{version}.tar.gz"):
         yield f"tests/golden needs {version}.tar.gz in the place of unreleased.tar.gz"
-    if subprocess.check_output(["git", "status", "--porcelain"]):
-        yield "the work tree has changes that are not committed"
 
 
-def commands_of(tier):
-    """Returns a command for each step, so that a check can resume."""
-    steps = subprocess.check_output(["scripts/test.sh", "--list", tier], text=True).split()
-    return ["scripts/test.sh " + step for step in steps]
+def steps_of(tier):
+    return output_of("scripts/test.sh", "--list", tier).split()
 
 
-def check():
+def committed_tree():
+    """Returns {path: mode and hash} of the current commit."""
+    rows = output_of("git", "ls-tree", "-r", "-z", "HEAD").split("\0")[:-1]
+    return {path: content for content, path in (row.split("\t", 1) for row in rows)}
+
+
+def uncommitted_paths():
+    """Returns the paths that differ from the current commit, except that of the record."""
+    rows = output_of("git", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=all").split("\0")[:-1]
+    return [row[3:] for row in rows if row[3:] != record.PATH]
+
+
+def modification_times(step):
+    """Returns {path: time} of the inputs in the work tree. The times also show a change that was undone."""
+    paths = output_of("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")[:-1]
+    return {path: os.lstat(path).st_mtime_ns for path in paths if record.is_input(step, path) and os.path.lexists(path)}
+
+
+def read_record():
+    try:
+        return record.parse_record(read(record.PATH), committed=output_of("git", "show", "HEAD:" + record.PATH))
+    except record.DamagedRecord as error:
+        sys.exit(f"release: {record.PATH} is damaged: {error}. Restore it with git.")
+
+
+def append_to_record(entry):
+    temporary = pathlib.Path(record.PATH + ".tmp")
+    temporary.write_text(record.format_record([*read_record(), entry]), encoding="utf-8")
+    temporary.replace(record.PATH)
+
+
+def clean_tree():
+    """Returns committed_tree(). Exits if the work tree differs from it."""
+    if paths := uncommitted_paths():
+        sys.exit("release: these changes are not committed: " + " ".join(paths))
+    return committed_tree()
+
+
+def run_part(part):
+    """Runs a part once, adds the run to the record, and returns its result."""
+    times = modification_times(part.step)
+    key = record.key_of(part.step, clean_tree())
+    commit = output_of("git", "rev-parse", "--short=12", "HEAD").strip()
+    seed = record.next_seed(part, read_record())
+    variables = {"TEST_LONG": "1", "TEST_NO_SKIP": "1", "TEST_PART": part.fraction, "TEST_SEED": str(seed)}
+    if part.step.search:
+        variables[part.step.search.variable] = str(part.amount)
+    command = ["env", *(f"{name}={value}" for name, value in variables.items()), "scripts/test.sh", part.step_name]
+    print("release: " + " ".join(command), flush=True)
+
+    started = time.monotonic()
+    code = subprocess.call(command, env=environment())
+    seconds = round(time.monotonic() - started)
+    if code < 0 or code == EXIT_INTERRUPTED:
+        sys.exit(f"release: {part.name} was interrupted, so the run is not recorded")
+    if modification_times(part.step) != times or record.key_of(part.step, committed_tree()) != key:
+        sys.exit(f"release: the inputs of {part.name} have changed while it ran, so the run is not recorded")
+
+    result = {0: record.PASSED, EXIT_SKIPPED: record.SKIPPED}.get(code, record.FAILED)
+    date = datetime.datetime.now(datetime.timezone.utc).date().isoformat()
+    append_to_record(record.Entry(part.name, result, part.amount, seed, seconds, key, commit, date))
+    return result
+
+
+def run_missing(parts, deadline):
+    """Runs the parts until they are complete, or have no time before the deadline. Exits at the first failure."""
+    for part in parts:
+        while True:
+            entries = read_record()
+            if record.is_complete(part, record.key_of(part.step, clean_tree()), entries):
+                break
+            if time.monotonic() + record.expected_seconds(part, entries) > deadline:
+                break
+            result = run_part(part)
+            if result == record.FAILED:
+                sys.exit(f"release: {part.name} has failed. Commit the record with the mend.")
+            if result == record.SKIPPED:
+                break
+
+
+def report(parts):
+    """Prints the state of each part. Returns the names of those that are missing and required."""
+    tree, entries, need_internet = clean_tree(), read_record(), steps_of("internet")
+    missing = []
+    for part in parts:
+        key = record.key_of(part.step, tree)
+        state = record.describe(part, key, entries)
+        if not record.is_complete(part, key, entries):
+            if part.step_name in need_internet:
+                state += "; not required, because it needs the internet"
+            else:
+                missing.append(part.name)
+        print(f"{part.name:16} {state}", flush=True)
+    return missing
+
+
+def lock_record():
+    """Returns a file whose lock keeps a second check out. Two would take the same seeds."""
+    os.makedirs("build", exist_ok=True)
+    lock = open("build/release.lock", "w", encoding="utf-8")
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        sys.exit("release: another check is running")
+    return lock
+
+
+def check(names, list_only, minutes):
+    all_names = steps_of("release")
+    if unknown := set(names) - set(all_names):
+        sys.exit("release: these are no steps: " + " ".join(sorted(unknown)))
+    parts = record.parts_of({name: STEPS.get(name, record.Step()) for name in names or all_names})
+    missing = report(parts)
+    if not list_only:
+        with lock_record():
+            run_missing(parts, time.monotonic() + 60 * minutes)
+        print("\nrelease: the record now has")
+        missing = report(parts)
+
     version = versions_in("CMakeLists.txt")[0]
-    if found := list(faults(version)):
+    found = [] if names else list(faults(version))
+    if missing:
+        found.append(f"{len(missing)} of {len(parts)} parts are missing")
+    if found:
         sys.exit("\n".join("release: " + fault for fault in found))
-    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], text=True).strip()
-    passed = pathlib.Path(f"build/passed-{commit}")
-    passed.parent.mkdir(exist_ok=True)
-    passed.touch()
-    commands = [*commands_of("nightly"), "scripts/package.sh", "scripts/package.sh --arm64"]
-    need_internet, skipped = commands_of("internet"), []
-    for command in commands:
-        if command in read(passed).splitlines():
-            continue
-        if run(command, may_skip=command in need_internet):
-            passed.write_text(read(passed) + command + "\n", encoding="utf-8")
-        else:
-            skipped.append(command)
-    for command in skipped:
-        print(f"release: NOT RUN, because it needs the internet: {command}")
-    print(f"release: {version} has passed {len(commands) - len(skipped)} of {len(commands)} steps.")
-    print(f"release: publish build/packages and build/packages-arm64, and tag {commit}.")
+    if not names:
+        print(f"release: {version} has passed. Commit the record, and tag that commit as v{version}.")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("prepare").add_argument("version")
-    commands.add_parser("check")
+    check_parser = commands.add_parser("check")
+    check_parser.add_argument("steps", nargs="*")
+    check_parser.add_argument("--list", action="store_true")
+    check_parser.add_argument("--minutes", type=float, default=math.inf)
     options = parser.parse_args()
     os.chdir(ROOT)
-    for name in "TIDEMARK", "TIDEMARK_PREVIOUS", "PACKAGES":  # With these, another program would be tested.
-        os.environ.pop(name, None)
     if options.command == "prepare":
         prepare(options.version)
     else:
-        check()
+        check(options.steps, options.list, options.minutes)
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@
 #   scripts/test.sh full           those, and the steps that pull requests add
 #   scripts/test.sh nightly        all steps, with the long mode of each test. It takes hours
 #   scripts/test.sh STEP...        only these steps
-#   scripts/test.sh --list TIER    prints the steps of `ci`, `full` or `nightly`; with `internet`, those that need the internet
+#   scripts/test.sh --list TIER    prints the steps of `ci`, `full`, `nightly` or `release`; with `internet`, those that need the internet
 #
 # The steps that run by default:
 #   format   formatters and linters for C, Python, shell, TypeScript and documents
@@ -45,8 +45,12 @@
 # Two more nightly steps need the internet. All others need only package registries:
 #   mixins           the dashboards of the monitoring mixins, from their git repository or the copy that MIXINS names
 #   kube_prometheus  the copies of kube-prometheus and of its chart that KUBE_PROMETHEUS and KUBE_PROMETHEUS_STACK name
+# The steps that `scripts/release.py check` adds to the nightly ones:
+#   documents   the tests of other steps that read documents
+#   packages    builds the packages for amd64 and arm64
 #
 # TEST_LONG=1 selects the long mode, and TEST_SEED the seed of the random system tests. With TEST_NO_SKIP=1, a skipped step fails.
+# TEST_PART=2/3 runs the second of three parts of a step. A step that cannot be divided runs as a whole.
 # tests/tiers.cmake says which tests a step runs.
 set -eu
 cd "$(dirname "$0")/.."
@@ -74,6 +78,10 @@ case $* in
     echo "$nightly_steps" | tr ' ' '\n'
     exit 0
     ;;
+"--list release")
+    echo "documents $nightly_steps packages" | tr ' ' '\n'
+    exit 0
+    ;;
 "--list internet")
     echo "$internet_steps" | tr ' ' '\n'
     exit 0
@@ -88,6 +96,8 @@ nightly)
 *) steps=$* ;;
 esac
 cores=$(nproc)
+part=${TEST_PART:-1/1}
+part_number=${part%/*} part_count=${part#*/}
 started=$(date +%s)
 mkdir -p build
 results=$(mktemp -d "$PWD/build/results.XXXXXX")
@@ -147,7 +157,7 @@ run_tests() {
     preset=$1 parallel=$2 run_count=$((run_count + 1))
     shift 2
     # The report reads the end of each test's output.
-    ctest --preset "$preset" -j "$parallel" --no-tests=error --test-output-truncation head \
+    ctest --preset "$preset" -j "$parallel" --no-tests=error --test-output-truncation head -I "$part_number,,$part_count" \
         --output-junit "$results/$run_count.$preset.xml" "$@"
 }
 
@@ -179,7 +189,7 @@ preparation_start() {
             ;;
         tidy)
             build release proto_generated
-            sources | grep -E '/(src|cli|config)/.*\.c$' >"$results/tidy.files"
+            sources | grep -E '/(src|cli|config)/.*\.c$' | awk "NR % $part_count == $part_number - 1" >"$results/tidy.files"
             cp build/release/compile_commands.json "$results" # Other steps write the file again.
             ;;
         upgrade | asan | asan_api | tsan) ;;
@@ -228,6 +238,11 @@ step_unit() {
 
 # run_system_tests LABEL
 run_system_tests() {
+    # Without root permissions, the tests skip their faults of disks and networks.
+    [ -z "${TEST_NO_SKIP:-}" ] || [ "$(id -u)" -eq 0 ] || {
+        echo "$step: SKIPPED, TEST_NO_SKIP needs root permissions"
+        skip
+    }
     build release
     # In the long mode, many tests keep up their load for minutes.
     if is_long; then at_once=$((2 * cores)); else at_once=$((4 * cores)); fi
@@ -284,6 +299,7 @@ step_sim() {
     build release sim_cluster sim_raft
     first=${TEST_SEED:-1}
     if is_long; then seeds=2000; else seeds=160; fi
+    seeds=${SIM_SEEDS:-$seeds}
     build/release/bin/sim_cluster --first "$first" --seeds "$seeds" --jobs "$cores"
     build/release/bin/sim_cluster --first "$first" --seeds 8 --jobs "$cores" --scenario checkpoints
     build/release/bin/sim_cluster --first "$first" --scenario repair-without-memory
@@ -315,14 +331,15 @@ step_clients() {
 step_coverage() {
     say "Line coverage"
     build coverage
-    rm -rf build/coverage/profiles
+    # The first part removes the old counters, and the last one reports those of all parts.
+    [ "$part_number" -ne 1 ] || rm -rf build/coverage/profiles
     code=0
     # It measures what CI runs, so it has no long mode. The counters do not fit into the address space of test_memory.
     (
         unset TEST_LONG
         run_tests coverage $((3 * cores)) -LE 'tooling|clients' -E '^scripts/|^api/test_memory$'
     ) || code=$?
-    scripts/coverage_report.py build/coverage
+    [ "$part_number" -ne "$part_count" ] || scripts/coverage_report.py build/coverage
     return "$code"
 }
 
@@ -436,8 +453,21 @@ step_arm64() {
     [ -n "${TIDEMARK:-}" ] || build release tidemark
     build arm64 tidemark unit_tests
     run_tests arm64 "$cores" -L unit
+    [ "$part_number" -eq "$part_count" ] || return 0
     ctest --preset arm64 -R '^conformance/test_promqltest$' --no-tests=error
     PYTHONPATH=tests/support:tests/conformance python3 tests/deploy/arm64.py
+}
+
+step_documents() {
+    say "The tests that read documents"
+    build release
+    run_tests release $((2 * cores)) -L documents
+}
+
+step_packages() {
+    say "The packages"
+    scripts/package.sh
+    scripts/package.sh --arm64
 }
 
 step_tidy() {
@@ -455,6 +485,8 @@ for step in $steps; do
     coverage) packages="$packages unit system quickstart clang coverage" ;;
     system | extended | asan | asan_api) packages="$packages unit system quickstart" ;;
     tooling) packages="$packages unit system quickstart package tooling" ;;
+    documents) packages="$packages unit system quickstart package tooling clients" ;;
+    packages) ;; # scripts/package.sh installs what it needs.
     day) packages="$packages quickstart package" ;;
     sources | systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes | soak) packages="$packages kubernetes quickstart clients" ;;

@@ -68,6 +68,13 @@ function(find_labels name)
     if(name IN_LIST tide_tsan_tests)
         list(APPEND labels tsan)
     endif()
+    # A test reads documents if it names a page, takes an example from one, or runs a script that generates one.
+    if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)
+        file(STRINGS ${name}.py reading ENCODING UTF-8 REGEX "\\.md\"|documented\\(|CollectorTest|scripts/[a-z_]+\\.py\"")
+    endif()
+    if(reading OR name STREQUAL "helm/chart")
+        list(APPEND labels documents)
+    endif()
     return(PROPAGATE labels)
 endfunction()
 

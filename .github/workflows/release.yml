@@ -1,5 +1,5 @@
 # Builds the packages of a tag such as v0.3.0, attaches them to a draft of its release, and pushes the image to GitHub's registry.
-# It runs no tests: `scripts/release.py check` has run them before the commit was tagged.
+# It runs no tests: `scripts/release.py check` has recorded them in tests/release-record.jsonl.
 name: Release
 
 on:

@@ -1,5 +1,8 @@
 """Builds the current commit on bare systems: by the two commands of README.md as a user with sudo, and by the
-Dockerfile. `scripts/test.sh sources` runs this, with the network of this machine. Exits with 77 if it is skipped."""
+Dockerfile. `scripts/test.sh sources` runs this, with the network of this machine. Exits with 77 if it is skipped.
+
+TEST_PART needs an odd number of parts. The last one has the Dockerfile, and the others take turns between the two
+systems. Each builds everything, and runs a part of the tests."""
 import os
 import pathlib
 import shutil
@@ -9,6 +12,7 @@ import tempfile
 import unittest
 
 import debian
+import parts
 from debian import ROOT
 
 # A site may need its own certificate authorities to reach the archives of packages.
@@ -46,7 +50,8 @@ class Sources(unittest.TestCase):
     def two_commands(self, release):
         prepare_user(self.root, release)
         as_user(self.root, "scripts/quickstart.sh --once")
-        as_user(self.root, "scripts/test.sh")
+        part = "%d/%d" % ((parts.NUMBER + 1) // 2, max(1, parts.COUNT // 2))
+        as_user(self.root, f"TEST_PART={part} scripts/test.sh")
 
     def test_debian_12(self):
         self.two_commands("bookworm")
@@ -73,6 +78,17 @@ class Sources(unittest.TestCase):
         commit = subprocess.check_output(["git", "rev-parse", "--short=12", "HEAD"], cwd=self.folder / "source")
         container = self.buildah("from", "--pull=never", "tidemark")
         self.assertIn(f"(commit {commit.decode().strip()},", self.buildah("run", container, "tidemark", "version"))
+
+
+def load_tests(_loader, tests, _pattern):
+    if parts.COUNT == 1:
+        return tests
+    assert parts.COUNT % 2 == 1
+    if parts.NUMBER == parts.COUNT:
+        name = "test_dockerfile"
+    else:
+        name = "test_debian_12" if parts.NUMBER % 2 == 1 else "test_debian_13"
+    return unittest.TestSuite([Sources(name)])
 
 
 if __name__ == "__main__":

@@ -1,35 +1,161 @@
-"""scripts/release.py on a copy of the files that it edits. The programs that it calls only record their calls."""
+"""The decisions of the release check, and scripts/release.py in a small repository whose steps only note their calls."""
+import dataclasses
+import fcntl
+import os
 import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "scripts"))
+import release_record as record  # noqa: E402
+from release_record import FAILED, FIRST_SEED, PASSED, SKIPPED, Entry, Part, Search, Step  # noqa: E402
+from release_steps import STEPS  # noqa: E402
+
+UNIT = Part("unit", Step(), 1)
+SIM = Part("sim", Step(search=Search("seeds", "SIM_SEEDS", amount=10, goal=30)), 1)
+
+
+def history(*runs):
+    """Returns the entries of runs, each given as (part, result, key)."""
+    entries = []
+    for part, result, key in runs:
+        entries.append(Entry(part.name, result, part.amount, record.next_seed(part, entries), 60, key, "c", "d"))
+    return entries
+
+
+def readers_of(path):
+    return {name for name, step in STEPS.items() if record.is_input(step, path)}
+
+
+class Inputs(unittest.TestCase):
+    def test_a_key_changes_with_the_name_content_and_presence_of_an_input_and_with_nothing_else(self):
+        step, tree = Step(ignores=("*.md",), reads=("guide.md",)), {"a.c": "1", "guides/b.md": "2", "guide.md": "3"}
+        key = record.key_of(step, tree)
+        for change in {"a.c": "9"}, {"new.c": "1"}, {"guide.md": "9"}:
+            self.assertNotEqual(record.key_of(step, tree | change), key, change)
+        self.assertNotEqual(record.key_of(step, {"renamed.c": "1", "guide.md": "3"}), key)
+        for change in {"guides/b.md": "9"}, {"new.md": "1"}, {record.PATH: "1"}:
+            self.assertEqual(record.key_of(step, tree | change), key, change)
+
+    def test_the_program_and_files_that_no_rule_names_are_inputs_of_every_step(self):
+        for path in "ingester/src/ingester.c", "docs/alerts.yaml", "scripts/test.sh", "new/kind.of-file":
+            self.assertEqual(readers_of(path), set(STEPS), path)
+
+    def test_a_document_voids_only_the_steps_that_read_it(self):
+        self.assertEqual(readers_of("README.md"), {"documents"})
+        self.assertEqual(readers_of("docs/how-to/installation.md"), {"documents", "systemd", "containers"})
+
+    def test_system_tests_and_the_files_of_a_release_void_no_seeds(self):
+        for path in "tests/api/test_write.py", "tests/golden/9.9.0.tar.gz":
+            self.assertIn("system", readers_of(path))
+            self.assertNotIn("sim", readers_of(path))
+
+    def test_each_row_is_a_step(self):
+        names = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "release"], text=True).split()
+        self.assertEqual(set(STEPS) - set(names), set())
+
+    def test_the_pages_that_nightly_steps_follow_are_their_inputs(self):
+        """The step `documents` does not run these programs."""
+        programs = [file for name in ("deploy", "kernel", "kubernetes") for file in ROOT.glob(f"tests/{name}/*.py")]
+        named = {page for file in programs for page in re.findall(r'"([\w/-]+\.md)"', file.read_text("utf-8"))}
+        pages = {page if (ROOT / page).exists() else "docs/" + page for page in named}
+        self.assertGreater(len(pages), 4)
+        self.assertEqual([page for page in pages if readers_of(page) == {"documents"}], [])
+
+
+class Totals(unittest.TestCase):
+    def test_only_a_pass_of_the_same_part_with_the_same_key_counts(self):
+        self.assertTrue(record.is_complete(UNIT, "a", history((UNIT, PASSED, "a"))))
+        other_part = Part("unit", Step(parts=2), 1)
+        for run in (UNIT, PASSED, "b"), (UNIT, SKIPPED, "a"), (UNIT, FAILED, "a"), (other_part, PASSED, "a"):
+            self.assertFalse(record.is_complete(UNIT, "a", history(run)), run)
+
+    def test_a_search_adds_up_until_its_goal(self):
+        runs = [(SIM, PASSED, "a"), (SIM, SKIPPED, "a"), (UNIT, FAILED, "a"), (SIM, PASSED, "b"), (SIM, PASSED, "a")]
+        self.assertEqual(record.total_in_a_row(SIM, "a", history(*runs)), 20)
+        self.assertFalse(record.is_complete(SIM, "a", history(*runs)))
+        self.assertTrue(record.is_complete(SIM, "a", history(*runs, (SIM, PASSED, "a"))))
+
+    def test_a_failure_starts_the_count_again_and_stays_visible(self):
+        entries = history(*[(SIM, PASSED, "a")] * 3, (SIM, FAILED, "a"), (SIM, PASSED, "a"))
+        self.assertEqual(
+            record.describe(SIM, "a", entries),
+            "MISSING; 10 of 30 seeds in a row; 40 in all, failed runs: 1; failed runs with the present inputs: 1",
+        )
+        self.assertEqual(record.total_in_a_row(SIM, "a", history((SIM, PASSED, "a"), (SIM, FAILED, "b"))), 0)
+
+    def test_a_search_never_repeats_a_seed_and_another_part_repeats_that_of_its_failure(self):
+        runs = [(SIM, FAILED, "a"), (UNIT, FAILED, "a"), (SIM, PASSED, "b"), (UNIT, PASSED, "b"), (UNIT, PASSED, "c")]
+        self.assertEqual([entry.seed - FIRST_SEED for entry in history(*runs)], [0, 10, 11, 10, 21])
+
+    def test_a_part_that_took_too_long_is_named(self):
+        entries = [dataclasses.replace(history((UNIT, PASSED, "a"))[0], seconds=31 * 60)]
+        self.assertEqual(record.describe(UNIT, "a", entries), "passed; took 31 minutes, and needs more parts")
+
+
+class Checksums(unittest.TestCase):
+    ENTRIES = history((SIM, PASSED, "a"), (SIM, FAILED, "a"), (SIM, PASSED, "a"))
+    TEXT = record.format_record(ENTRIES)
+
+    def test_what_was_written_is_read(self):
+        self.assertEqual(record.parse_record(self.TEXT), self.ENTRIES)
+
+    def test_edits_are_found(self):
+        first, failure, last = self.TEXT.splitlines(keepends=True)
+        edits = self.TEXT.replace(FAILED, PASSED), first + last, self.TEXT + last, failure + first, "{}\n", "[1]\n"
+        for text in edits:
+            self.assertRaises(record.DamagedRecord, record.parse_record, text)
+        self.assertRaises(record.DamagedRecord, record.parse_record, first, committed=first + failure)
+
+    def test_the_record_of_this_repository_is_intact(self):
+        record.parse_record((ROOT / record.PATH).read_text("utf-8"))
+
+
 COPIED = (
-    "scripts/release.py CMakeLists.txt helm/tidemark/Chart.yaml docs/how-to/installation.md docs/openapi.json "
-    "docs/tutorials/kube-prometheus-stack.md"
+    "scripts/release.py scripts/release_record.py CMakeLists.txt helm/tidemark/Chart.yaml docs/how-to/installation.md "
+    "docs/openapi.json docs/tutorials/kube-prometheus-stack.md"
 ).split()
-RECORDER = '#!/bin/sh -e\necho "$0 $*" >>build/calls\n[ ! -e "build/fail-$1" ]\n'
-STEPS = """[ ! -e "build/skip-$1" ] || exit 77
-[ "$*" != "--list nightly" ] || echo unit kubernetes mixins
-[ "$*" != "--list internet" ] || echo mixins
+# If build/STEP exists, the step runs it.
+TEST_SH = """#!/bin/sh
+case $* in
+"--list release") echo sim format unit mixins ;;
+"--list internet") echo mixins ;;
+*)
+    echo "$1 $TEST_PART $((TEST_SEED % 1000)) $SIM_SEEDS$TIDEMARK" >>build/calls
+    [ ! -e "build/$1" ] || . "build/$1"
+    ;;
+esac
+"""
+STEPS_PY = """from release_record import Search, Step
+STEPS = {
+    "unit": Step(("*.md",), parts=2),
+    "sim": Step(("*.md",), search=Search("seeds", "SIM_SEEDS", amount=10, goal=20)),
+    "mixins": Step(("*.md",)),
+}
 """
 WRITTEN = {
-    **dict.fromkeys(["scripts/build.sh", "scripts/package.sh"], RECORDER),
-    "scripts/test.sh": RECORDER + STEPS,
-    ".gitignore": "build\n",
+    "scripts/build.sh": "#!/bin/sh\n",
+    "scripts/test.sh": TEST_SH,
+    "scripts/release_steps.py": STEPS_PY,
+    record.PATH: "",
+    ".gitignore": "build\n__pycache__\n",
     "build/calls": "",
+    "main.c": "",
     "CHANGELOG.md": "# Changelog\n\n## Unreleased\n\n## 9.9.0, 2030-01-01\n",
     "README.md": "9.10.0\n",
     "scripts/build-previous.sh": "\nversion=9.9.0\n",
     "tests/golden/unreleased.tar.gz": "",
     "tests/support/golden.py": "import sys; open(sys.argv[1], 'x').close()",
 }
+COMMIT = "git add .; git -c user.name=a -c user.email=a@b commit -q --no-gpg-sign --allow-empty -m a"
 
 
-class Release(unittest.TestCase):
+class Commands(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name in *COPIED, *WRITTEN:
@@ -37,59 +163,103 @@ class Release(unittest.TestCase):
         for name in COPIED:
             shutil.copy(ROOT / name, self.root / name)
         for name, text in WRITTEN.items():
-            (self.root / name).write_text(text)
-            (self.root / name).chmod(0o755)
-        self.commit()
+            self.write(name, text)
+            (self.root / name).chmod(0o755 if name.endswith(".sh") else 0o644)
+        self.shell("git init; " + COMMIT)
 
-    def commit(self):
-        script = "git init; git add .; git -c user.name=a -c user.email=a@b commit --no-gpg-sign --allow-empty -m a"
+    def write(self, name, text):
+        (self.root / name).write_text(text)
+
+    def shell(self, script):
         subprocess.run(["sh", "-ec", script], cwd=self.root, check=True, capture_output=True)
 
     def release(self, *words, error=None):
-        done = subprocess.run([self.root / "scripts/release.py", *words], capture_output=True, text=True)
+        """No step may see the variable TIDEMARK."""
+        command = [sys.executable, self.root / "scripts/release.py", *words]
+        done = subprocess.run(command, capture_output=True, text=True, env={**os.environ, "TIDEMARK": "other"})
         self.assertEqual(done.returncode, 1 if error else 0, done.stderr)
         self.assertIn(error or "", done.stderr)
         return done.stdout
 
-    def calls(self, pattern):
-        return len(re.findall(pattern, (self.root / "build/calls").read_text()))
+    def take_calls(self):
+        """Returns the calls since the last time, each with its step, part, seed and amount."""
+        calls = (self.root / "build/calls").read_text().splitlines()
+        self.write("build/calls", "")
+        return [call.strip() for call in calls]
 
-    def test_what_is_not_ready_is_refused(self):
+    def results(self):
+        return [entry.result for entry in record.parse_record((self.root / record.PATH).read_text())]
+
+    def test_a_complete_record_is_no_release_until_the_files_are_prepared(self):
         self.release("check", error="CHANGELOG.md begins with Unreleased")
         for version in "9.9.0", "9.10", "v10.0.0":
             self.release("prepare", version, error="is not a version after 9.9.0")
         self.release("prepare", "9.10.0")
-        self.release("check", error="not committed")
+        self.shell(COMMIT)
+        self.release("check", "--list", error="4 of 5 parts are missing")
+        self.assertIn("9.10.0 has passed", self.release("check"))
         shutil.copy(ROOT / "helm/tidemark/Chart.yaml", self.root / "helm/tidemark")
-        self.commit()
+        self.shell(COMMIT)
         self.release("check", error="Chart.yaml names")
-        self.assertEqual(self.calls("test.sh unit"), 0)
 
-    def test_a_check_resumes_only_on_the_same_commit(self):
-        self.release("prepare", "9.10.0")
-        self.commit()
-        (self.root / "build/fail-kubernetes").touch()
-        self.release("check", error="kubernetes has failed")
-        self.assertEqual(self.calls("package.sh"), 0)
-        (self.root / "build/fail-kubernetes").unlink()
-        self.release("check")
-        self.assertEqual([self.calls(name) for name in ("test.sh unit", "kubernetes", "package.sh")], [1, 2, 2])
-        self.commit()
-        self.release("check")
-        self.assertEqual(self.calls("test.sh unit"), 2)
+    def test_only_what_is_missing_runs(self):
+        steps = "sim", "format", "unit"
+        self.release("check", "--list", *steps, error="4 of 4 parts are missing")
+        self.release("check", *steps)
+        self.assertEqual(
+            self.take_calls(), ["format 1/1 0", "unit 1/2 1", "unit 2/2 2", "sim 1/1 3 10", "sim 1/1 13 10"]
+        )
+        self.shell(COMMIT)
+        self.release("check", *steps)
+        self.assertEqual(self.take_calls(), [])
+        self.shell("echo more >>README.md; " + COMMIT)
+        self.release("check", *steps)
+        self.assertEqual(self.take_calls(), ["format 1/1 23"])
+        self.shell("chmod +x main.c; " + COMMIT)
+        self.release("check", "--list", *steps, error="4 of 4 parts are missing")
 
-    def test_only_steps_that_need_the_internet_may_be_skipped_and_they_have_not_passed(self):
-        self.release("prepare", "9.10.0")
-        self.commit()
-        for marker, step in ("skip-kubernetes", "kubernetes"), ("fail-mixins", "mixins"):
-            (self.root / "build" / marker).touch()
-            self.release("check", error=step + " has failed")
-            (self.root / "build" / marker).unlink()
-        (self.root / "build/skip-mixins").touch()
-        self.assertRegex(self.release("check"), "NOT RUN.*internet: scripts/test.sh mixins\n.*passed 4 of 5 steps")
-        (self.root / "build/skip-mixins").unlink()
-        self.assertIn("passed 5 of 5 steps", self.release("check"))
-        self.assertEqual([self.calls(name) for name in ("test.sh unit", "test.sh mixins")], [1, 3])
+    def test_a_failure_is_recorded_and_ends_the_check(self):
+        self.write("build/sim", '[ "$TEST_SEED" != %d ]' % (FIRST_SEED + 10))
+        self.release("check", "sim", error="sim has failed")
+        self.assertEqual(self.results(), [PASSED, FAILED])
+        self.release("check", "sim")
+        self.assertEqual(self.results(), [PASSED, FAILED, PASSED, PASSED])
+
+    def test_a_skipped_step_is_missing_and_required_unless_it_needs_the_internet(self):
+        for step in "format", "mixins":
+            self.write("build/" + step, "exit 77")
+        self.release("check", "format", "unit", error="1 of 3 parts are missing")
+        self.assertRegex(self.release("check", "mixins"), "MISSING, skipped.*needs the internet")
+        self.assertEqual(self.results(), [SKIPPED, PASSED, PASSED, SKIPPED])
+
+    def test_nothing_runs_in_a_dirty_tree_beside_another_check_or_with_a_damaged_record(self):
+        self.release("check", "format")
+        self.take_calls()
+        self.write("new.c", "")
+        self.release("check", "unit", error="not committed: new.c")
+        self.shell(COMMIT)
+        with open(self.root / "build/release.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            self.release("check", "unit", error="another check is running")
+        self.write(record.PATH, "")
+        self.release("check", "unit", error="is damaged")
+        self.assertEqual(self.take_calls(), [])
+
+    def test_a_run_is_not_recorded_if_its_inputs_change_or_it_is_interrupted(self):
+        for change in "echo 1 >main.c", "touch new.c", "echo 2 >main.c; git checkout main.c", "rm main.c; " + COMMIT:
+            self.write("build/unit", change)
+            self.release("check", "unit", error="have changed while it ran")
+            self.shell(COMMIT)
+        self.write("build/unit", "exit 130")
+        self.release("check", "unit", error="was interrupted")
+        self.assertEqual(self.results(), [])
+
+    def test_a_budget_admits_only_the_runs_that_fit(self):
+        self.release("check", "format")
+        self.shell("echo 1 >main.c; " + COMMIT)
+        self.take_calls()
+        self.release("check", "--minutes", "20", "unit", "format", error="2 of 3 parts are missing")
+        self.assertEqual(self.take_calls(), ["format 1/1 1"])
 
 
 if __name__ == "__main__":

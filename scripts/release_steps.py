@@ -1,0 +1,48 @@
+"""The inputs, parts and goals of the steps of the release check. release_record.py explains them.
+
+scripts/test.sh has the list of steps. A step without a row here has one part, and all files are its inputs. Choose the
+parts and amounts so that a run takes less than 30 minutes on two cores. A new goal or amount voids no run."""
+from release_record import Search, Step
+
+# Other files in docs/ are inputs of everything, because the program embeds some, and tests load others.
+DOCUMENTS = ("*.md", "docs/images/*")
+# The step `documents` runs the tests that read these, so the other steps need not run again for them.
+NOT_PROGRAM = (*DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py", ".github/*")
+# Tests in C use none of these either.
+NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/programs/*", "helm/*", "compose/*")
+
+STEPS = {
+    "documents": Step(parts=3),
+    "unit": Step(NOT_C, parts=2),
+    "system": Step(NOT_PROGRAM, parts=6),
+    "extended": Step(NOT_PROGRAM, parts=4),
+    "upgrade": Step(NOT_PROGRAM),
+    "sim": Step(NOT_C, search=Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000)),
+    "asan": Step(NOT_PROGRAM, parts=4),
+    "tooling": Step(NOT_PROGRAM, parts=3),
+    "asan_api": Step(NOT_PROGRAM, parts=4),
+    "clients": Step(NOT_PROGRAM, parts=2),
+    "tsan": Step(NOT_PROGRAM, parts=2),
+    "tidy": Step(NOT_C, parts=4),
+    "fuzz": Step(NOT_C, parts=4, search=Search("seconds of each target", "FUZZ_SECONDS", amount=60, goal=120)),
+    "coverage": Step(NOT_PROGRAM, parts=3),
+    "day": Step(NOT_PROGRAM),
+    "systemd": Step(NOT_PROGRAM, reads=("docs/how-to/installation.md",)),
+    "containers": Step(NOT_PROGRAM, reads=("docs/how-to/installation.md", "compose/README.md")),
+    "kubernetes": Step(
+        NOT_PROGRAM, reads=("docs/how-to/kubernetes-operations.md", "docs/tutorials/kube-prometheus-stack.md")
+    ),
+    "operator": Step(NOT_PROGRAM, reads=("docs/how-to/operator.md",)),
+    "soak": Step(NOT_PROGRAM, search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
+    "power_cuts": Step(NOT_PROGRAM, search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
+    "cgroup2": Step(NOT_PROGRAM, parts=2),
+    "arm64": Step(NOT_PROGRAM, parts=3),
+    "seaweedfs": Step(NOT_PROGRAM),
+    "clouds": Step(NOT_PROGRAM),
+    "migration": Step(NOT_PROGRAM),
+    "discovery": Step(NOT_PROGRAM),
+    "fleet": Step(NOT_PROGRAM, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
+    "sources": Step(NOT_PROGRAM, parts=7),
+    "mixins": Step(NOT_PROGRAM),
+    "kube_prometheus": Step(NOT_PROGRAM, reads=("docs/tutorials/kube-prometheus-stack.md",)),
+}
