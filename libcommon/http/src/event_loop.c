@@ -3,6 +3,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,6 +20,11 @@
 #define ACCEPTS_AT_ONCE 64
 /* Refused connections are logged at most once in this time. */
 #define LOG_INTERVAL_MS 60000
+/* A process with less memory than this gives each connection a receive buffer of a fixed size,
+ * which the kernel doubles for its own data. A connection still carries some MB a second over a
+ * round trip of 50 ms. */
+#define SMALL_PROCESS_BYTES ((uint64_t)2 << 30)
+#define SMALL_RECEIVE_BUFFER_BYTES (208 << 10)
 
 /* Sets the interval of the ticks. Returns false, and leaves the old one, if there is no memory. */
 static bool tick_each(struct tide__http_loop *loop, int interval_ms)
@@ -108,10 +114,23 @@ static bool admit(struct tide_http_server *server, uint32_t address)
     return false;
 }
 
+/* The kernel lets the receive buffer of a fast sender grow to 6 MiB. Control groups of version 2
+ * charge it to the container, where the memory budget does not see it. So a few large requests
+ * could get a small process killed. */
+static void limit_receive_buffer(int fd)
+{
+    const uint64_t capacity = tide_memory_budget_stats().capacity_bytes;
+    const int bytes = SMALL_RECEIVE_BUFFER_BYTES;
+
+    if (capacity != 0 && capacity < SMALL_PROCESS_BYTES)
+        setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof(bytes));
+}
+
 static bool set_options(int fd)
 {
     int one = 1;
 
+    limit_receive_buffer(fd);
     /* Responses are sent whole, so waiting to fill a packet would only delay them. */
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
     return fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0;
