@@ -15,6 +15,7 @@ from tidemark import PROGRAM
 
 FILES = ["test_lowered_memory.py", "test_memory_budget.py"]  # In tests/cluster.
 CASE_TIMEOUT_S = 1800
+WAIT_TIMEOUT_S = 900  # For each event within a case. Restoring heads that spill takes over a minute here.
 # When the kernel kills a process, it logs what the memory of its group was used for.
 PRINT_OOM_REPORTS = "dmesg | grep -A 20 'memory: usage'"
 
@@ -38,6 +39,7 @@ class InGuest(unittest.TestCase):
             "PATH=/usr/sbin:/usr/bin",
             "PYTHONPATH=tests/support:tests/cluster",
             "TEST_SEED=%d" % SEED,
+            "TEST_TIMEOUT_S=%d" % WAIT_TIMEOUT_S,
             "TIDEMARK=" + PROGRAM,
         ]
         command = guest.host_program(*variables, "python3", "-m", "unittest", self.case)
