@@ -1,5 +1,7 @@
 #include "kinds_private.h"
 
+#include "tide/ruler/ruler.h"
+
 #define V1 "/apis/monitoring.coreos.com/v1"
 
 const struct tide__kind_names tide__object_kinds[TIDE__KINDS] = {
@@ -10,6 +12,6 @@ const struct tide__kind_names tide__object_kinds[TIDE__KINDS] = {
     [TIDE__PROBE] = {"Probe", V1, "probes", "probe/", "probeSelector", "probeNamespaceSelector"},
     [TIDE__SCRAPE_CONFIG] = {"ScrapeConfig", V1 "alpha1", "scrapeconfigs", "scrapeConfig/",
                              "scrapeConfigSelector", "scrapeConfigNamespaceSelector"},
-    [TIDE__PROMETHEUS_RULE] = {"PrometheusRule", V1, "prometheusrules", "prometheusRule/",
+    [TIDE__PROMETHEUS_RULE] = {"PrometheusRule", V1, "prometheusrules", TIDE_RULER_OPERATOR_PREFIX,
                                "ruleSelector", "ruleNamespaceSelector"},
 };

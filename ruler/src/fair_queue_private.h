@@ -2,7 +2,10 @@
  * others: of all groups that are due, the next one is of the tenant that has used the threads
  * least. Pure. Sources: McKenney, "Stochastic fairness queueing" (1990): tenants share buckets;
  * Goyal et al., "Start-time fair queueing" (1996): a tenant cannot save up time while it has no
- * work. */
+ * work.
+ *
+ * A second queue does the same for the owners within a tenant, which are the namespaces of
+ * Kubernetes whose groups the Operator writes. */
 #ifndef TIDE_RULER_FAIR_QUEUE_PRIVATE_H
 #define TIDE_RULER_FAIR_QUEUE_PRIVATE_H
 
@@ -49,12 +52,14 @@ static inline void tide__rule_queue_end(struct tide__rule_queue *fair_queue, uin
 struct tide__queue_item {
     int64_t due_ns;
     uint8_t bucket;
-    bool backfills; /* It only backfills. */
+    bool backfills;          /* It only backfills. */
+    uint64_t owner_start_ns; /* Where it would begin in the queue of owners. */
 };
 
 /* Returns whether a group goes before another one: by the time when they are due, but among groups
  * that are due already, tenants take turns, and each of them has its rules evaluated before it
- * backfills. Otherwise many new objectives would delay all its alerts. */
+ * backfills. Otherwise many new objectives would delay all its alerts. Then its owners take turns.
+ */
 static inline bool tide__rule_queue_before(const struct tide__rule_queue *fair_queue,
                                            struct tide__queue_item a, struct tide__queue_item b,
                                            int64_t now_ns)
@@ -67,6 +72,8 @@ static inline bool tide__rule_queue_before(const struct tide__rule_queue *fair_q
             return a_start < b_start;
         if (a.backfills != b.backfills)
             return b.backfills;
+        if (a.bucket == b.bucket && a.owner_start_ns != b.owner_start_ns)
+            return a.owner_start_ns < b.owner_start_ns;
     }
     return a.due_ns < b.due_ns;
 }

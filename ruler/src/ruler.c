@@ -696,7 +696,7 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
      * must not delay other tenants. */
     if (ruler->is_mixed || tide__run_may_take_long(next))
         tide_worker_wake(ruler->worker);
-    tide__rule_queue_begin(&ruler->fair_queue, next->bucket);
+    tide__run_begin(ruler, next);
     if (is_spare)
         tide_worker_wake(ruler->spares); /* It may have been the only one that was awake. */
     else
@@ -711,8 +711,7 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     pthread_mutex_lock(&ruler->lock);
     TIDE_ASSERT(next->busy);
     tide__run_done(ruler, next);
-    tide__rule_queue_end(&ruler->fair_queue, next->bucket,
-                         (uint64_t)(tide_clock_mono_ns() - start_ns));
+    tide__run_end(ruler, next, (uint64_t)(tide_clock_mono_ns() - start_ns));
     if (is_spare)
         tide_worker_wake(ruler->worker); /* Groups may have had to wait for this one. */
     else

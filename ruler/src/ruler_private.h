@@ -86,11 +86,12 @@ struct tide__orphans {
 /* A group that is evaluated periodically, with its scheduling state. */
 struct tide__run {
     struct tide__group_state state;
-    uint8_t bucket; /* Bucket of its tenant. */
-    bool owned;     /* This ruler evaluates the group, and no other ruler does. */
-    bool busy;      /* A thread is evaluating it. */
-    bool loaded;    /* The state is that of its KV entry. */
-    int64_t due_ns; /* Wall clock: when a thread should look at it next. */
+    uint8_t bucket;       /* Bucket of its tenant. */
+    uint8_t owner_bucket; /* That of its owner in owner_queue. 0: it has none. */
+    bool owned;           /* This ruler evaluates the group, and no other ruler does. */
+    bool busy;            /* A thread is evaluating it. */
+    bool loaded;          /* The state is that of its KV entry. */
+    int64_t due_ns;       /* Wall clock: when a thread should look at it next. */
     /* Wall clock: when it is evaluated next. Until then, it can only backfill. */
     int64_t next_ns;
     size_t block;         /* Index of the first run in its block (scheduler.c). */
@@ -159,11 +160,11 @@ struct tide_ruler {
     struct tide__rule_set set;
     struct tide__eval_context environment;
     struct tide__run **runs; /* One for each group of the set, in its order. */
-    struct tide__rule_queue fair_queue;
+    struct tide__rule_queue fair_queue, owner_queue;
     uint32_t busy_regular;        /* Busy threads that are not spare ones. */
     bool spares_are_awake;        /* The spare ones look for work every second. */
     bool paused;                  /* The set is being changed. */
-    bool is_mixed;                /* The groups are of several tenants. */
+    bool is_mixed;                /* The groups are of several tenants or owners. */
     int64_t begun_ns;             /* Monotonic clock: when a regular thread last began a turn. */
     int64_t chosen_ns;            /* Wall clock: when a thread looked for work last. */
     struct tide_map delays;       /* The ingestion delays of each tenant: see input_wait.c. */
@@ -221,6 +222,9 @@ void tide__ruler_read_end(struct tide_ruler *ruler);
  * INT64_MAX. */
 struct tide__run *tide__scheduler_next(struct tide_ruler *ruler, int64_t now_ns, int64_t *due_ns);
 bool tide__run_may_take_long(const struct tide__run *run);
+/* These count a thread that works on a run for its tenant and its owner. */
+void tide__run_begin(struct tide_ruler *ruler, const struct tide__run *run);
+void tide__run_end(struct tide_ruler *ruler, const struct tide__run *run, uint64_t took_ns);
 /* Call this when a run is not busy any more. */
 void tide__run_done(struct tide_ruler *ruler, struct tide__run *run);
 /* Call this when runs have been added, or changed while they were not busy. */

@@ -20,9 +20,12 @@ static int64_t due_of(const struct tide__run *run, int64_t now_ns)
                : run->due_ns;
 }
 
-static struct tide__queue_item item_of(const struct tide__run *run, int64_t now_ns)
+static struct tide__queue_item item_of(const struct tide_ruler *ruler, const struct tide__run *run,
+                                       int64_t now_ns)
 {
-    return (struct tide__queue_item){due_of(run, now_ns), run->bucket, run->next_ns > now_ns};
+    return (struct tide__queue_item){
+        due_of(run, now_ns), run->bucket, run->next_ns > now_ns,
+        tide__rule_queue_start(&ruler->owner_queue, run->owner_bucket)};
 }
 
 static bool has_taken_long(const struct tide__run *run)
@@ -38,13 +41,19 @@ bool tide__run_may_take_long(const struct tide__run *run)
 /* Returns whether the run has to wait although it is due. The last thread is not for a
  * tenant that has one already. Any evaluation may turn out to be long, and other tenants, also new
  * ones, would wait for its timeouts. Half of the spare threads are not for groups that are known to
- * be slow, so quick ones continue however many of those there are. */
+ * be slow, so quick ones continue however many of those there are. The first half is also for the
+ * quick groups of an owner without a thread, whatever the other owners of its tenant do. */
 static bool has_to_wait(const struct tide_ruler *ruler, const struct tide__run *run)
 {
     const uint32_t busy = ruler->fair_queue.busy_all, threads = ruler->options.threads;
+    const bool is_half_used = busy >= threads + TIDE__SPARE_THREADS / 2;
+    const bool is_first_of_owner =
+        run->owner_bucket != 0 && ruler->owner_queue.busy[run->owner_bucket] == 0;
 
+    if (is_first_of_owner && !is_half_used && !has_taken_long(run))
+        return false;
     return (busy + 1 >= threads && ruler->fair_queue.busy[run->bucket] > 0) ||
-           (busy >= threads + TIDE__SPARE_THREADS / 2 && has_taken_long(run));
+           (is_half_used && has_taken_long(run));
 }
 
 /* Looks at the runs of a block. Returns when the first one is due. */
@@ -65,8 +74,9 @@ static int64_t look_at(const struct tide_ruler *ruler, size_t first, int64_t now
             continue;
         *due_ns = run_ns < *due_ns ? run_ns : *due_ns;
         if (run_ns <= now_ns &&
-            (*next == NULL || tide__rule_queue_before(&ruler->fair_queue, item_of(run, now_ns),
-                                                      item_of(*next, now_ns), now_ns)))
+            (*next == NULL ||
+             tide__rule_queue_before(&ruler->fair_queue, item_of(ruler, run, now_ns),
+                                     item_of(ruler, *next, now_ns), now_ns)))
             *next = run;
     }
     return first_ns;
@@ -88,6 +98,20 @@ struct tide__run *tide__scheduler_next(struct tide_ruler *ruler, int64_t now_ns,
             *due_ns = *quiet_ns;
     }
     return next;
+}
+
+void tide__run_begin(struct tide_ruler *ruler, const struct tide__run *run)
+{
+    tide__rule_queue_begin(&ruler->fair_queue, run->bucket);
+    if (run->owner_bucket != 0)
+        tide__rule_queue_begin(&ruler->owner_queue, run->owner_bucket);
+}
+
+void tide__run_end(struct tide_ruler *ruler, const struct tide__run *run, uint64_t took_ns)
+{
+    tide__rule_queue_end(&ruler->fair_queue, run->bucket, took_ns);
+    if (run->owner_bucket != 0)
+        tide__rule_queue_end(&ruler->owner_queue, run->owner_bucket, took_ns);
 }
 
 void tide__run_done(struct tide_ruler *ruler, struct tide__run *run)

@@ -112,7 +112,8 @@ void tide__ruler_assign_groups(struct tide_ruler *ruler)
             run->lacked_shards = false;
         }
         run->owned = owned;
-        ruler->is_mixed = ruler->is_mixed || run->bucket != ruler->runs[0]->bucket;
+        ruler->is_mixed = ruler->is_mixed || run->bucket != ruler->runs[0]->bucket ||
+                          run->owner_bucket != ruler->runs[0]->owner_bucket;
     }
     tide__runs_changed(ruler);
 }

@@ -148,12 +148,43 @@ static void test_scheduler__some_spare_threads_are_for_quick_groups(void **state
     assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[0]);
 }
 
+static void test_scheduler__owners_take_turns_within_a_tenant(void **state)
+{
+    static struct world w;
+    struct tide__run *slow = &w.runs[0], *quick = &w.runs[1];
+    const int64_t now_ns = 1000 * NS_S;
+    int64_t due_ns;
+
+    (void)state;
+    w = (struct world){
+        .group = {.interval_ms = 60000},
+        .ruler = {.options = {.threads = 2}, .runs = w.list, .set = {.group_count = 2}}};
+    w.list[0] = slow;
+    w.list[1] = quick;
+    *slow = (struct tide__run){.state = {.group = &w.group}, .owner_bucket = 1, .owned = true};
+    *quick = (struct tide__run){
+        .state = {.group = &w.group}, .owner_bucket = 2, .owned = true, .due_ns = NS_S};
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), slow);
+
+    /* Another group of the slow owner is evaluated. */
+    tide__run_begin(&w.ruler, slow);
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), quick);
+    tide__run_end(&w.ruler, slow, 10 * NS_S);
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), quick);
+
+    /* However many owners it has, a tenant leaves half of the spare threads to others. */
+    for (uint32_t i = 0; i < 2 + TIDE__SPARE_THREADS / 2; i++)
+        tide__run_begin(&w.ruler, slow);
+    assert_null(tide__scheduler_next(&w.ruler, now_ns, &due_ns));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scheduler__finds_the_first_run_that_is_due),
         cmocka_unit_test(test_scheduler__evaluations_go_before_backfills),
         cmocka_unit_test(test_scheduler__the_last_thread_is_for_other_tenants),
+        cmocka_unit_test(test_scheduler__owners_take_turns_within_a_tenant),
         cmocka_unit_test(test_scheduler__some_spare_threads_are_for_quick_groups),
     };
 

@@ -148,6 +148,10 @@ void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 bool tide_ruler_respond(struct tide_ruler *ruler, const struct tide_cluster_request *request,
                         struct tide_buf *out);
 
+/* The groups of a PrometheusRule are in the namespace PREFIX + OWNER/NAME, where OWNER is its
+ * namespace in Kubernetes. The owners of a tenant share its threads fairly. */
+#define TIDE_RULER_OPERATOR_PREFIX "prometheusRule/"
+
 /* The managed groups that one namespace shall have. */
 struct tide_ruler_namespace {
     struct tide_slice name;
