@@ -33,6 +33,7 @@ POLICIES = {
 CONFIG = """query: {lookback_delta: 6h, max_fetched_series_per_query: 300}
 traces: {max_spans_per_trace: 20}
 span_metrics: {interval: 0s}
+limits: {cost_attribution_label: team}
 """
 
 
@@ -223,6 +224,21 @@ def get(path, **params):
     return probe
 
 
+def owners(**params):
+    """Leaves out the figures that scrapes and rules keep changing."""
+    request = get("/api/v1/status/owners", **params)
+
+    def probe(node, headers):
+        reply = request(node, headers)
+        if reply.status == 200:
+            data = without(reply.json()["data"], {"since", "samples", "newSeries", "activeSeriesDayAgo"})
+            reply.body = json.dumps(data)
+        return reply
+
+    probe.name = request.name
+    return probe
+
+
 def remote_read(response_type):
     matcher = field_varint(1, 2) + field_bytes(2, "__name__") + field_bytes(3, "requests_total|latency")
     query = field_varint(1, START * 1000) + field_varint(2, END * 1000) + field_bytes(3, matcher)
@@ -329,6 +345,7 @@ PROBES = {
         get("/api/v1/label/__tenant_id__/values", match="secret_total"),
     ],
     "/api/v1/status/tsdb": [get("/api/v1/status/tsdb", limit=100, **RANGE), get("/api/v1/status/tsdb", end=END)],
+    "/api/v1/status/owners": [owners(), owners(owner="secret")],
     "/api/v1/slos": [get("/api/v1/slos", time=INSTANT)],
     "/api/v1/rules": [get("/api/v1/rules"), get("/api/v1/rules", group_limit=1, exclude_alerts="true")],
     "/api/v1/alerts": [get("/api/v1/alerts")],
@@ -384,13 +401,14 @@ PROBES = {
 }
 
 # These show rules and scrapes, which may fail for a moment on a busy machine. Their comparison is repeated.
-LIVE = {"/api/v1/rules", "/api/v1/alerts", "/api/v1/targets"}
+LIVE = {"/api/v1/status/owners", "/api/v1/rules", "/api/v1/alerts", "/api/v1/targets"}
 # Fields that differ between any two processes: when they have done something, and their addresses.
 VOLATILE = {"activeAt", "lastEvaluation", "lastScrape", "lastScrapeDuration", "scraper"}
 # Fields that restricted users do not get, or get as 0, by the beginning of the path.
 WITHHELD = {
     "/api/v1/query": {"stats"},
     "/api/v1/status/tsdb": {"numSamples", "chunkCount", "minTime", "maxTime"},
+    "/api/v1/status/owners": {"storedBytes"},
     "/api/v1/rules": {"health", "evaluationTime"},
     "/api/v1/targets": {"droppedTargetCounts"},
     "/loki/api/v1/query": {"stats"},

@@ -247,7 +247,7 @@ static void handle_owners(void *context, struct tide_http_exchange *x)
         tide_json_object_begin(&json);
         tide_json_field_str(&json, "status", "success");
         tide_json_key_str(&json, "data");
-        err = process_owners_show(context, tenant, owner, &json, &diag);
+        err = process_owners_show(context, tide_http_restrict(x, tenant), owner, &json, &diag);
     }
     if (err == TIDE_OK)
         tide_json_object_end(&json);
@@ -426,7 +426,7 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
         {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_limits, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/owners", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
-         handle_owners, process, TIDE_HTTP_REFUSES},
+         handle_owners, process, TIDE_HTTP_FILTERS},
         {"GET", "/api/v1/status/senders", TIDE_HTTP_READ, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          process_handle_ha_status, process, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/admin/blocks", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,

@@ -10,6 +10,8 @@
 #include "tide/base/worker.h"
 #include "tide/ingester/owner_usage.h"
 #include "tide/ingester/shard_service.h"
+#include "tide/labels/policy.h"
+#include "tide/signal/owners.h"
 
 #define ROUND_MS 10000
 /* An incomplete round is repeated so many times after a shorter pause. */
@@ -209,7 +211,8 @@ void process_owners_stop(struct process *process)
 
 /* ---- The API ---- */
 
-static void show_owner(const struct tide_owner_usage *owner, struct tide_json *json)
+static void show_owner(const struct tide_owner_usage *owner, bool is_restricted,
+                       struct tide_json *json)
 {
     tide_json_object_begin(json);
     tide_json_field_string(json, "name", owner->name);
@@ -222,8 +225,10 @@ static void show_owner(const struct tide_owner_usage *owner, struct tide_json *j
     tide_json_field_u64(json, "lines", owner->items[TIDE_SIGNAL_LOGS]);
     tide_json_field_u64(json, "spans", owner->items[TIDE_SIGNAL_TRACES]);
     tide_json_field_object(json, "storedBytes");
+    /* These are shares of the tenant's blocks, so they depend on the data of the others. */
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
-        tide_json_field_u64(json, tide_signal_name(signal), owner->stored_bytes[signal]);
+        tide_json_field_u64(json, tide_signal_name(signal),
+                            is_restricted ? 0 : owner->stored_bytes[signal]);
     tide_json_object_end(json);
     if (owner->growth.series > 0) {
         tide_json_field_object(json, "fastestGrowing");
@@ -234,8 +239,18 @@ static void show_owner(const struct tide_owner_usage *owner, struct tide_json *j
     tide_json_object_end(json);
 }
 
+/* Returns whether a policy allows all series of an owner. The two special ones have those of many.
+ */
+static bool is_visible(const struct tide_policy *policy, struct tide_label owner)
+{
+    if (tide_slice_eq(owner.value, TIDE_SLICE(TIDE_OWNER_OVERFLOW)) ||
+        tide_slice_eq(owner.value, TIDE_SLICE(TIDE_OWNER_MISSING)))
+        return !policy->restricts;
+    return tide_policy_allows_all_with(policy, owner);
+}
+
 static void show_tenant(const struct tide_tenant_owners *of, struct tide_slice only,
-                        struct tide_json *json)
+                        const struct tide_policy *policy, struct tide_json *json)
 {
     tide_json_object_begin(json);
     tide_json_field_string(json, "label", of->label);
@@ -245,8 +260,9 @@ static void show_tenant(const struct tide_tenant_owners *of, struct tide_slice o
     tide_json_field_u64(json, "tenantSeriesLimit", of->series_max);
     tide_json_field_array(json, "owners");
     for (size_t i = 0; i < of->count; i++)
-        if (only.len == 0 || tide_slice_eq(of->owners[i].name, only))
-            show_owner(&of->owners[i], json);
+        if ((only.len == 0 || tide_slice_eq(of->owners[i].name, only)) &&
+            is_visible(policy, (struct tide_label){of->label, of->owners[i].name}))
+            show_owner(&of->owners[i], policy->restricts, json);
     tide_json_array_end(json);
     tide_json_object_end(json);
 }
@@ -257,12 +273,16 @@ enum tide_err process_owners_show(const struct process *process, struct tide_sli
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_tenant_owners owners;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    struct tide_policy policy = {.restricts = true};
+    enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY : tide_policy_init(&policy, tenant, diag);
 
-    if (arena != NULL)
-        err = tide_owner_usage_get(&process->owners->client, tenant, only, arena, &owners, diag);
     if (err == TIDE_OK)
-        show_tenant(&owners, only, json);
+        err = tide_owner_usage_get(&process->owners->client, tide_policy_tenant_name(tenant), only,
+                                   arena, &owners, diag);
+    if (err == TIDE_OK)
+        show_tenant(&owners, only, &policy, json);
+    tide_policy_deinit(&policy);
     tide_arena_free(arena);
     return err;
 }

@@ -185,9 +185,8 @@ TIDE_CHECK_RESULT enum tide_err process_limits_show(const struct process *proces
 TIDE_CHECK_RESULT enum tide_err process_owners_start(struct process *process);
 void process_owners_stop(struct process *process);
 /* Writes an object with the owners of a tenant, as docs/reference/api.md describes it. If `only` is
- * not empty, it has just that owner, and what makes it grow. Errors: those of
- * tide_owner_usage_get().
- */
+ * not empty, it has just that owner, and what makes it grow. A restricted tenant has only the
+ * owners all of whose series it may see. Errors: those of tide_owner_usage_get(). */
 TIDE_CHECK_RESULT enum tide_err process_owners_show(const struct process *process,
                                                     struct tide_slice tenant,
                                                     struct tide_slice only, struct tide_json *json,

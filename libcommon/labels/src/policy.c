@@ -411,14 +411,14 @@ static enum tide_err subtract(const struct tide_policy_selector *whole,
     return err;
 }
 
-/* Adds the pieces that match what a selector does and no earlier one does. */
-static enum tide_err add_new_pieces(const struct tide_policy *policy, size_t index,
-                                    struct pieces *out)
+/* Adds the pieces that match what `whole` does and none of the first `count` selectors does. */
+static enum tide_err add_new_pieces(const struct tide_policy *policy, size_t count,
+                                    struct tide_policy_selector whole, struct pieces *out)
 {
-    struct pieces left = {.items = {policy->selectors[index]}, .count = 1};
+    struct pieces left = {.items = {whole}, .count = 1};
     enum tide_err err = TIDE_OK;
 
-    for (size_t earlier = 0; err == TIDE_OK && earlier < index; earlier++) {
+    for (size_t earlier = 0; err == TIDE_OK && earlier < count; earlier++) {
         struct pieces next = {.count = 0};
 
         for (size_t i = 0; err == TIDE_OK && i < left.count; i++)
@@ -443,7 +443,7 @@ static enum tide_err encode_parsed(struct tide_policy *policy, struct tide_buf *
         if (is_one_value(&policy->selectors[i]))
             err = join_values(policy, i);
         if (err == TIDE_OK)
-            err = add_new_pieces(policy, i, &pieces);
+            err = add_new_pieces(policy, i, policy->selectors[i], &pieces);
     }
     if (err != TIDE_OK)
         return err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_LIMIT; /* RE2 refuses huge patterns. */
@@ -490,4 +490,21 @@ enum tide_err tide_policy_union(struct tide_slice policies, struct tide_buf *out
         err = encode_parsed(&policy, out);
     tide_policy_deinit(&policy);
     return err == TIDE_ERR_LIMIT ? too_complex(diag) : err;
+}
+
+bool tide_policy_allows_all_with(const struct tide_policy *policy, struct tide_label label)
+{
+    struct tide_matcher matcher = {.op = TIDE_MATCH_EQ, .name = label.name, .value = label.value};
+    struct tide_policy scratch = *policy;
+    struct pieces hidden = {.count = 0};
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    if (!policy->restricts)
+        return true;
+    scratch.arena = tide_arena_new(0);
+    if (scratch.arena != NULL)
+        err = add_new_pieces(&scratch, policy->selector_count,
+                             (struct tide_policy_selector){&matcher, 1}, &hidden);
+    tide_arena_free(scratch.arena);
+    return err == TIDE_OK && hidden.count == 0;
 }

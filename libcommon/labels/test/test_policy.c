@@ -222,12 +222,40 @@ static void test_policy__survives_each_failed_allocation(void **state)
     fail_each_allocation(encode_and_decode, NULL);
 }
 
+static void test_policy__says_whether_it_allows_all_with_a_label(void **state)
+{
+    static const struct {
+        const char *selectors[2];
+        bool allows;
+    } cases[] = {
+        {{"{a=\"x\"}", "{a=\"y\"}"}, true},
+        {{"{b=\"1\"}", "{a=~\"x.*\"}"}, true},
+        {{"{a=\"x\",b=\"1\"}", "{b!=\"1\"}"}, true},
+        {{"{a=\"x\",b=\"1\"}", "{a=\"x\",b=\"2\"}"}, false},
+        {{"{a=\"y\"}", "{b=~\".+\"}"}, false},
+    };
+    const struct tide_label label = {TIDE_SLICE("a"), TIDE_SLICE("x")};
+    struct tide_buf tenant = {0};
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        struct tide_policy policy;
+
+        assert_int_equal(restrict_tenant(cases[i].selectors, 2, &tenant), TIDE_OK);
+        assert_int_equal(tide_policy_init(&policy, tide_buf_view(&tenant), NULL), TIDE_OK);
+        assert_int_equal(tide_policy_allows_all_with(&policy, label), cases[i].allows);
+        tide_policy_deinit(&policy);
+    }
+    tide_buf_deinit(&tenant);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_policy__encodes_few_disjoint_selectors),
         cmocka_unit_test(test_policy__an_invalid_one_allows_nothing),
         cmocka_unit_test(test_policy__has_limits),
+        cmocka_unit_test(test_policy__says_whether_it_allows_all_with_a_label),
         cmocka_unit_test(test_policy__splits_a_list_of_tenants),
         cmocka_unit_test(test_policy__matches_each_allowed_label_set_once),
         cmocka_unit_test(test_policy__survives_each_failed_allocation),

@@ -62,6 +62,9 @@ void tide_policy_deinit(struct tide_policy *policy);
 typedef bool (*tide_policy_test)(const void *item, const struct tide_matcher *matcher);
 /* Returns whether an item satisfies all matchers of one of the selectors. */
 bool tide_policy_allows(const struct tide_policy *policy, tide_policy_test test, const void *item);
+/* Returns whether a policy allows all items with a label, whatever their other labels are. An empty
+ * value stands for those without it. In doubt, and without memory, the result is false. */
+bool tide_policy_allows_all_with(const struct tide_policy *policy, struct tide_label label);
 
 /* Appends a selector as PromQL, for people. */
 void tide_policy_print_selector(const struct tide_policy_selector *selector, struct tide_buf *out);
