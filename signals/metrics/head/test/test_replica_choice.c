@@ -115,6 +115,8 @@ static void test_choice__replaces_a_failed_scrape(void **state)
     /* Both have failed, so the target was down. */
     CHECK("x", "a0 a10 a20x a60 a70 b2 b12 b22x b62", "a0 a10 a20x a60 a70");
     CHECK("up", "a0 a10 a20=0 a30=0 a40 b2 b12 b22=0 b32=0 b42", "a0 a10 a20 a30 a40");
+    CHECK("up", "a0=0 a10=0 a40=0 a50=0 b2=0 b12=0 b22=0 b32=0 b42=0", "a0 a10 b22 b32 a40 a50");
+    CHECK("up", "a0=0 a10=0 a20=0 b5=0 b15=0", "a0 a10 a20");
     /* Only `up` fails by being 0. */
     CHECK("x", "a0 a10=0 a20=0 b2 b12 b22", "a0 a10 a20");
 }

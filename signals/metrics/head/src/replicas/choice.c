@@ -185,6 +185,12 @@ static int64_t edge_distance(const struct tide__choice *choice, int64_t interval
     return choice->is_sticky ? interval_ms + interval_ms / 8 : interval_ms - interval_ms / 16;
 }
 
+/* This is a little less than a half, so that jitter rather adds a sample than loses one. */
+static int64_t half_of(int64_t interval_ms)
+{
+    return interval_ms * 7 / 16;
+}
+
 /* Returns whether the value of a replica is too near to a value of one that outranks it. */
 static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, enum side side)
 {
@@ -193,8 +199,7 @@ static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, 
 
     if (!is_value(other) || distance_ms >= edge_distance(scan->choice, interval_ms))
         return false;
-    /* This is a little less than a half, so that jitter rather adds a sample than loses one. */
-    if (distance_ms <= interval_ms * 7 / 16)
+    if (distance_ms <= half_of(interval_ms))
         return true;
     return !goes_on(scan, replica, side == EARLIER ? LATER : EARLIER);
 }
@@ -225,11 +230,21 @@ static bool is_undecided(const struct scan *scan, size_t replica)
            tide__is_gap(tide__distance(last->ts_ms, next->ts_ms), scan->interval_ms);
 }
 
+/* Returns whether a point of a higher priority, which may be NULL, stands for the same scrape as a
+ * failure. A target that stays down has one for each scrape, so these fill gaps as values do. */
+static bool is_same_scrape(const struct scan *scan, const struct tide__point *failure,
+                           const struct tide__point *higher)
+{
+    if (higher != NULL && higher->type == TIDE__POINT_DOWN && failure->type == TIDE__POINT_DOWN)
+        return distance_to(scan, higher) <= half_of(scan->interval_ms);
+    return distance_to(scan, higher) < scan->interval_ms;
+}
+
 /* Returns whether another replica makes the failure of a replica needless. */
 static bool overrules(const struct scan *scan, size_t other, size_t replica)
 {
     const struct tide__point *first = before(scan, other), *second = after(scan, other);
-    const struct tide__point *own = previous(scan, replica);
+    const struct tide__point *failure = before(scan, replica), *own = previous(scan, replica);
 
     if (bridges(scan, other, scan->interval_ms))
         return true;
@@ -237,11 +252,13 @@ static bool overrules(const struct scan *scan, size_t other, size_t replica)
         return true;
     if (!outranks(scan, other, replica) || is_undecided(scan, other))
         return false;
-    if (distance_to(scan, second) < scan->interval_ms)
+    if (is_same_scrape(scan, failure, second))
+        return true;
+    if (failure->type == TIDE__POINT_DOWN && first != NULL && second != NULL &&
+        !tide__is_gap(tide__distance(first->ts_ms, second->ts_ms), scan->interval_ms))
         return true;
     /* An earlier failure has not ended the series if this replica had a value since. */
-    return distance_to(scan, first) < scan->interval_ms &&
-           (!is_value(own) || own->ts_ms < first->ts_ms);
+    return is_same_scrape(scan, failure, first) && (!is_value(own) || own->ts_ms < first->ts_ms);
 }
 
 static bool has_value_soon(const struct scan *scan)
