@@ -667,6 +667,23 @@ static void test_cluster__a_directory_is_one_nodes_of_one_cluster(void **state)
     cluster_open(c, 1);
 }
 
+/* Files are removed under that lock. A node whose disk hangs there must still report that it is
+ * unhealthy. Otherwise this test never ends. */
+static void test_cluster__a_report_does_not_wait_for_the_files_of_a_shard(void **state)
+{
+    struct cluster *c = *state;
+    struct tide_shard *shard;
+    uint32_t node;
+
+    open_three(c);
+    node = cluster_leader(c, 0);
+    shard = tide__shard_use(c->members[node - 1].ingester, 0);
+    pthread_mutex_lock(&shard->files_lock);
+    assert_non_null(cluster_report(c, node, 0));
+    pthread_mutex_unlock(&shard->files_lock);
+    tide__shard_release(shard);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(test_cluster__##name, setup, teardown)
 
 int main(void)
@@ -684,6 +701,7 @@ int main(void)
                                        TEST(a_voter_that_lost_its_log_does_not_start_empty),
                                        TEST(an_older_map_destroys_nothing),
                                        TEST(a_slow_disk_destroys_nothing),
+                                       TEST(a_report_does_not_wait_for_the_files_of_a_shard),
                                        TEST(a_replica_that_a_restored_map_does_not_know_is_kept),
                                        TEST(leadership_goes_where_it_is_preferred),
                                        TEST(a_node_that_ends_hands_on_what_it_leads),

@@ -49,9 +49,7 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
     if (atomic_load_explicit(&state->is_copied_ahead, memory_order_relaxed))
         memory_bytes = 0;
     tide__state_unref(state);
-    pthread_mutex_lock(&shard->files_lock);
-    file_bytes = out->log_bytes + shard->checkpoint_bytes;
-    pthread_mutex_unlock(&shard->files_lock);
+    file_bytes = out->log_bytes + atomic_load(&shard->checkpoint_bytes);
     out->disk_bytes += file_bytes;
     out->too_large_to_split = !has_room_to_split(shard->ingester, memory_bytes, file_bytes);
 }

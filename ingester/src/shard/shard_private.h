@@ -310,7 +310,8 @@ struct tide_shard {
 
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
     uint64_t checkpoint_index;  /* Index of the last checkpoint; 0: none. */
-    uint64_t checkpoint_bytes;  /* Size of its content. */
+    /* Size of its content. Reports read it without the lock, whose holder may wait for the disk. */
+    atomic_uint_fast64_t checkpoint_bytes;
     uint64_t split_index; /* Index of the last split that this process has applied; 0: none. */
     /* The state in a fetched checkpoint that the log does not name yet. */
     struct shard_state *prepared;
