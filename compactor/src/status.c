@@ -2,6 +2,7 @@
 #include "compactor_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
@@ -121,6 +122,7 @@ void tide__status_failure(struct tide_compactor *compactor, uint32_t shard,
 {
     struct tide_compactor_failure *failure;
 
+    TIDE_CODE_PROBE("compaction: it fails");
     tide_log(TIDE_LOG_WARN, "compactor", "compaction failed, will retry",
              "tenant=%.*s shard=%u error=%s", TIDE_SLICE_ARGS(tenant), (unsigned)shard, text);
     pthread_mutex_lock(&compactor->lock);

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
@@ -358,6 +359,7 @@ static void send_pushes(struct write_request *request, uint32_t count)
         tide_trace_begin(&push->span, &request->base.span.trace);
         tide_metric_add(&new_series, push->series_count);
         if (has_left(request, push->shard)) {
+            TIDE_CODE_PROBE("split: a sender holds back a push for a split shard");
             tide_buf_deinit(&bytes);
             lose_push(request, push);
         } else {
@@ -577,6 +579,7 @@ static void count_refused(struct write_request *request, const struct tide__stag
         else
             request->outcome.client_errors.rejected[tide__client_error_of(reject->why)]++;
         if (reject->why == TIDE_ERR_NOT_FOUND) {
+            TIDE_CODE_PROBE("references: a sender has used a stale one");
             note_lost(request, push, reject->index);
             continue;
         }
@@ -694,8 +697,10 @@ static enum write_state next_state(const struct write_request *request, int64_t 
     if ((request->err == TIDE_OK || is_split) && request->reference_lost &&
         !request->body.with_labels)
         return WRITE_RESTAGE;
-    if (is_split && has_newer_routing(request))
+    if (is_split && has_newer_routing(request)) {
+        TIDE_CODE_PROBE("split: a sender stages its request again");
         return WRITE_RESTAGE;
+    }
     *due_ms = retry_at(request);
     if (*due_ms != 0) {
         if (request->err == TIDE_ERR_OVERLOADED && request->pushes_left == request->pushes_failed)

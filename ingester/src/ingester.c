@@ -3,6 +3,7 @@
 #include "service/service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -109,6 +110,7 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
         tide__shard_release(shard);
         if (err == TIDE_OK || (due_only && err == TIDE_ERR_BUSY))
             continue;
+        TIDE_CODE_PROBE("checkpoint: it fails");
         tide_log(TIDE_LOG_WARN, "ingester", "checkpoint failed", "shard=%u error=%s", i,
                  cause.text[0] != '\0' ? cause.text : tide_err_text(err));
         if (first == TIDE_OK)

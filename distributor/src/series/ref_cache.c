@@ -1,6 +1,7 @@
 #include "ref_cache_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
@@ -229,8 +230,10 @@ static void grow_locked(struct tide_ref_cache *cache)
     const struct table *table = table_of(cache);
     const size_t doubled = (table->mask + 1) * 2;
 
-    if (doubled * sizeof(table->slots[0]) <= tide_memory_room())
+    if (doubled * sizeof(table->slots[0]) <= tide_memory_room()) {
+        TIDE_CODE_PROBE("references: the cache grows");
         replace_locked(cache, doubled, KEEP_ALL);
+    }
 }
 
 /* Empties a slot, and moves later entries back so that no probe ends before its key (Knuth, TAOCP
@@ -330,11 +333,13 @@ void tide__ref_cache_evict_unused(struct tide_ref_cache *cache)
     /* More of them may be used while the new table is filled. */
     while (slot_count < used * 2)
         slot_count *= 2;
-    if (table->older == NULL && (cache->count - used) * UNUSED_PART > cache->count)
+    if (table->older == NULL && (cache->count - used) * UNUSED_PART > cache->count) {
+        TIDE_CODE_PROBE("references: unused ones are evicted");
         replace_locked(cache, slot_count, KEEP_USED);
-    else
+    } else {
         for (size_t i = 0; i <= table->mask; i++)
             atomic_fetch_and_explicit(&table->slots[i].packed, ~USED, memory_order_relaxed);
+    }
     pthread_mutex_unlock(&cache->insert_lock);
 }
 

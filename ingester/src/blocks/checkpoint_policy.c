@@ -2,6 +2,7 @@
  * replaying them, and they take less than half of the space. */
 #include "blocks_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 
 /* Recent samples need only this part of the threshold, but at least
@@ -56,8 +57,10 @@ static bool log_is_long(struct tide_shard *shard, uint64_t log_bytes, uint64_t d
     pthread_mutex_lock(&shard->files_lock);
     if (due < shard->checkpoint_bytes)
         due = shard->checkpoint_bytes;
-    if (shard->split_index > shard->checkpoint_index)
+    if (shard->split_index > shard->checkpoint_index) {
+        TIDE_CODE_PROBE("checkpoint: one is due after a split");
         due = 0;
+    }
     pthread_mutex_unlock(&shard->files_lock);
     return log_bytes >= due && (log_bytes / 2 >= due || !tide__flush_is_near(shard));
 }
@@ -83,14 +86,19 @@ enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_
 
     if (log_is_long(shard, log_bytes, threshold))
         return CHECKPOINT_NOW;
-    if (log_is_long(shard, log_bytes,
-                    larger(threshold / SAMPLES_PART, tide_knobs.checkpoint_samples_log_bytes_min)))
+    if (log_is_long(
+            shard, log_bytes,
+            larger(threshold / SAMPLES_PART, tide_knobs.checkpoint_samples_log_bytes_min))) {
+        TIDE_CODE_PROBE("checkpoint: recent samples may make one due early");
         return has_recent_samples(shard) ? CHECKPOINT_NOW : CHECKPOINT_NOT_DUE;
+    }
     if (log_bytes < larger(threshold / IDLE_PART, tide_knobs.checkpoint_idle_log_bytes_min) ||
         mono_ms < shard->growth.again_ms)
         return CHECKPOINT_NOT_DUE;
-    if (!idle)
+    if (!idle) {
+        TIDE_CODE_PROBE("checkpoint: one waits for an idle shard");
         return CHECKPOINT_WHEN_IDLE;
+    }
     if (tide__flush_is_near(shard) || !has_recent_samples(shard))
         return CHECKPOINT_NOT_DUE;
     shard->growth.again_ms = mono_ms + tide_knobs.checkpoint_idle_again_ms;

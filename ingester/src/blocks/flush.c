@@ -6,6 +6,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -166,8 +167,10 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
         shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
     else
         end_seal(shard);
-    if (!may_be_published)
+    if (!may_be_published) {
+        TIDE_CODE_PROBE("flush: a failed upload is discarded");
         tide_upload_discard(&m.upload, flusher->objects);
+    }
     tide_upload_deinit(&m.upload);
     tide__state_unref(m.state);
     tide_buf_deinit(&m.blocks);
@@ -187,6 +190,7 @@ static enum tide_err report_flush(uint32_t shard, enum tide_err err, const struc
     if (err == TIDE_OK || err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
         return TIDE_OK;
     tide_metric_add(&failures, 1);
+    TIDE_CODE_PROBE("flush: it fails, and the samples stay");
     tide_log(TIDE_LOG_WARN, "ingester", "failed to flush samples to blocks; they stay in memory",
              "shard=%u error=%s", shard, cause->text[0] != '\0' ? cause->text : tide_err_text(err));
     return err;
@@ -497,8 +501,10 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
         job.active_since_ms = tide__flush_active_since(shard, state, job.signal);
         err = flush_shard(ingester->flusher, job, diag);
     }
-    if (err == TIDE_ERR_CONFLICT && tide__state_is_retired(state)) /* The sender tries again. */
+    if (err == TIDE_ERR_CONFLICT && tide__state_is_retired(state)) { /* The sender tries again. */
+        TIDE_CODE_PROBE("flush: a split ends one that was requested");
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "a split has ended the flush");
+    }
     tide__state_unref(state);
     pthread_mutex_unlock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     pthread_rwlock_unlock(&ingester->flusher->lock);

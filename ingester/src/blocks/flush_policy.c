@@ -3,6 +3,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/memory_budget.h"
 #include "tide/signal/block_name.h"
@@ -193,12 +194,15 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
     held = held_before(state, signal, old_ms);
     /* If the time was set back since then, the last flushing counts as very long ago. */
     if (is_due(signal, &held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
+        TIDE_CODE_PROBE("flush: old samples are due");
         *soon = true;
         if (used >= SHORT_PERCENT ||
             !tide__flush_waits(&timing->wait, held.samples, tide_clock_mono_ms()))
             return old_ms;
-        if (used >= WAIT_PERCENT || are_many(shard, &held))
+        if (used >= WAIT_PERCENT || are_many(shard, &held)) {
+            TIDE_CODE_PROBE("flush: a backfill is flushed while it goes on");
             return settled_before(state, signal, old_ms);
+        }
         return tide__flush_backfill_cut(state, signal, old_ms, bytes_due(shard));
     }
     if (used < SHORT_PERCENT)
@@ -206,6 +210,7 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
     held = held_before(state, signal, INT64_MAX);
     if (held.samples < tide_knobs.flush_pressure_samples_min ||
         held.samples / SERIES_SAMPLES_SHORT < held.series) {
+        TIDE_CODE_PROBE("memory: too few samples to relieve the pressure");
         /* A head without series may still have the state of evicted ones. */
         *evicts =
             used >= TIDE_MEMORY_LARGE_TENANTS_PERCENT && held.bytes > 0 &&

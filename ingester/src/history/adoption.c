@@ -3,6 +3,7 @@
 #include "history_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -81,8 +82,10 @@ static enum tide_err propose_put(const struct adoption *adoption, struct tide_sl
     put.seen = present == NULL ? 0 : present->version;
     is_newer = present != NULL && present->version >= state->manifests[adoption->tier].log_index;
     pthread_rwlock_unlock(&state->lock);
-    if ((is_newer && !overwrites) || (present == NULL && entry == NULL))
+    if ((is_newer && !overwrites) || (present == NULL && entry == NULL)) {
+        TIDE_CODE_PROBE("manifest: an adoption leaves a key alone");
         return TIDE_OK;
+    }
     put.key = tide_proto_bytes(key);
     put.remove = entry == NULL;
     if (entry != NULL)
@@ -134,6 +137,7 @@ static void log_lost(uint32_t shard, const struct tide_block_entry *entry)
 {
     char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX];
 
+    TIDE_CODE_PROBE("manifest: an adoption finds a block lost");
     tide_log(TIDE_LOG_WARN, "ingester",
              "a block was lost with the disks before it had moved to the cold store",
              "shard=%u tenant=%.*s signal=%s from=%s to=%s", shard, TIDE_SLICE_ARGS(entry->tenant),

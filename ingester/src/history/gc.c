@@ -12,6 +12,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
@@ -117,8 +118,10 @@ static bool has_hot_successor_locked(const struct shard_state *state, const stru
         const struct block *block = state->blocks.list[i];
 
         if (block->entry.index > cold->entry.index && is_in_tier(block, TIER_HOT) &&
-            tide__blocks_overlap(&block->entry, &cold->entry))
+            tide__blocks_overlap(&block->entry, &cold->entry)) {
+            TIDE_CODE_PROBE("gc: a cold block waits for its successor");
             return true;
+        }
     }
     return false;
 }
@@ -322,8 +325,10 @@ static enum tide_err find_due(struct gc_run *run, struct shard_state *state, str
             atomic_store(&block->is_due, is_due);
             if (!is_due && !facts.is_only_cold_copy && block->mark.reason != MARK_SPLIT)
                 run->has_more = true;
-            if (run->listing == NULL && may_be_shared(block, in_peerstore))
+            if (run->listing == NULL && may_be_shared(block, in_peerstore)) {
+                TIDE_CODE_PROBE("gc: a shared block waits for a sweep");
                 is_due = false; /* Only a sweep asks the other shards. */
+            }
         }
         if (!is_due || tide__catalog_has(&state->blocks, block->entry.name))
             continue;
@@ -365,8 +370,10 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
     err = tide__block_delete(run->ingester->options.objects, name.text, &facts, diag);
     if (err != TIDE_OK && err != TIDE_END)
         return err;
-    if (err == TIDE_END && use != LINK_LIVE) /* A shard that lists it will mark it by itself. */
+    if (err == TIDE_END && use != LINK_LIVE) { /* A shard that lists it will mark it by itself. */
+        TIDE_CODE_PROBE("gc: another shard may still need a block");
         return TIDE_OK;
+    }
     if (err == TIDE_OK && block->mark.state == MARK_FINAL)
         tide_metric_add(&deleted, 1);
     if (in_peerstore || leaves_peerstore)

@@ -8,6 +8,7 @@
 #include "history_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
@@ -106,8 +107,10 @@ static enum listing list_shard(struct links *links, uint32_t shard)
     err = tide__history_list_blocks(links->ingester, shard, &live, &pending, &epoch, &diag);
     if (err == TIDE_OK)
         return epoch == tide_routing_epoch(&links->routing, shard) ? LISTED : LISTING_FAILED;
-    if (err == TIDE_ERR_NOT_LEADER)
+    if (err == TIDE_ERR_NOT_LEADER) {
+        TIDE_CODE_PROBE("gc: another shard has no leader");
         return LISTING_FAILED;
+    }
     links->failed_ms += tide_clock_mono_ms() - began_ms;
     tide_log(TIDE_LOG_WARN, "ingester",
              "failed to list the blocks of a shard; unused objects of its tenants stay for now",
@@ -151,9 +154,13 @@ enum link_use tide__links_find(struct links *links, uint32_t shard, uint32_t rou
         if (!list_lineage(links, shards[i], origin, shard))
             return LINK_PENDING;
     target = tide_map_get(&links->targets, tide_slice_str(name));
-    if (target != NULL && has_other_user(target->live_user, shard))
+    if (target != NULL && has_other_user(target->live_user, shard)) {
+        TIDE_CODE_PROBE("gc: another shard lists a block");
         return LINK_LIVE;
-    if (links->lacks_memory || (target != NULL && has_other_user(target->pending_user, shard)))
+    }
+    if (links->lacks_memory || (target != NULL && has_other_user(target->pending_user, shard))) {
+        TIDE_CODE_PROBE("gc: another shard has a pending mark");
         return LINK_PENDING;
+    }
     return LINK_UNUSED;
 }

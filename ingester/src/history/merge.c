@@ -15,6 +15,7 @@
 #include "history_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/mem.h"
 
 static const struct mark no_mark = {.state = MARK_NONE};
@@ -93,8 +94,11 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
     if (is_private(merge, &block->entry) || block->mark.state == MARK_DELETED ||
         is_merged(merge, block->entry.name))
         return TIDE_OK;
-    if ((reason == MARK_COMPACTED || reason == MARK_ERASED) && overlaps_lost(merge, &block->entry))
+    if ((reason == MARK_COMPACTED || reason == MARK_ERASED) &&
+        overlaps_lost(merge, &block->entry)) {
+        TIDE_CODE_PROBE("manifest: a marked block may replace a lost one");
         err = merge->exists(merge->context, block->entry.name, &comes_back);
+    }
     if (err != TIDE_OK)
         return err;
     return comes_back ? tide__catalog_put(&merge->merged.live, &block->entry, no_mark)
@@ -152,10 +156,14 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
     }
     if (err != TIDE_OK || !exists)
         return err;
-    if (has_twin(merge, entry.name, moved))
+    if (has_twin(merge, entry.name, moved)) {
+        TIDE_CODE_PROBE("manifest: an own block has moved in the other copy");
         return tide__catalog_put(&merge->merged.marked, &entry, moved_mark);
-    if (!is_published || collides(merge, &entry))
+    }
+    if (!is_published || collides(merge, &entry)) {
+        TIDE_CODE_PROBE("manifest: an own block gets a later index");
         entry.index = shifted(merge, entry.index);
+    }
     /* Queries would read a downsampled block without its raw block in place of the samples. */
     if (tide__catalog_raw_block(&merge->own->live, &own) != NULL &&
         tide__catalog_raw_block(&merge->merged.live, &entry) == NULL)
@@ -295,9 +303,11 @@ static enum tide_err keep_tombstone(struct merge *merge, const struct tombstone 
 
     if (has_tombstone(merged, stone) || is_reverted(merge, stone))
         return TIDE_OK;
-    if (index <= merge->published_index) /* The other copy has applied it. */
+    if (index <= merge->published_index) { /* The other copy has applied it. */
+        TIDE_CODE_PROBE("manifest: the other copy has applied a tombstone");
         return hides_unlisted(merge, stone) ? tide__tombstones_copy(&merged->live, stone, index)
                                             : TIDE_OK;
+    }
     /* A new index gives it a new id, but the same volume may be restored again. */
     err = tide__tombstone_note_end(&merged->marked, stone, false);
     return err != TIDE_OK ? err

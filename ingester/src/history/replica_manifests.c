@@ -4,6 +4,7 @@
  * shard has not adopted, and of shards that have left the node. */
 #include "history_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
@@ -183,10 +184,12 @@ static void sweep_shard(struct tide_ingester *ingester, struct tide_objects *fol
     }
     for (size_t i = count; err == TIDE_OK && i-- > 0;)
         err = tide_manifest_remove(folder, &manifests[i], NULL);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        TIDE_CODE_PROBE("manifest: those of a shard that has left are deleted");
         tide_log(TIDE_LOG_INFO, "ingester",
                  "deleted the local manifests of a shard whose blocks have left this node",
                  "shard=%u", leftovers.shard);
+    }
 }
 
 void tide__replica_manifests_sweep(struct tide_ingester *ingester, const _Atomic bool *stop)

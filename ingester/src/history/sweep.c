@@ -4,6 +4,7 @@
 #include "history_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
@@ -97,8 +98,10 @@ static void find_suspects(const struct sweep *sweep, struct shard_state *state, 
         if (!has_links && tide_block_name_target(entry->name, &target))
             object = tide_slice_str(target.text);
         if (tide__tier_of(entry->name) == sweep->tier &&
-            !tide__listing_has(&sweep->listing, object))
+            !tide__listing_has(&sweep->listing, object)) {
+            TIDE_CODE_PROBE("gc: a listing lacks a live block");
             (void)!tide__catalog_add(out, entry);
+        }
     }
     pthread_rwlock_unlock(&state->lock);
 }
@@ -144,8 +147,10 @@ static bool collect_upload(const struct sweep *sweep, struct shard_state *state,
     pthread_rwlock_rdlock(&state->lock);
     upload = tide__uploads_state(&state->uploads, tide_upload_id_of(name));
     pthread_rwlock_unlock(&state->lock);
-    if (upload == UPLOAD_ABANDONED)
+    if (upload == UPLOAD_ABANDONED) {
+        TIDE_CODE_PROBE("gc: an abandoned upload is found");
         facts.status = BLOCK_ABANDONED;
+    }
     err = tide__block_delete(sweep->ingester->options.objects, name, &facts, &diag);
     if (err != TIDE_OK && err != TIDE_END)
         tide_log(TIDE_LOG_WARN, "ingester", "failed to delete an unfinished upload; will retry",
@@ -175,11 +180,13 @@ static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_sta
         if (count++ == 0)
             first = name;
     }
-    if (count > 0)
+    if (count > 0) {
+        TIDE_CODE_PROBE("gc: a store has unreferenced blocks");
         tide_log(TIDE_LOG_WARN, "ingester",
                  "the object store has blocks that no shard lists; they stay until they are "
                  "removed with tidemark unreferenced-blocks",
                  "shard=%u blocks=%llu first=%s", shard, (unsigned long long)count, first);
+    }
     sweep->unreferenced += count;
 }
 

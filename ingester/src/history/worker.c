@@ -7,6 +7,7 @@
 
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
@@ -139,10 +140,12 @@ static void report_hot_store(struct tide_ingester *ingester, enum tide_err err,
 
     tide_metric_set(&foreign, err == TIDE_ERR_EXISTS);
     tide_metric_set(&unusable, err != TIDE_OK);
-    if (err != TIDE_OK && before != (uint32_t)err)
+    if (err != TIDE_OK && before != (uint32_t)err) {
+        TIDE_CODE_PROBE("manifest: the store is unavailable");
         tide_log(TIDE_LOG_ERROR, "ingester",
                  "object store is unavailable; flushing is paused and samples stay in memory",
                  "error=%s", cause->text[0] != '\0' ? cause->text : tide_err_text(err));
+    }
     if (err == TIDE_OK && before != TIDE_OK)
         tide_log(TIDE_LOG_INFO, "ingester", "object store is available again; flushing resumes",
                  "paused_by=%s", tide_err_name((enum tide_err)before));
@@ -262,6 +265,7 @@ static void note_failure(struct tier_shard *shard, enum tide_err err, const stru
     if (err == TIDE_ERR_CANCELED || (is_transient && before < QUIET_FAILURES))
         return;
     tide_metric_add(&failures, 1);
+    TIDE_CODE_PROBE("manifest: an update fails");
     tide_log(TIDE_LOG_WARN, "ingester",
              "failed to update the manifest of a shard, or to delete its marked blocks; will retry",
              "shard=%u store=%s error=%s", shard->writer.shard,

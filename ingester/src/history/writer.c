@@ -16,6 +16,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
@@ -196,12 +197,17 @@ static enum tide_err check_children(const struct comparison *comparison)
 
         if (tide_routing_split(&routing, child).parent != comparison->writer->shard)
             continue;
-        if (comparison->is_replicated && !tide__history_holds(comparison->writer->ingester, child))
+        if (comparison->is_replicated &&
+            !tide__history_holds(comparison->writer->ingester, child)) {
+            TIDE_CODE_PROBE("manifest: the child of a split has moved away");
             continue; /* It has moved to other nodes, which have its manifests. */
+        }
         err = tide_manifests_list(comparison->store, child, &manifests, comparison->diag);
-        if (err == TIDE_OK && manifests.count == 0)
+        if (err == TIDE_OK && manifests.count == 0) {
+            TIDE_CODE_PROBE("manifest: a parent waits for that of its child");
             err = tide_diag_err(comparison->diag, TIDE_ERR_CONFLICT,
                                 "shard %u was split from it, and has no manifest yet", child);
+        }
         tide_mem_free(manifests.list);
     }
     return err;
@@ -223,8 +229,10 @@ static enum tide_err begin_chain(const struct comparison *comparison, struct tid
     if (err == TIDE_OK)
         err = tide_random_bytes(&out->chain, sizeof(out->chain), comparison->diag);
     out->number = comparison->known.id.number + (comparison->is_follower ? 0 : 1);
-    if (newest != NULL && newest->id.number >= out->number)
+    if (newest != NULL && newest->id.number >= out->number) {
+        TIDE_CODE_PROBE("manifest: a chain begins after a foreign number");
         out->number = newest->id.number + 1;
+    }
     tide__writer_end_chain(writer);
     return err;
 }
@@ -281,8 +289,10 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
         err = tide_manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
     if (err == TIDE_OK)
         err = tide__history_apply(&writer->published, &manifest);
-    if (err == TIDE_ERR_DISK_FULL)
+    if (err == TIDE_ERR_DISK_FULL) {
+        TIDE_CODE_PROBE("manifest: there is no room for one");
         writer->no_room = id;
+    }
     if (err != TIDE_OK) {
         tide__writer_end_chain(writer); /* The number may be used up, and a chain has no gaps. */
         return err;
@@ -294,9 +304,11 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
         writer->description_hash = tide_hash64(description, 0);
     }
     writer->delta_bytes = description.len > 0 ? 0 : writer->delta_bytes + bytes;
-    if (changes->removes_tombstones)
+    if (changes->removes_tombstones) {
+        TIDE_CODE_PROBE("manifest: a tombstone shortens the chain");
         writer->snapshot_due_ms = tide_min_i64(
             writer->snapshot_due_ms, tide_clock_mono_ms() + tide_knobs.manifest_tombstone_chain_ms);
+    }
     writer->last = id;
     writer->published_age_ms = writer->age_ms;
     tide_metric_add(&written, 1);
@@ -436,6 +448,7 @@ static struct adoption adoption_of(const struct comparison *comparison,
 
 static void yield(struct manifest_writer *writer)
 {
+    TIDE_CODE_PROBE("manifest: a writer is fenced");
     tide_log(TIDE_LOG_ERROR, "ingester",
              "another copy of this installation writes to the object store; this one neither "
              "flushes nor deletes until it is restarted (docs/how-to/disaster-recovery.md)",
@@ -449,8 +462,10 @@ static enum tide_err take_over(struct comparison *comparison, const struct write
     const struct adoption adoption = adoption_of(comparison, step, false);
     enum tide_err err = TIDE_OK;
 
-    if (step->may_adopt)
+    if (step->may_adopt) {
+        TIDE_CODE_PROBE("manifest: a writer takes over");
         err = tide__adopt(&adoption, &comparison->manifests, comparison->diag);
+    }
     if (err != TIDE_OK)
         return err;
     read_state(comparison);
@@ -471,6 +486,7 @@ static enum tide_err handle_foreign(struct comparison *comparison, const struct 
         yield(writer);
     if (err != TIDE_OK || outcome == CONFLICT_TAKE_OVER || outcome == CONFLICT_YIELD)
         return err;
+    TIDE_CODE_PROBE("manifest: the original answers a clone");
     tide_log(TIDE_LOG_WARN, "ingester",
              "another copy of this installation has started on the object store; fencing it",
              "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
@@ -517,9 +533,11 @@ static int64_t inherited_age_ms(const struct comparison *comparison)
     if (known->writer_age_ms == 0 || comparison->witnessed_ms == 0)
         return known->writer_age_ms;
     for (size_t i = 0; i < manifests->count; i++)
-        if (tide_manifest_id_compare(manifests->list[i].id, known->id) == 0)
+        if (tide_manifest_id_compare(manifests->list[i].id, known->id) == 0) {
+            TIDE_CODE_PROBE("manifest: a new leader inherits the age of the writer");
             return tide_saturating_add(known->writer_age_ms,
                                        tide_clock_mono_ms() - comparison->witnessed_ms);
+        }
     return known->writer_age_ms; /* It was never written, so no other copy could have answered. */
 }
 
@@ -648,8 +666,10 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
         comparison.store == NULL ? TIDE_ERR_CONFLICT : comparison_begin(&comparison);
 
     /* An empty manifest would hide the history that the shard is about to adopt. */
-    if (err == TIDE_OK && atomic_load(&comparison.state->is_attaching))
+    if (err == TIDE_OK && atomic_load(&comparison.state->is_attaching)) {
+        TIDE_CODE_PROBE("manifest: a shard is still attaching");
         err = TIDE_ERR_CONFLICT;
+    }
     if (err == TIDE_OK)
         err = step_with(&comparison, step);
     tide__state_unref(comparison.state);
@@ -679,8 +699,10 @@ static bool is_current(const struct manifest_writer *writer)
  * not, the manifests are salvaged ones that its leader did not have. */
 static enum tide_err handle_higher(struct comparison *comparison)
 {
-    if (!is_current(comparison->writer))
+    if (!is_current(comparison->writer)) {
+        TIDE_CODE_PROBE("manifest: a follower replays behind its folder");
         return TIDE_END;
+    }
     read_state(comparison);
     return has_foreign(comparison) && comparison->known.writer_age_ms > 0 ? set_aside(comparison)
                                                                           : TIDE_END;

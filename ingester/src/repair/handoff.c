@@ -3,6 +3,7 @@
 #include "repair_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -39,12 +40,14 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
         struct block_record block;
 
         tide__block_lookup(ingester, id, files[i].name, &block);
-        if (tide__repair_has(repair->folder, files[i].name, files[i].bytes))
+        if (tide__repair_has(repair->folder, files[i].name, files[i].bytes)) {
             claims[i] = TIDE_BLOCK_PRESENT;
-        else if (tide__block_is_wanted(block.facts))
+        } else if (tide__block_is_wanted(block.facts)) {
+            TIDE_CODE_PROBE("repair: a new replica still lacks a block");
             claims[i] = TIDE_BLOCK_MISSING;
-        else
+        } else {
             claims[i] = TIDE_BLOCK_UNLISTED;
+        }
     }
     pthread_mutex_unlock(&repair->lock);
     tide__shard_release(shard);

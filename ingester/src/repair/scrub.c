@@ -3,6 +3,7 @@
 #include "repair_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
@@ -31,6 +32,7 @@ static void check(struct repair *repair, uint32_t shard, const char *name)
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
         return;
     tide_metric_add(&damaged, 1);
+    TIDE_CODE_PROBE("repair: a local block is corrupted");
     tide_log(TIDE_LOG_ERROR, "ingester", "a local block is corrupted; copying it from another node",
              "shard=%u block=%s error=%s", shard, name, diag.text);
     if (shard < repair->map->shard_count)
@@ -87,8 +89,10 @@ void tide_ingester_block_suspect(struct tide_ingester *ingester, const char *nam
     pthread_mutex_lock(&repair->lock);
     for (uint32_t i = 0; i < repair->suspect_count; i++)
         known = known || strcmp(repair->suspects[i], name) == 0;
-    if (!known && repair->suspect_count < SUSPECTS_MAX)
+    if (!known && repair->suspect_count < SUSPECTS_MAX) {
+        TIDE_CODE_PROBE("repair: a reader reports a block");
         memcpy(repair->suspects[repair->suspect_count++], name, strlen(name) + 1);
+    }
     pthread_mutex_unlock(&repair->lock);
     tide_worker_wake(repair->worker);
 }

@@ -8,6 +8,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
@@ -155,6 +156,7 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
     if (slot->attach_routing != 0 && slot->held == 0 && is_initial(slot, shard->replica)) {
         err = attaching_state_save(shard, slot, &manifest, diag);
     } else if (slot->first_state != NULL && slot->held == 0) {
+        TIDE_CODE_PROBE("split: a new shard opens with its half");
         /* A recovery has repeated a complete split. No other replica builds this state. */
         if (slot->initial_count == 1 && shard->id < shard->ingester->complete_count)
             tide__state_invalidate_refs(slot->first_state);
@@ -185,6 +187,7 @@ static enum tide_err report_damage(const struct tide_shard *shard, struct slot *
         return damage; /* The log does not have it yet, so the error has another cause. */
     tide__replica_mark_lost(shard);
     slot->lost = shard->replica;
+    TIDE_CODE_PROBE("repair: a replica is damaged");
     tide_log(TIDE_LOG_ERROR, "ingester",
              "a replica is damaged; it is replaced once the others have a quorum without it",
              "shard=%u replica=%u error=%s", shard->id, (uint32_t)shard->replica, diag->text);
@@ -324,8 +327,10 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
     if (replica == slot->unknown || tide__replica_has_lost_mark(shard))
         tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
-    if (stats.lost)
+    if (stats.lost) {
+        TIDE_CODE_PROBE("repair: the files of a lost replica are set aside");
         err = tide__replica_set_aside(shard, diag);
+    }
     if (err != TIDE_OK)
         return err;
     files_clear(shard);

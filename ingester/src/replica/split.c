@@ -9,6 +9,7 @@
 #include "replica_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
@@ -204,6 +205,7 @@ static void plan_change(struct tide_ingester *ingester, uint64_t planned, uint32
 
     if (shard != NULL) {
         if (shard->prepared_split != splits->planned) {
+            TIDE_CODE_PROBE("split: a plan ends before it is prepared");
             shard->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
             /* The control leader may have begun again before it has heard of that. */
             if (parent == shard->id)

@@ -5,6 +5,7 @@
  * no usable copies, with the same result. */
 #include "replica_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -76,10 +77,12 @@ static enum tide_err copy_head(struct split_copies *copies, struct tide_shard *s
         err = copy_half(copies, shard, &one, false, diag);
     if (err == TIDE_OK)
         err = copy_half(copies, shard, &one, true, diag);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        TIDE_CODE_PROBE("split: a head is copied ahead");
         copies->list[copies->count++] = one;
-    else
+    } else {
         head_copies_deinit(&one);
+    }
     return err == TIDE_END ? TIDE_OK : err;
 }
 
@@ -154,6 +157,7 @@ static void update_all(struct split_copies *copies)
         if (update_head(copies, &copies->list[i])) {
             copies->list[kept++] = copies->list[i];
         } else {
+            TIDE_CODE_PROBE("split: a copy becomes useless");
             head_copies_deinit(&copies->list[i]);
             copies->is_complete = false;
         }
@@ -194,8 +198,10 @@ uint64_t tide__split_copies_finish(struct split_copies *copies, struct shard_sta
 {
     uint64_t bytes = 0;
 
-    if (copies->state != whole || copies->position != whole->split_position)
+    if (copies->state != whole || copies->position != whole->split_position) {
+        TIDE_CODE_PROBE("split: no copies fit the split");
         tide__split_copies_clear(copies);
+    }
     update_all(copies);
     for (size_t i = 0; i < copies->count; i++) {
         copies->list[i].head->is_copied = true;
@@ -214,6 +220,7 @@ enum tide_err tide__split_copies_take(const struct split_copies *copies, bool up
 
         if (copies->list[i].halves[upper] == NULL)
             continue;
+        TIDE_CODE_PROBE("split: a half takes a copy");
         err = tide__state_head_take(half, original, copies->list[i].halves[upper]);
         if (err == TIDE_OK)
             err = tide__owners_attach(half, original->signal->id, original->tenant);

@@ -8,6 +8,7 @@
 #include "service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -218,10 +219,13 @@ enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *si
         return TIDE_OK;
     size = size_of(shard->ingester, tenant);
     if (size == SIZE_LARGE && used >= TIDE_MEMORY_LARGE_PUSHES_PERCENT) {
+        TIDE_CODE_PROBE("memory: a push of a large tenant is refused");
         tide_metric_add(&refused, 1);
         return TIDE_ERR_NO_MEMORY;
     }
-    if (some_new && used >= new_series_percent(signal, tide_buf_view(push), size))
+    if (some_new && used >= new_series_percent(signal, tide_buf_view(push), size)) {
+        TIDE_CODE_PROBE("memory: new series are left out");
         return leave_out_new(push);
+    }
     return TIDE_OK;
 }

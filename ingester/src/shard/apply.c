@@ -5,6 +5,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
@@ -83,10 +84,12 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
 
     if (err != TIDE_OK)
         return err;
-    if (apply->tenant.len == 0)
+    if (apply->tenant.len == 0) {
         apply->result.err = TIDE_ERR_INVALID;
-    else if (!tide__state_owns(shard->state, apply->tenant, apply->keys))
+    } else if (!tide__state_owns(shard->state, apply->tenant, apply->keys)) {
+        TIDE_CODE_PROBE("write: a push has keys that a split has moved");
         apply->result.err = TIDE_ERR_STALE_ROUTING;
+    }
     if (apply->result.err == TIDE_ERR_OVERLOADED)
         tide__defer_rejected(shard->state);
     if (apply->result.err == TIDE_OK)
@@ -117,6 +120,7 @@ static enum tide_err apply_compressed(struct tide_shard *shard, uint64_t index,
     const enum tide_err err = tide__push_decompress(shard, apply->push, push);
 
     if (err == TIDE_ERR_NOT_FOUND) {
+        TIDE_CODE_PROBE("references: a compressed push names a removed series");
         tide_metric_add(&skipped_pushes, 1);
         tide_log(TIDE_LOG_INFO, "ingester",
                  "skipped a push that names a removed series; its sender repeats it",

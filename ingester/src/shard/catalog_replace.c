@@ -12,6 +12,7 @@
 #include "catalog_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/signal/block_name.h"
 
 enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard, uint64_t index,
@@ -46,8 +47,10 @@ static enum tide_err check_index(const struct catalog *blocks, const Store__Repl
         if (entry != NULL && entry->index == change->seen)
             return TIDE_END;
     }
-    if (change->seen < blocks->split_index) /* Its blocks may have keys of the other half. */
+    if (change->seen < blocks->split_index) { /* Its blocks may have keys of the other half. */
+        TIDE_CODE_PROBE("compaction: a result is from before a split");
         return TIDE_ERR_CONFLICT;
+    }
     return change->n_with > 0 &&
                    tide__catalog_use_index(blocks, tide_proto_slice(change->with[0]->tenant),
                                            tide_proto_slice(change->with[0]->name), change->seen)

@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/number.h"
@@ -124,8 +125,10 @@ static enum tide_err read_state(struct shard_state *state, uint32_t shard, uint6
                              (unsigned long long)index);
     err = restore_state(state, message, catalog);
     state->grace.active = message->pause_ms > 0;
-    if (err == TIDE_OK && message->previous_settings != NULL)
+    if (err == TIDE_OK && message->previous_settings != NULL) {
+        TIDE_CODE_PROBE("checkpoint: a pending retention is restored");
         err = tide__shard_settings_from_message(message->previous_settings, &state->grace.previous);
+    }
     if (err == TIDE_OK)
         err = tide__shard_settings_from_message(message->settings, &state->settings);
     return err == TIDE_OK ? tide__owner_tables_restore(state, message) : err;
@@ -238,6 +241,7 @@ static struct shard_state *take_prepared(struct tide_shard *shard, uint64_t inde
 
     pthread_mutex_lock(&shard->files_lock);
     if (shard->prepared_index == index && shard->prepared_crc == crc) {
+        TIDE_CODE_PROBE("checkpoint: a fetched state was prepared");
         state = shard->prepared;
         shard->prepared = NULL;
     }
@@ -264,6 +268,7 @@ static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
               ? TIDE_ERR_NOT_FOUND
               : tide__checkpoint_read(shard, index, manifest, fetched, out, &cause);
     if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT) {
+        TIDE_CODE_PROBE("checkpoint: no fetched file matches");
         *is_fetched = false;
         return read_own(shard, index, manifest, path, out, diag);
     }
@@ -281,8 +286,10 @@ static enum tide_err make_last(struct tide_shard *shard, uint64_t index, uint64_
 
     tide__fetched_path(shard, index, fetched, sizeof(fetched));
     pthread_mutex_lock(&shard->files_lock);
-    if (is_fetched)
+    if (is_fetched) {
+        TIDE_CODE_PROBE("checkpoint: a fetched file becomes the last one");
         err = tide_file_rename(fetched, path, diag);
+    }
     if (err == TIDE_OK) {
         shard->leftovers = shard->leftovers || shard->unsure || shard->checkpoint_index != 0;
         shard->unsure = false;
@@ -417,8 +424,10 @@ void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
         if (!ours && !(fetched && tide_slice_starts(name, TIDE_SLICE(TIDE__FETCHED_PREFIX))))
             continue;
         tide__shard_path(shard, entry->d_name, path, sizeof(path));
-        if (unlink(path) == 0)
+        if (unlink(path) == 0) {
+            TIDE_CODE_PROBE("checkpoint: an obsolete file is removed");
             tide_log(TIDE_LOG_INFO, "ingester", "removed an obsolete checkpoint", "path=%s", path);
+        }
     }
     shard->leftovers = shard->leftovers && !is_sure;
     pthread_mutex_unlock(&shard->files_lock);

@@ -11,6 +11,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -147,8 +148,10 @@ static enum tide_err freeze_head(struct frozen_shard *frozen, struct head *head)
     one->ref_base = head->ref_base;
     err = head->signal->freeze(head->data, &one->data);
     if (err == TIDE_OK && head->signal->frozen_restrict != NULL &&
-        !tide_keys_contain(keys, tide__state_keys(frozen->state, head->tenant)))
+        !tide_keys_contain(keys, tide__state_keys(frozen->state, head->tenant))) {
+        TIDE_CODE_PROBE("checkpoint: only half of a head is written");
         err = head->signal->frozen_restrict(one->data, keys);
+    }
     return err;
 }
 
@@ -190,9 +193,12 @@ static void freeze(void *context, uint64_t applied)
 
     /* Until a split is complete, only the log before it has the data of the new shard. */
     if (epoch > 0 &&
-        (epoch >= shard->ingester->complete_count || (pending != 0 && epoch >= pending)))
+        (epoch >= shard->ingester->complete_count || (pending != 0 && epoch >= pending))) {
+        TIDE_CODE_PROBE("checkpoint: a split is not complete");
         return;
+    }
     if (shard->state->is_vacuuming) { /* Checkpoints have no form for half a vacuum. */
+        TIDE_CODE_PROBE("checkpoint: a vacuum is under way");
         frozen->err = TIDE_ERR_BUSY;
         return;
     }

@@ -13,6 +13,7 @@
 #include "shard_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/mem.h"
 
 /* The Raft layer bounds its queues and the work of a turn by the size of items. So an item is
@@ -65,14 +66,16 @@ static void applied(void *context, const struct tide_push_result *result)
 {
     struct proposal *proposal = context;
 
-    if (result->err != TIDE_ERR_NOT_FOUND)
+    if (result->err != TIDE_ERR_NOT_FOUND) {
         proposal->done(proposal->done_context, result);
-    else if (proposal->original.len == 0)
+    } else if (proposal->original.len == 0) {
+        TIDE_CODE_PROBE("references: a compressed push goes back to its sender");
         proposal->done(proposal->done_context,
                        &(struct tide_push_result){.err = TIDE_ERR_UNAVAILABLE});
-    else
+    } else {
         tide__shard_propose(proposal->shard, &proposal->original, proposal->done,
                             proposal->done_context, NULL);
+    }
     tide_buf_deinit(&proposal->original);
     tide_mem_free(proposal);
 }

@@ -6,6 +6,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/units.h"
 #include "tide/signal/item_ids.h"
 
@@ -103,6 +104,7 @@ static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Del
                                       const struct tide_tombstone *t, enum tide_err *outcome)
 {
     if (!is_needed(&shard->state->blocks, t)) {
+        TIDE_CODE_PROBE("deletion: only marked blocks need a tombstone");
         tombstone_add_for_marked(shard, deletion->tombstone, deletion->takes_index);
         return TIDE_OK;
     }

@@ -13,6 +13,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/mover/upload.h"
 
@@ -84,6 +85,7 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     /* A vacuum needs the deferred items of its own seal. Leaders let it end first, so little or
      * nothing is left to do here. */
     if (!ends && state->is_vacuuming && signal != NULL && signal->vacuum != NULL) {
+        TIDE_CODE_PROBE("vacuum: a seal ends the last vacuum at once");
         err = tide__vacuum(state, TIDE__VACUUM_ALL);
         if (err != TIDE_OK)
             return err;
@@ -110,8 +112,10 @@ enum tide_err tide__apply_vacuum(struct tide_shard *shard, const Store__Vacuum *
     struct shard_state *state = shard->state;
     const Store__Seal end = {.cut_ms = INT64_MIN, .signal = state->seal.signal};
 
-    if (state->has_vacuums)
+    if (state->has_vacuums) {
+        TIDE_CODE_PROBE("vacuum: a further step is applied");
         return tide__vacuum(state, vacuum->budget);
+    }
     /* Heads remember deferred items differently from now on, so a flush must begin again. */
     state->has_vacuums = true;
     return state->seal.index == 0 ? TIDE_OK : tide__apply_seal(shard, state->next_index, &end);
@@ -174,6 +178,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     if (publish->seal == 0 || publish->seal != state->seal.index ||
         !tide__uploads_may_publish(&state->uploads, publish->upload) ||
         publish->n_blocks > TIDE__BLOCKS_MAX - state->blocks.count) {
+        TIDE_CODE_PROBE("flush: a publication has lost its seal");
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
@@ -254,7 +259,9 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
         err = tide__grace_suspend_size_limits(state, tide_proto_slice(change->with[0]->tenant));
     if (err == TIDE_OK && change->n_with == 0)
         tide__state_prune(state); /* Compaction may have left nothing of a tenant. */
-    if (err == TIDE_ERR_CONFLICT || err == TIDE_ERR_LIMIT)
+    if (err == TIDE_ERR_CONFLICT || err == TIDE_ERR_LIMIT) {
+        TIDE_CODE_PROBE("compaction: a result conflicts with the catalog");
         *outcome = err;
+    }
     return err == TIDE_ERR_NO_MEMORY || err == TIDE_ERR_CORRUPT ? err : TIDE_OK;
 }

@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
@@ -222,8 +223,10 @@ void tide__state_prune(struct shard_state *state)
         refs = tide__state_head_usage(head).refs;
         if (refs > TIDE__REF_BASE_MAX - head->ref_base)
             continue;
-        if (head->ref_base + refs > state->ref_bases[head->bucket])
+        if (head->ref_base + refs > state->ref_bases[head->bucket]) {
+            TIDE_CODE_PROBE("references: a removed head raises the base of references");
             state->ref_bases[head->bucket] = head->ref_base + refs;
+        }
         tide__state_head_remove(state, head);
     }
 }

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/cond.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
@@ -112,8 +113,13 @@ static bool needs_proof(struct confirmation *confirmation, const struct tide_que
 {
     const struct tide_shard *shard = confirmation->shard;
 
-    if (shard == NULL || is_confirmed(shard, limits)) {
-        confirmation->err = shard == NULL ? TIDE_ERR_NOT_LEADER : TIDE_OK;
+    if (shard == NULL) {
+        confirmation->err = TIDE_ERR_NOT_LEADER;
+        return false;
+    }
+    if (is_confirmed(shard, limits)) {
+        TIDE_CODE_PROBE("read: it uses the confirmation of another one");
+        confirmation->err = TIDE_OK;
         return false;
     }
     return !shard_is_stuck(shard);
@@ -151,8 +157,10 @@ static void start_proofs(struct tide_ingester *ingester, struct confirmations *c
 static bool any_is_stuck(const struct confirmations *confirmations)
 {
     for (size_t i = 0; i < confirmations->count; i++)
-        if (confirmations->list[i].shard != NULL && shard_is_stuck(confirmations->list[i].shard))
+        if (confirmations->list[i].shard != NULL && shard_is_stuck(confirmations->list[i].shard)) {
+            TIDE_CODE_PROBE("read: the thread of a confirmation is stuck");
             return true;
+        }
     return false;
 }
 
@@ -392,8 +400,10 @@ static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
     wanted = tide_shard_range_keys(&expected->ranges[low], tenant_hash);
     /* It still has the keys of the new shard, which may have acknowledged writes on other nodes. */
     if (tide__state_is_retired(pin->state) && tide_keys_count(keys) > 0 &&
-        tide_position(tenant_hash, keys.last) >= pin->state->split_position)
+        tide_position(tenant_hash, keys.last) >= pin->state->split_position) {
+        TIDE_CODE_PROBE("read: a shard is paused for a split");
         return false;
+    }
     return tide_keys_contain(keys, wanted) && tide_keys_contain(wanted, keys);
 }
 
@@ -418,11 +428,13 @@ static enum tide_err drop_unfit(struct tide_pinned *pinned, const struct tide_qu
             continue;
         }
         tide__state_unref(pin.state);
-        if (is_stale)
+        if (is_stale) {
+            TIDE_CODE_PROBE("read: the routing of a query is stale");
             err = missing(pin.shard, TIDE_ERR_STALE_ROUTING, "it is being split", limits, diag);
-        else
+        } else {
             err = missing(pin.shard, TIDE_ERR_UNAVAILABLE,
                           "it has not read its manifest from the object store yet", limits, diag);
+        }
     }
     pinned->count = kept;
     return err;

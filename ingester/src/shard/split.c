@@ -10,6 +10,7 @@
  * both shards is marked as shared in both catalogs, and readers see only the keys of their own. */
 #include "shard_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 
@@ -207,8 +208,10 @@ uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
         const struct block *block = state->marked.list[i];
 
         if (block->mark.state == MARK_RESTORABLE &&
-            tide_keys_count(tide__block_keys_in(&block->entry, &upper)) > 0)
+            tide_keys_count(tide__block_keys_in(&block->entry, &upper)) > 0) {
+            TIDE_CODE_PROBE("split: a restorable block is shared");
             sink->block(sink->context, &block->entry);
+        }
     }
     return hash;
 }
@@ -231,6 +234,7 @@ enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *sp
     }
     if (state->is_vacuuming ||
         split->blocks_hash != tide__split_blocks(state, split->position, NULL)) {
+        TIDE_CODE_PROBE("split: a vacuum or new blocks come in between");
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
@@ -259,10 +263,12 @@ static enum tide_err keep_heads(struct shard_state *half, const struct shard_sta
         const uint64_t kept = tide_keys_count(tide__state_keys(half, head->tenant));
 
         next = tide__state_head_next(half, head);
-        if (kept == 0)
+        if (kept == 0) {
             tide__state_head_remove(half, head);
-        else if (kept < tide_keys_count(tide__state_keys(whole, head->tenant)))
+        } else if (kept < tide_keys_count(tide__state_keys(whole, head->tenant))) {
+            TIDE_CODE_PROBE("split: a head is cut in two");
             err = head->signal->split(head->data, (uint32_t)whole->split_position, upper);
+        }
     }
     return err;
 }

@@ -27,6 +27,7 @@
  * Source: the arbitration follows Velox's SharedArbitrator, which reclaims first and then aborts
  * the largest query; the accounts of queries follow CockroachDB's pkg/util/mon. */
 #include "tide/base/memory_budget.h"
+#include "tide/base/code_probe.h"
 
 #include "mem_private.h"
 
@@ -212,6 +213,7 @@ static void reclaim_locked(uint64_t bytes, uint64_t line)
 {
     purge_locked();
     if (used_bytes() + bytes > line && cached_bytes_locked() > 0) {
+        TIDE_CODE_PROBE("memory: caches are shrunk");
         /* Some more, so that the next reservation does not have to come here again. */
         shrink_caches_locked(excess(used_bytes() + bytes, line) + small_bytes());
         purge_locked();
@@ -366,8 +368,10 @@ static enum tide_memory_verdict arbitrate_query_locked(struct tide_memory_consum
     if (bytes > last_line(consumer))
         return TIDE_MEMORY_TOO_LARGE;
     reclaim_urgently_locked(bytes);
-    if (never_fits_locked(consumer, bytes) || !cancel_largest_locked(consumer, bytes))
+    if (never_fits_locked(consumer, bytes) || !cancel_largest_locked(consumer, bytes)) {
+        TIDE_CODE_PROBE("memory: a query can never fit");
         return TIDE_MEMORY_TOO_LARGE;
+    }
     return try_reserve(consumer, bytes, last_line(consumer)) ? TIDE_MEMORY_GRANTED
                                                              : TIDE_MEMORY_EXHAUSTED;
 }
@@ -475,8 +479,10 @@ void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes)
 static void enforce_locked(void)
 {
     /* The kernel needs the memory for the pages of the spill file, which are as dear to read. */
-    if (tide_memory_is_spilling())
+    if (tide_memory_is_spilling()) {
+        TIDE_CODE_PROBE("memory: caches yield while heads spill");
         shrink_caches_locked(excess(cached_bytes_locked(), of_capacity(SPILLING_CACHES_PERCENT)));
+    }
     if (used_bytes() <= of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT))
         return;
     reclaim_urgently_locked(0);

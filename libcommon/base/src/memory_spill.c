@@ -13,6 +13,7 @@
  * little left for that cache, and reads the same pages again and again. So one that expects to
  * exceed its budget spills early. */
 #include "tide/base/memory_spill.h"
+#include "tide/base/code_probe.h"
 
 #include "mem_private.h"
 
@@ -130,8 +131,10 @@ static uint64_t gate_measure(struct gate *gate)
     const uint64_t room = room_of(gate);
 
     atomic_store_explicit(&gate->credit, (int64_t)(room / ROOM_PART), memory_order_relaxed);
-    if (room == 0)
+    if (room == 0) {
+        TIDE_CODE_PROBE("memory: the room of the heap is used up");
         atomic_store_explicit(&gate->is_closed, true, memory_order_relaxed);
+    }
     return room;
 }
 
@@ -169,8 +172,10 @@ void *tide__memory_spill(size_t bytes, bool is_zeroed)
     const struct tide_spill_file *file = atomic_load(&spill.file);
     void *memory = file->allocate(bytes, is_zeroed);
 
-    if (memory != NULL && atomic_load(&spill.used_file) == NULL)
+    if (memory != NULL && atomic_load(&spill.used_file) == NULL) {
+        TIDE_CODE_PROBE("memory: the first allocation spills");
         atomic_store(&spill.used_file, file);
+    }
     return memory;
 }
 

@@ -16,6 +16,7 @@
 #include "fragments_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/file_sink.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
@@ -122,6 +123,7 @@ static enum tide_err find_or_create(struct saving *saving, struct tide_slice byt
         if (err != TIDE_OK && err != TIDE_ERR_CORRUPT)
             return tide_diag_err(diag, err, "%s", cause.text);
         if (err == TIDE_OK && tide_slice_eq(stored, bytes)) {
+            TIDE_CODE_PROBE("checkpoint: a fragment is shared");
             saving->saved.reused_bytes += bytes.len;
             return TIDE_OK;
         }
@@ -144,8 +146,10 @@ static enum tide_err store_fragment(struct saving *saving, struct tide_diag *dia
     pending->len -= bytes.len;
     memmove(pending->ptr, pending->ptr + bytes.len, pending->len);
     saving->offset += bytes.len;
-    if (saving->offset / tide_knobs.fragment_growth_count >= saving->mean_bytes)
+    if (saving->offset / tide_knobs.fragment_growth_count >= saving->mean_bytes) {
+        TIDE_CODE_PROBE("checkpoint: fragments become larger");
         set_mean(saving, saving->mean_bytes * GROWTH);
+    }
     return TIDE_OK;
 }
 
@@ -243,8 +247,10 @@ enum tide_err tide_fragments_save(const char *path, size_t mean_bytes,
     tide_file_writer_abort(writer);
     /* The new root is in place if only the sync of the directory has failed. It may have replaced
      * one with the same content that is still needed. */
-    if (err != TIDE_OK && access(path, F_OK) != 0)
+    if (err != TIDE_OK && access(path, F_OK) != 0) {
+        TIDE_CODE_PROBE("checkpoint: the fragments of a failed one are removed");
         remove_created(&saving);
+    }
     if (err == TIDE_OK)
         *out = saving.saved;
     saving_deinit(&saving);

@@ -5,6 +5,7 @@
 #include "parallel_calls_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -349,11 +350,13 @@ static bool object_suspect(void *context, uint64_t *size)
 
     tide_metric_add(&damaged_reads, 1);
     if (last_node != 0) {
+        TIDE_CODE_PROBE("read: a remote copy of a block is corrupted");
         damaged = atomic_fetch_or_explicit(&object->origin.damaged, bit_of(last_node),
                                            memory_order_relaxed);
         if ((damaged & bit_of(last_node)) == 0)
             report_suspect(object->blocks, last_node, object->name);
     } else if (!atomic_exchange_explicit(&object->own_damaged, true, memory_order_relaxed)) {
+        TIDE_CODE_PROBE("read: a local copy of a block is corrupted");
         tide__peerstore_report_suspect(object->blocks, object->name);
     }
     /* Another thread may find a copy damaged while this one requests it. Then there may be

@@ -8,6 +8,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/hash.h"
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
@@ -144,8 +145,10 @@ static void take_response(struct put *put, struct target *target,
         return;
     }
     target->retry_ms = now_ms + PAUSE_MS;
-    if (now_ms - target->progress_ms >= put->blocks->stall_ms)
+    if (now_ms - target->progress_ms >= put->blocks->stall_ms) {
+        TIDE_CODE_PROBE("flush: a replica does not take a block");
         fail(put, target, response->why[0] != '\0' ? response->why : tide_err_text(response->err));
+    }
 }
 
 /* ---- All of them ---- */
@@ -274,10 +277,12 @@ static enum tide_err replicate(struct put *put, const char *path, struct tide_di
             end_ms = now_ms + (now_ms - begin_ms > grace_ms ? now_ms - begin_ms : grace_ms);
         if (now_ms >= end_ms || (end_ms != INT64_MAX && !is_sending(put)))
             return TIDE_OK;
-        if (put->voters - voters_in(put, FAILED) < most)
+        if (put->voters - voters_in(put, FAILED) < most) {
+            TIDE_CODE_PROBE("flush: a block reaches no quorum");
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                                  "%s: no quorum, %u of %u replicas have stored it: %s", put->name,
                                  voters_in(put, STORED), put->voters, put->why.text);
+        }
         err = tide__calls_next(put->calls, look_ms < end_ms ? look_ms : end_ms,
                                &put->blocks->canceled, &slot, &response);
         if (err == TIDE_OK) {

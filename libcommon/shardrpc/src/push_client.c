@@ -18,6 +18,7 @@
 #include "push_wire_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -307,6 +308,7 @@ static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
         push->full_since_ms = now_ms;
     if (!sink->stopping && now_ms < push->deadline_ms &&
         tide__push_is_retryable(err, push->full_since_ms == 0 ? 0 : now_ms - push->full_since_ms)) {
+        TIDE_CODE_PROBE("write: a push is retried");
         tide_metric_add(&retries, 1);
         push->rest_ms = err == TIDE_ERR_OVERLOADED ? now_ms + OVERLOADED_MS : 0;
         park(push, err, now_ms);
@@ -416,6 +418,7 @@ static enum tide_err take_responses(void *context, struct tide_buf *message)
         if (push != NULL) {
             leave(push);
             if (push->is_abbreviated && abbreviation_missed(push, link, result.err, now_ms)) {
+                TIDE_CODE_PROBE("references: an abbreviated push names a new series");
                 has_misses = true;
                 push = NULL;
             } else if (!answered(push, result.err, now_ms)) {
@@ -723,8 +726,10 @@ static void check_stalled_leaders(struct tide_push_client *sink, int64_t now_ms)
         return;
     sink->local_looked_ms = now_ms;
     for (struct push *push = sink->all_first; push != NULL; push = push->all_next)
-        if (push->place == LOCAL && now_ms - push->linked_ms >= SUSPECT_MS)
+        if (push->place == LOCAL && now_ms - push->linked_ms >= SUSPECT_MS) {
+            TIDE_CODE_PROBE("write: a local push goes to the next leader");
             requeue_local(push, now_ms);
+        }
 }
 
 static int64_t timer_turn(void *context)
@@ -809,10 +814,12 @@ static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
     if (err == TIDE_OK) {
         all_add(sink, push);
         wake_timer(sink);
-        if (sink->shards[shard].parked.first != NULL) /* Wait with the others. */
+        if (sink->shards[shard].parked.first != NULL) { /* Wait with the others. */
+            TIDE_CODE_PROBE("write: a push waits behind others for a leader");
             park(push, TIDE_ERR_UNAVAILABLE, now_ms);
-        else
+        } else {
             route(push, now_ms, &local);
+        }
     }
     pthread_mutex_unlock(&sink->lock);
     if (err != TIDE_OK) {

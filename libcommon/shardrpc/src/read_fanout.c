@@ -7,6 +7,7 @@
 #include "push_wire_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/search.h"
@@ -261,10 +262,12 @@ static enum tide_err wait_all(struct tide__read_round *round)
             continue;
         }
         if (call->is_silent && !tide__read_is_last_resort(round, call->node)) {
+            TIDE_CODE_PROBE("read: a silent node is abandoned");
             call->is_abandoned = true;
             continue;
         }
         if (tide__read_is_slow_locked(round, call)) {
+            TIDE_CODE_PROBE("read: a slow node is hedged");
             pthread_mutex_unlock(&fan->session->lock);
             err = tide__read_hedge(round, call);
             pthread_mutex_lock(&fan->session->lock);
@@ -377,8 +380,10 @@ static enum tide_err take_responses(struct tide__read_round *round)
         enum tide_err call_err;
         const bool ok = has_answered(call, &call_err);
 
-        if (!ok && call_err == TIDE_ERR_UNAVAILABLE)
+        if (!ok && call_err == TIDE_ERR_UNAVAILABLE) {
+            TIDE_CODE_PROBE("read: a node is unavailable");
             tide_cluster_view_probe(fan->view, call->node);
+        }
         if (!ok && retry_sequentially(round, call_err))
             call_err = TIDE_ERR_UNAVAILABLE;
         if (ok && err == TIDE_OK)

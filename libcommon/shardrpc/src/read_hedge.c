@@ -6,6 +6,7 @@
 #include "lz4_compression_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -192,6 +193,7 @@ bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide
         struct tide_read_call *hedge = fan->calls[i];
 
         if (hedge->primary == call && !is_whole(hedge)) {
+            TIDE_CODE_PROBE("read: a hedge lacks a shard");
             hedge->is_abandoned = true;
             return done;
         }
@@ -229,8 +231,10 @@ void tide__read_hedges_resolve(struct tide__read_round *round)
             continue;
         first->loses = hedge_wins(round, first);
         tide_metric_add(&hedge_successes, first->loses);
-        if (first->loses)
+        if (first->loses) {
+            TIDE_CODE_PROBE("read: a hedge wins");
             tide_cluster_view_suspect(fan->view, first->node);
+        }
         for (size_t k = round->first_call; k < fan->call_count; k++)
             if (fan->calls[k]->primary == first)
                 fan->calls[k]->loses = !first->loses;

@@ -3,6 +3,7 @@
  * again. */
 #include "file_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/cond.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
@@ -119,10 +120,12 @@ static enum tide_err find_or_claim(struct tide_blockfile *block, const struct ti
         pthread_mutex_lock(&block->lock);
         *out = tide_page_find(block, type, offset);
         waits = *out == NULL && is_claimed_locked(block, offset);
-        if (waits)
+        if (waits) {
+            TIDE_CODE_PROBE("read: a page is being loaded by another thread");
             (void)tide_cond_wait_ms(&block->claim_ended, &block->lock, TIDE_WAITER_POLL_MS);
-        else if (*out == NULL)
+        } else if (*out == NULL) {
             claim_begin_locked(block, claim);
+        }
         pthread_mutex_unlock(&block->lock);
         if (!waits)
             break;
@@ -170,9 +173,11 @@ enum tide_err tide_page_load(struct tide_blockfile *block, const struct tide_pag
         err = page_read(block, type, extent, &page, diag);
         claim_end(block, &claim);
     }
-    if (err == TIDE_ERR_CORRUPT)
+    if (err == TIDE_ERR_CORRUPT) {
+        TIDE_CODE_PROBE("read: a page is corrupted");
         tide_diag_set(diag, "block: %s at offset %llu is corrupt", type->name,
                       (unsigned long long)extent.offset);
+    }
     if (err == TIDE_OK)
         *out = page;
     return err;

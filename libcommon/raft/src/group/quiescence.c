@@ -14,6 +14,7 @@
  * an election. */
 #include "libraft_patches_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 
 /* Returns whether this replica has applied its whole log, and waits for nothing. */
@@ -103,8 +104,10 @@ bool tide__quiesce_receive(struct tide__group *group, const struct tide__message
 
 void tide__quiesce_received(struct tide__group *group, const struct tide__message *message)
 {
-    if (group->quiesce.accepted && !group->dead)
+    if (group->quiesce.accepted && !group->dead) {
+        TIDE_CODE_PROBE("raft: a follower quiesces");
         group->quiesce.on = true;
+    }
     group->quiesce.offered = group->quiesce.accepted = false;
     if (group->quiesce.offer_ms == 0 || !accepts(group, message))
         return;
@@ -161,8 +164,10 @@ bool tide__quiesce_check(struct tide__group *group)
         const uint64_t id = raft->configuration.servers[i].id;
 
         if (id != raft->id && (leads || id == raft->leader) &&
-            group->now_ms >= group->hooks.heard(group->hooks.context, id) + silence_ms)
+            group->now_ms >= group->hooks.heard(group->hooks.context, id) + silence_ms) {
+            TIDE_CODE_PROBE("raft: a silent peer ends quiescence");
             tide__quiesce_end(group);
+        }
     }
     return group->quiesce.on;
 }

@@ -21,6 +21,7 @@
  * a read takes, never what it sees. */
 #include "libraft_patches_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 
 #define RESEND_MS 100
@@ -213,6 +214,7 @@ void tide__reads_work(struct tide__group *group, bool tick)
     if (group->dead || ((reads->confirming != NULL || reads->confirmed != NULL) &&
                         (reads->term != group->raft.current_term ||
                          reads->leads != (group->raft.state == RAFT_LEADER)))) {
+        TIDE_CODE_PROBE("read: the term changes during a confirmation");
         tide__reads_fail(group, TIDE_ERR_UNAVAILABLE);
         return;
     }
@@ -221,8 +223,10 @@ void tide__reads_work(struct tide__group *group, bool tick)
         expire(group, &reads->confirming);
         expire(group, &reads->confirmed);
         if (reads->confirming != NULL && !reads->is_thrifty &&
-            group->now_ms - reads->sent_ms >= RESEND_MS)
+            group->now_ms - reads->sent_ms >= RESEND_MS) {
+            TIDE_CODE_PROBE("read: a confirmation is requested again");
             send_requests(group);
+        }
     }
     for (;;) {
         if (reads->confirming == NULL && reads->waiting != NULL && may_start(group))
@@ -235,6 +239,7 @@ void tide__reads_work(struct tide__group *group, bool tick)
     }
     if (reads->confirming != NULL && reads->is_thrifty &&
         group->now_ms - reads->sent_ms >= tide_knobs.raft_thrifty_wait_ms) {
+        TIDE_CODE_PROBE("read: the fastest voters are late");
         reads->thrifty_until_ms = 0;
         ask_the_others(group);
     }
@@ -266,14 +271,18 @@ void tide__reads_receive(struct tide__group *group, const struct tide__message *
         return;
     for (struct tide__read *read = reads->confirming; !reads->leads && read != NULL;
          read = read->next)
-        if (read->index < message->log_index)
+        if (read->index < message->log_index) {
+            TIDE_CODE_PROBE("read: a follower has to catch up");
             read->index = message->log_index;
+        }
     for (uint32_t i = 0; i < reads->members.count; i++)
         if (reads->members.list[i].id == message->from)
             reads->answered[i] = true;
     if (reads->is_thrifty && !reads->leads && message->log_index > group->applied &&
-        message->from != group->raft.leader)
+        message->from != group->raft.leader) {
+        TIDE_CODE_PROBE("read: a thrifty round needs the leader");
         ask_the_others(group);
+    }
     tide__reads_work(group, false);
 }
 

@@ -6,6 +6,7 @@
 
 #include "log_index_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/file.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
@@ -135,8 +136,10 @@ static void add_append(struct tide__db *db, const struct tide__op *op)
 {
     uint64_t term = op->prev_term;
 
-    if (op->truncates)
+    if (op->truncates) {
+        TIDE_CODE_PROBE("wal: an append replaces entries");
         delete_range(db, op->group, op->first, UINT64_MAX);
+    }
     for (uint32_t i = 0; i < op->entry_count; i++) {
         const struct tide__entry *entry = &op->entries[i];
 
@@ -210,9 +213,11 @@ static void repeat_group(struct tide__db *db, const struct tide__group_index *co
     if (content->meta.len > 0)
         put(db, key, tide__key_put(key, TIDE__KEY_META, content->group, 0), content->meta.ptr,
             content->meta.len);
-    if (content->snapshot.len > 0)
+    if (content->snapshot.len > 0) {
+        TIDE_CODE_PROBE("wal: a new segment repeats a checkpoint");
         put(db, key, tide__key_put(key, TIDE__KEY_SNAPSHOT, content->group, 0),
             content->snapshot.ptr, content->snapshot.len);
+    }
     for (size_t i = 0; i < content->mark_count; i++)
         put(db, key, tide__key_put(key, TIDE__KEY_MARK, content->group, content->marks[i].index),
             content->marks[i].value, TIDE__MARK_BYTES);
@@ -274,6 +279,7 @@ static enum tide_err read_value(const struct tide__db *db,
     ssize_t got;
 
     if (*fd >= 0 && *segment != location->segment) {
+        TIDE_CODE_PROBE("wal: a reader moves to another segment");
         (void)close(*fd);
         *fd = -1;
     }
@@ -540,8 +546,10 @@ enum tide_err tide__db_reader_next(struct tide__db_reader *reader, struct tide__
     if (err == TIDE_OK)
         err = tide__entry_get((struct tide_slice){key, len}, tide_buf_view(&reader->value),
                               &entry.term, &entry.type, &payload);
-    if (err == TIDE_ERR_CORRUPT)
+    if (err == TIDE_ERR_CORRUPT) {
+        TIDE_CODE_PROBE("wal: an entry is corrupted");
         return corrupt(diag, reader->group, "entry", reader->index);
+    }
     if (err != TIDE_OK)
         return err;
     entry.payload = tide__payload_copy(payload);
@@ -647,8 +655,10 @@ enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag)
     if (!purges && segments->list[0].used > 0 &&
         tide__db_bytes(db) <= 2 * used + tide_knobs.wal_spare_bytes)
         return TIDE_OK;
-    if (segments->list[0].used > 0)
+    if (segments->list[0].used > 0) {
+        TIDE_CODE_PROBE("wal: entries move out of the first segment");
         err = move_first(db, diag);
+    }
     /* The file stays if an entry in it is damaged. The code that reads that entry reports it. */
     if (err == TIDE_ERR_CORRUPT)
         return TIDE_OK;

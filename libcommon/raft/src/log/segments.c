@@ -8,6 +8,7 @@
 #include "record_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
@@ -196,9 +197,11 @@ static enum tide_err finish_last(struct tide__segments *segments, const char *pa
             "raft log: %s is truncated or damaged at byte %zu, and acknowledged writes "
             "followed: put it back, or remove %s to start without them",
             path, end, segments->manifest.path);
-    if (end < file.len)
+    if (end < file.len) {
+        TIDE_CODE_PROBE("wal: an incomplete batch is truncated");
         tide_log(TIDE_LOG_WARN, "raft", "truncated an incomplete batch at the end of the Raft log",
                  "file=%s bytes=%zu", path, file.len - end);
+    }
     if (start > 0)
         return continue_last(segments, path, file, start, end, diag);
     /* The segment was only begun. The next batch begins it again. */

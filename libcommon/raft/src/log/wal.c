@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/cond.h"
 #include "tide/base/file.h"
 #include "tide/base/knobs.h"
@@ -131,8 +132,10 @@ static struct tide__op *take_batch_locked(struct tide__wal *wal)
         if (live != (!wal->broken && next->epoch == wal->generation))
             break;
         bytes += tide__op_bytes(next);
-        if (live && bytes > tide_knobs.wal_batch_bytes_max)
+        if (live && bytes > tide_knobs.wal_batch_bytes_max) {
+            TIDE_CODE_PROBE("wal: a batch is full");
             break;
+        }
         last = next;
     }
     wal->first = last->next;
@@ -164,6 +167,7 @@ static enum tide_err batch_write(struct tide__wal *wal, const struct tide__op *f
 
     if (err != TIDE_OK) {
         tide_metric_add(&failures_total, 1);
+        TIDE_CODE_PROBE("wal: a write fails");
         tide_log(TIDE_LOG_ERROR, "raft", "failed to write the Raft log; reopening it", "error=%s",
                  diag.text);
         return err;
@@ -200,8 +204,10 @@ static void try_recover_locked(struct tide__wal *wal)
     pthread_mutex_unlock(&wal->lock);
     tide__db_close(db);
     err = tide_file_free_bytes(wal->dir, &free_bytes, &diag);
-    if (err == TIDE_OK && free_bytes < wal->disk_free_bytes_min)
+    if (err == TIDE_OK && free_bytes < wal->disk_free_bytes_min) {
+        TIDE_CODE_PROBE("wal: it stays closed on a full disk");
         err = TIDE_ERR_DISK_FULL;
+    }
     /* Only this thread uses wal->db while the log is broken. */
     if (err == TIDE_OK)
         err = open_db(wal, &diag);
@@ -214,6 +220,7 @@ static void try_recover_locked(struct tide__wal *wal)
         return;
     wal->broken = false;
     pthread_mutex_unlock(&wal->lock);
+    TIDE_CODE_PROBE("wal: it is reopened");
     tide_log(TIDE_LOG_INFO, "raft", "reopened the Raft log", "dir=%s", wal->dir);
     wal->hooks.recovered(wal->hooks.context);
     pthread_mutex_lock(&wal->lock);
@@ -236,6 +243,7 @@ static enum tide_err clean(struct tide__wal *wal)
 
     if (err != TIDE_OK) {
         tide_metric_add(&failures_total, 1);
+        TIDE_CODE_PROBE("wal: old segments cannot be deleted");
         tide_log(TIDE_LOG_ERROR, "raft",
                  "failed to delete old Raft log segments; reopening the log", "error=%s",
                  diag.text);
@@ -324,6 +332,7 @@ static void *writer_main(void *context)
     pthread_mutex_lock(&wal->lock);
     while (!wal->stopping) {
         if (wal->purge_wanted && !wal->broken) {
+            TIDE_CODE_PROBE("wal: it is purged");
             wal->purge_wanted = false;
             tide__db_purge(wal->db);
         } else if (wal->broken && tide_clock_mono_ms() >= wal->reopen_ms) {

@@ -3,6 +3,7 @@
 #include "node_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -162,6 +163,7 @@ static enum tide_err hook_load(void *context, uint64_t index, struct tide__entry
         err = TIDE_ERR_CORRUPT;
     }
     if (err != TIDE_OK) {
+        TIDE_CODE_PROBE("raft: an entry cannot be read");
         tide_log(TIDE_LOG_ERROR, "raft", "failed to read a Raft log entry", "group=%u error=%s",
                  (unsigned)group->id, diag.text);
         tide_diag_set(group->diag, "%s", diag.text);
@@ -187,6 +189,7 @@ static void hook_fetch(void *context, struct tide__snapshot *snapshot)
     atomic_store_explicit(&group->fetching, true, memory_order_relaxed);
     group->ticket++;
     tide_metric_add(&fetches_total, 1);
+    TIDE_CODE_PROBE("raft: a replica fetches a checkpoint");
     tide_log(TIDE_LOG_INFO, "raft", "fetching a checkpoint: this replica is too far behind",
              "group=%u index=%llu from=%llu", (unsigned)group->id,
              (unsigned long long)snapshot->index, (unsigned long long)status.leader);
@@ -359,6 +362,7 @@ void tide__replica_restart(struct tide_raft_group *group)
 static void abandon_log(struct tide_raft_group *group)
 {
     atomic_store_explicit(&group->lost, true, memory_order_relaxed);
+    TIDE_CODE_PROBE("raft: a replica with a damaged log is closed");
     tide_log(
         TIDE_LOG_ERROR, "raft",
         "closed a replica that must be replaced: its log is damaged or conflicts with its leader's",
@@ -796,6 +800,7 @@ void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
         tide__group_step_down(group->core, tide__now_ms());
     } else if (tide__group_transfer(group->core, successors[(group->id + attempt) % count],
                                     tide__now_ms()) == TIDE_OK) {
+        TIDE_CODE_PROBE("raft: an unhealthy leader hands over");
         group->resign_term = term;
         tide_log(TIDE_LOG_INFO, "raft",
                  full ? "transferring leadership: this node has no disk space"

@@ -3,6 +3,7 @@
  * is opened again, it elects itself, and all entries before count as committed. */
 #include "node_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/log.h"
 
 enum tide_err tide__replica_log_end(const struct tide_raft_group *group,
@@ -108,6 +109,7 @@ enum tide_err tide__replica_recover(struct tide_raft_group *group,
         tide__op_free(append);
         return err;
     }
+    TIDE_CODE_PROBE("raft: a survivor becomes the only member");
     tide_log(TIDE_LOG_WARN, "raft",
              "unsafe recovery: making this replica the only member of its Raft group",
              "group=%u replica=%u index=%llu", (unsigned)group->id,

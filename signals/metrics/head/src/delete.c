@@ -3,6 +3,7 @@
 #include "query/replicas_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/signal/signal.h"
@@ -18,8 +19,10 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
     struct tide__sealed *chunk;
     enum tide_err err = TIDE_OK;
 
-    if (r->open.owner & TIDE__OOO)
+    if (r->open.owner & TIDE__OOO) {
+        TIDE_CODE_PROBE("head: a deletion clears out-of-order samples");
         err = tide__ooo_truncate(head, ref, INT64_MAX);
+    }
     if (err == TIDE_OK && (r->open.owner & TIDE__HISTOGRAMS) != 0)
         err = tide__histograms_truncate(head, ref, INT64_MAX);
     if (err != TIDE_OK)
@@ -286,8 +289,10 @@ static enum tide_err repack_chunks(struct tide_head *head)
         return TIDE_OK;
     for (uint32_t ref = 0; err == TIDE_OK && (r = tide__record_next(&head->records, &ref)) != NULL;
          ref++)
-        if (r->sealed != 0)
+        if (r->sealed != 0) {
+            TIDE_CODE_PROBE("head: the chunks of a series are repacked");
             err = pack_series(head, &packing, ref, r->sealed);
+        }
     if (err == TIDE_OK) {
         tide_head_verify(head); /* The copies get new checksums. */
         err = pack_end(head, &packing);
@@ -396,12 +401,15 @@ static enum tide_err repack_labels(struct tide_head *head)
     if (old == NULL || tide_index_is_compact(old))
         return TIDE_OK;
     /* Also because only a packed index hibernates later. */
-    if (tide__index_is_small(old))
+    if (tide__index_is_small(old)) {
+        TIDE_CODE_PROBE("head: a repacked index hibernates");
         return tide__index_hibernate(head);
+    }
     if (!tide_index_is_sparse(old))
         return TIDE_OK;
     if (head->options.compacts_in_background &&
         tide_index_series_count(old) > tide_knobs.head_index_copy_series_max) {
+        TIDE_CODE_PROBE("head: an index is left to the background");
         atomic_store_explicit(&head->needs_compaction, true, memory_order_relaxed);
         return TIDE_OK;
     }
@@ -453,8 +461,10 @@ enum tide_err tide_head_compact_index(struct tide_head *head,
     tide__head_lock_read(head);
     atomic_store_explicit(&head->needs_compaction, false, memory_order_relaxed);
     compaction.original = tide__index_hold(head);
-    if (tide_index_is_sparse(compaction.original))
+    if (tide_index_is_sparse(compaction.original)) {
+        TIDE_CODE_PROBE("head: an index is copied in the background");
         err = tide_index_snapshot_new(compaction.original, &snapshot);
+    }
     tide__head_unlock(head);
 
     if (snapshot != NULL)
@@ -472,8 +482,10 @@ enum tide_err tide_head_repack(struct tide_head *head)
 {
     enum tide_err err;
 
-    if (head->truncation != NULL) /* Its end frees more, and is followed by another call. */
+    if (head->truncation != NULL) { /* Its end frees more, and is followed by another call. */
+        TIDE_CODE_PROBE("head: a repack waits for a truncation");
         return TIDE_OK;
+    }
     err = repack_chunks(head);
     if (err == TIDE_OK)
         err = repack_open(head);

@@ -1,6 +1,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -154,6 +155,7 @@ static bool journal_reserve(struct tide__journal *journal, size_t bytes)
     if (needed > tide_knobs.head_journal_bytes_max ||
         tide_memory_reserve(&journal->memory, more) != TIDE_MEMORY_GRANTED)
         return false;
+    TIDE_CODE_PROBE("split: the journal of a copy is full");
     journal->reserved_bytes += more;
     return true;
 }
@@ -212,8 +214,10 @@ void tide__head_defer_free(struct tide_head *head, void *memory)
 void tide__head_defer_free_chunk(struct tide_head *head, void *chunk, size_t bytes,
                                  uint64_t *mapped)
 {
-    if (tide__is_mapped(&head->mapping, chunk))
+    if (tide__is_mapped(&head->mapping, chunk)) {
+        TIDE_CODE_PROBE("head: a mapped chunk is freed");
         *mapped -= bytes;
+    }
     tide__head_defer_free(head, chunk);
 }
 

@@ -1,6 +1,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -26,8 +27,10 @@ struct tide_index *tide__index_wake(struct tide_head *head)
     struct tide_index *index = make(head), *other = NULL;
 
     /* Several readers may do this at once; all use the index of the first. */
-    if (atomic_compare_exchange_strong(&head->index, &other, index))
+    if (atomic_compare_exchange_strong(&head->index, &other, index)) {
+        TIDE_CODE_PROBE("head: a hibernating index is woken");
         return index;
+    }
     tide_index_unref(index);
     return other;
 }

@@ -14,6 +14,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -124,8 +125,10 @@ static enum tide_err drop_samples(struct tide_head *head, uint32_t ref, struct t
     TIDE_ASSERT(r->generation != head->generation);
     r->generation = head->generation;
     truncation->records_left--;
-    if (r->open.owner & TIDE__OOO)
+    if (r->open.owner & TIDE__OOO) {
+        TIDE_CODE_PROBE("head: a truncation meets out-of-order samples");
         err = tide__ooo_truncate(head, ref, cut_ms);
+    }
     if (err == TIDE_OK && (r->open.owner & TIDE__HISTOGRAMS) != 0)
         err = tide__histograms_truncate(head, ref, cut_ms);
     if (err != TIDE_OK)
@@ -252,6 +255,7 @@ static enum tide_err truncate_slice(struct tide_head *head,
             tide__has_since(head, ref, tide__record(&head->records, ref), INT64_MIN))
             continue;
         if (series[i].stays) {
+            TIDE_CODE_PROBE("head: a series stays without samples");
             head->has_empty = head->truncation->has_empty = true;
         } else {
             remove_empty_replicas(head, ref, INT64_MAX);
@@ -294,6 +298,7 @@ static enum tide_err drop_slabs(struct tide_head *head)
         err = tide__slab_pool_drop_retired(&head->slab_pool, &slabs, &count);
     for (size_t i = 0; i < count; i++) {
         if (head->frozen != NULL || tide__is_mapped(&head->mapping, slabs[i].memory)) {
+            TIDE_CODE_PROBE("head: a truncation drops frozen or mapped chunks");
             tide__head_defer_free_chunk(head, slabs[i].memory, slabs[i].bytes,
                                         &head->slab_pool.mapped);
             slabs[i].memory = NULL;

@@ -1,6 +1,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -227,8 +228,10 @@ static void take_locked(const struct tide_head *head, const struct tide__slab_po
     for (size_t i = first; i < queue->count; i++) {
         const struct tide__pending *p = &queue->items[i];
 
-        if (pointer_to(head, slab_pool, p) == NULL)
+        if (pointer_to(head, slab_pool, p) == NULL) {
+            TIDE_CODE_PROBE("head: a queued chunk is gone before it is mapped");
             continue;
+        }
         batch->chunks[batch->count++] = *p;
         tide_buf_add(&batch->bytes, p->memory, p->bytes);
         tide_buf_add(&batch->bytes, padding, aligned(p->bytes) - p->bytes);
@@ -287,9 +290,11 @@ enum tide_err tide__map_batch(struct tide_head *head, struct tide__slab_pool *sl
     take_locked(head, slab_pool, queue, &batch);
     tide__head_unlock(head);
     err = tide_buf_ok(&batch.bytes);
-    if (err == TIDE_OK && batch.count > 0)
+    if (err == TIDE_OK && batch.count > 0) {
+        TIDE_CODE_PROBE("head: chunks move to the mapped file");
         err = tide__chunk_file_write(head->options.chunk_file, tide_buf_view(&batch.bytes), waits,
                                      &extent);
+    }
     tide__head_lock_write(head);
     if (err == TIDE_OK && batch.count > 0)
         err = replace_locked(head, slab_pool, &batch, extent);

@@ -3,6 +3,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -64,6 +65,7 @@ enum tide_err tide__freeze(void *head, void **out)
     if (err == TIDE_OK)
         err = tide_head_freeze(tenant->head, &frozen->head);
     if (err == TIDE_OK && tenant->deferred != NULL) {
+        TIDE_CODE_PROBE("checkpoint: a head has deferred samples");
         frozen->deferred = tide__deferred_ref(tenant->deferred);
         err = tide_head_freeze(frozen->deferred->head, &frozen->deferred_head);
     }
@@ -149,11 +151,14 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
     const uint32_t refs = tide_head_ref_count(tenant->head);
     enum tide_err err = (parts & PART_UNUSED) != 0 ? TIDE_ERR_CORRUPT : tide_get_ok(r);
 
-    if (err == TIDE_OK && (parts & PART_DEFERRED) != 0)
+    if (err == TIDE_OK && (parts & PART_DEFERRED) != 0) {
         err = restore_deferred(tenant, r, diag);
+    }
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
-        if ((parts & PART_TABLE(i)) != 0)
+        if ((parts & PART_TABLE(i)) != 0) {
+            TIDE_CODE_PROBE("checkpoint: a table of series is restored");
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r), refs);
+        }
     if (err == TIDE_OK)
         err = tide__exempt_count_restored(tenant);
     if (err == TIDE_OK && (parts & PART_EVICTED) != 0)

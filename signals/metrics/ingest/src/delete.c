@@ -2,6 +2,7 @@
  * leader cuts a long deletion into steps, between which other items of the Raft log are applied. */
 #include "ingest_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 
 /* Removing a whole series costs about as much as writing this many samples again. */
@@ -118,8 +119,10 @@ enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion
                                     t->min_ms, t->max_ms);
     if (err == TIDE_OK && deletion->items)
         err = delete_in_head(tenant->head, tenant, t, deletion->keys);
-    if (err == TIDE_OK && deletion->items && tenant->deferred != NULL)
+    if (err == TIDE_OK && deletion->items && tenant->deferred != NULL) {
+        TIDE_CODE_PROBE("head: a deletion meets deferred samples");
         err = delete_in_head(tenant->deferred->head, NULL, t, deletion->keys);
+    }
     return err;
 }
 

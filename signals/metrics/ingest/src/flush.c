@@ -1,6 +1,7 @@
 /* Writes the samples of a head before a cut into a block, or into several if they lie far apart. */
 #include "ingest_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/search.h"
 #include "tide/block/block.h"
@@ -226,6 +227,7 @@ static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
         return err;
     census_take(tenant->head, set, &census);
     if (census.all.samples >= tide_knobs.flush_cut_samples_min) {
+        TIDE_CODE_PROBE("flush: a large head may be divided");
         pthread_mutex_lock(w->flush->large);
         err = make_several(w, tenant, set, &census);
         pthread_mutex_unlock(w->flush->large);

@@ -7,6 +7,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -75,9 +76,11 @@ static enum tide_err note_column(struct applier *applier, struct tenant *tenant,
         if (err != TIDE_OK)
             return err;
         if (times_ms[i] < series->from_ms) {
+            TIDE_CODE_PROBE("flush: a late sample is deferred");
             series->has_late = 1;
             *has_late = true;
         } else if (series->count > tide_knobs.flush_uncounted_samples) {
+            TIDE_CODE_PROBE("flush: deferred samples count towards the limit");
             tide_shard_deferred_add(applier->shard, 1);
         }
     }

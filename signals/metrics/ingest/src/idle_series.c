@@ -12,6 +12,7 @@
  * Their sums and their state of deduplication are saved: evicted_series.c. */
 #include "ingest_private.h"
 
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 
 /* A series expires this long after the end of the partition of its newest sample, which is an hour
@@ -298,6 +299,7 @@ enum tide_err tide__idle_expire(struct tenant *tenant, int64_t *budget)
             expired[count++] = vacuum->next_ref;
     }
     if (count > 0) {
+        TIDE_CODE_PROBE("head: idle series expire");
         vacuum->has_removed = true;
         err = tide__tenant_remove(tenant, expired, count);
     }

@@ -12,6 +12,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
@@ -222,8 +223,10 @@ static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use
     enum tide_err err = TIDE_OK;
 
     if (group->count == tide_knobs.vacuum_group_series ||
-        (deferred.count > 0 && !fits(group, deferred.from_ms)))
+        (deferred.count > 0 && !fits(group, deferred.from_ms))) {
+        TIDE_CODE_PROBE("vacuum: a group of series is full");
         err = group_truncate(group, budget);
+    }
     if (err == TIDE_OK) /* A series stays idle for its flushed ranges, so those come first. */
         err = prepare_replicas(group, &series, budget);
     if (err == TIDE_OK)
@@ -234,6 +237,7 @@ static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use
     group->series[group->count++] = series;
     if (deferred.count == 0)
         return TIDE_OK;
+    TIDE_CODE_PROBE("vacuum: a series has deferred samples");
     *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)deferred.count;
     note_deferred(group, deferred.from_ms);
     return deferred.has_late ? truncate_with_late(group, budget) : TIDE_OK;
@@ -276,6 +280,7 @@ enum tide_err tide__vacuum_ahead(struct tenant *tenant, const uint32_t *refs, si
         tide_mem_free(awaiting);
         return err;
     }
+    TIDE_CODE_PROBE("vacuum: a push truncates its series ahead");
     group = group_new(tenant);
     err = group == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     for (size_t i = 0; err == TIDE_OK && i < awaiting_count; i++)
@@ -358,6 +363,7 @@ enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step)
     switch (vacuum->phase) {
     case VACUUM_COUNT:
         if (tide__idle_count(tenant, &vacuum->rules, &vacuum->next_ref, &step->budget)) {
+            TIDE_CODE_PROBE("vacuum: an evicting flush has counted its series");
             vacuum->phase = VACUUM_TRUNCATE;
             vacuum->next_ref = 0;
         }

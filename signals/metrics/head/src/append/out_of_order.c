@@ -3,6 +3,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -256,10 +257,12 @@ static enum tide_err compress_run(struct tide_head *head, struct tide__ooo *ooo,
     into = high;
     while (into > low && ooo->chunks[into - 1]->count + run_count > head->options.chunk_samples)
         into--;
-    if (into > low)
+    if (into > low) {
+        TIDE_CODE_PROBE("head: out-of-order samples join a chunk");
         err = rewrite(head, ooo, into - 1, into, start_ms, run, run_count);
-    else
+    } else {
         err = rewrite(head, ooo, low, low, start_ms, run, run_count);
+    }
     if (err != TIDE_OK)
         return err;
     for (high = low; high < ooo->chunk_count && ooo->chunks[high]->start_ms == start_ms; high++) {
@@ -331,9 +334,11 @@ static enum tide_err insert(struct tide_head *head, struct tide__ooo *ooo, int64
                        tide_knobs.head_ooo_run_samples_min, &count);
     place = tide__ooo_seek(ooo, start_ms + head->options.partition_ms);
     beside = tide__ooo_next(ooo, &place);
-    if (err == TIDE_OK && beside != NULL)
+    if (err == TIDE_OK && beside != NULL) {
+        TIDE_CODE_PROBE("head: out-of-order samples of a neighbour are compressed");
         err = compress(head, ooo, tide__partition_start(head, beside->ts_ms),
                        tide_knobs.head_ooo_run_samples_min, &count);
+    }
     return err;
 }
 
@@ -376,6 +381,7 @@ enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref, struct tide
     if (err != TIDE_OK)
         return err;
     if (lookup.found) {
+        TIDE_CODE_PROBE("head: an old sample arrives again");
         *outcome = lookup.bits == bits ? TIDE__DUPLICATE : TIDE__CONFLICT;
         return TIDE_OK;
     }

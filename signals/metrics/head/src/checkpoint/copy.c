@@ -11,6 +11,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/signal/signal.h"
@@ -296,8 +297,10 @@ enum tide_err tide_head_copy_update(struct tide_head_copy *copy)
         err = add_all_series(copy, index, ref_count);
     if (err == TIDE_OK)
         err = add_samples(copy->head, tide_buf_view(&journal));
-    if (has_empty)
+    if (has_empty) {
+        TIDE_CODE_PROBE("split: a copy has series without samples");
         tide_head_allow_empty(copy->head);
+    }
     tide_index_unref(index);
     tide_buf_deinit(&journal);
     tide_memory_release(&copy->journal.memory, reserved_bytes);

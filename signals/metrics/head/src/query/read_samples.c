@@ -5,6 +5,7 @@
 #include "reader_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -598,9 +599,12 @@ static enum tide_err read_slice(struct tide__reader *rd, const struct tide__view
     enum tide_err err;
 
     tide__head_lock_read(rd->head);
-    err = tide__head_has_flushed(rd->head, view->flushes, read->mint_ms)
-              ? TIDE_ERR_UNAVAILABLE
-              : view->read_slice(rd, read, done);
+    if (tide__head_has_flushed(rd->head, view->flushes, read->mint_ms)) {
+        TIDE_CODE_PROBE("read: a flush ends while a head is read");
+        err = TIDE_ERR_UNAVAILABLE;
+    } else {
+        err = view->read_slice(rd, read, done);
+    }
     tide__head_unlock(rd->head);
     if (err != TIDE_OK)
         return err;
