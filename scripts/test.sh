@@ -294,19 +294,27 @@ step_fuzz() {
     run_tests fuzz "$cores" -L fuzz
 }
 
+simulate() {
+    build/release/bin/sim_cluster --first "$first" --jobs "$cores" --probes "$results/probes" "$@"
+}
+
 step_sim() {
     say "Simulated clusters"
     build release sim_cluster sim_raft
     first=${TEST_SEED:-1}
     if is_long; then seeds=2000; else seeds=160; fi
     seeds=${SIM_SEEDS:-$seeds}
-    build/release/bin/sim_cluster --first "$first" --seeds "$seeds" --jobs "$cores"
-    build/release/bin/sim_cluster --first "$first" --seeds 8 --jobs "$cores" --scenario checkpoints
-    build/release/bin/sim_cluster --first "$first" --scenario repair-without-memory
-    build/release/bin/sim_cluster --first "$first" --seeds 2 --jobs "$cores" --scenario hostile-query
-    build/release/bin/sim_cluster --first "$first" --seeds 2 --jobs "$cores" --scenario lowered-memory
+    simulate --seeds "$seeds"
+    simulate --seeds 8 --scenario checkpoints
+    simulate --scenario repair-without-memory
+    simulate --seeds 2 --scenario hostile-query
+    simulate --seeds 2 --scenario lowered-memory
     if is_long; then
-        build/release/bin/sim_cluster --first "$first" --scenario ninety-days
+        simulate --scenario ninety-days
+        simulate --seeds 200 --scenario busy-heads
+        simulate --seeds 200 --scenario corruption
+        say "The code probes, with the number of seeds that have reached each"
+        build/release/bin/sim_cluster --report-probes "$results/probes"
         say "Simulated Raft groups"
         build/release/bin/sim_raft --first "$first" --seeds "$seeds"
         build/release/bin/sim_raft --first "$first" --seeds 500 --stalls 1

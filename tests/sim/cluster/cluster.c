@@ -111,6 +111,11 @@ void cluster_start(struct sim_machine *machine)
     tide_buf_deinit(&line);
 }
 
+void cluster_allow_exit(const struct sim_machine *machine)
+{
+    is_supervised[machine - sim_machines] = false;
+}
+
 static void await_exit(const struct sim_machine *machine)
 {
     for (int64_t waited_us = 0; machine->is_running; waited_us += 50 * SIM_MS) {

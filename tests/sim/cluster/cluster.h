@@ -39,6 +39,8 @@ struct sim_machine *cluster_random_ingester(void);
 /* Starts the process of a machine, unless it runs. It must not exit by itself, unless its disk has
  * a fault; then it is restarted. */
 void cluster_start(struct sim_machine *machine);
+/* Allows the process to exit by itself, until it is started again. It is not restarted. */
+void cluster_allow_exit(const struct sim_machine *machine);
 /* Ends the process with sim_terminate(), sim_kill() or sim_power_off(), and waits for that. */
 void cluster_stop(struct sim_machine *machine, void (*how)(struct sim_machine *));
 

@@ -4,6 +4,7 @@
 #include "model.h"
 #include "requests.h"
 #include "stores.h"
+#include "swarm.h"
 
 #include <inttypes.h>
 
@@ -177,9 +178,15 @@ static const struct fault {
     {"full disk", .disk = SIM_DISK_FULL, .alarm = "disk_full"},
 };
 
+static const char *name_of_fault(size_t index)
+{
+    return faults[index].name;
+}
+
 static const struct fault *inject(struct sim_machine *machine)
 {
-    const struct fault *fault = &faults[sim_between(0, sizeof(faults) / sizeof(faults[0]) - 1)];
+    const struct fault *fault =
+        &faults[swarm_pick(sizeof(faults) / sizeof(faults[0]), name_of_fault)];
 
     if (fault->inject != NULL)
         fault->inject(machine);
@@ -266,11 +273,11 @@ void faults_inject_many(int64_t duration_us)
     for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
         struct sim_machine *machine = sim_one_in(10) ? cluster_entry() : cluster_random_ingester();
 
-        if (stores_have_bucket() && sim_one_in(3))
+        if (stores_have_bucket() && swarm_is_on("faults of S3 among others", 75) && sim_one_in(3))
             faults_disturb_s3();
         if (operations_running < 2 && !sim_one_in(3))
             start_operation(machine);
-        if (sim_one_in(8)) {
+        if (swarm_is_on("power loss of all ingesters", 65) && sim_one_in(5)) {
             sim_log("all ingesters lose power");
             for (int i = 0; i < ingester_count; i++)
                 lose_power(&sim_machines[i]);
@@ -310,6 +317,16 @@ void faults_fill_disks(void)
         heal(&sim_machines[i]);
     settle();
     requests_expect_service(true);
+}
+
+void faults_crash_in_checkpoint(struct sim_machine *machine)
+{
+    const int64_t deadline_us = sim_now() + 4 * SIM_SECOND;
+
+    sim_terminate(machine);
+    for (int64_t changes = sim_between(1, 80); changes > 0 && sim_now() < deadline_us; changes--)
+        sim_await_directory_change(machine, deadline_us);
+    (sim_one_in(3) ? sim_kill : sim_power_off)(machine);
 }
 
 void faults_replace(struct sim_machine *machine)

@@ -13,6 +13,9 @@ void faults_inject_many(int64_t duration_us);
 /* Fills the disks of all ingesters during a compaction, for a quarter of an hour. Returns when the
  * cluster is stable again. */
 void faults_fill_disks(void);
+/* Makes a process write its last checkpoint, and ends it during that or soon after. It is for
+ * cluster_stop(). */
+void faults_crash_in_checkpoint(struct sim_machine *machine);
 /* Replaces an ingester with an empty machine of the same name, and waits until that is ready. */
 void faults_replace(struct sim_machine *machine);
 /* Splits a random shard, and waits for that. */

@@ -41,6 +41,16 @@ static void check_listed(const struct sim_object *manifest, enum bucket bucket,
     }
 }
 
+/* A manifest from after a split lacks the keys of the child, so that must have one of its own. */
+static void check_children(const struct sim_object *manifest, struct manifest_id id)
+{
+    const struct newest_manifest *of_shards = newest_manifests[id.bucket];
+
+    for (unsigned child = 0; child < MANIFEST_SHARDS_MAX; child++)
+        if (of_shards[id.shard].is_child[child] && of_shards[child].id.number == 0)
+            sim_fail("%s is written before its child %u has a manifest", manifest->key, child);
+}
+
 static void check_write(const struct sim_object *object, const struct tide_buf *previous)
 {
     struct manifest_id id;
@@ -52,6 +62,7 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
         sim_fail("%s was overwritten", object->key);
     if (!manifests_parse_key(object->key, &id) || !manifests_note(id, object->network))
         return;
+    check_children(object, id);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].live);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].marked);
 }

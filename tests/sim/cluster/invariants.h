@@ -3,6 +3,7 @@
  * - No object is overwritten with other content.
  * - The newest manifest of a shard has its whole chain, and each block that it lists as live or
  *   restorable exists, and is not deleted.
+ * - Each key is in some manifest: the child of a split has one before its parent writes the next.
  * - A block that a manifest has listed is deleted only after one had a final mark for it.
  * - A clone deletes only its own unpublished uploads, and a reader changes nothing.
  * - No manifest is written while a process runs that does not know them. */

@@ -1,5 +1,7 @@
 /* Runs each seed in a process of its own. */
+#include "knobs.h"
 #include "os/os.h"
+#include "probes.h"
 #include "scenarios.h"
 #include "swarm.h"
 
@@ -18,7 +20,8 @@
 
 static const char usage[] =
     "Usage: sim_cluster [--first SEED] [--seeds COUNT] [--scenario NAME] [--jobs COUNT]\n"
-    "                   [--fix CHOICE=NUMBER]... [--fail-fast] [--verbose]\n";
+    "                   [--fix CHOICE=NUMBER]... [--fail-fast] [--verbose] [--probes FILE]\n"
+    "       sim_cluster --report-probes FILE\n";
 
 static const struct scenario *scenario_of(long seed)
 {
@@ -52,6 +55,10 @@ static void run(long seed, const struct scenario *scenario)
     signal(SIGXCPU, flush_and_raise);
     setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_SECONDS_MAX, CPU_SECONDS_MAX + 1});
     swarm_begin((uint64_t)seed);
+    if (!scenario->has_real_sizes)
+        knobs_draw();
+    if (swarm_is_on("computation takes time", 80))
+        sim_set_processor_slowness(swarm_magnitude("slowness of processors", 1, 64, 100, 1));
     sim_log("passed, hash %016" PRIx64, sim_run((uint64_t)seed, scenario->run));
     fflush(stdout);
 }
@@ -105,7 +112,8 @@ static bool await_child(void)
 }
 
 struct options {
-    const struct scenario *scenario; /* NULL: each seed has its own. */
+    const struct scenario *scenario;       /* NULL: each seed has its own. */
+    const char *probes_path, *report_path; /* NULL without their options. */
     long first, count, jobs;
     bool is_verbose, fails_fast;
 };
@@ -137,11 +145,16 @@ static bool run_all(const struct options *options)
 /* Returns whether the arguments are valid. */
 static bool parse(int argc, char **argv, struct options *out)
 {
-    static const struct option known[] = {
-        {"first", required_argument, NULL, 'f'},    {"seeds", required_argument, NULL, 'n'},
-        {"scenario", required_argument, NULL, 's'}, {"jobs", required_argument, NULL, 'j'},
-        {"fix", required_argument, NULL, 'c'},      {"fail-fast", no_argument, NULL, 'x'},
-        {"verbose", no_argument, NULL, 'v'},        {0}};
+    static const struct option known[] = {{"first", required_argument, NULL, 'f'},
+                                          {"seeds", required_argument, NULL, 'n'},
+                                          {"scenario", required_argument, NULL, 's'},
+                                          {"jobs", required_argument, NULL, 'j'},
+                                          {"fix", required_argument, NULL, 'c'},
+                                          {"probes", required_argument, NULL, 'p'},
+                                          {"report-probes", required_argument, NULL, 'r'},
+                                          {"fail-fast", no_argument, NULL, 'x'},
+                                          {"verbose", no_argument, NULL, 'v'},
+                                          {0}};
 
     for (int option; (option = getopt_long(argc, argv, "", known, NULL)) != -1;) {
         if (option == 'f')
@@ -150,6 +163,10 @@ static bool parse(int argc, char **argv, struct options *out)
             out->count = atol(optarg);
         else if (option == 'j')
             out->jobs = atol(optarg) < JOBS_MAX ? atol(optarg) : JOBS_MAX;
+        else if (option == 'p')
+            out->probes_path = optarg;
+        else if (option == 'r')
+            out->report_path = optarg;
         else if (option == 'x')
             out->fails_fast = true;
         else if (option == 'v')
@@ -175,7 +192,13 @@ int main(int argc, char **argv)
         fputs(usage, stderr);
         return 2;
     }
-    if (options.is_verbose) /* In this process, for a debugger. */
+    if (options.probes_path != NULL && !probes_record(options.probes_path)) {
+        perror(options.probes_path);
+        return 2;
+    }
+    if (options.report_path != NULL)
+        has_passed = probes_report(options.report_path);
+    else if (options.is_verbose) /* In this process, for a debugger. */
         run(options.first, scenario_for(&options, options.first));
     else
         has_passed = run_all(&options);

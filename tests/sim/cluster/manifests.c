@@ -81,6 +81,22 @@ static void check_level(const History__Manifest *manifest, const char *key)
                      sim_machines[i].name);
 }
 
+static void note_children(struct newest_manifest *newest, const History__Manifest *snapshot,
+                          struct tide_arena *arena)
+{
+    enum tide_err err;
+    const History__Description *description = tide_proto_read(
+        &history__description__descriptor, tide_proto_slice(snapshot->description), arena, &err);
+
+    if (description == NULL)
+        sim_fail("the description in a manifest is malformed");
+    memset(newest->is_child, 0, sizeof(newest->is_child));
+    TIDE_ASSERT(description->initial_shards + description->n_splits <= MANIFEST_SHARDS_MAX);
+    for (size_t i = 0; i < description->n_splits; i++)
+        newest->is_child[description->initial_shards + i] =
+            description->splits[i]->parent == snapshot->shard;
+}
+
 static void apply(struct newest_manifest *newest, const struct sim_object *object)
 {
     const struct tide_slice message = {object->bytes.ptr + strlen(MAGIC),
@@ -93,6 +109,8 @@ static void apply(struct newest_manifest *newest, const struct sim_object *objec
     if (manifest == NULL)
         sim_fail("%s is malformed", object->key);
     check_level(manifest, object->key);
+    if (manifest->description.len > 0)
+        note_children(newest, manifest, arena);
     apply_changes(&newest->live, manifest->live, arena);
     apply_changes(&newest->marked, manifest->marked, arena);
     tide_arena_free(arena);

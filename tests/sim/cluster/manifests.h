@@ -32,7 +32,8 @@ struct newest_manifest {
     struct manifest_id id; /* The number is 0 if the shard has none. */
     uint64_t snapshot_number;
     int64_t clone_written_us; /* When a clone has written it, by sim_now(); 0: the original has. */
-    struct tide_map live, marked; /* struct listed_block */
+    struct tide_map live, marked;       /* struct listed_block */
+    bool is_child[MANIFEST_SHARDS_MAX]; /* By shard: a split has given it keys of this one. */
 };
 extern struct newest_manifest newest_manifests[BUCKETS][MANIFEST_SHARDS_MAX];
 

@@ -136,7 +136,8 @@ void model_set_deletion_delay(int64_t delay_us)
 void model_begin_undelete(void)
 {
     EACH_ITEM (item)
-        if (item->was_deleted && item->presence != ITEM_PRESENT)
+        /* An item that was lost with the disks may be in an older block, which comes back, too. */
+        if (item->presence != ITEM_PRESENT && owner->kind != CLIENT_DASHBOARDS)
             set(item, ITEM_UNCERTAIN);
 }
 

@@ -8,6 +8,7 @@
 #include "reader.h"
 #include "requests.h"
 #include "stores.h"
+#include "swarm.h"
 #include "workload.h"
 
 #define PURGE "/api/v1/admin/blocks/purge"
@@ -192,11 +193,16 @@ static const struct operation {
     {"wait for hours", wait_for_hours},
 };
 
+static const char *name_of_operation(size_t index)
+{
+    return operations[index].name;
+}
+
 void operations_run(int count)
 {
     for (; count > 0; count--) {
         const struct operation *operation =
-            &operations[sim_between(0, sizeof(operations) / sizeof(operations[0]) - 1)];
+            &operations[swarm_pick(sizeof(operations) / sizeof(operations[0]), name_of_operation)];
 
         sim_log("operation: %s", operation->name);
         operation->run();

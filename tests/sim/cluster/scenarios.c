@@ -1,11 +1,14 @@
 #include "scenarios.h"
 
+#include "busy_heads.h"
 #include "cluster.h"
+#include "corruption.h"
 #include "faults.h"
 #include "history.h"
 #include "queries.h"
 #include "requests.h"
 #include "resources.h"
+#include "stale_reads.h"
 #include "workload.h"
 #include "workloads/workloads.h"
 
@@ -134,17 +137,6 @@ static void retention(void)
     scenario_check_all();
 }
 
-/* Makes a process write its last checkpoint, and ends it during that or soon after. */
-static void crash_in_checkpoint(struct sim_machine *machine)
-{
-    const int64_t deadline_us = sim_now() + 4 * SIM_SECOND;
-
-    sim_terminate(machine);
-    for (int64_t changes = sim_between(1, 80); changes > 0 && sim_now() < deadline_us; changes--)
-        sim_await_directory_change(machine, deadline_us);
-    (sim_one_in(3) ? sim_kill : sim_power_off)(machine);
-}
-
 /* Checkpoints follow one another within seconds, and share most of their fragments. A cluster would
  * hide a damaged one by replacing its replica, so half of the runs have a single process. */
 static void checkpoints(void)
@@ -167,7 +159,7 @@ static void checkpoints(void)
         struct sim_machine *machine = cluster_random_ingester();
 
         sim_sleep(sim_between(0, 4 * SIM_SECOND));
-        cluster_stop(machine, crash_in_checkpoint);
+        cluster_stop(machine, faults_crash_in_checkpoint);
         cluster_start(machine);
         cluster_await_ready(machine);
     }
@@ -344,20 +336,23 @@ static void ninety_days(void)
 }
 
 const struct scenario scenarios[] = {
-    {"single-faults", single_faults, 6},
-    {"many-faults", many_faults, 6},
-    {"rolling-replacement", rolling_replacement, 1},
-    {"retention", retention, 1},
-    {"history", history_ordinary, 5},
-    {"all-disks-lost", history_all_disks_lost, 5},
-    {"rollback", history_rollback, 5},
-    {"clone", history_clone, 4},
-    {"recover", history_recover, 4},
-    {"upgrade", history_upgrade, 3},
-    {"checkpoints", checkpoints, 0},
-    {"repair-without-memory", repair_without_memory, 0},
-    {"hostile-query", hostile_query, 0},
-    {"lowered-memory", lowered_memory, 0},
-    {"ninety-days", ninety_days, 0},
+    {"single-faults", single_faults, .weight = 6},
+    {"many-faults", many_faults, .weight = 6},
+    {"rolling-replacement", rolling_replacement, .weight = 1},
+    {"retention", retention, .weight = 1},
+    {"busy-heads", busy_heads_run, .weight = 8},
+    {"stale-reads", stale_reads_run, .weight = 2},
+    {"corruption", corruption_run, .weight = 4},
+    {"history", history_ordinary, .weight = 5},
+    {"all-disks-lost", history_all_disks_lost, .weight = 5},
+    {"rollback", history_rollback, .weight = 5},
+    {"clone", history_clone, .weight = 4},
+    {"recover", history_recover, .weight = 4},
+    {"upgrade", history_upgrade, .weight = 3},
+    {"checkpoints", checkpoints, .weight = 0},
+    {"repair-without-memory", repair_without_memory, .has_real_sizes = true},
+    {"hostile-query", hostile_query, .has_real_sizes = true},
+    {"lowered-memory", lowered_memory, .has_real_sizes = true},
+    {"ninety-days", ninety_days, .has_real_sizes = true},
     {0},
 };

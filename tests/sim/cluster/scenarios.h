@@ -1,10 +1,14 @@
 #ifndef SIM_SCENARIOS_H
 #define SIM_SCENARIOS_H
 
+#include <stdbool.h>
+
 struct scenario {
     const char *name;
     void (*run)(void);
     int weight; /* Its share of the seeds if no scenario is named. */
+    /* Its subject is the memory or the growth of a release, so its knobs keep their defaults. */
+    bool has_real_sizes;
 };
 
 /* Ends with a row of zeros. */

@@ -17,7 +17,13 @@ void swarm_begin(uint64_t seed);
 
 /* Returns whether a feature is on, which it is in so many percent of the seeds. */
 bool swarm_is_on(const char *name, int percent);
+/* Returns a random index below count whose feature is on. name_of() gives the name of each, and
+ * about two in three are on. If none is, all are. */
+size_t swarm_pick(size_t count, const char *(*name_of)(size_t index));
 /* Returns this seed's number for a name, from min to max, inclusive. */
 int64_t swarm_between(const char *name, int64_t min, int64_t max);
+/* Returns a number from min to max in so many percent of the seeds, and otherwise `usual`. Each
+ * order of magnitude is about as likely as any other. */
+int64_t swarm_magnitude(const char *name, int64_t min, int64_t max, int percent, int64_t usual);
 
 #endif

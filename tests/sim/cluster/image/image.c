@@ -1,15 +1,21 @@
 /* The only code that is added to the program. */
 #include "image.h"
 
+#include "tide/base/knobs.h"
+
 #include <raft.h>
 
 int main(int argc, char **argv);
 extern char image_data[], image_data_end[];
 extern void (*image_constructors[])(void), (*image_constructors_end[])(void);
 
-static const struct sim_image image = {
-    main,           tide__rpc_proxy_open, image_data,
-    image_data_end, image_constructors,   image_constructors_end};
+static const struct sim_image image = {.main = main,
+                                       .proxy_open = tide__rpc_proxy_open,
+                                       .knobs = &tide_knobs,
+                                       .data = image_data,
+                                       .data_end = image_data_end,
+                                       .constructors = image_constructors,
+                                       .constructors_end = image_constructors_end};
 /* The linker collects these pointers in an array. */
 static const struct sim_image *const entry __attribute__((section("sim_images"), used)) = &image;
 

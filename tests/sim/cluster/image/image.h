@@ -7,6 +7,7 @@
 struct sim_image {
     int (*main)(int argc, char **argv);
     __typeof__(tide__rpc_proxy_open) *proxy_open;
+    struct tide_knobs *knobs;
     char *data, *data_end;
     void (**constructors)(void), (**constructors_end)(void);
 };

@@ -8,6 +8,8 @@
 
 /* No real descriptor has such a number, so a call that is not simulated fails. */
 #define FIRST_FD 100
+/* A byte of a file stands for the work of encoding or decoding it. */
+#define BYTE_NS 2
 
 struct mapping {
     struct tide_list_node node;
@@ -160,6 +162,7 @@ static ssize_t sim_pread(int fd, void *to, size_t len, off_t offset)
         return 0;
     if (len > data->len - (size_t)offset)
         len = data->len - (size_t)offset;
+    os_compute((int64_t)len * BYTE_NS);
     memcpy(to, data->ptr + offset, len);
     return (ssize_t)len;
 }
@@ -172,6 +175,7 @@ static ssize_t sim_pwrite(int fd, const void *from, size_t len, off_t offset)
     if (!disk_admits_change((size_t)offset + len > os_descriptor(fd)->inode->data.len))
         return -1;
     inode = os_descriptor(fd)->inode;
+    os_compute((int64_t)len * BYTE_NS);
     os_trace(from, len);
     inode_write(inode, (size_t)offset, from, len);
     inode_touch(inode);

@@ -17,6 +17,11 @@
 #define POISON_BYTES 1024u
 /* Follows each allocation. */
 #define CANARY 0xc5
+/* An allocation stands for the work of filling it. Large ones are mostly buffers that stay empty.
+ */
+#define ALLOCATION_NS 100
+#define FILLED_BYTES_MAX 4096u
+#define FILLED_BYTES_PER_NS 4
 
 struct header {
     struct header *next; /* In the free list. Points to itself while it is allocated. */
@@ -69,6 +74,8 @@ static void *allocate_in(size_t bytes, bool is_zeroed, bool is_spilled)
     struct heap *heap = &heaps[os_process->index];
     struct header *header = heap->free_lists[size_class(bytes)];
 
+    os_compute(ALLOCATION_NS + (int64_t)(bytes < FILLED_BYTES_MAX ? bytes : FILLED_BYTES_MAX) /
+                                   FILLED_BYTES_PER_NS);
     if (heap->region == NULL)
         heap->region =
             mmap((void *)(FIRST_REGION + os_process->index * REGION_BYTES), REGION_BYTES,

@@ -54,6 +54,7 @@ struct sim_machine {
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
     int64_t link_delay_us;   /* A further delay of each packet to and from other machines. */
+    uint32_t nearby;         /* Bit i: that delay spares the packets to and from sim_machines[i]. */
     int64_t wake_delay_us;   /* A thread that is woken waits so long for a processor. */
     int64_t ballast_bytes;   /* The process sees this as resident memory, besides its heap. */
     int64_t clock_offset_us; /* Of the wall clock. */
@@ -73,6 +74,8 @@ int64_t sim_now(void);
 int64_t sim_wall(void);
 /* Advances all clocks at once, as if all machines had been suspended. */
 void sim_suspend(int64_t duration_us);
+/* Makes computation take so many times as long as on a real processor. It begins as 0. */
+void sim_set_processor_slowness(int64_t factor);
 /* Returns a random number from min to max, inclusive. */
 int64_t sim_between(int64_t min, int64_t max);
 bool sim_one_in(int64_t count);
@@ -83,6 +86,9 @@ _Noreturn void sim_fail(const char *format, ...) TIDE_PRINTF(1, 2);
 
 /* ---- Machines ---- */
 
+/* Gives the processes that start from now on other knobs than those of a release. Borrows them. */
+struct tide_knobs;
+void sim_set_knobs(const struct tide_knobs *knobs);
 /* Starts the program. The arguments are separated by spaces, and are copied. */
 void sim_exec(struct sim_machine *machine, const char *arguments);
 /* Send SIGTERM and SIGKILL, if there is a process. */
@@ -96,6 +102,17 @@ void sim_disk_replace(struct sim_machine *machine);
 struct disk *sim_disk_snapshot(const struct sim_machine *machine);
 /* Gives a machine without a process a copy of a snapshot as its disk. */
 void sim_disk_restore(struct sim_machine *machine, const struct disk *snapshot);
+/* A byte that a disk has changed. */
+struct sim_corruption {
+    uint64_t inode; /* 0: there was no file to corrupt. */
+    size_t offset;
+    uint8_t right, wrong;
+};
+/* Changes a durable byte of a random file whose path contains a text. The mappings of the file
+ * keep the right one, as if they were in the page cache. */
+struct sim_corruption sim_disk_corrupt(struct sim_machine *machine, const char *path_part);
+/* Puts the right byte back, unless the file is gone or that byte was overwritten. */
+void sim_disk_repair(struct sim_machine *machine, struct sim_corruption corruption);
 /* Returns just after the process has created, renamed or removed a file, or at the deadline. */
 void sim_await_directory_change(struct sim_machine *machine, int64_t deadline_us);
 /* Breaks about half of the streams and calls of a machine. */

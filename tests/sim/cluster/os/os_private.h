@@ -32,6 +32,7 @@
 /* What waits for the end of a fault checks it at this interval. */
 #define FAULT_POLL_US (100 * SIM_MS)
 #define DESCRIPTORS_MAX 1024
+#define CORES 2
 
 struct descriptor {
     bool is_open;
@@ -46,6 +47,7 @@ struct process {
     const struct sim_image *image;
     size_t index; /* In sim_machines. */
     int64_t usage[SIM_RESOURCES];
+    int64_t cores_free_at_us[CORES];
     bool has_sigterm;
     struct tide_list signal_waiters;
     bool is_listening;
@@ -84,6 +86,24 @@ void os_wake_one(struct tide_list *queue);
 void os_wake_all(struct tide_list *queue);
 /* Sometimes lets other threads run. */
 void os_preempt(void);
+
+/* The processor time of a thread. */
+struct thread_time {
+    int64_t used_us;
+    int64_t owed_ns; /* Of work for which the thread has not waited yet. */
+};
+struct thread_time *os_thread_time(struct thread *thread);
+/* Return the id of the clock of a thread's processor time, and the thread of such an id, or NULL.
+ */
+int os_thread_clock(const struct thread *thread);
+struct thread *os_clock_thread(int clock);
+
+/* ---- processor.c ---- */
+
+/* Notes work of the running thread, by the time that it takes on a real processor. Never waits. */
+void os_compute(int64_t duration_ns);
+/* Waits for the time that this work takes, once that has added up. */
+void os_pay_for_computation(void);
 
 /* ---- process.c ---- */
 

@@ -3,6 +3,7 @@
 #include "disk_private.h"
 
 #include "tide/base/format.h"
+#include "tide/base/knobs.h"
 #include "tide/base/memory_limit.h"
 
 #include <signal.h>
@@ -15,7 +16,6 @@
 #define ARGUMENTS_MAX 128
 #define PAGE_BYTES 4096
 #define MEMORY_BYTES (INT64_C(4) << 30)
-#define CORES 2
 
 extern const struct sim_image *const __start_sim_images[], *const __stop_sim_images[];
 
@@ -24,6 +24,7 @@ static struct process processes[SIM_MACHINES_MAX];
 static void *initial_data[SIM_MACHINES_MAX];
 static int64_t uptime_offsets_us[SIM_MACHINES_MAX];
 static char command_lines[SIM_MACHINES_MAX][4096];
+static const struct tide_knobs *run_knobs = &tide_knobs_default;
 
 struct process *os_process_of(const struct sim_machine *machine)
 {
@@ -76,6 +77,11 @@ static void *process_main(void *command_line)
     sim__exit(image->main(argc, argv));
 }
 
+void sim_set_knobs(const struct tide_knobs *knobs)
+{
+    run_knobs = knobs;
+}
+
 void sim_exec(struct sim_machine *machine, const char *arguments)
 {
     const size_t index = (size_t)(machine - sim_machines);
@@ -88,6 +94,7 @@ void sim_exec(struct sim_machine *machine, const char *arguments)
         initial_data[index] = memcpy(os_new(data_bytes), image->data, data_bytes);
     else
         memcpy(image->data, initial_data[index], data_bytes);
+    *image->knobs = *run_knobs;
     processes[index] = (struct process){.machine = machine, .image = image, .index = index};
     os_heap_release(&processes[index]);
     /* The machine has just booted, or long ago. */
@@ -167,8 +174,10 @@ static int sim_clock_gettime(clockid_t clock, struct timespec *out)
 
     if (clock == CLOCK_REALTIME)
         time_us = sim_wall() + os_process->machine->clock_offset_us;
-    else if (clock == CLOCK_THREAD_CPUTIME_ID || clock == CLOCK_PROCESS_CPUTIME_ID)
-        time_us = 0;
+    else if (clock == CLOCK_THREAD_CPUTIME_ID)
+        time_us = os_thread_time(os_thread)->used_us;
+    else if (os_clock_thread(clock) != NULL)
+        time_us = os_thread_time(os_clock_thread(clock))->used_us;
     *out = (struct timespec){time_us / SIM_SECOND, time_us % SIM_SECOND * 1000};
     return 0;
 }

@@ -42,8 +42,7 @@ REPLACE(pthread_self);
 
 static int sim_pthread_getcpuclockid(pthread_t thread, clockid_t *clock)
 {
-    (void)thread;
-    *clock = CLOCK_THREAD_CPUTIME_ID;
+    *clock = os_thread_clock((struct thread *)thread);
     return 0;
 }
 REPLACE(pthread_getcpuclockid);

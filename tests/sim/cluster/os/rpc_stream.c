@@ -40,10 +40,16 @@ static bool is_cut(const struct tide_rpc_env *a, const struct tide_rpc_env *b)
            ((machine_of(a)->cut_off >> (b - envs) | machine_of(b)->cut_off >> (a - envs)) & 1) != 0;
 }
 
+/* Returns the delay that the link of a adds to the packets between a and b. */
+static int64_t own_delay_us(const struct tide_rpc_env *a, const struct tide_rpc_env *b)
+{
+    return (machine_of(a)->nearby >> (b - envs) & 1) != 0 ? 0 : machine_of(a)->link_delay_us;
+}
+
 /* b is NULL if the address of a stream leads to no machine. */
 static int64_t link_delay_us(const struct tide_rpc_env *a, const struct tide_rpc_env *b)
 {
-    return b == NULL || a == b ? 0 : machine_of(a)->link_delay_us + machine_of(b)->link_delay_us;
+    return b == NULL || a == b ? 0 : own_delay_us(a, b) + own_delay_us(b, a);
 }
 
 static bool responds(const struct tide_rpc_env *from, const struct tide_rpc_env *to)

@@ -19,6 +19,10 @@
 #define EPOCH_US (INT64_C(1798761600) * SIM_SECOND)
 /* So many context switches while some thread is always runnable are a livelock. */
 #define BUSY_SWITCHES_MAX 3000000
+/* A lock or a call of the file system, with the work that lies between two of them. */
+#define STEP_NS 100
+/* The clocks of threads follow those that POSIX names. */
+#define FIRST_THREAD_CLOCK 1000
 
 struct thread {
     struct tide_list_node node; /* In queue. */
@@ -28,6 +32,7 @@ struct thread {
     int64_t timer_us; /* A timer will look at deadline_us at this time, if it is in the future. */
     bool has_begun, has_timed_out;
     struct process *process;
+    struct thread_time time;
     void *locals; /* Its thread-local variables, while another thread runs. */
     jmp_buf context;
     void *(*function)(void *);
@@ -243,6 +248,8 @@ void sim_sleep(int64_t duration_us)
 
 void os_preempt(void)
 {
+    os_compute(STEP_NS);
+    os_pay_for_computation();
     if (--until_preempt > 0)
         return;
     until_preempt = sim_between(1, 2 * preempt_interval);
@@ -267,6 +274,7 @@ struct thread *os_thread_new(struct process *process, void *(*function)(void *),
     }
     memcpy(thread->locals, initial_locals, locals_bytes);
     thread->has_begun = false;
+    thread->time = (struct thread_time){0};
     thread->process = process;
     thread->function = function;
     thread->value = argument;
@@ -274,6 +282,21 @@ struct thread *os_thread_new(struct process *process, void *(*function)(void *),
         process->usage[SIM_THREADS]++;
     wake(thread);
     return thread;
+}
+
+struct thread_time *os_thread_time(struct thread *thread)
+{
+    return &thread->time;
+}
+
+int os_thread_clock(const struct thread *thread)
+{
+    return FIRST_THREAD_CLOCK + (int)(thread - threads);
+}
+
+struct thread *os_clock_thread(int clock)
+{
+    return clock >= FIRST_THREAD_CLOCK ? &threads[clock - FIRST_THREAD_CLOCK] : NULL;
 }
 
 void sim_spawn(void *(*function)(void *), void *argument)
