@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #define TIDE__KNOB_MEMBER(name, type, standard, min, max, unit, reason) type name;
-struct tide_knobs {
+struct tide_knobs { /* NOLINT(clang-analyzer-optin.performance.Padding): there is only one. */
     TIDE_KNOB_MAP(TIDE__KNOB_MEMBER)
 };
 

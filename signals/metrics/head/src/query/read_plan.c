@@ -25,6 +25,7 @@ enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs, siz
     rd->walk_epoch = head->epoch;
     if (count > tide_knobs.head_read_slice_series)
         count = tide_knobs.head_read_slice_series;
+    TIDE_ASSERT(count > 0);
     for (size_t i = 0; i < count; i++) {
         const struct tide__record *r = tide__record(&head->records, refs[i]);
 
