@@ -453,6 +453,12 @@ OPERATIONS = {
             "start end limit",
         ),
         Operation(
+            "/api/v1/status/ha_pairs",
+            "Pairs of senders that are stored without deduplication",
+            data(array(record(targets=INTEGER, replicaLabel=STRING, message=STRING))),
+            "time",
+        ),
+        Operation(
             "/api/v1/status/limits", "The tenant's limits and usage", data(array(record(limit=STRING, refused=INTEGER)))
         ),
         Operation(

@@ -454,6 +454,7 @@ void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x);
 TIDE_CHECK_RESULT enum tide_err tide__cardinality_select(struct call *call,
                                                          struct tide_select *out);
 void tide__handle_tsdb(void *context, struct tide_http_exchange *x);
+void tide__handle_ha_pairs(void *context, struct tide_http_exchange *x);
 void tide__handle_slos(void *context, struct tide_http_exchange *x);
 void tide__handle_unused(void *context, struct tide_http_exchange *x);
 void tide__handle_unsupported(void *context, struct tide_http_exchange *x);

@@ -98,6 +98,7 @@ def series_of(owners, half, word):
             (word + "_seconds_bucket", {"le": "+Inf"}, growing),
             ("lag", {}, constant),
             ("wide", {}, constant),
+            *(("up", {"__replica__": replica}, constant) for replica in "ab"),
             ("target_info", {"job": "api", "instance": "own3", "version": word + str(n)}, constant[: 2 - n % 3]),
             ("slo:objective:ratio", slo, constant),
             ("traces_span_metrics_calls_total", {**service, "status_code": "STATUS_CODE_OK"}, growing),
@@ -347,6 +348,7 @@ PROBES = {
     "/api/v1/status/tsdb": [get("/api/v1/status/tsdb", limit=100, **RANGE), get("/api/v1/status/tsdb", end=END)],
     "/api/v1/status/owners": [owners(), owners(owner="secret")],
     "/api/v1/slos": [get("/api/v1/slos", time=INSTANT)],
+    "/api/v1/status/ha_pairs": [get("/api/v1/status/ha_pairs", time=INSTANT)],
     "/api/v1/rules": [get("/api/v1/rules"), get("/api/v1/rules", group_limit=1, exclude_alerts="true")],
     "/api/v1/alerts": [get("/api/v1/alerts")],
     "/api/v1/targets": [get("/api/v1/targets"), get("/api/v1/targets", scrapePool="secret")],
@@ -468,7 +470,7 @@ class Stores(unittest.TestCase):
                 sum(alert["labels"]["alertname"] == "Lag" for alert in alerts),
                 stored('ALERTS{alertname="Lag"}'),
                 sum(target["health"] == "up" for target in targets_of(retrying)) + 2,
-                stored("up") + 2,
+                stored('up{__replica__=""}') + 2,
             ]
 
         wait_until(lambda: counts() == [owners] * 4, counts)

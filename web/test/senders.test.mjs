@@ -146,6 +146,15 @@ test("the alert of a pair is shown once, and leads to the pods of its service", 
   await checkRows(page, "Pods", ["cart-2 down – – –", "cart-1 up – 0.5 1 MiB"]);
 });
 
+test("a pair without deduplication is named with its settings", async (t) => {
+  const lines = ["a", "b"].map((replica) => `up{${pod("cart")},prometheus="k8s",prometheus_replica="${replica}"} 1`);
+  const body = lines.map((line) => `${line} ${1000 * (now() - STEP)}`).join("\n");
+  const request = { method: "POST", headers: { "X-Scope-OrgID": "pair" }, body };
+  assert.equal((await fetch(SENDERS + "/api/v1/import/prometheus", request)).status, 204);
+  const page = await visitAs(t, "pair", "overview");
+  await page.getByText("set ha.replica_label to prometheus_replica, and ha.cluster_label to prometheus.").waitFor();
+});
+
 test("growth leads to its owner, metric and label, and the proposed rule drops only these series", async (t) => {
   const tenant = { "X-Scope-OrgID": "growing" };
   const send = async (lines) => {

@@ -7,7 +7,7 @@ import { loadConventions, metricsOf } from "../request-metrics";
 import { chooseStep, gridOf } from "../series";
 import { loadSlos } from "../slo-results";
 import { fleetOf, type Alert, type Fleet, type Sources } from "./fleet";
-import { callsQuery, DATABASES, overflowQuery, PAIRS_QUERY, slowdownQuery, SPANS, TARGETS_QUERY } from "./promql";
+import { callsQuery, DATABASES, overflowQuery, slowdownQuery, SPANS, TARGETS_QUERY } from "./promql";
 import { requestQueries, type RequestQueries } from "./requests";
 
 const WINDOW_MIN = SPANS.windowMin;
@@ -137,10 +137,12 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
   const sources = await Promise.all(Object.entries(pending).map(async ([name, list]) => [name, await list]));
   const [overflow, pairs] = await Promise.all([
     metrics(overflowQuery(window)),
-    optional("targets", instant(PAIRS_QUERY, period, signal)),
+    optional(
+      "pairs of senders",
+      get<{ message: string }[]>("status/ha_pairs", { time: period.end }, signal).then(({ data }) => data),
+    ),
   ]);
-  if (pairs.length > 0)
-    problems.add("Both replicas of a Prometheus pair are stored, so rates count twice. Set ha.replica_label.");
+  for (const { message } of pairs) problems.add(message);
   if (overflow.length > 0)
     problems.add(
       "Span metrics exceed span_metrics.max_label_sets or its limit for a service, so some requests lack their environment or service.",

@@ -77,7 +77,3 @@ export const POD_LABELS = ["pod", "kubernetes_pod_name", "pod_name"];
 
 /** 1 for each target that is up, also if only one replica of a pair reaches it, and 0 for the others. */
 export const TARGETS_QUERY = `max by (${list("job", "instance", ...SERVICE_LABELS, ...NAMESPACE_LABELS, ...ENVIRONMENT_LABELS, ...POD_LABELS)}) (up)`;
-
-/** Has a result if both replicas of a pair are stored. */
-export const PAIRS_QUERY =
-  'count(count without (prometheus_replica, __replica__) (up{prometheus_replica!=""} or up{__replica__!=""}) > 1)';
