@@ -125,6 +125,39 @@ class OneProcess(Case):
         clock.move(7 * 86400)
         self.expect(server, env=clock.env, clocks="failed: behind", backup="passed")
 
+    def test_a_pair_fails_until_the_advice_is_followed(self):
+        # The senders lack the cluster label, so these settings have no effect.
+        server = self.enterContext(Tidemark(config=QUICK + "ha: {replica_label: replica, cluster_label: cluster}"))
+
+        def send(tenant, *replicas):
+            """Each replica is given by its labels, and scrapes 4 s after the one before it."""
+            now_ms = int(time.time() * 1000)
+            for n, labels in enumerate(replicas):
+                samples = [(now_ms - 100_000 + 4000 * n + 15_000 * scrape, 1.0) for scrape in range(6)]
+                body = b"".join(v1_series({"__name__": "up", "job": job, **labels}, samples) for job in "xy")
+                self.assertEqual(server.write(body, tenant=tenant).status, 204)
+
+        def messages(tenant):
+            return " ".join(pair["message"] for pair in server.get("/api/v1/status/ha_pairs", tenant).json()["data"])
+
+        send("single", {"replica": "a"})
+        send("right", *({"cluster": "eu", "replica": name} for name in "ab"))
+        self.assertEqual(messages("single") + messages("right"), "")
+        self.expect(server, deduplication="passed")
+        send("shop", {"replica": "a"}, {"replica": "b"})
+        self.expect(server, deduplication="failed: Tenant shop: Both replicas")
+        self.expect(server, deduplication="failed: set ha.replica_label to replica, and leave ha.cluster_label empty.")
+        send("operator", *({"prometheus": "k8s", "prometheus_replica": name} for name in "ab"))
+        self.assertIn("to prometheus_replica, and ha.cluster_label to prometheus.", messages("operator"))
+        send("unlabeled", {}, {})
+        self.assertIn("give each sender its own value", messages("unlabeled"))
+        self.expect(server, deduplication="failed: the first of 3 tenants")
+
+        pathlib.Path(server.config_path).write_text(QUICK + "ha: {replica_label: replica}", encoding="ascii")
+        self.assertEqual(server.request("POST", "/-/reload").status, 200)
+        send("later", {"replica": "a"}, {"replica": "b"})
+        self.assertEqual(messages("later"), "")
+
     def test_settings_that_only_look_careful_do_not_pass(self):
         config = textlines(
             "retention: 2d",

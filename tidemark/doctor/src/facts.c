@@ -5,6 +5,7 @@
 
 #include "tide/base/number.h"
 #include "tide/base/text.h"
+#include "tide/tenant/tenant.h"
 
 #include <jansson.h>
 #include <math.h>
@@ -420,6 +421,29 @@ static void read_alerts(struct reader *reader, const json_t *data, struct facts 
     }
 }
 
+static void read_pairs(struct reader *reader, const json_t *data, struct facts *facts)
+{
+    const struct list list = list_of(reader, data, "tenants", sizeof(struct stored_pair), SIZE_MAX);
+    struct stored_pair *pairs = list.items;
+
+    facts->stored_pairs = pairs;
+    for (size_t i = 0; i < list.count; i++) {
+        const json_t *item = json_array_get(list.array, i);
+        const json_t *response = json_object_get(item, "response");
+        const json_t *found = json_object_get(response, "data");
+
+        if (!json_is_array(found))
+            reject(reader, "data");
+        if (json_object_get(response, "warnings") != NULL)
+            tide_diag_set(&facts->incomplete[SOURCE_PAIRS], "Some shards have not responded.");
+        if (json_array_size(found) > 0)
+            pairs[facts->stored_pair_count++] = (struct stored_pair){
+                .tenant = text_of(reader, item, "tenant"),
+                .message = text_of(reader, json_array_get(found, 0), "message"),
+            };
+    }
+}
+
 /* ---- Whether all processes were heard ---- */
 
 static bool is_missing(const struct facts *facts, enum source source)
@@ -482,11 +506,17 @@ static void find_gaps_in_own_metrics(const struct facts *facts, struct tide_diag
 /* ---- All sources ---- */
 
 static void (*const readers[SOURCE_COUNT])(struct reader *, const json_t *, struct facts *) = {
-    [SOURCE_CLUSTER] = read_cluster,           [SOURCE_SETTINGS] = read_settings,
-    [SOURCE_PROCESSES] = read_processes,       [SOURCE_GAUGES] = read_gauges,
-    [SOURCE_SELF_SCRAPES] = read_self_scrapes, [SOURCE_REFUSALS] = read_refusals,
-    [SOURCE_FLUSHES] = read_flushes,           [SOURCE_NOTIFICATIONS] = read_notifications,
-    [SOURCE_SILENCES] = read_silences,         [SOURCE_ALERTS] = read_alerts,
+    [SOURCE_CLUSTER] = read_cluster,
+    [SOURCE_SETTINGS] = read_settings,
+    [SOURCE_PROCESSES] = read_processes,
+    [SOURCE_GAUGES] = read_gauges,
+    [SOURCE_SELF_SCRAPES] = read_self_scrapes,
+    [SOURCE_REFUSALS] = read_refusals,
+    [SOURCE_FLUSHES] = read_flushes,
+    [SOURCE_NOTIFICATIONS] = read_notifications,
+    [SOURCE_SILENCES] = read_silences,
+    [SOURCE_ALERTS] = read_alerts,
+    [SOURCE_PAIRS] = read_pairs,
 };
 
 /* Returns the parsed body for json_decref(), or NULL. All numbers are read as floats, because
@@ -506,6 +536,31 @@ bool tide__doctor_is_single_process(const struct response *cluster)
 
     json_decref(root);
     return is_single;
+}
+
+bool tide__doctor_read_tenants(const struct response *response, struct tide_buf *out,
+                               struct tide_diag *problem)
+{
+    json_t *root = parse(response);
+    const json_t *result = json_object_get(json_object_get(root, "data"), "result");
+    bool is_complete = json_is_array(result) && json_object_get(root, "warnings") == NULL;
+
+    for (size_t i = 0; is_complete && i < json_array_size(result); i++) {
+        const json_t *labels = json_object_get(json_array_get(result, i), "metric");
+        const char *tenant = json_string_value(json_object_get(labels, "tenant"));
+        struct tide_diag ignored = {""};
+
+        /* The name becomes a header of a request. */
+        is_complete = tenant != NULL &&
+                      tide_tenant_check("tenant", tide_slice_str(tenant), &ignored) == TIDE_OK;
+        if (is_complete)
+            tide_buf_add(out, tenant, strlen(tenant) + 1);
+    }
+    json_decref(root);
+    if (is_complete && tide_buf_ok(out) == TIDE_OK)
+        return true;
+    tide_diag_set(problem, "The server's response has no complete list of the tenants.");
+    return false;
 }
 
 static void read_json(const struct response *response, enum source source, struct tide_arena *arena,
@@ -554,4 +609,5 @@ void tide__doctor_facts_read(const struct responses *responses, struct tide_aren
     find_gaps_in_own_metrics(out, &out->incomplete[SOURCE_REFUSALS]);
     find_gaps_in_own_metrics(out, &out->incomplete[SOURCE_FLUSHES]);
     find_gaps_in_own_metrics(out, &out->incomplete[SOURCE_ALERTS]);
+    find_gaps_in_own_metrics(out, &out->incomplete[SOURCE_PAIRS]);
 }

@@ -5,7 +5,7 @@
 #include "tide/base/slice.h"
 #include "tide/doctor/host.h"
 
-/* Each source is one request. gather.c has the paths. */
+/* Each source but the last is one request. gather.c has the paths. */
 enum source {
     SOURCE_CLUSTER,       /* Nodes, shards and alarms. */
     SOURCE_SETTINGS,      /* Stores and retention. */
@@ -17,6 +17,7 @@ enum source {
     SOURCE_NOTIFICATIONS, /* Rulers and their Alertmanagers. */
     SOURCE_SILENCES,      /* The server gets them from an Alertmanager, so one is reachable. */
     SOURCE_ALERTS,        /* The built-in alerts. */
+    SOURCE_PAIRS, /* Pairs without deduplication. gather.c joins a response of each tenant. */
     SOURCE_COUNT
 };
 
@@ -124,6 +125,12 @@ struct refusal {
     const char *tenant, *signal, *reason;
 };
 
+/* A pair of senders that is stored without deduplication. */
+struct stored_pair {
+    const char *tenant;
+    const char *message; /* What to set, in whole sentences. */
+};
+
 struct facts {
     /* Why a source cannot be used, or "". If it cannot, its fields below must not be read. */
     struct tide_diag missing[SOURCE_COUNT];
@@ -146,10 +153,17 @@ struct facts {
     const char **firing_alerts;
     size_t firing_alert_count;
     bool has_failed_flushes;
+    const struct stored_pair *stored_pairs; /* At most one for each tenant. */
+    size_t stored_pair_count;
 };
 
 /* Returns whether a response of SOURCE_CLUSTER is that of a single process. */
 bool tide__doctor_is_single_process(const struct response *cluster);
+
+/* Reads the response to a query by tenant, and appends the tenants, each followed by a NUL. Returns
+ * false after it has written to `problem` why some may be missing. */
+bool tide__doctor_read_tenants(const struct response *response, struct tide_buf *out,
+                               struct tide_diag *problem);
 
 /* Reads the facts, whose texts and lists go into the arena. A response that cannot be read, also
  * for lack of memory, makes its source missing. */

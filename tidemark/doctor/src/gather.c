@@ -3,6 +3,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/text.h"
+#include "tide/codec/json.h"
 #include "tide/tenant/tenant.h"
 
 /* The status of a cluster with thousands of shards takes a few megabytes. */
@@ -21,6 +22,11 @@ static const char refusals_query[] =
 
 /* A flush that fails is repeated several times a minute. */
 static const char flushes_query[] = "sum(increase(tide_ingester_flush_failures_total[5m])) > 0";
+
+/* Returns the tenants to which samples were written since the distributors have started. */
+static const char tenants_query[] =
+    "count by (tenant) (tide_distributor_stored_items_total{signal=\"metrics\","
+    "tenant!~\"|" TIDE_TENANT_INTERNAL "\"})";
 
 struct session {
     struct tide_client *client;
@@ -41,7 +47,8 @@ static void explain_status(const char *path, const struct tide_client_answer *an
         tide_diag_set(out, "The user needs the permission to read all tenants: %.200s",
                       answer->text);
     else if (answer->status == 404)
-        tide_diag_set(out, "This process lacks %.*s. It is not a querier, or is older than 0.3.0.",
+        tide_diag_set(out,
+                      "This process lacks %.*s. It is not a querier, or is of an older version.",
                       path_len, path);
     else
         tide_diag_set(out, "%.*s has the status %ld: %.200s", path_len, path, answer->status,
@@ -103,6 +110,51 @@ static void query_gauges(struct session *session, struct response *out)
     tide_buf_deinit(&expression);
 }
 
+/* Asks each tenant of a list from tide__doctor_read_tenants() for its pairs, until one fails. The
+ * body becomes {"data":{"tenants":[{"tenant":…,"response":…}]}}. */
+static void get_pairs_of(struct session *session, struct tide_slice tenants, struct response *out)
+{
+    struct tide_json json = tide_json(&out->body);
+
+    tide_json_object_begin(&json);
+    tide_json_field_object(&json, "data");
+    tide_json_field_array(&json, "tenants");
+    while (tenants.len > 0 && out->failure.text[0] == '\0') {
+        const char *tenant = (const char *)tide_slice_split(&tenants, '\0').ptr;
+        struct response response = {0};
+
+        tide_client_set_tenant(session->client, tenant);
+        get(session, "/api/v1/status/ha_pairs", &response);
+        out->failure = response.failure;
+        tide_json_object_begin(&json);
+        tide_json_field_str(&json, "tenant", tenant);
+        tide_json_key_str(&json, "response");
+        tide_json_raw(&json, tide_buf_view(&response.body));
+        tide_json_object_end(&json);
+        tide_buf_deinit(&response.body);
+        if (tide_buf_ok(&out->body) != TIDE_OK || out->body.len > RESPONSE_BYTES_MAX)
+            tide_diag_set(&out->failure, "The responses about pairs are too large.");
+    }
+    tide_json_array_end(&json);
+    tide_json_object_end(&json);
+    tide_json_object_end(&json);
+    tide_client_set_tenant(session->client, TIDE_TENANT_INTERNAL);
+}
+
+static void get_pairs(struct session *session, struct response *out)
+{
+    struct response writers = {0};
+    struct tide_buf tenants = {0};
+
+    query(session, tide_slice_str(tenants_query), &writers);
+    out->failure = writers.failure;
+    if (out->failure.text[0] == '\0' &&
+        tide__doctor_read_tenants(&writers, &tenants, &out->failure))
+        get_pairs_of(session, tide_buf_view(&tenants), out);
+    tide_buf_deinit(&tenants);
+    tide_buf_deinit(&writers.body);
+}
+
 /* Checks that a Tidemark responds, by a path that every version and role serves to everybody. */
 static enum tide_err identify(struct tide_client *client, const char *url, struct tide_diag *diag)
 {
@@ -162,6 +214,7 @@ enum tide_err tide__doctor_gather(const struct tide_client_options *options, str
     get(&session, "/api/v1/status/notifications", &out->of[SOURCE_NOTIFICATIONS]);
     get(&session, "/api/v1/silences", &out->of[SOURCE_SILENCES]);
     get(&session, "/api/v1/alerts", &out->of[SOURCE_ALERTS]);
+    get_pairs(&session, &out->of[SOURCE_PAIRS]);
     tide_client_free(session.client);
     return TIDE_OK;
 }

@@ -59,6 +59,9 @@ static const char *const healthy[SOURCE_COUNT] = {
     [SOURCE_NOTIFICATIONS] = "{'data':{'rulers':1,'alertmanagers':2,'failing':0,'dropping':0}}",
     [SOURCE_SILENCES] = "{'data':{'silences':[]}}",
     [SOURCE_ALERTS] = "{'data':{'alerts':[{'state':'pending','labels':{'alertname':'Slow'}}]}}",
+    [SOURCE_PAIRS] =
+        "{'data':{'tenants':[{'tenant':'bank','response':{'data':[]}},"
+        "{'tenant':'shop','response':{'data':[]}}]}}",
 };
 /* clang-format on */
 
@@ -230,6 +233,11 @@ static const struct example examples[] = {
           "metrics of t (limit)"),
     UNKNOWN("rejected-writes", SELF_SCRAPES, "'3'", "'2'", "Only 2 of 3 processes"),
     UNKNOWN("rejected-writes", REFUSALS, "{'data'", "{'warnings':['partial'],'data'", "partial"),
+    FAILS("deduplication", PAIRS, "[]}}]", "[{'message':'Set x.'}]}}]", "Tenant shop: Set x."),
+    FAILS("deduplication", PAIRS, "[]", "[{'message':'Set x.'}]", "first of 2 tenants"),
+    UNKNOWN("deduplication", PAIRS, "[]", "[],'warnings':['partial']", "not responded"),
+    UNKNOWN("deduplication", PAIRS, "[]", "null", "no valid field"),
+    UNKNOWN("deduplication", SELF_SCRAPES, "'3'", "'2'", "Only 2 of 3 processes"),
     FAILS("cluster-alarms", CLUSTER, "'alarms':[]", ALARM("of_a_later_version"),
           "later_version (1)"),
     FAILS("cluster-alarms", CLUSTER, B_RUNS, B_IS_DOWN, "b is down"),
@@ -435,7 +443,7 @@ static void test_report__exits_with_0_only_if_all_is_passed_or_accepted(void **s
     tide_buf_byte(&text, '\0');
     assert_non_null(strstr((const char *)text.ptr,
                            "accepted: deletion-delay\n  Seen:   blocks.deletion_delay is 1h.\n"));
-    assert_non_null(strstr((const char *)text.ptr, "0 unchecked, 3 accepted, 24 passed"));
+    assert_non_null(strstr((const char *)text.ptr, "0 unchecked, 3 accepted, 25 passed"));
     tide_buf_deinit(&text);
 }
 

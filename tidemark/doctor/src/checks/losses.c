@@ -1,4 +1,5 @@
-/* Checks for data that is not stored, has gone, or is deleted sooner than its owner may expect. */
+/* Checks for data that is not stored, is stored twice, has gone, or is deleted sooner than its
+ * owner may expect. */
 #include "checks_private.h"
 
 #include <inttypes.h>
@@ -110,4 +111,16 @@ struct finding tide__check_rejected_writes(const struct facts *facts)
     if (causes.count > 0)
         return FAILED("In the last hour, data was rejected for good: %s.", causes.text);
     return PASSED("Nothing was rejected for good in the last hour.");
+}
+
+struct finding tide__check_deduplication(const struct facts *facts)
+{
+    const struct stored_pair *first = facts->stored_pairs;
+
+    if (facts->stored_pair_count == 0)
+        return PASSED("No pair of senders was stored twice in the last five minutes.");
+    if (facts->stored_pair_count == 1)
+        return FAILED("Tenant %.100s: %.340s", first->tenant, first->message);
+    return FAILED("Tenant %.100s: %.340s It is the first of %zu tenants with a pair.",
+                  first->tenant, first->message, facts->stored_pair_count);
 }

@@ -87,6 +87,11 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
      .is_critical = true,
      .advice = "Correct the sender, or raise the limit. /api/v1/status/senders has the last error "
                "of each sender."},
+    {.name = "deduplication",
+     .run = tide__check_deduplication,
+     .sources = FROM(PAIRS),
+     .advice = "Set these keys on all distributors, or for one tenant in limits.tenants, and "
+               "reload. The check passes five minutes later. See docs/how-to/ha-deduplication.md."},
     {.name = "cluster-alarms",
      .run = tide__check_cluster_alarms,
      .sources = FROM(CLUSTER),
