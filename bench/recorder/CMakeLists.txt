@@ -1,2 +1,2 @@
-tide_library(recorder DEPS base codec labels formats promql command recording loadtest distributor
+tide_library(recorder DEPS base codec labels model formats promql command recording loadtest distributor
              PACKAGES jansson LIBS z)

@@ -271,7 +271,8 @@ class Stores(RecordTest):
         for names, result, error in (
             ("Please log in", [up], "does not respond like"),
             ({"data": [7]}, [up], "does not respond like"),
-            ({"data": ["up"]}, [None, {**up, "value": [1, "1e99"]}], "no active series"),
+            ({"data": ["up"]}, [None, up], "malformed series"),
+            ({"data": ["up"]}, [{**up, "value": [1, "1e99"]}], "no active series"),
             ({"data": ["up"]}, [{**up, "values": [[END_S, "x"]]}], "malformed series"),
             ({"data": ["up"]}, [{**up, "values": [[1e308, "1"]]}], "no series could be read"),
         ):

@@ -106,7 +106,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
          "Record the series that were active at this time (default: now)."},
         {"--replica-label NAME", TIDE_OPTION_TEXT, &options->replica_label,
          "The label that tells the replicas of a pair apart, if the store has both (default: "
-         "prometheus_replica, __replica__ or replica)."},
+         "one with a usual name, such as prometheus_replica)."},
         {"--query-url URL", TIDE_OPTION_TEXT, &options->query_url,
          "What comes before /api/v1/query, if the store is behind a gateway."},
         TIDE_CLIENT_LOGIN_OPTION(&options->client.login),

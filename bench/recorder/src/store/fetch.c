@@ -60,21 +60,14 @@ static enum tide_err read_labels(struct downloads *d, const struct tide_json_val
 {
     const struct tide_json_value *metric = tide_json_member(item, TIDE_SLICE("metric"));
     struct tide_label *pairs;
-    size_t count = 0;
 
     if (!tide_json_is(metric, TIDE_JSON_OBJECT))
         return malformed(d);
     pairs = tide_mem_array(metric->span / 2, sizeof(*pairs));
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    TIDE_JSON_EACH_KEY (name, metric) {
-        if (name[1].type == TIDE_JSON_STRING && name[1].as.text.len > 0 &&
-            !tide_slice_eq(name->as.text, d->fetch->source->replica_label))
-            pairs[count++] = (struct tide_label){name->as.text, name[1].as.text};
-    }
-    tide_labels_sort(pairs, count);
     tide_buf_reset(&d->key);
-    tide_labels_pack((struct tide_labels){pairs, count}, &d->key);
+    tide_labels_pack(tide__result_labels(d->fetch->source, metric, pairs), &d->key);
     tide_mem_free(pairs);
     return tide_buf_ok(&d->key);
 }

@@ -3,48 +3,68 @@
 
 #include "tide/base/number.h"
 #include "tide/base/text.h"
+#include "tide/model/ha_pairs.h"
 
-/* The conventions of the Prometheus Operator, of Mimir and of Thanos. */
-static const char *const replica_labels[] = {"prometheus_replica", "__replica__", "replica"};
-#define REPLICA_LABEL_COUNT (sizeof(replica_labels) / sizeof(replica_labels[0]))
-
-/* Gets whether most targets with the label exist twice, and differ only in its value. A label such
- * as `replica` may also belong to a database, whose replicas are targets of their own. */
-static enum tide_err doubles_targets(struct source *source, const char *label, bool *out)
+/* Reads an item of the result of `up`. The labels borrow from the item and the arena. */
+static enum tide_err read_up(const struct source *source, const struct tide_json_value *item,
+                             struct tide_arena *arena, struct tide_up_series *out)
 {
-    const struct tide_json_value *result;
-    uint32_t all;
-    enum tide_err err =
-        tide__source_query(source, source->at_ms, &result, "count(up{%s!=\"\"})", label);
+    const struct tide_json_value *metric = tide_json_member(item, TIDE_SLICE("metric"));
+    struct tide_label *pairs;
 
-    if (err != TIDE_OK)
+    if (!tide_json_is(metric, TIDE_JSON_OBJECT))
+        return tide_diag_err(source->diag, TIDE_ERR_INVALID,
+                             "the store has responded with a malformed series");
+    pairs = tide_arena_new_array(arena, metric->span / 2 + 1, sizeof(*pairs));
+    if (pairs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *out = (struct tide_up_series){tide__result_labels(source, metric, pairs), &source->at_ms, 1};
+    return TIDE_OK;
+}
+
+/* Sets the replica label of a source from its result of `up`. `scratch` is for this call alone. */
+static enum tide_err examine_targets(struct stores *stores, struct source *source,
+                                     const struct tide_json_value *result,
+                                     struct tide_arena *scratch)
+{
+    struct tide_up_series *series;
+    struct tide_labeled_pair pair;
+    size_t count = 0;
+    enum tide_err err;
+
+    /* Each item has at least two values, itself and its labels. */
+    series = tide_arena_new_array(scratch, result->span / 2 + 1, sizeof(*series));
+    if (series == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    TIDE_JSON_EACH_ITEM (item, result) {
+        err = read_up(source, item, scratch, &series[count++]);
+        if (err != TIDE_OK)
+            return err;
+    }
+    err = tide_find_labeled_pair(series, count, &pair);
+    if (err != TIDE_OK || pair.target_count == 0)
         return err;
-    all = tide__result_first_count(result);
-    *out = false;
-    if (all == 0)
-        return TIDE_OK;
-    err = tide__source_query(source, source->at_ms, &result,
-                             "count(count without (%s) (up{%s!=\"\"}))", label, label);
-    if (err == TIDE_OK)
-        *out = all >= 1.5 * tide__result_first_count(result);
-    return err;
+    source->replica_label = tide_arena_copy(stores->recorder->arena, pair.replica_label);
+    return source->replica_label.ptr != NULL ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }
 
 enum tide_err tide__find_replica_label(struct stores *stores, struct source *source)
 {
     const char *given = stores->recorder->options->replica_label;
+    const struct tide_json_value *result;
+    struct tide_arena *scratch;
+    enum tide_err err;
 
     source->replica_label = tide_slice_str(given != NULL ? given : "");
-    for (size_t i = 0; i < REPLICA_LABEL_COUNT && source->replica_label.len == 0; i++) {
-        bool doubles = false;
-        const enum tide_err err = doubles_targets(source, replica_labels[i], &doubles);
-
-        if (err != TIDE_OK && !tide__was_too_large(stores->recorder, err, NULL))
-            return err;
-        if (doubles)
-            source->replica_label = tide_slice_str(replica_labels[i]);
-    }
-    return TIDE_OK;
+    if (source->replica_label.len > 0)
+        return TIDE_OK;
+    err = tide__source_query(source, source->at_ms, &result, "up");
+    if (err != TIDE_OK)
+        return tide__was_too_large(stores->recorder, err, NULL) ? TIDE_OK : err;
+    scratch = tide_arena_new(0);
+    err = scratch != NULL ? examine_targets(stores, source, result, scratch) : TIDE_ERR_NO_MEMORY;
+    tide_arena_free(scratch);
+    return err;
 }
 
 /* Searches a configuration as Prometheus prints it, where each external label has its own line. */
@@ -61,9 +81,8 @@ static bool has_external_replica_label(struct tide_slice yaml)
             is_inside = tide_slice_eq(key, TIDE_SLICE("external_labels"));
             continue;
         }
-        for (size_t i = 0; is_inside && i < REPLICA_LABEL_COUNT; i++)
-            if (tide_slice_eq(key, tide_slice_str(replica_labels[i])))
-                return true;
+        if (is_inside && tide_is_replica_label(key))
+            return true;
     }
     return false;
 }

@@ -206,6 +206,21 @@ bool tide__json_quoted_number(const struct tide_json_value *value, double *out)
     return tide_json_is(value, TIDE_JSON_STRING) && tide_number_parse(value->as.text, out);
 }
 
+struct tide_labels tide__result_labels(const struct source *source,
+                                       const struct tide_json_value *metric,
+                                       struct tide_label *pairs)
+{
+    size_t count = 0;
+
+    TIDE_JSON_EACH_KEY (name, metric) {
+        if (name[1].type == TIDE_JSON_STRING && name[1].as.text.len > 0 &&
+            !tide_slice_eq(name->as.text, source->replica_label))
+            pairs[count++] = (struct tide_label){name->as.text, name[1].as.text};
+    }
+    tide_labels_sort(pairs, count);
+    return (struct tide_labels){pairs, count};
+}
+
 uint32_t tide__result_count(const struct tide_json_value *item)
 {
     const struct tide_json_value *sample = tide_json_member(item, TIDE_SLICE("value"));

@@ -51,6 +51,11 @@ TIDE_CHECK_RESULT enum tide_err tide__source_list(struct source *source, struct 
 /* Return a label of an item of a query's result, or an empty text; and its value as a count. */
 struct tide_slice tide__result_label(const struct tide_json_value *item, struct tide_slice name);
 uint32_t tide__result_count(const struct tide_json_value *item);
+/* Returns the sorted labels of an item's object `metric`, without the replica label. They are
+ * written to `pairs`, which has room for half of the object's span. */
+struct tide_labels tide__result_labels(const struct source *source,
+                                       const struct tide_json_value *metric,
+                                       struct tide_label *pairs);
 /* Returns the count of the first item of a result, or 0 if it is empty. */
 uint32_t tide__result_first_count(const struct tide_json_value *result);
 /* Reads a number that is written as a string, as sample values are. */
