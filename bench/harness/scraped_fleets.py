@@ -13,7 +13,7 @@ from harness.stores import Process, VictoriaMetrics
 
 # Everything is several times faster than usual, so that minutes give enough samples.
 SCRAPE_S, QUERY_INTERVAL_S, GRAPH_S = 2, 10, 180
-# A third of the interval, as 5 s are of the usual 15 s. With a whole one, the servers of a pair overtake each other.
+# A third of the interval, as 5 s are of the usual 15 s.
 SEND_DEADLINE_MS = SCRAPE_S * 1000 // 3
 REPLICA_LABEL = "__replica__"
 

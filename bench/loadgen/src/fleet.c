@@ -151,6 +151,11 @@ struct tide_labels tide_fleet_sent_labels(const struct tide_fleet_target *target
                                            {&replicas[sender], 1}};
 
         labels.count = tide__fleet_add_label(room->pairs, labels.count, replica);
+    } else if (fleet->replica != NULL) {
+        const struct tide_label replica = {TIDE_SLICE("__replica__"),
+                                           tide_slice_str(fleet->replica)};
+
+        labels.count = tide__fleet_add_label(room->pairs, labels.count, replica);
     }
     return labels;
 }

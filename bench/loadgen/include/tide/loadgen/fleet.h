@@ -47,6 +47,9 @@ struct tide_fleet {
     bool has_one_interval, has_one_churn;
     uint32_t sender_count; /* Each sample is sent so often. 0 is the same as 1. */
     struct tide_fleet_pair pair;
+    /* Makes a single sender one replica of a pair: it is the value of its label __replica__.
+     * Borrowed. May be NULL. */
+    const char *replica;
 
     uint8_t shapes[TIDE_FLEET_SHAPES_MAX]; /* Set by tide_fleet_choose(). */
     uint32_t shape_count; /* The series of a built-in instance, or of a replay at the multiple 1. */
