@@ -36,6 +36,21 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "{{ $value | humanizePercentage }} of queries are failing", runbook: "docs/reference/alerts.md#tidemarkqueriesfailing"}
+      # A replica that is replaced stops sending, too. So the alert names only those that have sent since their cluster
+      # last had its usual number of replicas. The quantile ignores the short times with more or fewer, as in a rollout.
+      - record: tidemark:ha_replica_sending:timestamp_seconds
+        expr: timestamp(sum by (tenant, cluster, replica) (rate(tide_ingester_ha_replica_samples_total[3m])) > 0)
+      - record: tidemark:ha_replicas_sending:count
+        expr: count by (tenant, cluster) (tidemark:ha_replica_sending:timestamp_seconds)
+      - record: tidemark:ha_cluster_complete:timestamp_seconds
+        expr: timestamp(tidemark:ha_replicas_sending:count >= floor(quantile_over_time(0.75, tidemark:ha_replicas_sending:count[1d])))
+      - alert: TidemarkHAReplicaStopped
+        expr: |
+          (max_over_time(tidemark:ha_replica_sending:timestamp_seconds[1d]) unless tidemark:ha_replica_sending:timestamp_seconds)
+            >= on (tenant, cluster) group_left () max_over_time(tidemark:ha_cluster_complete:timestamp_seconds[1d])
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The HA replica {{ $labels.replica }} of the tenant {{ $labels.tenant }} has stopped sending", runbook: "docs/reference/alerts.md#tidemarkhareplicastopped"}
   # While shards are unavailable, Tidemark evaluates this group with the series of the others. So missing series must not start its alerts.
   - name: tidemark
     rules:

@@ -16,6 +16,7 @@ SHIPPED = pathlib.Path(__file__).resolve().parents[2] / "docs/alerts.yaml"
 OFTEN = "self_scrape: {interval: 1s, evaluation_interval: 1s}\n"
 # It fires as soon as a process has rejected a write.
 REJECTED = "TidemarkWritesRejected"
+STOPPED = "TidemarkHAReplicaStopped"
 
 
 def rules(tide, tenant=OWN_TENANT):
@@ -124,6 +125,70 @@ class BuiltinAlerts(unittest.TestCase):
         self.assertEqual(tested.returncode, 0, tested)
 
         self.assertIn("tenant", run("check-config", self.rule_file("Bad", "up", tenant="a/b")).stderr)
+
+    def test_a_replica_that_stops_is_named_unless_it_is_replaced(self):
+        """Each case has the minutes in which each replica sends, and the replicas that are named at some minutes."""
+        always = range(300)
+        cases = {
+            "healthy": ({"a": always, "b": always}, {140: "", 200: ""}),
+            "stops": ({"a": always, "b": range(120)}, {125: "", 140: "b", 290: "b"}),
+            "returns": ({"a": always, "b": [*range(120), *range(150, 300)]}, {140: "b", 155: ""}),
+            "restarts": ({"a": always, "b": [*range(120), *range(128, 300)]}, dict.fromkeys(range(120, 150), "")),
+            "both stop": ({"a": range(120), "b": range(130)}, {150: "ab"}),
+            "one of three stops": ({"a": always, "b": always, "c": range(120)}, {140: "c"}),
+            "rollout with a surge": (
+                {"a": range(122), "b": range(126), "c": range(120, 300), "d": range(123, 300)},
+                dict.fromkeys(range(120, 290, 3), ""),
+            ),
+            "rollout with a pause": (
+                {"a": range(120), "b": range(130), "c": range(126, 300), "d": range(136, 300)},
+                dict.fromkeys(range(120, 290, 3), ""),
+            ),
+            "rollout that is stuck": ({"a": range(120), "b": range(130), "c": range(122, 300)}, {150: "b"}),
+            "stops after a rollout": ({"a": always, "b": range(60), "c": range(60, 120)}, {140: "c"}),
+            "is replaced late": ({"a": always, "b": range(120), "c": range(160, 300)}, {150: "b", 165: ""}),
+        }
+
+        def counter(replica, minutes):
+            """The series begins with the replica's first sample, and stays after its last."""
+            values = [str(sum(m <= now for m in minutes)) if now >= minutes[0] else "_" for now in always]
+            labels = 'tenant="t",cluster="eu",replica="%s"' % replica
+            return {"series": "tide_ingester_ha_replica_samples_total{%s}" % labels, "values": " ".join(values)}
+
+        def alert(replica):
+            return {
+                "exp_labels": {"tenant": "t", "cluster": "eu", "replica": replica, "severity": "warning"},
+                "exp_annotations": {
+                    "summary": "The HA replica %s of the tenant t has stopped sending" % replica,
+                    "runbook": "docs/reference/alerts.md#tidemarkhareplicastopped",
+                },
+            }
+
+        tests = [
+            {
+                "name": name,
+                "input_series": [counter(*sender) for sender in senders.items()],
+                "alert_rule_test": [
+                    {"eval_time": "%dm" % minute, "alertname": STOPPED, "exp_alerts": list(map(alert, replicas))}
+                    for minute, replicas in named.items()
+                ],
+            }
+            for name, (senders, named) in cases.items()
+        ]
+        (path := self.folder / "test.yml").write_text(json.dumps({"rule_files": [str(SHIPPED)], "tests": tests}))
+        tested = subprocess.run([PROGRAM, "test-rules", path], capture_output=True, text=True)
+        self.assertEqual(tested.returncode, 0, tested.stdout + tested.stderr)
+
+    def test_a_replica_counts_as_sending_although_all_its_samples_are_duplicates(self):
+        with Tidemark(config=OFTEN + "ha: {replica_label: replica}") as tide:
+
+            def both_count():
+                samples = [(int(time.time() * 1000), 1.0)]
+                for replica in "ab":
+                    self.assertEqual(tide.write(v1_series({"__name__": "x", "replica": replica}, samples)).status, 204)
+                return tide.query("tidemark:ha_replicas_sending:count == 2", time.time(), tenant=OWN_TENANT)
+
+            wait_until(both_count)
 
     def test_in_a_cluster_the_rulers_that_have_them_evaluate_them(self):
         """A ruler without them stands for one of 0.2.0."""
