@@ -11,19 +11,8 @@ import unittest
 
 import programs
 from importing import END, HOURS, PODS, TIMES, Gate, ImportCase, floats, labels, scrapes_of, url_of
-from tidemark import V1, V2, Tidemark, v1_series
-
-
-class Peer(Tidemark):
-    def __init__(self, *words):
-        super().__init__(config="{}")
-        self.words = words
-
-    def command(self):
-        return [str(word).format(**vars(self)) for word in self.words]
-
-    def start(self):
-        return self.launch().wait_for("/-/ready")
+from peer import Peer
+from tidemark import V1, V2, v1_series
 
 
 def encodings_in(chunks):
