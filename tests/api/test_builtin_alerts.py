@@ -191,7 +191,6 @@ class BuiltinAlerts(unittest.TestCase):
             wait_until(both_count)
 
     def test_in_a_cluster_the_rulers_that_have_them_evaluate_them(self):
-        """A ruler without them stands for one of 0.2.0."""
         config = self.config(self.rule_file("Always", "vector(1)"))
         with Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1, more=config) as cluster:
             for name in ("r1", "r2", "r3"):
