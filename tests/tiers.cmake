@@ -145,6 +145,27 @@ set(tide_tsan_long_tests
     ingester/test_flush_policy
     logsource/test_view)
 
+# These keep the real time of day, and not that of the seed. They run a Prometheus, an Alertmanager or a browser, whose clocks cannot be
+# set.
+set(tide_real_clock_tests
+    api/test_alertmanagers
+    api/test_auth
+    api/test_demo
+    api/test_golden # Its alerts were saved at a real time, which must not lie ahead.
+    api/test_openapi
+    api/test_read
+    api/test_record
+    api/test_silences
+    api/test_stack_alerts
+    cluster/test_doctor
+    cluster/test_ha_pairs
+    cluster/test_prometheus
+    conformance/test_differential
+    conformance/test_http
+    conformance/test_receiver
+    conformance/test_relabel
+    conformance/test_stats)
+
 # These take longest. They begin first, so that none of them runs alone at the end of a step.
 set(tide_first_tests
     api/test_auth

@@ -14,6 +14,7 @@ import traces
 from backups import run
 from log_lifecycle import NOW, admin
 from noise import write_noise
+from seed import kernel_time
 from tidemark import Tidemark, block_paths, v1_series
 
 DAY = 86400
@@ -217,7 +218,7 @@ class Target(Case):
         write(old, [1])
         self.backup(old)
         for path in block_paths(self.place):  # Younger blocks are never pruned.
-            os.utime(path, (ago(2),) * 2)
+            os.utime(path, (kernel_time() - 2 * DAY,) * 2)
         for _ in range(2):
             self.backup(new, "--keep", "1")
         self.assertEqual(len(glob.glob(self.place + "/store/manifests/0/*")), 2)

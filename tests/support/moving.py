@@ -9,6 +9,7 @@ import threading
 import time
 import urllib.parse
 
+from seed import kernel_time
 from tidemark import block_paths, v1_series
 from waiting import TIMEOUT_S, wait_until
 
@@ -44,7 +45,7 @@ REFUSED = b"/in progress"
 def hours_pass(store, but_last=0):
     """Makes the files in the store (a directory) look hours old, except those of the last seconds. Unlisted files then
     count as unreferenced."""
-    now = time.time()
+    now = kernel_time()
     for path in glob.glob(store + "/*/*/*.block"):
         try:
             if os.stat(path).st_ctime < now - but_last:

@@ -20,6 +20,10 @@ except ImportError as error:
 import http.client  # noqa: E402 (what is imported from here on is to be the patched one)
 import threading  # noqa: E402
 
+import seed  # noqa: E402
+
+seed.set_time_of_day()  # Signatures have the time of the test.
+
 KEY, SECRET, BUCKET = "test:tester", "testing", "blocks"
 
 SWIFT = """

@@ -176,7 +176,7 @@ static enum tide_err store_make(struct tide_ingester *ingester, struct tide_diag
     if (cluster != NULL)
         ingester->identity_seed = cluster->identity_seed;
     else
-        err = tide_random_bytes(&ingester->identity_seed, sizeof(ingester->identity_seed), diag);
+        err = tide_random_identity_seed(&ingester->identity_seed, diag);
     if (err != TIDE_OK)
         return err;
     return store_write(ingester->data_dir, cluster != NULL,

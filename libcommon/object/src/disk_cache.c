@@ -5,6 +5,7 @@
 
 #include "tide/base/binary.h"
 #include "tide/base/clock.h"
+#include "tide/base/clock_offset.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/map.h"
@@ -201,7 +202,7 @@ static void find_deleted(struct tide_disk_cache *cache, struct tide_map *deleted
 /* Counts the files, and deletes those that are too old or belong to a deleted object. */
 static void scan(struct tide_disk_cache *cache, const struct tide_map *deleted)
 {
-    const int64_t oldest_s = (tide_clock_wall_ms() - AGE_MS_MAX) / 1000;
+    const int64_t oldest_ms = tide_clock_wall_ms() - AGE_MS_MAX;
     DIR *dir = opendir(cache->dir);
     const struct dirent *entry;
 
@@ -215,7 +216,7 @@ static void scan(struct tide_disk_cache *cache, const struct tide_map *deleted)
         if (key.len != KEY_DIGITS || strspn(entry->d_name, "0123456789abcdef") != KEY_DIGITS ||
             fstatat(dirfd(dir), entry->d_name, &status, 0) != 0)
             continue;
-        stays = status.st_mtime >= oldest_s &&
+        stays = tide_clock_wall_ms_of(status.st_mtim) >= oldest_ms &&
                 tide_map_get(deleted, (struct tide_slice){key.ptr, OBJECT_DIGITS}) == NULL;
         if (!account(cache, key, stays ? (uint64_t)status.st_size : 0))
             remove_file(cache, key);

@@ -4,6 +4,7 @@
 #include "object_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/clock_offset.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 
@@ -44,11 +45,6 @@ static char *joined(const char *folder, const char *name)
 static bool is_missing(int error)
 {
     return error == ENOENT || error == ENOTDIR;
-}
-
-static int64_t to_ms(struct timespec time)
-{
-    return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
 }
 
 /* ---- Putting ---- */
@@ -254,8 +250,8 @@ static enum tide_err walk_entry(struct walk *walk, struct tide_diag *diag)
     if (S_ISDIR(info.st_mode))
         return walk_folder(walk, diag);
     if (S_ISREG(info.st_mode))
-        walk->enough =
-            !walk->sink(walk->context, walk->name, (uint64_t)info.st_size, to_ms(info.st_mtim));
+        walk->enough = !walk->sink(walk->context, walk->name, (uint64_t)info.st_size,
+                                   tide_clock_wall_ms_of(info.st_mtim));
     return TIDE_OK;
 }
 
@@ -327,7 +323,7 @@ static void sweep_abandoned(const char *folder)
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
         /* For a hard link, only the change time shows when it was created. */
         if (fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && S_ISREG(info.st_mode) &&
-            to_ms(info.st_ctim) < tide_clock_wall_ms() - ABANDONED_MS)
+            tide_clock_wall_ms_of(info.st_ctim) < tide_clock_wall_ms() - ABANDONED_MS)
             unlinkat(dirfd(dir), entry->d_name, 0);
     }
     if (dir != NULL)

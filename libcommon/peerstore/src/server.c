@@ -6,6 +6,7 @@
 #include "blocks.pb-c.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/clock_offset.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
@@ -126,7 +127,7 @@ static void remove_abandoned(const char *folder)
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
         if (strncmp(entry->d_name, UPLOAD_PREFIX, sizeof(UPLOAD_PREFIX) - 1) == 0 &&
             fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 &&
-            info.st_mtim.tv_sec < tide_clock_wall_ms() / 1000 - ABANDONED_S)
+            tide_clock_wall_ms_of(info.st_mtim) / 1000 < tide_clock_wall_ms() / 1000 - ABANDONED_S)
             unlinkat(dirfd(dir), entry->d_name, 0);
     }
     if (dir != NULL)

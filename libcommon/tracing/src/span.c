@@ -126,13 +126,11 @@ void tide_trace_end(const struct tide_trace_span *span, const char *name, enum t
     const int64_t took_ns = tide_clock_mono_ns() - span->start_ns;
     struct tide_buf out = {0};
     struct tide_json json = tide_json(&out);
-    struct timespec now;
     int64_t end_ns;
 
     if (!tide_trace_is_recorded(&span->trace))
         return;
-    clock_gettime(CLOCK_REALTIME, &now);
-    end_ns = (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
+    end_ns = tide_clock_wall_ns();
     tide_json_object_begin(&json);
     write_ids(&json, span);
     tide_json_field_str(&json, "name", name);

@@ -9,6 +9,10 @@ QUERIES are a list of Query."""
 import collections
 import time
 
+from seed import set_time_of_day
+
+set_time_of_day()
+
 # The hour of the logs and traces ends yesterday at noon. So it is within one day, and within the retention of peers.
 END_S = (int(time.time()) // 86400 - 1) * 86400 + 12 * 3600
 START_S = END_S - 3600

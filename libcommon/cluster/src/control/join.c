@@ -357,8 +357,7 @@ static enum tide_err find_origin(const struct tide_control *control,
     out->initial_count = out->shard_count = control->shard_count;
     tide_buf_slice(&out->cluster_settings, tide_buf_view(&control->settings));
     err = tide_buf_ok(&out->cluster_settings);
-    return err == TIDE_OK ? tide_random_bytes(&out->identity_seed, sizeof(out->identity_seed), diag)
-                          : err;
+    return err == TIDE_OK ? tide_random_identity_seed(&out->identity_seed, diag) : err;
 }
 
 /* Makes all shards of a first map begin from their manifests. */
