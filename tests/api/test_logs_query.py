@@ -372,16 +372,11 @@ class LiveTail(Shared):
         )
 
     def test_late_lines_that_are_flushed_between_two_polls(self):
-        for app in ("flushed-%d" % attempt for attempt in range(10)):
-            with Tail(self.tide, '{app="%s"}' % app, delay_for=1) as tail:
-                began = time.monotonic()
-                self.push(app, [(T0, "late")])
-                self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-                self.push(app, [(time.time_ns(), "last")])
-                lines = tail.lines_until("last")
-            # Flushed pushes are kept for so long. The machine may stall for longer.
-            if "late" in lines or time.monotonic() - began < 10:
-                break
+        with Tail(self.tide, '{app="flushed"}', delay_for=1) as tail:
+            self.push("flushed", [(T0, "late")])
+            self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            self.push("flushed", [(time.time_ns(), "last")])
+            lines = tail.lines_until("last")
         self.assertEqual(lines, ["late", "last"])
 
     def test_the_range_is_limited_whatever_its_end(self):

@@ -32,13 +32,12 @@ class MissingShards(unittest.TestCase):
 
         eventually(check)
 
-    def names_a_shard_at_its_deadline(self, querier, lost):
-        """A stall during the last of the retries makes the error a plain timeout."""
+    def assert_names_a_shard_at_its_deadline(self, querier, lost):
         started = time.monotonic()
         status, answer = self.query(querier, 1, timeout="3s")
-        self.assertEqual(answer["status"], "error", answer)
         self.assertLess(time.monotonic() - started, 60)  # The default timeout is 2 minutes.
-        return status == 503 and any("shard %d" % shard in answer["error"] for shard in lost)
+        self.assertEqual(status, 503, answer)
+        self.assertTrue(any("shard %d" % shard in answer["error"] for shard in lost), answer)
 
     def assert_fails_long_before_its_deadline(self, querier, lost):
         started = time.monotonic()
@@ -71,9 +70,7 @@ class MissingShards(unittest.TestCase):
             for node in (distributor, querier):
                 self.wait_readiness(node, 200, "%d of 8 shards have no known leader" % len(lost))
 
-            wait_until(
-                lambda: self.names_a_shard_at_its_deadline(querier, lost), lambda: self.query(querier, 1, timeout="3s")
-            )
+            self.assert_names_a_shard_at_its_deadline(querier, lost)
 
             status, answer = self.query(querier, 1, partial_response="true")
             self.assertEqual(status, 200, answer)

@@ -413,26 +413,22 @@ static void test_cluster__goes_on_when_a_new_term_is_not_stored(void **state)
 static void test_cluster__a_full_disk_does_not_take_the_lead(void **state)
 {
     static struct cluster cluster;
-    bool kept = false;
+    uint32_t leader;
 
     (void)state;
-    cluster_open(&cluster, 3, 3, 1);
+    cluster_open_steady(&cluster, 3, 3, 1);
     write_all(&cluster, 0, 0, 5);
     cluster_node_stop(&cluster, 0);
     cluster.disk_free_bytes_min[0] = UINT64_MAX;
     cluster_node_start(&cluster, 0);
     cluster_group_start(&cluster, 0, 0, cluster_replica(0), 0);
     cluster_wait_count(&cluster, 0, 0, 5);
-    for (int tries = 0; tries < 10 && !kept; tries++) {
-        /* If node 0 was elected, it gives the lead away. */
-        const uint32_t leader = cluster_leader(&cluster, 0, 0);
-        const enum tide_err err =
-            tide_raft_change(cluster.groups[leader][0], TIDE_RAFT_TRANSFER, cluster_replica(0), 0);
-
-        cluster_sleep_ms(300);
-        kept = err == TIDE_OK && cluster_leader(&cluster, 0, CLUSTER_NONE) == leader;
-    }
-    assert_true(kept);
+    leader = cluster_leader(&cluster, 0, 0); /* If node 0 was elected, it gives the lead away. */
+    assert_int_equal(
+        tide_raft_change(cluster.groups[leader][0], TIDE_RAFT_TRANSFER, cluster_replica(0), 0),
+        TIDE_OK);
+    cluster_sleep_ms(300);
+    assert_int_equal(cluster_leader(&cluster, 0, CLUSTER_NONE), leader);
     cluster_close(&cluster);
 }
 

@@ -24,6 +24,27 @@
 
 static size_t series_count = SERIES; /* Of the nodes that are started next. */
 
+/* ---- Liveness probes ---- */
+
+/* While this is set, probes are answered at once. A busy machine could otherwise make one late, and
+ * the read would rightly go to another node. */
+static _Atomic bool are_probes_instant;
+
+typedef void rpc_call_fn(struct tide_rpc_channel *channel, const char *method,
+                         struct tide_buf *request, int64_t timeout_ms, tide_rpc_done done,
+                         void *context);
+rpc_call_fn __real_tide_rpc_call, __wrap_tide_rpc_call;
+
+void __wrap_tide_rpc_call(struct tide_rpc_channel *channel, const char *method,
+                          struct tide_buf *request, int64_t timeout_ms, tide_rpc_done done,
+                          void *context)
+{
+    if (are_probes_instant && strcmp(method, "/tide.Read/Alive") == 0)
+        done(context, TIDE_OK, "", &(struct tide_buf){0});
+    else
+        __real_tide_rpc_call(channel, method, request, timeout_ms, done, context);
+}
+
 /* ---- A cluster of two nodes, and the same data here ---- */
 
 struct node {
@@ -831,13 +852,13 @@ static void test_cluster_source__a_query_that_is_too_large_for_a_node_is_not_rep
     tide_memory_budget_set(&(struct tide_memory_budget_options){0});
 }
 
-/* Returns whether the nodes of a new cluster get just the requests that are needed. */
-static bool asks_any_replica_once(void)
+static void test_cluster_source__one_replica_responds_for_all_shards(void **state)
 {
     struct tide_query_limits limits = {0};
     struct cluster c;
-    bool ok = true;
 
+    (void)state;
+    are_probes_instant = true;
     series_count = 10;
     cluster_start(&c, false);
     series_count = SERIES;
@@ -845,27 +866,20 @@ static bool asks_any_replica_once(void)
     replicate(&c, 2);
     /* One node responds for all shards, and the next query goes to the other one. */
     for (int i = 0; i < 4; i++)
-        ok = ok && ask_labels(&c, &limits, TIDE_OK) == 1;
-    ok = ok && atomic_load(&c.nodes[0].fake.asks) == 2;
+        assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.asks), 2);
     /* If one is behind, the other one responds at once, and gets the next queries. */
     fake_source_lead_all(&c.nodes[1].fake, false);
     for (int i = 0; i < 6; i++)
         (void)ask_labels(&c, &limits, TIDE_OK);
-    ok = ok && atomic_load(&c.nodes[0].fake.asks) == 8 && atomic_load(&c.nodes[1].fake.asks) == 3;
+    assert_int_equal(atomic_load(&c.nodes[0].fake.asks), 8);
+    assert_int_equal(atomic_load(&c.nodes[1].fake.asks), 3);
     atomic_store(&c.view->suspects, 0);
     node_stop(&c.nodes[1]);
     for (int i = 0; i < 4; i++)
-        ok = ok && ask_labels(&c, &limits, TIDE_OK) == 1;
+        assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
     cluster_stop(&c);
-    return ok;
-}
-
-static void test_cluster_source__one_replica_responds_for_all_shards(void **state)
-{
-    (void)state;
-    /* A node that is slow to respond is probed, and a late probe counts as failed. */
-    for (int tries = 1; !asks_any_replica_once(); tries++)
-        assert_true(tries < 5);
+    are_probes_instant = false;
 }
 
 static void *unblock_soon(void *context)
@@ -882,25 +896,20 @@ static void test_cluster_source__a_follower_may_take_its_time(void **state)
 {
     struct tide_query_limits limits = {0};
     struct cluster c;
-    uint64_t asks = 0;
+    pthread_t thread;
 
     (void)state;
+    are_probes_instant = true;
     cluster_start(&c, false);
     replicate(&c, 1);
     replicate(&c, 2);
-    /* On a busy machine a probe may be late, and then the other node correctly gets the request. */
-    for (int tries = 0; tries < 20 && asks != 1; tries++) {
-        pthread_t thread;
-
-        atomic_store(&c.view->suspects, 0);
-        atomic_store(&c.nodes[0].fake.blocks, true);
-        atomic_store(&c.nodes[1].fake.blocks, true);
-        assert_int_equal(pthread_create(&thread, NULL, unblock_soon, &c), 0);
-        asks = ask_labels(&c, &limits, TIDE_OK);
-        pthread_join(thread, NULL);
-    }
+    atomic_store(&c.nodes[0].fake.blocks, true);
+    atomic_store(&c.nodes[1].fake.blocks, true);
+    assert_int_equal(pthread_create(&thread, NULL, unblock_soon, &c), 0);
+    assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
+    pthread_join(thread, NULL);
     cluster_stop(&c);
-    assert_int_equal(asks, 1);
+    are_probes_instant = false;
 }
 
 /* ---- Source requests ---- */
