@@ -9,6 +9,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/file.h"
+#include "tide/base/idle.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -68,6 +69,7 @@ static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
         shard->merged = shard->until;
     shard->next_ms = tide_clock_mono_ms() + (shard->requested > shard->merged ? 0 : pause_ms(c));
     shard->errors = 0;
+    shard->is_done = shard->work.failed == 0;
     if (shard->work.failed == 0)
         shard->failure = TIDE_OK;
     c->changes++;
@@ -226,6 +228,26 @@ static void placement_set_locked(struct tide_compactor *c, uint32_t version, int
     c->placement_version = version;
 }
 
+/* Makes each shard due once for an idle check, and tells the check about those that are not done.
+ */
+static void answer_idle_check_locked(struct tide_compactor *c, uint64_t check, int64_t now_ms)
+{
+    for (uint32_t i = 0; i < c->shard_count; i++) {
+        struct tide__shard *shard = c->shards[i];
+
+        if (!shard->busy && shard->idle_check < check) {
+            shard->idle_check = check;
+            if (shard->is_done)
+                shard->next_ms = now_ms;
+            shard->is_done = false;
+            shard->is_empty = false; /* Otherwise its visit would be postponed. */
+        }
+        if (shard->busy || !shard->is_done)
+            tide_idle_note_busy("shard %u%s%s", i, shard->failure != TIDE_OK ? ": " : "",
+                                shard->failure != TIDE_OK ? shard->failure_text.text : "");
+    }
+}
+
 static int64_t turn(void *context)
 {
     struct tide_compactor *c = context;
@@ -244,6 +266,8 @@ static int64_t turn(void *context)
         return ERROR_WAIT_MS;
     }
     placement_set_locked(c, version, now_ms);
+    if (tide_idle_check() != 0)
+        answer_idle_check_locked(c, tide_idle_check(), now_ms);
     shard = tide__shard_next_locked(c, now_ms);
     if (c->stopping || shard == NULL || shard->next_ms > now_ms) {
         const int64_t wait_ms =
@@ -254,6 +278,7 @@ static int64_t turn(void *context)
     }
     TIDE_ASSERT(!shard->busy);
     shard->busy = true;
+    shard->is_done = false;
     pthread_mutex_unlock(&c->lock);
     visit(c, shard);
     pthread_mutex_lock(&c->lock);
@@ -530,6 +555,7 @@ enum tide_err tide_compactor_new(const struct tide_compactor_options *options,
         tide_compactor_free(c);
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "compactor: failed to start a thread");
     }
+    tide_worker_watch(c->threads, "compactions");
     *out = c;
     return TIDE_OK;
 }

@@ -10,16 +10,18 @@
 /* The state of one shard. At most one thread works on a shard at a time. */
 struct tide__shard {
     uint32_t number;
-    bool busy;          /* A thread works on the shard and owns the members from `planner` on. */
-    int64_t next_ms;    /* When to check the shard again, in monotonic time. */
-    bool is_empty;      /* It had no blocks at the last check, or another process served it. */
-    uint32_t seen;      /* See tide_catalog.changed. */
-    uint32_t errors;    /* Consecutive errors of the catalog. */
-    uint64_t requested; /* Everything up to this index is to be merged now; see
-                       tide_compactor_merge(). */
-    uint64_t merged;    /* Everything up to this index is merged, or has failed. */
-    bool clear_backoff; /* Failed merges are to be tried again. */
-    bool unserved;      /* The last request came for a shard that this process does not serve. */
+    bool busy;           /* A thread works on the shard and owns the members from `planner` on. */
+    int64_t next_ms;     /* When to check the shard again, in monotonic time. */
+    bool is_empty;       /* It had no blocks at the last check, or another process served it. */
+    bool is_done;        /* Its last check has found no work, and no merge that has failed. */
+    uint64_t idle_check; /* The last idle check (tide/base/idle.h) that has made it due. */
+    uint32_t seen;       /* See tide_catalog.changed. */
+    uint32_t errors;     /* Consecutive errors of the catalog. */
+    uint64_t requested;  /* Everything up to this index is to be merged now; see
+                        tide_compactor_merge(). */
+    uint64_t merged;     /* Everything up to this index is merged, or has failed. */
+    bool clear_backoff;  /* Failed merges are to be tried again. */
+    bool unserved;       /* The last request came for a shard that this process does not serve. */
     /* Its position in the queue of shards that wait for other merges to end, or 0. Lower numbers
      * come first. */
     uint64_t ticket;

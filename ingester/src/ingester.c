@@ -4,6 +4,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/idle.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -104,6 +105,8 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
         due = due_only ? checkpoint_due(shard) : CHECKPOINT_NOW;
         if (due == CHECKPOINT_NOW && !tide__shard_has_stopped(shard))
             err = checkpoint_within_budget(shard, due_only, &cause);
+        if (err != TIDE_OK)
+            tide_idle_note_busy("shard %u: %s", i, tide_err_text(err));
         if (err != TIDE_OK || due == CHECKPOINT_WHEN_IDLE)
             dirty->seen[i] = 0;
         leftovers_sweep(shard);
@@ -410,6 +413,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     tide_metrics_register("tide_disk_");
     tide_metrics_collector_add(collect, ingester);
     err = tide_worker_new(maintain_shards, ingester, 1, &ingester->background);
+    tide_worker_watch(ingester->background, "checkpoints");
     if (err == TIDE_OK)
         err = tide__flusher_start(ingester, diag);
     if (err == TIDE_OK)

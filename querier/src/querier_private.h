@@ -464,6 +464,7 @@ void tide__handle_delete_series(void *context, struct tide_http_exchange *x);
 void tide__handle_delete_lines(void *context, struct tide_http_exchange *x);
 void tide__handle_pending_deletions(void *context, struct tide_http_exchange *x);
 void tide__handle_delete_spans(void *context, struct tide_http_exchange *x);
+void tide__handle_await_idle(void *context, struct tide_http_exchange *x);
 void tide__handle_clean_tombstones(void *context, struct tide_http_exchange *x);
 
 #endif

@@ -4,6 +4,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -104,6 +105,7 @@ static int64_t turn(void *context)
         if (shard == NULL)
             continue;
         if (tide__shard_is_vacuuming(shard)) {
+            tide_idle_note_busy("shard %u", i);
             autovacuum->dirty.seen[i] = 0;
             if (tide__shard_proposes(shard) && tide__vacuum_propose(shard) == TIDE_OK)
                 has_more = true;
@@ -116,7 +118,9 @@ static int64_t turn(void *context)
         }
         tide__shard_release(shard);
     }
-    if (!autovacuum->is_waiting)
+    if (autovacuum->is_waiting)
+        tide_idle_note_busy("repacking a head waits for memory");
+    else
         autovacuum->waiting_ms = 0;
     return has_more ? 0 : POLL_MS;
 }
@@ -124,12 +128,15 @@ static int64_t turn(void *context)
 enum tide_err tide__autovacuum_start(struct tide_ingester *ingester)
 {
     struct autovacuum *autovacuum = tide_mem_new(sizeof(*autovacuum));
+    enum tide_err err;
 
     if (autovacuum == NULL)
         return TIDE_ERR_NO_MEMORY;
     autovacuum->ingester = ingester;
     ingester->autovacuum = autovacuum;
-    return tide_worker_new(turn, autovacuum, 1, &autovacuum->worker);
+    err = tide_worker_new(turn, autovacuum, 1, &autovacuum->worker);
+    tide_worker_watch(autovacuum->worker, "vacuums");
+    return err;
 }
 
 void tide__autovacuum_stop(struct tide_ingester *ingester)

@@ -7,6 +7,7 @@
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/idle.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -347,6 +348,14 @@ static void retry_update(struct retry *retry, enum tide_err err)
             tide_clock_mono_ms() + tide_backoff_ms(retry->failures++, RETRY_MS_MIN, RETRY_MS_MAX);
 }
 
+static bool has_failed_locked(const struct flusher *flusher)
+{
+    for (uint32_t id = 0; id < TIDE_SIGNALS; id++)
+        if (flusher->bulk_retry[id].failures > 0)
+            return true;
+    return flusher->retry.failures > 0;
+}
+
 /* Returns whether there may be more to flush. Each signal gets only one round in each turn, so
  * that other signals do not wait for long. */
 static bool run_locked(struct flusher *flusher)
@@ -378,6 +387,10 @@ static int64_t turn(void *context)
     tide_thread_lower_priority();
     pthread_rwlock_wrlock(&flusher->lock);
     more = run_locked(flusher);
+    if (has_failed_locked(flusher))
+        tide_idle_note_busy("a flush has failed, and will be retried");
+    if (more)
+        tide_idle_note_busy("further shards may be due");
     pthread_rwlock_unlock(&flusher->lock);
     return more ? BULK_POLL_MS : POLL_MS;
 }
@@ -417,6 +430,7 @@ enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_di
         remove_unfinished(flusher->dir);
     if (err == TIDE_OK)
         err = tide_worker_new(turn, flusher, 1, &flusher->worker);
+    tide_worker_watch(flusher->worker, "flushes");
     return err;
 }
 

@@ -7,6 +7,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -441,6 +442,7 @@ static int64_t migrate(struct migration *migration)
     enum tide_err err = TIDE_OK;
 
     if (find_previous(migration) && any_open(migration)) {
+        tide_idle_note_busy("blocks are being migrated to another object store");
         if (migration->mover.failures > 0 && tide_mover_delay_ms(&migration->mover) > 0)
             return POLL_MS;
         err = run_pass(migration, &again);
@@ -470,6 +472,7 @@ static int64_t turn(void *context)
 enum tide_err tide__migration_start(struct tide_ingester *ingester)
 {
     struct migration *migration;
+    enum tide_err err;
 
     if (ingester->options.objects == NULL)
         return TIDE_OK;
@@ -488,7 +491,9 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
                                            .stop = &migration->stop};
     /* Tiering frees space, so its mover may use the reserve of the disk. */
     migration->tiering = (struct tiering){.ingester = ingester, .mover = migration->mover};
-    return tide_worker_new(turn, migration, 1, &migration->worker);
+    err = tide_worker_new(turn, migration, 1, &migration->worker);
+    tide_worker_watch(migration->worker, "moves between stores");
+    return err;
 }
 
 void tide__migration_stop(struct tide_ingester *ingester)

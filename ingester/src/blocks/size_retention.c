@@ -9,6 +9,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/map.h"
@@ -156,11 +157,6 @@ static bool list_tenant(struct round *round, struct tide_slice tenant)
 
 /* ---- Rounds ---- */
 
-static void proposed(void *context, const struct tide_push_result *result)
-{
-    (void)context, (void)result; /* After a failure, the next round finds the same blocks. */
-}
-
 static void enforce(struct tide_ingester *ingester, const struct limit *limit)
 {
     Store__Expire cut = STORE__EXPIRE__INIT;
@@ -175,8 +171,9 @@ static void enforce(struct tide_ingester *ingester, const struct limit *limit)
     if (shard == NULL)
         return;
     tide__item_write(TIDE__ITEM_EXPIRE, &cut, &item);
+    /* After a failure, the next round finds the same blocks. */
     if (tide_buf_ok(&item) == TIDE_OK)
-        tide__shard_propose(shard, &item, proposed, NULL, NULL);
+        tide__shard_propose_background(shard, &item, NULL, NULL);
     tide_buf_deinit(&item);
     tide__shard_release(shard);
 }
@@ -239,7 +236,7 @@ static int64_t turn(void *context)
 
     if (ingester->size_worker == NULL || tide_worker_stopping(ingester->size_worker))
         return TIDE_WORKER_IDLE;
-    if (began_ms < ingester->size_round_ms)
+    if (began_ms < ingester->size_round_ms && tide_idle_check() == 0)
         return ingester->size_round_ms - began_ms;
     run_round(ingester);
     now_ms = tide_clock_mono_ms();
@@ -254,6 +251,7 @@ enum tide_err tide__size_retention_start(struct tide_ingester *ingester)
     const enum tide_err err = tide_worker_new(turn, ingester, 1, &worker);
 
     ingester->size_worker = worker;
+    tide_worker_watch(worker, "retention by size");
     tide_worker_wake(worker);
     return err;
 }

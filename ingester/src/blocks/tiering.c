@@ -5,6 +5,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -330,10 +331,13 @@ int64_t tide__tiering_step(struct tiering *tiering)
     settings = ingester->options.tiering;
     pthread_mutex_unlock(&ingester->settings_lock);
     if (settings.after_ms == 0 ||
+        (tide_idle_check() != 0 && tide_map_first(&tiering->due) == NULL) ||
         tide_clock_mono_ms() - tiering->scanned_ms >= settings.interval_ms)
         scan(tiering, settings);
     if (settings.after_ms == 0)
         return TIDE_WORKER_IDLE;
+    if (tide_map_first(&tiering->due) != NULL && !tide__stores_are_read_only(ingester))
+        tide_idle_note_busy("blocks wait to be moved to the cold store");
     delay_ms = tide_mover_delay_ms(&tiering->mover);
     if (delay_ms > 0)
         return tide_min_i64(delay_ms, settings.interval_ms);

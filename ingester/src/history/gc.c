@@ -15,6 +15,7 @@
 #include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
@@ -132,8 +133,12 @@ static bool may_be_read(const struct gc_run *run, const struct gc_policy *policy
     const int64_t waited_ms = tide_max_i64(0, tide_clock_mono_ms() - block->seen_ms);
     const bool is_read_here = !tide__readers_gone(&run->ingester->readers, block->readers_epoch);
 
-    return !atomic_load(&block->is_purged) &&
-           waited_ms < tide__gc_reader_wait_ms(policy, block->mark, is_read_here);
+    if (atomic_load(&block->is_purged) ||
+        waited_ms >= tide__gc_reader_wait_ms(policy, block->mark, is_read_here))
+        return false;
+    if (is_read_here)
+        tide_idle_note_busy("a query may still read a marked block of shard %u", run->shard);
+    return true;
 }
 
 /* Returns the facts about a final or deleted mark, except what other shards say. */

@@ -8,6 +8,7 @@
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
@@ -338,9 +339,10 @@ static bool is_due(const struct tier_worker *worker, uint32_t id)
     if (shard == NULL || atomic_load(&shard->is_following) ||
         tide_clock_mono_ms() >= atomic_load(&shard->visit_ms))
         return true;
-    return atomic_load(&shard->failures) == 0 &&
-           atomic_load(&shard->seen_version) !=
-               atomic_load(&worker->ingester->history_versions[id]);
+    if (atomic_load(&shard->failures) > 0)
+        return false;
+    return tide_idle_check() != 0 || atomic_load(&shard->seen_version) !=
+                                         atomic_load(&worker->ingester->history_versions[id]);
 }
 
 static bool leads(struct tide_ingester *ingester, uint32_t id)
@@ -388,6 +390,14 @@ static void follow(struct tier_worker *worker, uint32_t id)
     pthread_mutex_unlock(&shard->writer.lock);
 }
 
+static void note_if_failing(const struct tier_worker *worker, uint32_t id)
+{
+    const struct tier_shard *shard = atomic_load(&worker->shards[id]);
+
+    if (shard != NULL && atomic_load(&shard->failures) > 0)
+        tide_idle_note_busy("shard %u has failed, and will be retried", id);
+}
+
 /* Visits the shards that are due, or all of them for a sweep. sweep may be NULL. */
 static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
 {
@@ -405,10 +415,12 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
                 follow(worker, id);
             else
                 leave(worker, id);
+            note_if_failing(worker, id);
             continue;
         }
         if (sweep != NULL || is_due(worker, id))
             (void)!visit(worker, id, sweep == NULL ? NULL : &sweep->listing, NULL);
+        note_if_failing(worker, id);
         shard = atomic_load(&worker->shards[id]);
         if (shard == NULL)
             continue;
@@ -458,7 +470,7 @@ static void sweep_local_manifests(struct tier_worker *worker)
         worker->local_sweep_ms = 0;
     }
     worker->shards_version = shards_version;
-    if (tide_clock_mono_ms() < worker->local_sweep_ms)
+    if (tide_clock_mono_ms() < worker->local_sweep_ms && tide_idle_check() == 0)
         return;
     tide__replica_manifests_sweep(ingester, &ingester->history->stop);
     worker->local_sweep_ms = tide_clock_mono_ms() + tide_backoff_ms(worker->local_sweeps++, POLL_MS,
@@ -518,8 +530,10 @@ static int64_t turn(void *context)
             attach_without_store(ingester);
         return POLL_MS;
     }
-    if (!is_usable(worker))
+    if (!is_usable(worker)) {
+        tide_idle_note_busy("the store cannot be used");
         return POLL_MS;
+    }
     if (tide_clock_mono_ms() >= atomic_load(&worker->sweep_ms)) {
         atomic_store(&worker->sweep_ms, tide_clock_mono_ms() + tide_knobs.sweep_interval_ms);
         sweep_store(worker);
@@ -707,6 +721,9 @@ enum tide_err tide__history_start(struct tide_ingester *ingester)
         /* The store may be starting too, so the first check comes a little later. */
         worker->check_ms = worker->sweep_ms = now_ms + POLL_MS;
         err = tide_worker_new(turn, worker, 1, &worker->thread);
+        tide_worker_watch(worker->thread,
+                          tier == TIER_HOT ? "manifests and garbage collection"
+                                           : "manifests and garbage collection of the cold store");
     }
     return err;
 }

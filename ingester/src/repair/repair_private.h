@@ -80,6 +80,7 @@ struct repair {
     int64_t due_ms;         /* Wall clock time up to which due was filled. */
     int64_t look_ms;        /* When to list the folder. */
     int64_t compare_all_ms; /* When to compare all shards, even if their lists have not changed. */
+    uint64_t idle_check;    /* The last idle check for which everything was compared. */
     int64_t next_log_ms;    /* No other failure of copying is logged before this time. */
 };
 

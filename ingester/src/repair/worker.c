@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
@@ -206,6 +207,19 @@ static bool follow_map(struct repair *repair)
     return false;
 }
 
+/* Tells an idle check what is left. */
+static void note_pending(const struct repair *repair)
+{
+    for (uint32_t i = 0; i < repair->map->shard_count; i++) {
+        if (repair->repairs[i].count > 0)
+            tide_idle_note_busy("shard %u lacks %zu blocks", i, repair->repairs[i].count);
+        if (repair->repairs[i].compare_ms != 0)
+            tide_idle_note_busy("shard %u has not been compared with the disk", i);
+    }
+    if (atomic_load_explicit(&repair->moved_count, memory_order_relaxed) > 0)
+        tide_idle_note_busy("blocks wait to be handed off");
+}
+
 static int64_t turn(void *context)
 {
     struct repair *repair = context;
@@ -214,6 +228,11 @@ static int64_t turn(void *context)
     tide_thread_background_priority();
     if (tide_worker_stopping(repair->worker))
         return TIDE_WORKER_IDLE;
+    if (tide_idle_check() > repair->idle_check) {
+        repair->idle_check = tide_idle_check();
+        repair->look_ms = 0;
+        repair->compare_all_ms = 0;
+    }
     if (!follow_map(repair))
         return POLL_MS;
     if (tide__scrub_suspect(repair))
@@ -221,6 +240,8 @@ static int64_t turn(void *context)
     if (tide_clock_mono_ms() >= repair->look_ms)
         look(repair);
     tide__repair_compare(repair);
+    if (tide_idle_check() != 0)
+        note_pending(repair);
     delay_ms = tide_mover_delay_ms(&repair->mover);
     if (delay_ms > 0)
         return tide_min_i64(delay_ms, POLL_MS);
@@ -301,6 +322,7 @@ void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *
 enum tide_err tide__repair_start(struct tide_ingester *ingester)
 {
     struct repair *repair;
+    enum tide_err err;
 
     if (ingester->replicas == NULL || ingester->replicas->cluster.own_blocks == NULL)
         return TIDE_OK;
@@ -321,7 +343,9 @@ enum tide_err tide__repair_start(struct tide_ingester *ingester)
     pthread_mutex_init(&repair->lock, NULL);
     ingester->repair = repair;
     tide_metrics_collector_add(collect, repair);
-    return tide_worker_new(turn, repair, 1, &repair->worker);
+    err = tide_worker_new(turn, repair, 1, &repair->worker);
+    tide_worker_watch(repair->worker, "repair");
+    return err;
 }
 
 void tide__repair_stop(struct tide_ingester *ingester)

@@ -39,6 +39,18 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 TIDE_CHECK_RESULT enum tide_err
 tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
 
+/* ---- idle_check.c ---- */
+
+struct Shard__Request;
+struct Shard__Response;
+
+/* Executes the request CHECK_IDLE without waiting. The response borrows from arena. Errors:
+ * TIDE_ERR_NO_MEMORY. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__idle_check_handle(struct tide_ingester *ingester,
+                                                        const struct Shard__Request *request,
+                                                        struct tide_arena *arena,
+                                                        struct Shard__Response *response);
+
 /* ---- bulk_admission.c ---- */
 
 /* Does the same for a bulk signal. Errors: TIDE_ERR_OVERLOADED: try again soon; TIDE_ERR_DISK_FULL.

@@ -206,6 +206,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         return handle_delete(ingester, request, diag);
     case SHARD__REQUEST__METHOD__AWAIT_ADOPTION:
         return tide__history_check_current(ingester, TIER_COLD, request->shard, diag);
+    case SHARD__REQUEST__METHOD__CHECK_IDLE:
+        return tide__idle_check_handle(ingester, request, arena, response);
     case SHARD__REQUEST__METHOD__CATALOG:
         if (request->wants_retention)
             return handle_retention(ingester, request, list, response);

@@ -25,7 +25,7 @@ void tide__shard_settings_propose(struct tide_shard *shard)
     tide_buf_byte(&item, TIDE__ITEM_SETTINGS_TOTAL);
     tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)
-        tide__shard_propose(shard, &item, settings_done, shard, NULL);
+        tide__shard_propose_background(shard, &item, settings_done, shard);
     else
         atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
     tide_buf_deinit(&item);

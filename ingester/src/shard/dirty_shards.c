@@ -4,6 +4,7 @@
 #include "shard_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 
 /* Some work is due at a certain time, and not because of a change. So workers look at all shards at
  * least this often. */
@@ -42,7 +43,7 @@ void tide__dirty_begin(struct dirty_tracker *dirty)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    dirty->all = now_ms >= dirty->all_ms;
+    dirty->all = now_ms >= dirty->all_ms || tide_idle_check() != 0;
     if (dirty->all)
         dirty->all_ms = now_ms + ALL_MS;
 }

@@ -42,13 +42,8 @@ void tide__clock_watch(struct tide_ingester *ingester)
                  (long long)(-jump_ms / 1000));
 }
 
-static void told(void *context, const struct tide_push_result *result)
-{
-    (void)context;
-    (void)result; /* After a failure the next reading follows in a minute. */
-}
-
-/* Logs the time that the clocks showed ago_ms before now. */
+/* Logs the time that the clocks showed ago_ms before now. After a failure, the next reading follows
+ * in a minute. */
 static void tell(struct tide_shard *shard, int64_t passed_ms, int64_t ago_ms)
 {
     Store__Clock clock = STORE__CLOCK__INIT;
@@ -61,7 +56,7 @@ static void tell(struct tide_shard *shard, int64_t passed_ms, int64_t ago_ms)
     tide__item_write(tide_format() > TIDE_FORMAT_LAST ? TIDE__ITEM_NEXT : TIDE__ITEM_CLOCK, &clock,
                      &item);
     if (clock.clock_ms != INT64_MIN && tide_buf_ok(&item) == TIDE_OK)
-        tide__shard_propose(shard, &item, told, NULL, NULL);
+        tide__shard_propose_background(shard, &item, NULL, NULL);
     tide_buf_deinit(&item);
 }
 

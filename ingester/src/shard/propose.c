@@ -6,10 +6,19 @@
 
 /* The caller that waits for the result of an item of the Raft log. */
 struct push_token {
-    tide_push_done done;
+    tide_push_done done; /* May be NULL. */
     void *context;
-    uint64_t *index; /* Gets the log index of the item. May be NULL. */
+    uint64_t *index;           /* Gets the log index of the item. May be NULL. */
+    _Atomic uint32_t *pending; /* Is lowered when the proposal has ended. May be NULL. */
 };
+
+static void finish(const struct push_token *token, const struct tide_push_result *result)
+{
+    if (token->done != NULL)
+        token->done(token->context, result);
+    if (token->pending != NULL)
+        atomic_fetch_sub(token->pending, 1);
+}
 
 void tide__item_write(uint8_t kind, const void *message, struct tide_buf *out)
 {
@@ -95,7 +104,7 @@ void tide__proposal_done(struct push_token *token, uint64_t index,
     TIDE_ASSERT(result->err != TIDE_OK || index > 0); /* Only what is in the log is acknowledged. */
     if (token->index != NULL)
         *token->index = index;
-    token->done(token->context, result);
+    finish(token, result);
     tide_mem_free(token);
 }
 
@@ -110,7 +119,7 @@ static void propose(struct tide_shard *shard, struct tide_buf *item,
         const struct tide_push_result result = {.err = TIDE_ERR_NO_MEMORY};
 
         tide_buf_deinit(item);
-        caller->done(caller->context, &result);
+        finish(caller, &result);
         return;
     }
     *token = *caller;
@@ -120,13 +129,24 @@ static void propose(struct tide_shard *shard, struct tide_buf *item,
 void tide__shard_propose(struct tide_shard *shard, struct tide_buf *item, tide_push_done done,
                          void *done_context, uint64_t *index)
 {
-    propose(shard, item, &(struct push_token){done, done_context, index}, tide_raft_propose);
+    propose(shard, item, &(struct push_token){done, done_context, index, NULL}, tide_raft_propose);
+}
+
+void tide__shard_propose_background(struct tide_shard *shard, struct tide_buf *item,
+                                    tide_push_done done, void *done_context)
+{
+    _Atomic uint32_t *pending = &shard->ingester->background_proposals;
+
+    atomic_fetch_add(pending, 1);
+    propose(shard, item, &(struct push_token){done, done_context, NULL, pending},
+            tide_raft_propose);
 }
 
 void tide__shard_propose_more(struct tide_shard *shard, struct tide_buf *item, tide_push_done done,
                               void *done_context)
 {
-    propose(shard, item, &(struct push_token){done, done_context, NULL}, tide_raft_propose_more);
+    propose(shard, item, &(struct push_token){done, done_context, NULL, NULL},
+            tide_raft_propose_more);
 }
 
 struct waiting {

@@ -374,8 +374,9 @@ struct tide_ingester {
     void *contexts[TIDE_SIGNALS];         /* From tide_signal.open. */
     struct signal_worker *signal_workers; /* A list. */
     struct tide_catalog catalog;
-    struct flusher *flusher;         /* NULL: everything stays in memory. */
-    struct history_workers *history; /* NULL without an object store. */
+    struct flusher *flusher;               /* NULL: everything stays in memory. */
+    struct history_workers *history;       /* NULL without an object store. */
+    _Atomic uint32_t background_proposals; /* See tide__shard_propose_background(). */
     /* For each shard: it rises with each change that its manifests should get. */
     _Atomic uint32_t history_versions[TIDE_SHARDS_MAX];
     /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
@@ -692,7 +693,11 @@ void tide__shard_propose_more(struct tide_shard *shard, struct tide_buf *item, t
  * index by then; index may be NULL. */
 void tide__shard_propose(struct tide_shard *shard, struct tide_buf *item, tide_push_done done,
                          void *done_context, uint64_t *index);
-/* Does the same and waits for the outcome. index may be NULL. */
+/* Does the same for a command that no caller waits for, so that idle checks do. done may be NULL.
+ */
+void tide__shard_propose_background(struct tide_shard *shard, struct tide_buf *item,
+                                    tide_push_done done, void *done_context);
+/* Proposes an item and waits for the outcome. index may be NULL. */
 TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shard,
                                                          struct tide_buf *item, uint64_t *index);
 

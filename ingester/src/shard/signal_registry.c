@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/idle.h"
 #include "tide/base/mem.h"
 
 struct signal_worker {
@@ -35,6 +36,7 @@ enum tide_err tide_ingester_add_worker(struct tide_ingester *ingester, tide_work
     self->context = context;
     ingester->signal_workers = self;
     err = tide_worker_new(worker_turn, self, 1, &self->worker);
+    tide_worker_watch(self->worker, "the indexes of signals");
     *out = self->worker;
     return err;
 }

@@ -1,5 +1,7 @@
 #include "tide/base/worker.h"
 
+#include "idle_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
@@ -10,6 +12,7 @@
 struct tide_worker {
     tide_worker_fn turn;
     void *context;
+    struct tide__idle_watch watch;
     atomic_bool stopping; /* Set under the lock; read without it by long iterations. */
 
     pthread_mutex_t lock; /* Guards wakes. No other lock is taken while it is held. */
@@ -47,7 +50,7 @@ static void *worker_main(void *context)
     do {
         wakes_seen = worker->wakes;
         pthread_mutex_unlock(&worker->lock);
-        wait_ms = worker->turn(worker->context);
+        wait_ms = tide__idle_iterate(&worker->watch, worker->turn, worker->context);
         pthread_mutex_lock(&worker->lock);
     } while (wait_locked(worker, wakes_seen, wait_ms));
     pthread_mutex_unlock(&worker->lock);
@@ -65,6 +68,7 @@ enum tide_err tide_worker_new(tide_worker_fn turn, void *context, uint32_t threa
         return TIDE_ERR_NO_MEMORY;
     worker->turn = turn;
     worker->context = context;
+    tide__idle_watch_init(&worker->watch, worker);
     pthread_mutex_init(&worker->lock, NULL);
     tide_cond_init(&worker->wake);
     while (worker->thread_count < thread_count) {
@@ -77,6 +81,12 @@ enum tide_err tide_worker_new(tide_worker_fn turn, void *context, uint32_t threa
         worker->thread_count++;
     }
     return TIDE_OK;
+}
+
+void tide_worker_watch(struct tide_worker *worker, const char *name)
+{
+    if (worker != NULL)
+        tide__idle_watch_add(&worker->watch, name);
 }
 
 void tide_worker_wake(struct tide_worker *worker)
@@ -118,6 +128,7 @@ void tide_worker_stop(struct tide_worker *worker)
 {
     if (worker == NULL)
         return;
+    tide__idle_watch_remove(&worker->watch);
     pthread_mutex_lock(&worker->lock);
     atomic_store_explicit(&worker->stopping, true, memory_order_relaxed);
     pthread_cond_broadcast(&worker->wake);

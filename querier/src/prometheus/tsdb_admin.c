@@ -5,9 +5,12 @@
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 
 /* These calls have no deadline; they end when the client goes. */
 #define DEADLINE_MS 3600000
+/* The default timeout of a wait for background work. */
+#define AWAIT_IDLE_MS 60000
 
 void tide__admin_respond(struct call *call, enum tide_err err)
 {
@@ -47,6 +50,26 @@ void tide__handle_compact(void *context, struct tide_http_exchange *x)
                             TIDE_SLICE_ARGS(text));
     if (err == TIDE_OK)
         err = admin->compact(admin->context, wait, tide_clock_mono_ms() + DEADLINE_MS, &call.diag);
+    tide__admin_respond(&call, err);
+    tide__call_finish(&call);
+}
+
+void tide__handle_await_idle(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_querier_admin *admin;
+    struct call call;
+    int64_t timeout_ms;
+    enum tide_err err;
+
+    if (!tide__admin_begin(&call, context, x))
+        return;
+    admin = call.querier->options.admin;
+    /* The limit of queries does not apply. */
+    err = tide__param_duration(&call, "timeout", false, AWAIT_IDLE_MS, &timeout_ms);
+    if (err == TIDE_OK)
+        err = admin->await_idle(admin->context, &call.limits.canceled,
+                                tide_clock_mono_ms() + tide_min_i64(timeout_ms, DEADLINE_MS),
+                                &call.diag);
     tide__admin_respond(&call, err);
     tide__call_finish(&call);
 }

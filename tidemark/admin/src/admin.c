@@ -1,7 +1,9 @@
 #include "tide/admin/admin.h"
 
+#include "await_idle_private.h"
 #include "shard.pb-c.h"
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
@@ -301,6 +303,14 @@ static enum tide_err clean_tombstones(void *context, int64_t deadline_ms, struct
     return err == TIDE_OK ? merge_all(context, deadline_ms, diag) : err;
 }
 
+static enum tide_err await_idle(void *context, const _Atomic bool *canceled, int64_t deadline_ms,
+                                struct tide_diag *diag)
+{
+    struct tide_admin *admin = context;
+
+    return tide__await_idle(&admin->client, &admin->stop, canceled, deadline_ms, diag);
+}
+
 /* ---- Creating and freeing ---- */
 
 static bool on_demand(void *context)
@@ -337,7 +347,8 @@ enum tide_err tide_admin_new(const struct tide_admin_options *options, struct ti
                                                .compact = compact,
                                                .delete_series = delete_series,
                                                .await_adoption = await_adoption,
-                                               .clean_tombstones = clean_tombstones};
+                                               .clean_tombstones = clean_tombstones,
+                                               .await_idle = await_idle};
     if (options->ingester != NULL) {
         admin->catalog = *tide_ingester_catalog(options->ingester);
     } else {
@@ -349,6 +360,7 @@ enum tide_err tide_admin_new(const struct tide_admin_options *options, struct ti
         err = compactor_new(admin, diag);
     if (err == TIDE_OK)
         err = tide_worker_new(compact_if_requested, admin, 1, &admin->worker);
+    tide_worker_watch(admin->worker, "a requested compaction");
     if (err != TIDE_OK) {
         tide_admin_free(admin);
         return err;

@@ -10,6 +10,7 @@
 
 #include "tide/admin/admin.h"
 #include "tide/base/clock.h"
+#include "tide/cluster/control.h"
 #include "tide/proto/proto.h"
 
 #include "shard.pb-c.h"
@@ -17,6 +18,16 @@
 #define SHARDS 4u
 
 static _Atomic unsigned asked[SHARDS];
+
+/* The real function needs the real view, which this test replaces. No case asks for the status. */
+enum tide_err tide_cluster_status(struct tide_cluster_view *view, int64_t timeout_ms,
+                                  struct tide_cluster_status *out, struct tide_diag *diag)
+{
+    (void)view;
+    (void)timeout_ms;
+    (void)out;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this cluster has no control group");
+}
 
 /* Shard 1 was split from shard 0, and shard 2 from shard 1. Shard 3 is not split off yet. */
 static void handle(void *context, struct tide_rpc_call *call, struct tide_buf *bytes)

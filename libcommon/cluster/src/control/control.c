@@ -2,6 +2,7 @@
 
 #include "tide/base/cond.h"
 #include "tide/base/hash.h"
+#include "tide/base/idle.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 #include "tide/base/text.h"
@@ -189,6 +190,8 @@ enum tide_err tide_control_start(struct tide_control *control, struct tide_raft_
     pthread_mutex_unlock(&control->lock);
     if (err == TIDE_OK)
         err = tide_worker_new(tide__report, &control->reporter, 1, &control->reporter_worker);
+    tide_worker_watch(control->reconciler, "placement");
+    tide_worker_watch(control->reporter_worker, "reports");
     if (err == TIDE_OK)
         return TIDE_OK;
     tide_control_stop(control);

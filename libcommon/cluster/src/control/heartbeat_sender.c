@@ -7,6 +7,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
+#include "tide/base/idle.h"
 #include "tide/base/log.h"
 #include "tide/proto/proto.h"
 #include "tide/raft/node.h"
@@ -201,6 +202,8 @@ static int64_t report(struct tide__reporter *reporter)
     } else {
         tide_arena_free(arena); /* The next report is due soon. */
     }
+    if (reporter->known == 0)
+        tide_idle_note_busy("the control leader has not got the last one");
     tide_cluster_view_release(control->view, map);
     return wait_ms;
 }

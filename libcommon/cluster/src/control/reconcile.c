@@ -5,6 +5,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
+#include "tide/base/idle.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/proto/proto.h"
@@ -253,6 +254,8 @@ static int64_t step(struct tide_control *control)
         return wait_ms;
     }
     is_known = tide__reports_known(control, map, known, kept, ms_ago);
+    if (!is_known)
+        tide_idle_note_busy("the control leader is new, and waits for reports");
     seen = hash_seen(map, term, known);
     is_stable = map->shard_count > MANY && seen != 0 && seen == control->stable_hash &&
                 tide_clock_mono_ms() < control->stable_until_ms;
@@ -380,7 +383,7 @@ int64_t tide__reconcile(void *context)
         tide__recover_handle(control, job);
     else if (job != NULL)
         job_do(control, job);
-    if (tide_clock_mono_ms() >= control->step_at_ms) {
+    if (tide_clock_mono_ms() >= control->step_at_ms || tide_idle_check() != 0) {
         const int64_t wait_ms = step(control);
 
         control->step_at_ms = tide_clock_mono_ms() + wait_ms;

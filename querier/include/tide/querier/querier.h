@@ -33,6 +33,10 @@ struct tide_querier_admin {
     enum tide_err (*await_adoption)(void *context, int64_t deadline_ms, struct tide_diag *diag);
     /* Erases deleted samples from the blocks. */
     enum tide_err (*clean_tombstones)(void *context, int64_t deadline_ms, struct tide_diag *diag);
+    /* Waits until the background work that is due has ended. With TIDE_ERR_TIMEOUT, diag says what
+     * has not. Returns TIDE_ERR_CANCELED once *canceled is set. */
+    enum tide_err (*await_idle)(void *context, const _Atomic bool *canceled, int64_t deadline_ms,
+                                struct tide_diag *diag);
 };
 
 struct tide_json;

@@ -7,6 +7,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/idle.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
@@ -360,6 +361,7 @@ enum tide_err tide_chunk_file_open(const char *dir, uint64_t free_bytes_min,
     pthread_mutex_init(&file->lock, NULL);
     pthread_cond_init(&file->has_run, NULL);
     err = tide_worker_new(run_next_task, file, 1, &file->worker);
+    tide_worker_watch(file->worker, "the head chunk file");
     if (err != TIDE_OK) {
         tide_chunk_file_close(file);
         return err;
