@@ -307,6 +307,8 @@ step_sim() {
     seeds=${SIM_SEEDS:-$seeds}
     simulate --seeds "$seeds"
     simulate --seeds 8 --scenario checkpoints
+    simulate --seeds 4 --scenario slow-disks
+    simulate --seeds 4 --scenario rolling-restart
     simulate --scenario repair-without-memory
     simulate --seeds 2 --scenario hostile-query
     simulate --seeds 2 --scenario lowered-memory

@@ -9,6 +9,7 @@
 #include "requests.h"
 #include "resources.h"
 #include "stale_reads.h"
+#include "timing.h"
 #include "workload.h"
 #include "workloads/workloads.h"
 
@@ -349,6 +350,8 @@ const struct scenario scenarios[] = {
     {"clone", history_clone, .weight = 4},
     {"recover", history_recover, .weight = 4},
     {"upgrade", history_upgrade, .weight = 3},
+    {"slow-disks", timing_slow_disks, .has_real_sizes = true},
+    {"rolling-restart", timing_rolling_restart, .has_real_sizes = true},
     {"checkpoints", checkpoints, .weight = 0},
     {"repair-without-memory", repair_without_memory, .has_real_sizes = true},
     {"hostile-query", hostile_query, .has_real_sizes = true},

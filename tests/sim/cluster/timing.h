@@ -1,0 +1,11 @@
+/* Scenarios whose subject is a time. With real processes, a stall of the machine would decide them.
+ */
+#ifndef SIM_TIMING_H
+#define SIM_TIMING_H
+
+/* Queries avoid an idle ingester with a slow disk. No disk is blamed if all are slow. */
+void timing_slow_disks(void);
+/* While one ingester after another is restarted, no write is refused or waits for an election. */
+void timing_rolling_restart(void);
+
+#endif
