@@ -15,8 +15,9 @@ from backups import check_steps, run, start, titles
 from clocks import YEAR, Clock
 from noise import write_noise
 from steps import Load
+from seed import kernel_time
 from tidemark import OWN_TENANT, STALE_BITS, Tidemark, block_paths, histogram, v1_metadata, v1_series
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S
 
 HOUR = 3600
 DAY = 24 * HOUR
@@ -245,7 +246,7 @@ class Backups(unittest.TestCase):
             os.makedirs(os.path.dirname(path))
             open(path, "w").close()
         for path in first + others:  # Younger ones may belong to a backup that is not finished.
-            os.utime(path, (time.time() - 2 * DAY,) * 2)
+            os.utime(path, (kernel_time() - 2 * DAY,) * 2)
         clock = Clock()
         self.addCleanup(clock.close)
         clock.move(9 * YEAR)  # That backup must not stay the newest one.
@@ -316,7 +317,8 @@ class Backups(unittest.TestCase):
         with open(tide.config_path, "w") as f:
             f.write(config % ("30d", ", retention_5m: 0s, retention_1h: 0s"))
         tide.start()
-        wait_until(lambda: tide.block_stats("a")["samples"] <= 0)
+        tide.await_idle()
+        self.assertLessEqual(tide.block_stats("a")["samples"], 0)
         query = {
             "query": "max_over_time(m[1h])",
             "start": now - 51 * DAY,

@@ -11,7 +11,6 @@ import subprocess
 import tarfile
 import tempfile
 import threading
-import time
 import unittest
 from datetime import datetime
 
@@ -21,6 +20,7 @@ import object_store
 import tiers
 from backups import run, titles
 from clocks import DAY, MINUTE, PASSED_TIME, Clock
+from seed import kernel_time
 from tidemark import Tidemark, block_paths
 from tiers import ALL, OLD_MS, admin, counts, write
 from waiting import wait_until
@@ -38,7 +38,7 @@ def files(folder):
 def age(folder):
     """Makes all objects old enough to be pruned."""
     for path in files(folder):
-        os.utime(path, (time.time() - 2 * DAY,) * 2)
+        os.utime(path, (kernel_time() - 2 * DAY,) * 2)
 
 
 class Case(unittest.TestCase):
@@ -68,7 +68,8 @@ class Serving(Case):
     def test_a_reader_serves_the_newest_backup_and_follows(self):
         tide = self.start("shards: 3\n" + "tiering: {store: '%s', interval: 50ms}\n" % self.folder())
         history.fill(tide)
-        wait_until(lambda: tide.block_stats("a").get("coldBlocks"))
+        tide.await_idle()
+        self.assertTrue(tide.block_stats("a").get("coldBlocks"))
         run("backup", tide, self.place)
         write(tide, LATER_MS)
         run("backup", tide, self.place, "--tenant", "b")  # It is newer, but has nothing.
@@ -281,7 +282,6 @@ class Succession(Case):
         write(tide, OLD_MS)
         tiers.flush(tide)
         tiers.await_cold(tide)
-        history.await_manifest(tide, cold)
         tide.stop()
         shutil.copytree(cold, copy := self.folder(), dirs_exist_ok=True)
         write(tide.start().wait_for("/-/ready"), LATER_MS)

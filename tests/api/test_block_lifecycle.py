@@ -124,7 +124,8 @@ class Exemplars(unittest.TestCase):
         self.write("b", "b1", 9000)
         self.write("a", "a1", 9000)
         self.post("compact?wait=true")
-        eventually(self.assert_only_own_series_in_memory)
+        self.tide.await_idle()
+        self.assert_only_own_series_in_memory()
         self.assertEqual(self.traces("b + a"), [("a", ["a1"]), ("b", ["b1"])])
         # The series continues. Its samples are in memory and in a block.
         self.write("a", "a2", 8000)

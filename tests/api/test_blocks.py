@@ -273,7 +273,7 @@ class Retention(unittest.TestCase):
             self.assertGreater(len(files), sum(t["blocks"] for t in kept.values()))
             tide.stop()
             self.assertEqual(tide.start().request("POST", "/api/v1/admin/blocks/purge").status, 200)
-            wait_until(lambda: sum(map(os.path.exists, files)) <= sum(t["blocks"] for t in kept.values()))
+            tide.await_idle()
             self.assertEqual(
                 sum(os.path.getsize(file) for file in files if os.path.exists(file)),
                 sum(t["bytes"] for t in kept.values()),

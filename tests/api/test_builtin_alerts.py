@@ -8,7 +8,6 @@ import unittest
 
 from alertmanager import Alertmanager
 from cluster import Cluster
-from history import manifests
 from tidemark import OWN_TENANT, PROGRAM, Tidemark, v1_series
 from waiting import answered, wait_until
 
@@ -67,7 +66,7 @@ class BuiltinAlerts(unittest.TestCase):
         with Tidemark(config=store % "") as original:
             self.write_down(original, "shop")
             self.assertEqual(original.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-            wait_until(lambda: manifests(self.folder))
+            original.await_idle()
         with Tidemark(config=store % ", read_only: true") as reader:
             self.assertEqual(rules(reader), [])
 

@@ -353,7 +353,8 @@ class Downsample(unittest.TestCase):
         self.again(tide, on.replace("true", "false") % ("30d", ", retention_1h: 0s"))
         self.assertEqual(self.status(tide)["blocks"], 4)
         clock.pass_grace_period(tide)
-        wait_until(lambda: self.status(tide)["blocks"] == 2)
+        tide.await_idle()
+        self.assertEqual(self.status(tide)["blocks"], 2)
         for query in ("count_over_time(h[1h])", "last_over_time(h[1h])", "histogram_avg(avg_over_time(h[3h]))"):
             self.assert_same(before[query], self.range(tide, query, **inside)[0], query, True)
 

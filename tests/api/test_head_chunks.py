@@ -8,7 +8,6 @@ import time
 import unittest
 
 from tidemark import Tidemark, no_room_for_chunks, v1_series
-from waiting import wait_until
 
 SERIES, SCRAPES = 100, 800
 FILE_BYTES, HEAP_BYTES = "tide_head_chunk_file_bytes", 'tide_head_memory_bytes{purpose="sealed_chunks"}'
@@ -42,9 +41,9 @@ class HeadChunks(unittest.TestCase):
         self.assertTrue(found == self.samples)
 
     def check_mapped(self, tide):
-        wait_until(
-            lambda: tide.metrics()[HEAP_BYTES] < BYTES_MIN / 3 and tide.metrics()[FILE_BYTES] > BYTES_MIN * 2 / 3
-        )
+        tide.await_idle()
+        self.assertLess(tide.metrics()[HEAP_BYTES], BYTES_MIN / 3)
+        self.assertGreater(tide.metrics()[FILE_BYTES], BYTES_MIN * 2 / 3)
         self.check(tide)
         self.assertEqual([name for name in os.listdir(tide.data_dir) if "chunks" in name], [])
 
@@ -56,7 +55,8 @@ class HeadChunks(unittest.TestCase):
         self.assertEqual(tide.stop(), 0)
         self.check_mapped(tide.start())  # From a checkpoint.
         self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        wait_until(lambda: tide.metrics()[FILE_BYTES] == 0)
+        tide.await_idle()
+        self.assertEqual(tide.metrics()[FILE_BYTES], 0)
         self.check(tide)
 
     def test_chunks_stay_on_the_heap_while_the_disk_is_nearly_full(self):

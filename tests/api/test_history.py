@@ -5,7 +5,6 @@ import pathlib
 import shutil
 import signal
 import tempfile
-import time
 import unittest
 
 import backups
@@ -31,7 +30,7 @@ def files(folder):
 
 class History(unittest.TestCase):
     def setUp(self):
-        self.store = self.folder()
+        self.store, self.started = self.folder(), []
         self.clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
 
     def folder(self):
@@ -40,6 +39,7 @@ class History(unittest.TestCase):
 
     def start(self, text=None, **options):
         tide = Tidemark(config=text or config(self.store), env=self.clock.env, **options)
+        self.started.append(tide)
         return self.enterContext(tide).wait_for("/-/ready")
 
     def reload(self, tide, text):
@@ -56,9 +56,14 @@ class History(unittest.TestCase):
     def pass_time_until(self, condition):
         """Lets time pass in steps that do not count as a halt of the processes."""
 
+        def has_collected_garbage(tide):
+            """A fenced process is never idle, because its flushes fail."""
+            return b"garbage collection" not in tide.request("POST", "/api/v1/admin/await_idle?timeout=0.3").body
+
         def step():
             self.clock.move(self.clock.seconds + 9 * MINUTE)
-            time.sleep(0.3)
+            for tide in filter(Tidemark.alive, self.started):
+                wait_until(lambda: has_collected_garbage(tide))
             return condition()
 
         wait_until(step, lambda: str(names(self.store)))
@@ -96,9 +101,9 @@ class History(unittest.TestCase):
         first = self.start(text)
         history.fill(first)
         tiers.await_cold(first, hot=3)
-        wait_until(lambda: len(names(first.data_dir + "/blocks")) == 3)
+        self.assertEqual(len(names(first.data_dir + "/blocks")), 3)
         admin(first, "tsdb/delete_series?match[]=m{n='2'}")
-        history.await_manifest(first, self.store)
+        first.await_idle()
         first.kill()
         second = self.start(text)
         history.check(second, ((COUNT - 2, COUNT, COUNT), (0, 0, 0)))
@@ -161,7 +166,7 @@ class History(unittest.TestCase):
         tide = self.start(text)
         write(tide, OLD_MS)
         flush(tide)
-        history.await_manifest(tide, self.store)
+        tide.await_idle()
         folder = manifests(self.store)[0].parent
         tide.process.send_signal(signal.SIGSTOP)  # It must not create the folder again in between.
         os.waitid(os.P_PID, tide.process.pid, os.WSTOPPED | os.WNOWAIT)
@@ -205,8 +210,8 @@ class History(unittest.TestCase):
         admin(tide, "compact?wait=true")
         self.reload(tide, tiered)
         tiers.await_cold(tide)
-        tiers.sweep_until(tide, [], lambda: not names(tide.data_dir + "/blocks"))
-        history.await_manifest(tide, self.store)
+        tiers.purge(tide)
+        self.assertEqual(names(tide.data_dir + "/blocks"), set())
         tide.stop()
         older = self.start(tiered, data_dir=copy)
         older.wait_for_log("adopted the blocks")
@@ -278,7 +283,9 @@ class History(unittest.TestCase):
         history.fill(tide)
         self.reload(tide, config(self.store) + "retention: 10d\n")
         self.clock.pass_grace_period(tide)
-        wait_until(lambda: counts(tide)[0] == 0 and tide.metrics()["tide_ingester_blocks_restorable_bytes"] > 0)
+        tide.await_idle()
+        self.assertEqual(counts(tide)[0], 0)
+        self.assertGreater(tide.metrics()["tide_ingester_blocks_restorable_bytes"], 0)
         code, said = command(tide, "undelete")
         self.assertEqual((code, "the retention would remove them again" in said), (3, True), said)
         tide.kill()

@@ -127,9 +127,6 @@ class Reload(unittest.TestCase):
             self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
             return "s3://" in read(self.tide.data_dir + "/blocks-store")
 
-        def until_copied():
-            wait_until(lambda: "former." not in read(self.tide.data_dir + "/blocks-store"), self.tide.log)
-
         def total():
             return self.tide.query("sum(count_over_time(old[2d]))", self.at / 1000)[0]["value"][1]
 
@@ -150,7 +147,7 @@ class Reload(unittest.TestCase):
         wait_until(reload_changes_the_store, self.tide.log)
         self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
         self.assertEqual(total(), "50")
-        until_copied()
+        self.tide.await_idle()
         shutil.rmtree(folder)
         self.assertEqual(total(), "50")
         # A restart with another file does the same.
@@ -158,7 +155,7 @@ class Reload(unittest.TestCase):
         self.tide.kill()
         self.tide.start()
         self.assertEqual(total(), "50")
-        until_copied()
+        self.tide.await_idle()
         server.process.kill()
         self.tide.kill()
         self.tide.start()

@@ -7,6 +7,7 @@ from clocks import PASSED_TIME, Clock
 from kept import ALL, Kept
 from moving import collect_garbage
 from tidemark import Tidemark
+from tiers import purge
 
 CONFIG = "retention: 30d\nshards: 2\nblocks: {deletion_delay: 0s}\n"
 SELECTORS = "retention_selectors: [{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: '{env=\"dev\"}', retention: 10d}]\n"
@@ -36,7 +37,8 @@ class Selectors(unittest.TestCase):
         self.tide.wait_for_log("the new retention will delete data")
         self.merge()
         self.kept.check(self.tide, ALL)
-        self.kept.check_files(self.tide.data_dir, ALL)
+        purge(self.tide)
+        self.kept.check_files(self.tide, ALL)
         self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
         self.tide.kill()
@@ -45,7 +47,8 @@ class Selectors(unittest.TestCase):
         self.merge()
         self.kept.check(self.tide, left)
         collect_garbage(self.tide, self.tide.data_dir + "/blocks")  # The kill may have interrupted a merge.
-        self.kept.check_files(self.tide.data_dir, left)
+        purge(self.tide)
+        self.kept.check_files(self.tide, left)
         self.configure("")
         self.kept.check(self.tide, left, exemplars=ALL)
 
@@ -59,7 +62,8 @@ class Selectors(unittest.TestCase):
         self.kept.check(self.tide, left)
         self.merge()
         self.kept.check(self.tide, left)
-        self.kept.check_files(self.tide.data_dir, left)
+        purge(self.tide)
+        self.kept.check_files(self.tide, left)
 
     def test_hidden_samples_come_back_if_nothing_was_merged(self):
         self.configure(SELECTORS)

@@ -10,14 +10,13 @@ import unittest
 import urllib.parse
 
 import backups
-import history
 import object_store
 import tiers
 from clocks import MINUTE, PASSED_TIME, Clock
 from moving import hours_pass
 from noise import write_noise
 from tidemark import Tidemark, block_paths
-from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, sweep_until, write
+from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, purge, write
 from waiting import TIMEOUT_S, wait_until
 
 ONE_SHARD = "shards: 1\nself_scrape: {interval: 0s}\n"
@@ -62,10 +61,11 @@ class Tiering(unittest.TestCase):
         backups.run("backup", tide, backup)
         before = names(backup)
         self.assertEqual(counts(tide), ALL)
-        wait_until(lambda: tide.metrics()["tide_traces_index_blocks"] == 2)
+        tide.await_idle()
+        self.assertEqual(tide.metrics()["tide_traces_index_blocks"], 2)
         self.reload(tide, tiers.config(cold))
         self.assertEqual(await_cold(tide, hot=3), 3)
-        wait_until(lambda: len(names(hot)) == 3)
+        self.assertEqual(len(names(hot)), 3)
         self.assertEqual((counts(tide), counts(tide, NOW_MS)), (ALL, ALL))
         self.assertEqual(tide.metrics()["tide_traces_index_added_fragments_total"], 2 * COUNT)
         backups.run("backup", tide, backup)
@@ -78,12 +78,14 @@ class Tiering(unittest.TestCase):
         await_cold(tide, hot=3)
         tide.kill()
         tide.start()
-        sweep_until(tide, [cold], lambda: len(names(cold)) == 3 and not names(cold) & first)
+        purge(tide)
+        self.assertEqual((len(names(cold)), names(cold) & first), (3, set()))
         self.assertEqual((counts(tide), counts(tide, OLD_MS + 5000)), ((COUNT - 1, COUNT, COUNT), ALL))
 
         self.reload(tide, tiers.config(cold).replace("1y", "10d") + "retention: 10d\n")
         clock.pass_grace_period(tide)
-        sweep_until(tide, [cold], lambda: not names(cold))
+        purge(tide)
+        self.assertEqual(names(cold), set())
         self.assertEqual(counts(tide, NOW_MS), ALL)
 
     def test_another_or_an_empty_store_is_not_used(self):
@@ -113,7 +115,8 @@ class Tiering(unittest.TestCase):
 
         lost = min(before)
         os.remove(cold + "/" + lost)
-        sweep_until(tide, [], lambda: tide.metrics()["tide_ingester_blocks_missing"] == 1)
+        purge(tide)  # It also starts a sweep.
+        self.assertEqual(tide.metrics()["tide_ingester_blocks_missing"], 1)
         self.assertEqual([each["block"] for each in tide.get("/api/v1/admin/blocks/lost").json()["data"]], [lost])
         admin(tide, "blocks/forget?block=" + lost)
         self.assertEqual(sorted(counts(tide)), [0, COUNT, COUNT])
@@ -128,12 +131,12 @@ class Tiering(unittest.TestCase):
         admin(tide, "compact?wait=true")
         self.reload(tide, tiers.config(cold))
         await_cold(tide), await_cold(tide, "b")
-        wait_until(lambda: not names(tide.data_dir + "/blocks"))
-        history.await_manifest(tide, cold)
+        self.assertEqual(names(tide.data_dir + "/blocks"), set())
         tide.stop()
         before = names(cold)
         with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
-            sweep_until(old, [], lambda: not names(copy + "/blocks"))
+            purge(old)
+            self.assertEqual(names(copy + "/blocks"), set())
             self.assertEqual([counts(old, tenant=tenant) for tenant in "ab"], [ALL] * 2)
             self.assertEqual(names(cold), before)
 
@@ -150,8 +153,7 @@ class Tiering(unittest.TestCase):
         write(tide, OLD_MS, "b")
         flush(tide)
         await_cold(tide, "b")
-        wait_until(lambda: not names(hot))
-        history.await_manifest(tide, cold)
+        self.assertEqual(names(hot), set())
         tide.stop()
         return cold, copy
 
@@ -252,7 +254,8 @@ class Tiering(unittest.TestCase):
         self.assertEqual(len(os.listdir(tide.data_dir + "/cache")), 3)
         admin(tide, "tsdb/delete_series?match[]=m")
         admin(tide, "compact?wait=true")
-        sweep_until(tide, [], lambda: any("cold-" in each.path for each in proxy.seen("DELETE")))
+        purge(tide)
+        self.assertTrue(any("cold-" in each.path for each in proxy.seen("DELETE")))
 
         def erased():
             clock.wall_ahead -= 10  # The server checks the time of signatures.
@@ -283,7 +286,7 @@ class Tiering(unittest.TestCase):
         tide.wait_for_log("cannot move an unreadable block")
         write(tide, OLD_MS, "b")  # Blocks move in the order in which they were found.
         flush(tide)
-        await_cold(tide, "b")
+        wait_until(lambda: tide.block_stats("b").get("coldBlocks") == 3)  # The raw block keeps the process busy.
         self.assertIsNone(tide.block_stats("a").get("coldBlocks"))
 
         raw.write_bytes(flipped(raw.read_bytes()))
@@ -302,7 +305,7 @@ class Tiering(unittest.TestCase):
         self.assertEqual((len(names(hot)), tide.block_stats("a").get("coldBlocks")), (3, None))
         proxy.always.clear()
         await_cold(tide)
-        wait_until(lambda: not names(hot))
+        self.assertEqual(names(hot), set())
         self.assertEqual(counts(tide), ALL)
 
         proxy.always["GET"] = proxy.always["HEAD"] = object_store.stall_answer(0)

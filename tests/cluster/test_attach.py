@@ -98,7 +98,8 @@ class Attach(unittest.TestCase):
                 wait_until(lambda: old.cli("split", shard, "--wait", check=False)[0] == 0)
                 old.wait_settled()
             history.fill(node)
-            wait_until(lambda: node.block_stats("a").get("coldBlocks"))
+            node.await_idle()
+            self.assertTrue(node.block_stats("a").get("coldBlocks"))
             history.check(node)
             for node in nodes(old):
                 node.kill()
@@ -227,8 +228,7 @@ class Attach(unittest.TestCase):
             (node,), tenants = nodes(cluster), "abcdef"
             for tenant in tenants:
                 write(node, OLD_MS, tenant)
-            # The leader's last report says where to cut, and it may know only the first tenants.
-            cluster.wait_status(lambda status: status["shards"][0]["series"] == tiers.COUNT * len(tenants))
+            node.await_idle()  # A split cuts where the leader's last report says.
             flush(node)
             before = names(node.data_dir + "/blocks")
             wait_until(lambda: cluster.cli("split", "0", "--wait", check=False)[0] == 0)

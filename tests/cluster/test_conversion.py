@@ -87,8 +87,9 @@ class Conversion(unittest.TestCase):
                 self.assertLess(time.monotonic(), deadline, status)
                 time.sleep(0.1)
             self.assertEqual(cluster.compare_digests(), 3 * SHARDS)
+            old.await_idle()
             for node in empty:
-                wait_until(lambda: blocks(node) == old_blocks)
+                self.assertEqual(blocks(node), old_blocks)
                 same, _, _ = filecmp.cmpfiles(
                     old.data_dir + "/blocks", node.data_dir + "/blocks", old_blocks, shallow=False
                 )

@@ -34,8 +34,7 @@ class CopysetOutage(unittest.TestCase):
 
         for tenant in TENANTS:
             self.write(tenant, "m", range(50))
-        # The leader's last report says where to cut, and it may know only the first tenants.
-        self.cluster.wait_status(lambda status: status["shards"][0]["series"] == 50 * len(TENANTS))
+        self.cluster.queriers[0].await_idle()  # A split cuts where the leader's last report says.
         wait_until(lambda: self.cluster.cli("split", "0", check=False)[0] == 0)
         first = [self.cluster.by_number(number) for number in wait_until(copysets)[0]]
 

@@ -2,7 +2,6 @@
 import pathlib
 import random
 import tempfile
-import time
 import unittest
 import urllib.parse
 
@@ -13,7 +12,7 @@ from clocks import MINUTE, PASSED_TIME, Clock
 from cluster import Cluster
 from log_lifecycle import NOW, admin, block_status
 from tidemark import Tidemark, v1_series
-from waiting import answered, eventually, wait_until
+from waiting import answered, eventually
 
 LINES, SPANS, SAMPLES = "/loki/api/v1/delete", "/api/v1/admin/traces/delete", "/api/v1/admin/tsdb/delete_series"
 T0 = (NOW - 100) * logs.S
@@ -142,7 +141,8 @@ class Selection(Base):
                 self.assertEqual(block_status(tide)["deletions"], tombstones)
         self.assertEqual(count_lines(tide), 1)
         clock.move(6 * MINUTE)  # So many ids do not wait for an hour.
-        wait_until(lambda: block_status(tide)["logLines"] == 1)
+        tide.await_idle()
+        self.assertEqual(block_status(tide)["logLines"], 1)
 
     def test_a_request_that_is_not_understood_whole_deletes_nothing(self):
         tide = self.start()
@@ -215,16 +215,17 @@ class Erasure(Base):
         self.clock = Clock(PASSED_TIME)
         self.addCleanup(self.clock.close)
 
-    def pass_time(self, check):
+    def pass_time(self, node, check):
         def step():
             self.clock.move(self.clock.seconds + 10 * MINUTE)  # Much longer steps would count as a halt.
-            time.sleep(0.6)  # The workers that are due get a turn. If not, it takes more steps.
+            node.await_idle()
             check()
 
         eventually(step)
 
     def test_time_alone_erases_everything(self):
-        self.check_erasure([self.start("shards: 1\n" + SHORT_DELAY, env=self.clock.env)], self.pass_time)
+        tide = self.start("shards: 1\n" + SHORT_DELAY, env=self.clock.env)
+        self.check_erasure([tide], lambda check: self.pass_time(tide, check))
 
     def test_all_replicas_erase_even_one_that_has_missed_the_compaction(self):
         cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=SHORT_DELAY)
@@ -236,7 +237,7 @@ class Erasure(Base):
             for node in nodes[:2]:  # The marks must survive this.
                 node.kill()
             cluster.start()
-            self.pass_time(check)
+            self.pass_time(nodes[0], check)
 
         for node in nodes:
             node.env.update(self.clock.env)

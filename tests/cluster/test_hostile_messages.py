@@ -1,9 +1,7 @@
 """No message stops a replica: whatever is sent to the RPC port of a running cluster, every process lives, the sender
 hears that it was refused, and what was acknowledged is there, alike on all replicas."""
-import functools
 import random
 import struct
-import time
 import unittest
 
 import copies
@@ -12,11 +10,11 @@ from proto import Fixed32, Fixed64, fields, message, signed as zigzag, uvarint
 from rpc import Pushes, Stream, call
 from seed import SEED
 from tidemark import crc32c, v1_series
-from waiting import wait_until
+from tiers import admin
+from waiting import answered, wait_until
 
 AT_MS = 1_700_000_000_000
 SERIES = 200
-ATTEMPTS = 3
 METHODS = (
     "/tide.Push/Stream",
     "/tide.Raft/Frames",
@@ -162,57 +160,27 @@ def broken_block_messages(name, size):
     }
 
 
-def with_steady_leaders(test):
-    """Repeats a test that has failed while shards got other leaders, because a slow machine causes that, too. If a
-    message causes it, the last attempt fails like the first."""
-
-    @functools.wraps(test)
-    def run(self):
-        for _ in range(ATTEMPTS - 1):
-            terms = self.find_leader()
-            try:
-                return test(self)
-            except Exception:
-                self.wait_for_reports()
-                if self.find_leader() == terms:
-                    raise
-        self.find_leader()
-        return test(self)
-
-    return run
-
-
 class Messages(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(distributors=1, queriers=1, shards=4, more="blocks: {store: cluster}\n").__enter__()
         cls.addClassCleanup(cls.cluster.close)
-        cls.cluster.wait_settled()
         cls.acknowledged = 0
 
-    def wait_for_reports(self):
-        """Waits until all ingesters have reported again. Before that, the status may not show an election that has
-        begun."""
-        since = time.monotonic()
-
-        def have_reported():
-            waited_ms = (time.monotonic() - since) * 1000
-            return all(node.get("reportedMsAgo", waited_ms) < waited_ms for node in self.cluster.status()["nodes"])
-
-        wait_until(lambda: not all(node.alive() for node in self.cluster.ingesters) or have_reported())
+    def setUp(self):
+        self.find_leader()
 
     def find_leader(self):
-        """Chooses the shard that is asked, and its leader. Returns the terms of all leaders."""
+        """Chooses the shard that is asked, and its leader."""
         status = self.cluster.wait_settled()
         self.cluster_id = status["clusterId"]
         self.shard = status["shards"][0]
         self.leader = self.cluster.by_number(self.shard["leader"])
-        return [shard["term"] for shard in status["shards"]]
 
     def write(self):
         at_ms = AT_MS + (type(self).acknowledged // SERIES) * 1000
         body = b"".join(v1_series({"__name__": "x", "s": "%04d" % s}, [(at_ms, float(s))]) for s in range(SERIES))
-        reply = self.cluster.nodes["d1"].write(body, tenant="bank")
+        reply = answered(lambda: self.cluster.nodes["d1"].write(body, tenant="bank"))
         self.assertEqual(reply.status, 204, reply)
         type(self).acknowledged += SERIES
 
@@ -222,28 +190,40 @@ class Messages(unittest.TestCase):
         result = self.cluster.nodes["q1"].query("sum(count_over_time(x[1h]))", AT_MS / 1000 + 600, tenant="bank")
         self.assertEqual(result[0]["value"][1], str(self.acknowledged))
 
-    def refuse(self, pushes, name, error):
-        with Pushes(self.leader.rpc, self.cluster_id) as stream:
-            self.assertEqual(stream.push(self.shard["shard"], pushes), error, name)
+    def push_all(self, items):
+        """Sends each push to the leader of the shard, which a slow machine may change. Returns the results."""
+        results = []
 
-    @with_steady_leaders
+        def send_the_rest():
+            with Pushes(self.leader.rpc, self.cluster_id) as stream:
+                for item in items[len(results) :]:
+                    result = stream.push(self.shard["shard"], item)
+                    if result in ("NOT_LEADER", "UNAVAILABLE"):
+                        self.find_leader()
+                        return False
+                    results.append(result)
+            return True
+
+        wait_until(send_the_rest)
+        return results
+
+    def refuse(self, item, name, error):
+        self.assertEqual(self.push_all([item]), [error], name)
+
     def test_a_sound_push_is_taken(self):
         self.refuse(push(), "a sample of an unknown reference", "details")  # Else the others test nothing.
 
-    @with_steady_leaders
     def test_what_only_a_leader_writes_is_refused(self):
         self.write()
         for name, item in FORGED.items():
             self.refuse(item, name, "INVALID")
         self.check_all_is_there()
 
-    @with_steady_leaders
     def test_newer_versions_are_refused_by_name(self):
         for version in (0x1F, 0x5F, 0x7E, 0x7F):  # The last versions of metrics and of traces, and an unknown signal.
             self.refuse(push(version=version), "version %d" % version, "NEWER")
         self.check_all_is_there()
 
-    @with_steady_leaders
     def test_broken_pushes_are_refused(self):
         whole = push()
         broken = {
@@ -258,10 +238,9 @@ class Messages(unittest.TestCase):
             "another shard": new_series((2**64 - 1, 2)),
         }
         broken.update({"cut at %d" % at: whole[:at] for at in range(1, len(whole))})
-        with Pushes(self.leader.rpc, self.cluster_id) as stream:
-            for name, item in broken.items():
-                self.assertEqual(stream.push(self.shard["shard"], item), "CORRUPT", name)
-        self.assertGreaterEqual(self.leader.metrics()["tide_ingester_pushes_refused_total"], len(broken))
+        self.assertEqual(dict(zip(broken, self.push_all(list(broken.values())))), dict.fromkeys(broken, "CORRUPT"))
+        refused = sum(node.metrics()["tide_ingester_pushes_refused_total"] for node in self.cluster.ingesters)
+        self.assertGreaterEqual(refused, len(broken))
         self.check_all_is_there()
 
     def read(self, changes, samples):
@@ -279,10 +258,13 @@ class Messages(unittest.TestCase):
                     break
         return kinds
 
-    @with_steady_leaders
+    def select(self, samples):
+        """Does the same with a valid selection, which only a former leader refuses."""
+        return wait_until(lambda: self.read({}, samples) or self.find_leader())
+
     def test_impossible_reads_are_refused(self):
         self.write()
-        self.assertEqual(self.read({}, {3: 1})[-2:], [SELECTED, SAMPLES])  # Else the others test nothing.
+        self.assertEqual(self.select({3: 1})[-2:], [SELECTED, SAMPLES])  # Else the others test nothing.
         requests = {
             "an unknown question": {1: 99},
             "no shard": {4: b""},
@@ -300,13 +282,12 @@ class Messages(unittest.TestCase):
             "an overflow": {2: 1, 3: 2**64 - 1},
         }
         for name, samples in ranges.items():
-            self.assertEqual(self.read({}, samples)[-1], SELECTED, name)
+            self.assertEqual(self.select(samples)[-1], SELECTED, name)
         self.check_all_is_there()
 
     def nodes(self):
         return [(node["id"], node["address"], node["state"]) for node in self.cluster.status()["nodes"]]
 
-    @with_steady_leaders
     def test_control_messages_out_of_bounds_change_nothing(self):
         before = self.nodes()
         status = fields(wait_until(lambda: call(self.leader.rpc, "/tide.Cluster/Status", message({}))))
@@ -320,11 +301,10 @@ class Messages(unittest.TestCase):
         self.assertEqual(self.nodes(), before)
         self.check_all_is_there()
 
-    @with_steady_leaders
     def test_messages_about_blocks_out_of_bounds_change_nothing(self):
         self.write()
-        self.assertEqual(self.cluster.nodes["q1"].request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        copies.wait_complete(self.cluster, only_missing=True)
+        admin(self.cluster.nodes["q1"], "compact?wait=true")
+        self.cluster.nodes["q1"].await_idle()
         for node in self.cluster.ingesters:
             there = copies.files(node)
             # Blocks that the compaction has replaced may be removed at any time.
@@ -343,7 +323,6 @@ class Messages(unittest.TestCase):
             )
         self.check_all_is_there()
 
-    @with_steady_leaders
     def test_no_request_about_a_shard_stops_its_replicas(self):
         """The log drops the unknown field. What is left needs more memory for each of its bytes than a reader
         allows."""
@@ -354,7 +333,6 @@ class Messages(unittest.TestCase):
         self.check_all_is_there()
         self.assertEqual(self.cluster.compare_digests(), 12)
 
-    @with_steady_leaders
     def test_arbitrary_bytes(self):
         rng = random.Random(SEED)
         with Pushes(self.leader.rpc, self.cluster_id) as stream:

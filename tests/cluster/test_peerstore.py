@@ -147,8 +147,8 @@ class OwnDisks(unittest.TestCase):
         for node in readers:
             node.launch()
         self.cluster.wait_ready()
-        self.cluster.wait_settled()
-        wait_until(lambda: not any(self.differing(node, good) for node in damaged), "each replica has all blocks")
+        self.querier.await_idle()
+        self.assertEqual([self.differing(node, good) for node in damaged], [[], []])
         for node in damaged:
             for name in self.listed():
                 with open(os.path.join(node.data_dir, "blocks", name), "r+b") as file:
@@ -181,7 +181,8 @@ class OwnDisks(unittest.TestCase):
         shutil.rmtree(os.path.join(node.data_dir, "blocks"))
         node.launch().wait_for("/-/ready")
         self.expect_all()
-        wait_until(lambda: not self.differing(node, other), "all blocks are back")
+        self.querier.await_idle()
+        self.assertEqual(self.differing(node, other), [])
 
     def test_5_an_ingester_is_replaced(self):
         old = self.cluster.ingesters[0]
@@ -210,7 +211,7 @@ class Readiness(unittest.TestCase):
             for tenant in ("t1", "t2"):
                 self.assertEqual(answered(lambda: first.write(body, tenant=tenant)).status, 204)
             self.assertEqual(answered(lambda: first.request("POST", "/api/v1/admin/backup?flush=true")).status, 200)
-            wait_until(lambda: all(len(blocks(one)) >= 2 for one in cluster.ingesters))
+            first.await_idle()
             node.stop()
             shutil.rmtree(node.data_dir + "/blocks")
             for other in (first, second):

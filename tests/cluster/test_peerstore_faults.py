@@ -117,7 +117,8 @@ class Faults(unittest.TestCase):
             print("  seed %d: %s" % (SEED, name), flush=True)
             fault()
             self.cluster.wait_settled()
-            copies.wait_complete(self.cluster, only_missing=True)
+            # The compactions of this test go on, so the cluster is never idle.
+            wait_until(lambda: not copies.missing(self.cluster), lambda: copies.missing(self.cluster))
             collect_garbage(self.cluster.queriers[0])
         return happened
 
@@ -179,7 +180,7 @@ class Faults(unittest.TestCase):
             return len(stored) <= blocks["blocks"] - blocks.get("coldBlocks", 0)
 
         wait_until(collected)
-        copies.wait_complete(self.cluster)
+        copies.assert_complete(self.cluster)
 
     def check_each_disk(self, load):
         """Leaves three ingesters, which have a replica of each shard. Then their disks must be equal, and one alone
@@ -209,7 +210,7 @@ class Faults(unittest.TestCase):
                 node.launch()
             cluster.wait_ready()
             self.assertEqual(load.check(querier), checked)
-            copies.wait_complete(cluster)
+            copies.assert_complete(cluster)
         print(
             "%d samples are there, each once, in %d blocks on each disk; %d replicas were the same"
             % (checked, len(first), replicas)

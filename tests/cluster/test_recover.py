@@ -4,7 +4,6 @@ import shutil
 import time
 import unittest
 
-import copies
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from steps import Load
 from tidemark import v1_series
@@ -145,7 +144,7 @@ class Recover(unittest.TestCase):
             nodes = [replica["node"] for replica in cluster.wait_settled()["shards"][0]["replicas"]]
             survivor, *others = map(cluster.by_number, nodes)
             # A flush waits only for a quorum, and a replica has no folder for the obstacle until it has the block.
-            copies.wait_complete(cluster, only_missing=True)
+            querier.await_idle()
             obstacles = [os.path.join(node.data_dir, "blocks", "t", "1") for node in (survivor, *others)]
             for path in obstacles:
                 open(path, "w").close()

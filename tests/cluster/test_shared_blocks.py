@@ -46,9 +46,8 @@ class SharedBlocks(unittest.TestCase):
                 lambda: traces.push(node, [Span(n + 1, 1, OLD_MS * MS) for n in range(COUNT)], tenant).status == 200
             )
             wait_until(lambda: node.write(samples, tenant=tenant).status == 204)
-        # A split cuts where the leader's last report says. One with all series has the other signals, too.
-        self.cluster.wait_status(lambda status: status["shards"][0]["series"] == COUNT * len(tenants))
-        self.cluster.wait_settled()  # A flush that loses its leader leaves files, which stay for an hour.
+        # A split cuts where the leader's last report says, and a flush that loses its leader leaves files.
+        self.querier.await_idle()
         self.compact()
         self.cluster.wait_settled()
 
@@ -93,7 +92,7 @@ class SharedBlocks(unittest.TestCase):
 
     def migrate(self, store):
         self.cluster.cli("set", "blocks.store=" + store)
-        wait_until(lambda: "storeMigration" not in self.cluster.status())
+        self.querier.await_idle()
 
     def test_an_object_store_and_a_backup_have_each_block_once(self):
         first, second = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))

@@ -203,17 +203,13 @@ class Blocks(SplitTest):
             for node in self.cluster.ingesters
         )
 
-    def await_report(self):
-        """A split cuts where the leader's last report says. If that has no series, the tenant is not cut."""
-        self.cluster.wait_status(lambda status: status["shards"][0]["series"] > 0)
-
     def test_a_node_that_missed_the_links_gets_the_blocks(self):
         self.start()
         for days_ago in (60, 30):
             self.write(days_ago)
             self.post("compact?wait=true")
         self.write(0)
-        self.await_report()
+        self.node.await_idle()  # A split cuts where the leader's last report says.
         absent = self.cluster.nodes["a3"]
         with Refusing(absent.data_dir + "/blocks"):
             self.begin_split(0)
@@ -225,10 +221,9 @@ class Blocks(SplitTest):
         def names(node):
             return {os.path.relpath(path, node.data_dir) for path in glob.glob(node.data_dir + "/blocks/*/1/*.block")}
 
-        wait_until(
-            lambda: len(names(absent)) >= 3 and names(self.node) <= names(absent),
-            lambda: (names(self.node), names(absent)),
-        )
+        self.node.await_idle()
+        self.assertGreaterEqual(len(names(absent)), 3)
+        self.assertLessEqual(names(self.node), names(absent))
         self.assertEqual(self.blocks()["samples"], self.written)
         self.expect_all()
         self.cluster.compare_digests()
@@ -241,7 +236,7 @@ class Blocks(SplitTest):
         self.write(60)
         self.post("compact?wait=true")
         self.write(30)
-        self.await_report()
+        self.node.await_idle()  # A split cuts where the leader's last report says.
         # The migration copies nothing while these directories are in the way.
         obstacles = [node.data_dir + "/archive/shard-copy.tmp" for node in self.cluster.ingesters]
         for path in obstacles:
@@ -269,7 +264,7 @@ class Blocks(SplitTest):
         for path in obstacles:
             os.rmdir(path)
         self.post("compact?wait=true")
-        wait_until(lambda: "storeMigration" not in self.cluster.status())
+        self.node.await_idle()
         shutil.rmtree(folder)
         self.write(0)
         before = self.copies()

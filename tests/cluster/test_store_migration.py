@@ -4,23 +4,23 @@ every acknowledged sample once, also after the old store is gone."""
 import os
 import shutil
 import tempfile
-import time
 import unittest
 
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import AT, TIMES, collect_garbage, compacting, hours_pass
+from seed import kernel_time
 from steps import Load, Watcher
 from tidemark import v1_series
 from tiers import names
-from waiting import TIMEOUT_S, answered, eventually, wait_until
+from waiting import answered, eventually, wait_until
 
 LEFTOVERS = "tide_ingester_store_migration_leftover_blocks"
 
 
 def age(path):
     try:
-        return time.time() - os.stat(path).st_mtime
+        return kernel_time() - os.stat(path).st_mtime
     except FileNotFoundError:
         return 0
 
@@ -37,15 +37,6 @@ class StoreChange(unittest.TestCase):
         found, text = cluster.cli("set", setting, check=False)
         self.assertEqual(found, code, text)
         return text
-
-    def until_copied(self, cluster, timeout=TIMEOUT_S):
-        deadline, left = time.monotonic() + timeout, None
-        while time.monotonic() < deadline:
-            left = cluster.status().get("storeMigration")
-            if left is None:
-                return
-            time.sleep(0.05)
-        self.fail("blocks are still being copied: %s" % left)
 
     def until_cleared(self, cluster, store):
         """Waits until the ingesters have removed the blocks that were on their disks before the last change, except for
@@ -80,7 +71,7 @@ class StoreChange(unittest.TestCase):
             tiers.admin(node, "compact?wait=true", "b")
             wait_until(lambda: collect_garbage(node) or "reason=erased" in node.whole_log())
             os.rmdir(node.data_dir + "/archive/shard-copy.tmp")
-            self.until_copied(cluster)
+            cluster.queriers[0].await_idle()
             eventually(lambda: self.assertEqual((names(folder), node.metrics()[LEFTOVERS]), ({stray}, 1)))
             node.wait_for_log("first=blocks/" + stray)
             self.assertEqual(tiers.counts(node), tiers.ALL)
@@ -126,7 +117,7 @@ class StoreChange(unittest.TestCase):
                 leader = cluster.by_number(wait_until(lambda: max(cluster.leaders().values())))
                 leader.kill()
                 leader.launch()
-                self.until_copied(cluster)
+                cluster.wait_status(lambda status: "storeMigration" not in status)
                 shutil.rmtree(first)
                 load.wait_for_progress()
 
@@ -134,7 +125,7 @@ class StoreChange(unittest.TestCase):
                 for node in cluster.ingesters:
                     hours_pass(node.data_dir + "/blocks")
                 self.change(cluster, "blocks.store=" + last)
-                self.until_copied(cluster)
+                cluster.wait_status(lambda status: "storeMigration" not in status)
                 self.until_cleared(cluster, last)
                 load.wait_for_progress()
                 watcher.stop()

@@ -4,9 +4,10 @@ import time
 import unittest
 
 from cluster import Cluster
-from copies import wait_complete
+from copies import assert_complete
 from kept import ALL, Kept
 from tidemark import v1_series
+from tiers import purge
 from waiting import eventually
 
 SELECTORS = "retention_selectors: [{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs', retention: 10d}]"
@@ -66,9 +67,10 @@ class Reading(unittest.TestCase):
             kept.check(self.querier, LEFT, consistency="any")
         self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         kept.check(self.querier, LEFT)
-        wait_complete(self.cluster)  # Replaced blocks may stay for the query timeout.
+        purge(self.querier)  # Replaced blocks may stay for the query timeout.
+        assert_complete(self.cluster)
         for node in self.cluster.ingesters:
-            kept.check_files(node.data_dir, LEFT)
+            kept.check_files(node, LEFT)
         # A selector that would erase existing samples waits for an hour.
         self.cluster.cli("set", "retention_selectors=[{match: keep, retention: 3d}]")
         for node in self.cluster.ingesters:

@@ -7,7 +7,7 @@ import backups
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import collect_garbage, hours_pass
-from tiers import ALL, OLD_MS, admin, await_cold, counts, flush, names, sweep_until, write
+from tiers import ALL, OLD_MS, admin, await_cold, counts, flush, names, write
 from waiting import eventually, wait_until
 
 TENANTS = "abc"  # A split cuts one, and moves one whole.
@@ -23,14 +23,23 @@ class Tiering(unittest.TestCase):
 
     def split(self, shard):
         wait_until(lambda: self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
-        # The new shard soon gets another leader. An upload that this interrupts would stay for an hour.
-        self.cluster.wait_status(lambda status: all(s["leader"] == s["preferred"] != 0 for s in status["shards"]))
+        self.node.await_idle()
+
+    def sweep_until(self, condition):
+        """Asks for sweeps. A block that shards share may need one in each of them, in some order."""
+
+        def sweep():
+            collect_garbage(self.node)
+            self.node.await_idle()
+            return condition()
+
+        wait_until(sweep)
 
     def await_each_block_once(self, cold):
         admin(self.node, "compact?wait=true")
         count = sum(await_cold(self.node, tenant) for tenant in TENANTS)
         disks = [node.data_dir + "/blocks" for node in self.cluster.nodes.values()]
-        sweep_until(self.node, [cold, *disks], lambda: len(names(cold)) == count and not any(map(names, disks)))
+        self.sweep_until(lambda: len(names(cold)) == count and not any(map(names, disks)))
 
     def test_blocks_are_kept_once_and_as_long_as_a_shard_needs_them(self):
         cold, hot, backup = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(3))
@@ -39,8 +48,7 @@ class Tiering(unittest.TestCase):
         cluster.wait_settled()
         for tenant in TENANTS:
             write(self.node, OLD_MS, tenant)
-        # A split cuts where the leader's last report says, so that must have all tenants.
-        cluster.wait_status(lambda status: status["shards"][0]["series"] == tiers.COUNT * len(TENANTS))
+        self.node.await_idle()  # A split cuts where the leader's last report says.
         flush(self.node)
         self.split(0)
         cluster.cli("set", "tiering.store=" + cold, "tiering.interval=50ms")
@@ -56,9 +64,9 @@ class Tiering(unittest.TestCase):
             os.makedirs(os.path.dirname(stray), exist_ok=True)
             open(stray, "w").close()
             hours_pass(cold)
-            sweep_until(self.node, [cold], lambda: self.unreferenced() == 1)
+            self.sweep_until(lambda: self.unreferenced() == 1)
             wait_until(lambda: collect_garbage(self.node, cold) or not os.path.exists(stray))
-            sweep_until(self.node, [cold], lambda: self.unreferenced() == 0)
+            self.sweep_until(lambda: self.unreferenced() == 0)
         self.assertEqual(names(cold), before)
         backups.run("backup", self.node, backup)
         self.assertEqual(len(names(backup)), len(before))
@@ -69,7 +77,7 @@ class Tiering(unittest.TestCase):
         self.await_each_block_once(cold)
 
         cluster.cli("set", "blocks.store=" + hot)
-        wait_until(lambda: "storeMigration" not in cluster.status())
+        self.node.await_idle()
         self.assertEqual(names(hot), set())
         self.check()
         cluster.compare_digests()

@@ -76,7 +76,7 @@ class Storage(unittest.TestCase):
         self.expect(tide.start(), old, middle, new)
 
         # Only a background thread fills the index, and an empty one has no file to damage.
-        wait_until(lambda: tide.metrics()["tide_traces_index_blocks"] > 0, tide.log)
+        tide.await_idle()
         self.assertEqual(tide.stop(), 0)
         for path in glob.glob(index + "/*.sst"):
             with open(path, "r+b") as file:
@@ -153,8 +153,9 @@ class Storage(unittest.TestCase):
                 send(first, sent)
                 admin(first, "compact?wait=true")
             send(first, new)
+            first.await_idle()
             for node in cluster.nodes.values():  # Followers index without being asked.
-                wait_until(lambda: node.metrics()["tide_traces_index_blocks"] > 0, node.log)
+                self.assertGreater(node.metrics()["tide_traces_index_blocks"], 0)
             self.expect(first, old, middle, new)
             for node in others:
                 node.kill()

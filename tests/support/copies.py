@@ -70,19 +70,20 @@ def differences(cluster):
     return found
 
 
-def wait_complete(cluster, only_missing=False, timeout=TIMEOUT_S):
-    """Waits until each replica has the blocks of its shard's catalog and no others. With `only_missing`, others are
-    ignored."""
-    deadline, found = time.monotonic() + timeout, []
-    while time.monotonic() < deadline:
-        try:
-            found = [text for text in differences(cluster) if not only_missing or "not in the catalog" not in text]
-        except (OSError, KeyError, RuntimeError) as err:
-            found = [repr(err)]
-        if not found:
-            return
-        time.sleep(0.2)
-    raise AssertionError("after %d s, %d differences are left: %s" % (timeout, len(found), "; ".join(found[:5])))
+def assert_complete(cluster):
+    """Waits for the background work, and checks that each replica has the blocks of its shard's catalog and no
+    others."""
+    cluster.queriers[0].await_idle()
+    found = differences(cluster)
+    assert not found, "%d differences: %s" % (len(found), "; ".join(found[:5]))
+
+
+def missing(cluster):
+    """Returns the differences without the surplus blocks, or why they cannot be found now."""
+    try:
+        return [text for text in differences(cluster) if "not in the catalog" not in text]
+    except (OSError, KeyError, RuntimeError) as err:
+        return [repr(err)]
 
 
 def digests(node, names=None):

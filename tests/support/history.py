@@ -1,12 +1,11 @@
 """What the tests of docs/how-to/disaster-recovery.md share."""
-import contextlib
 import json
 import pathlib
 import subprocess
 
 import tiers
 from tidemark import PROGRAM
-from waiting import answered, eventually, wait_until
+from waiting import answered, eventually
 
 RULES = b"name: g\ninterval: 1h\nrules: [{record: r, expr: vector(1)}]\n"
 DASHBOARD = {"uid": "kept", "title": "Kept", "panels": []}
@@ -24,21 +23,6 @@ def command(node, *words):
 
 def manifests(store):
     return sorted(pathlib.Path(store).glob("store/manifests/*/*"))
-
-
-def await_manifest(node, cold):
-    """Waits until the cold store has a manifest with all changes of the only shard so far. No request waits for that,
-    and neither does the end of a process."""
-    rules = RULES.replace(b"vector(1)", b"vector(4711)")
-    reply = answered(lambda: node.request("POST", "/config/v1/rules/last", rules, TENANT))
-    assert reply.status == 202, reply
-
-    def is_written():
-        with contextlib.suppress(FileNotFoundError):  # A new snapshot may have replaced it.
-            # It need not be the last one, because a further delta has only its own changes.
-            return any(b"vector(4711)" in path.read_bytes() for path in manifests(cold))
-
-    wait_until(is_written)
 
 
 def fill(node):

@@ -6,7 +6,6 @@ import os
 import subprocess
 
 from tidemark import PROGRAM, v1_series
-from waiting import eventually
 
 DAY_MS = 24 * 3600 * 1000
 EVERY = '{__name__=~".+"}'
@@ -69,14 +68,10 @@ class Kept:
         old = self.data(node, "/api/v1/series", since=21, until=19, match=EVERY, **params)
         test.assertEqual({s["__name__"] for s in old}, {name for name, days in expected.items() if 20 in days})
 
-    def check_files(self, data_dir, expected):
-        """Compares the samples in all blocks below a data directory with the days of each metric that are left. Waits,
-        because replaced blocks are removed in the background."""
-        eventually(lambda: self.check_files_now(data_dir, expected))
-
-    def check_files_now(self, data_dir, expected):
+    def check_files(self, node, expected):
+        """Compares the samples in all blocks of a node's data directory with the days of each metric that are left."""
         found = {}
-        for path in glob.glob(os.path.join(data_dir, "blocks", "anonymous", "*", "*.block")):
+        for path in glob.glob(os.path.join(node.data_dir, "blocks", "anonymous", "*", "*.block")):
             told = subprocess.run(
                 [PROGRAM, "block", "inspect", "--json", "--series", path], capture_output=True, text=True, timeout=60
             )

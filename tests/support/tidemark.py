@@ -14,7 +14,10 @@ import tempfile
 import time
 import urllib.parse
 
-from waiting import TIMEOUT_S, wait_until
+from seed import next_identity_seed, set_time_of_day
+from waiting import TIMEOUT_S
+
+set_time_of_day()
 
 PROGRAM = os.environ.get("TIDEMARK", "build/release/bin/tidemark")
 # Whether the program has sanitizers; see sanitized.sh.
@@ -176,7 +179,7 @@ def free_port():
     its process is down: the reservation is a local socket with the name of the port. All ports are below the range for
     outgoing connections."""
     while True:
-        port, reservation = random.randrange(16000, 32000), socket.socket(socket.AF_UNIX)
+        port, reservation = random.SystemRandom().randrange(16000, 32000), socket.socket(socket.AF_UNIX)
         try:
             reservation.bind("\0tidemark-test-port-%d" % port)
             with socket.socket() as s:
@@ -255,6 +258,12 @@ class Client:
             raise (Unavailable if reply.status == 503 else RuntimeError)("%s: %r" % (query, reply))
         return reply.json()["data"]["result"]
 
+    def await_idle(self):
+        """Waits until the background work that is due has ended, in this process or in its whole cluster. The failure
+        names what has not. docs/reference/api.md says which work that is."""
+        reply = self.request("POST", "/api/v1/admin/await_idle?timeout=%d" % TIMEOUT_S, timeout=TIMEOUT_S + 60)
+        assert reply.status == 204, reply.body.decode()
+
     def head_stats(self, tenant=None):
         """Returns the statistics of a tenant's heads and blocks together."""
         return self.get("/api/v1/status/tsdb", tenant=tenant).json()["data"]["headStats"]
@@ -318,8 +327,9 @@ class Tidemark(Client):
         ]
 
     def launch(self):
+        env = dict(self.env, TIDEMARK_TEST_IDENTITY_SEED=next_identity_seed())
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.command(), stdout=log, stderr=self.log_file or log, env=self.env)
+            self.process = subprocess.Popen(self.command(), stdout=log, stderr=self.log_file or log, env=env)
         return self
 
     def start(self, timeout=TIMEOUT_S):
@@ -395,14 +405,7 @@ class Tidemark(Client):
         """Returns the paths of the test's blocks in the catalog, after a compaction. Waits for the removal of those
         that it has replaced, without the delay for deleted data."""
         self.request("POST", "/api/v1/admin/blocks/purge")
-
-        def files():
-            return sorted(glob.glob(self.data_dir + "/blocks/*/*/*.block"))
-
-        listed = self.get("/api/v1/admin/blocks").json()["data"]["blocks"]
-        wait_until(
-            lambda: len(files()) <= listed, lambda: "the catalog has %d blocks, the store %s" % (listed, files())
-        )
+        self.await_idle()
         return block_paths(self.data_dir + "/blocks")
 
     def metrics(self):

@@ -4,10 +4,9 @@ import time
 
 import logs
 import traces
-from moving import collect_garbage
 from tidemark import block_paths, v1_series
 from traces import MS, Span
-from waiting import answered, wait_until
+from waiting import answered
 
 DAY_MS = 86400 * 1000
 NOW_MS = int(time.time()) * 1000
@@ -54,27 +53,19 @@ def flush(node):
 
 
 def await_cold(node, tenant="a", hot=0):
-    """Waits until all but `hot` blocks are cold, and returns the number of those."""
-
-    def moved():
-        stats = node.block_stats(tenant)
-        return (
-            not stats["unreachableShards"] and stats.get("coldBlocks") == stats["blocks"] - hot and stats["coldBlocks"]
-        )
-
-    return wait_until(moved, lambda: "%s\n%s" % (node.block_stats(tenant), node.log()))
+    """Waits for the background work, checks that all but `hot` blocks are cold, and returns the number of those."""
+    node.await_idle()
+    stats = node.block_stats(tenant)
+    assert stats.get("coldBlocks") == stats["blocks"] - hot > 0, stats
+    return stats["coldBlocks"]
 
 
 def names(store):
     return {os.path.relpath(path, store) for path in block_paths(store)}
 
 
-def sweep_until(node, stores, condition):
-    """Has all marked blocks deleted. They must not become unreferenced instead, so those stay. `stores` are directories
-    for the message of a failure."""
-
-    def swept():
-        collect_garbage(node)
-        return condition()
-
-    wait_until(swept, lambda: str([names(store) for store in stores]))
+def purge(node):
+    """Has all marked blocks deleted, without their delays."""
+    node.await_idle()
+    admin(node, "blocks/purge?force=true")
+    node.await_idle()

@@ -7,7 +7,8 @@ struct scenario {
     const char *name;
     void (*run)(void);
     int weight; /* Its share of the seeds if no scenario is named. */
-    /* Its subject is the memory, growth or timing of a release, so its knobs keep their defaults. */
+    /* Its subject is the memory, growth or timing of a release, so its knobs keep their defaults.
+     */
     bool has_real_sizes;
 };
 
