@@ -120,6 +120,7 @@ class LoweredMemory(unittest.TestCase):
 
         for node in self.groups:
             wait_until(self.while_alive(lambda: fits(node)), node.log)
+        reader.await_idle()  # Spilling ends before the flushes do, and until then a query may find no memory.
         self.store(lambda: writer.write(v1_series({"__name__": "new"}, [(1000 * NOW, 1.0)])))
         self.check_all_is_there(reader)
 
