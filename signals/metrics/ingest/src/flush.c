@@ -1,6 +1,7 @@
 /* Writes the samples of a head before a cut into a block, or into several if they lie far apart. */
 #include "ingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
 #include "tide/base/search.h"
@@ -99,6 +100,7 @@ static uint64_t samples_between(struct tide_head *head, const struct census *cen
     uint64_t probes = 0;
     int64_t ignored_ms;
 
+    TIDE_ASSERT(census->probes > 0); /* The head has samples. */
     for (size_t i = 0; i < census->probes; i++)
         probes += census->last_ms[i] >= from_ms && census->last_ms[i] < before_ms;
     return tide_head_count_full(head, from_ms, before_ms, &ignored_ms) +

@@ -465,6 +465,7 @@ static void chains_step(const struct tide_head *head, struct chains *chains)
 static void prefetch_group(const struct tide_head *head, const uint32_t *refs, size_t count,
                            struct tide__record **records, struct chains *chains)
 {
+    TIDE_ASSERT(count > 0);
     chains->count = 0;
     for (size_t i = 0; i < count; i++) {
         records[i] = tide__record(&head->records, refs[i]);

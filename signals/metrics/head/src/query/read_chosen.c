@@ -13,6 +13,7 @@
 #include "replicas_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -54,11 +55,11 @@ static int64_t margin_for(const struct tide_head *head, uint32_t ref, int64_t ra
 {
     const struct tide__replica *replica =
         tide__replica(head->replicas, tide__first_replica(head->replicas, ref));
-    /* The two distances are rounded up, and one of them may be a gap. */
-    const uint16_t *distances_s = replica->distances_s;
-    const int64_t interval_s = distances_s[1] < distances_s[0] ? distances_s[1] : distances_s[0];
-    int64_t margin_ms = MARGIN_MS_MIN;
+    int64_t margin_ms = MARGIN_MS_MIN, interval_s;
 
+    TIDE_ASSERT(replica != NULL);
+    /* The two distances are rounded up, and one of them may be a gap. */
+    interval_s = tide_min_i64(replica->distances_s[0], replica->distances_s[1]);
     if (range_ms >= LONG_RANGE_MS || interval_s == 0)
         return TIDE__MARGIN_MS_MAX;
     while (margin_ms < (interval_s - 1) * 1000 * TIDE__CONTEXT_SAMPLES + MARGIN_MS_MIN / 4)
@@ -90,7 +91,7 @@ static bool cut(const struct tide__choice *choice, const struct tide_series_samp
     for (size_t i = first; histograms != NULL && out->histograms == NULL && i < end; i++)
         if (histograms[i] != NULL)
             out->histograms = histograms + first;
-    if (out->histograms == NULL)
+    if (histograms == NULL || out->histograms == NULL)
         return true;
     return (first == 0 || histograms[first] == NULL ||
             histograms[first] != histograms[first - 1]) &&
