@@ -1,4 +1,5 @@
 /* Runs each seed in a process of its own. */
+#include "coverage.h"
 #include "knobs.h"
 #include "os/os.h"
 #include "probes.h"
@@ -21,6 +22,7 @@
 static const char usage[] =
     "Usage: sim_cluster [--first SEED] [--seeds COUNT] [--scenario NAME] [--jobs COUNT]\n"
     "                   [--fix CHOICE=NUMBER]... [--fail-fast] [--verbose] [--probes FILE]\n"
+    "                   [--coverage FILE]\n"
     "       sim_cluster --report-probes FILE\n";
 
 static const struct scenario *scenario_of(long seed)
@@ -54,6 +56,7 @@ static void run(long seed, const struct scenario *scenario)
     signal(SIGBUS, flush_and_raise);
     signal(SIGXCPU, flush_and_raise);
     setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_SECONDS_MAX, CPU_SECONDS_MAX + 1});
+    coverage_begin();
     swarm_begin((uint64_t)seed);
     if (!scenario->has_real_sizes)
         knobs_draw();
@@ -154,6 +157,7 @@ static bool parse(int argc, char **argv, struct options *out)
                                           {"report-probes", required_argument, NULL, 'r'},
                                           {"fail-fast", no_argument, NULL, 'x'},
                                           {"verbose", no_argument, NULL, 'v'},
+                                          {"coverage", required_argument, NULL, 'o'},
                                           {0}};
 
     for (int option; (option = getopt_long(argc, argv, "", known, NULL)) != -1;) {
@@ -175,7 +179,7 @@ static bool parse(int argc, char **argv, struct options *out)
             for (out->scenario = scenarios;
                  out->scenario->name != NULL && strcmp(out->scenario->name, optarg) != 0;)
                 out->scenario++;
-        else if (option != 'c' || !swarm_fix(optarg))
+        else if (!(option == 'c' && swarm_fix(optarg)) && !(option == 'o' && coverage_open(optarg)))
             return false;
     }
     return optind == argc && out->first >= 1 && out->count >= 1 && out->jobs >= 1 &&

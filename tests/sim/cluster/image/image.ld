@@ -1,7 +1,12 @@
-/* Marks the global variables and the constructors of an image, which each start of a process resets and runs. */
+/* Marks the global variables and the constructors of an image, which each start of a process resets and runs,
+ * and its code, for scripts/sim_coverage.py. */
 SECTIONS
 {
-    .text : { *(.text .text.*) }
+    .text : {
+        image_code = .;
+        *(.text .text.*)
+        image_code_end = .;
+    }
     .data.rel.ro : { *(.data.rel.ro .data.rel.ro.*) }
     .data : {
         image_constructors = .;
