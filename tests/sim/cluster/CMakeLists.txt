@@ -36,11 +36,14 @@ add_custom_command(OUTPUT images.o COMMAND_EXPAND_LISTS
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/image/link.sh images.o $<TARGET_FILE:sim_os> ${inputs}
     DEPENDS image/link.sh image/image.ld sim_os ${inputs})
 
-file(GLOB sources CONFIGURE_DEPENDS *.c kinds/*.c workloads/*.c)
+file(GLOB sources CONFIGURE_DEPENDS *.c kinds/*.c workloads/*.c workloads/corpus/*.c)
 add_executable(sim_cluster ${sources} images.o)
 # The images are complete. The program's libraries are named for the shared libraries that they need.
-target_link_libraries(sim_cluster PRIVATE sim_os ${program_libraries} PkgConfig::pkg_jansson m)
+target_link_libraries(sim_cluster PRIVATE sim_os ${program_libraries} PkgConfig::pkg_jansson m z)
 target_link_options(sim_cluster PRIVATE -no-pie LINKER:--as-needed LINKER:-z,now)
+set(corpus ${CMAKE_CURRENT_SOURCE_DIR}/workloads/corpus)
+set_source_files_properties(${corpus}/text.c PROPERTIES COMPILE_DEFINITIONS CORPUS_DIR="${corpus}"
+    OBJECT_DEPENDS "${corpus}/writes.txt;${corpus}/queries.txt")
 
 add_test(NAME sim/cluster COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/test_determinism.sh $<TARGET_FILE:sim_cluster>)
 set_tests_properties(sim/cluster PROPERTIES TIMEOUT 900 LABELS sim)

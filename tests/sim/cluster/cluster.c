@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #define SEEDS "n0:9095,n1:9095,n2:9095"
+#define FILES_MAX 8
 #define SETTINGS_MAX 48
 #define SETTING_BYTES 128
 #define POLL_US (500 * SIM_MS)
@@ -15,6 +16,11 @@
 int ingester_count;
 static char settings[SETTINGS_MAX][SETTING_BYTES]; /* KEY=VALUE. An empty one ends them. */
 static bool uses_zones, has_all_roles, is_single, is_supervised[SIM_MACHINES_MAX];
+static char gateway_roles[64] = "distributor,querier";
+static struct {
+    const char *name, *text;
+} files[FILES_MAX];
+static size_t file_count;
 
 /* ---- Settings ---- */
 
@@ -40,6 +46,21 @@ void cluster_configure_owners(void)
     /* Each series and stream is its own owner, so the tables overflow, and the shards disagree. */
     cluster_configure("limits.cost_attribution_label=id");
     cluster_configure("limits.max_cost_attribution_cardinality=%d", (int)sim_between(1, 40));
+}
+
+void cluster_add_gateway_role(const char *role)
+{
+    const size_t len = strlen(gateway_roles);
+
+    if (strstr(gateway_roles, role) == NULL)
+        snprintf(gateway_roles + len, sizeof(gateway_roles) - len, ",%s", role);
+}
+
+void cluster_provide_file(const char *name, const char *text)
+{
+    TIDE_ASSERT(file_count < FILES_MAX);
+    files[file_count].name = name;
+    files[file_count++].text = text;
 }
 
 void cluster_change_setting(const char *setting)
@@ -85,7 +106,7 @@ static void append_membership(const struct sim_machine *machine, struct tide_buf
 
     tide_buf_str(line, " --seeds " SEEDS);
     if (machine == GATEWAY) {
-        tide_buf_str(line, " --target distributor,querier");
+        tide_buf_printf(line, " --target %s", gateway_roles);
         return;
     }
     tide_buf_printf(line, " --target %s --advertise %s:9095", is_all ? "all" : "ingester",
@@ -105,6 +126,8 @@ void cluster_start(struct sim_machine *machine)
         append_membership(machine, &line);
     cluster_append_settings("", &line);
     tide_buf_byte(&line, '\0');
+    for (size_t i = 0; i < file_count; i++)
+        sim_disk_provide(machine, files[i].name, files[i].text);
     sim_log("start %s", machine->name);
     sim_exec(machine, (const char *)line.ptr);
     is_supervised[machine - sim_machines] = true;
@@ -171,6 +194,7 @@ void cluster_create(int ingesters, bool has_zones)
     snprintf(GATEWAY->name, sizeof(GATEWAY->name), "gateway");
     snprintf(CONSOLE->name, sizeof(CONSOLE->name), "console");
     snprintf(READER->name, sizeof(READER->name), "reader");
+    snprintf(BACKUP_HOST->name, sizeof(BACKUP_HOST->name), "backup");
     READER->network = NETWORK_READER;
     /* These metrics would be most of the load, and come from the real machine. */
     cluster_configure("self_scrape.interval=0s");
@@ -190,24 +214,34 @@ struct sim_machine *cluster_random_ingester(void)
     return &sim_machines[sim_between(0, ingester_count - 1)];
 }
 
+int cluster_run(struct sim_machine *machine, const char *format, ...)
+{
+    static bool is_busy[SIM_MACHINES_MAX];
+    char line[512];
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(line, sizeof(line), format, arguments);
+    va_end(arguments);
+    while (is_busy[machine - sim_machines])
+        sim_sleep(50 * SIM_MS);
+    is_busy[machine - sim_machines] = true;
+    sim_log("tidemark %s", line);
+    sim_exec(machine, line);
+    await_exit(machine);
+    is_busy[machine - sim_machines] = false;
+    return machine->exit_status;
+}
+
 int cluster_command(const char *format, ...)
 {
-    static bool is_busy;
-    char command[256], line[512];
+    char command[256];
     va_list arguments;
 
     va_start(arguments, format);
     vsnprintf(command, sizeof(command), format, arguments);
     va_end(arguments);
-    while (is_busy)
-        sim_sleep(50 * SIM_MS);
-    is_busy = true;
-    sim_log("tidemark cluster %s", command);
-    snprintf(line, sizeof(line), "cluster %s --timeout 2m --address " SEEDS, command);
-    sim_exec(CONSOLE, line);
-    await_exit(CONSOLE);
-    is_busy = false;
-    return CONSOLE->exit_status;
+    return cluster_run(CONSOLE, "cluster %s --timeout 2m --address " SEEDS, command);
 }
 
 /* ---- HTTP ---- */
@@ -222,6 +256,8 @@ struct response cluster_request(struct sim_machine *machine, const struct reques
     tide_buf_printf(&out, "%s %s HTTP/1.0\r\nHost: localhost\r\nX-Scope-OrgID: %s\r\n",
                     request->method == NULL ? "GET" : request->method, request->path,
                     request->tenant);
+    tide_buf_printf(&out, "Authorization: %s\r\n",
+                    request->authorization == NULL ? "Bearer " SIM_TOKEN : request->authorization);
     tide_buf_printf(&out, "%sContent-Length: %zu\r\n\r\n",
                     request->headers == NULL ? "" : request->headers, request->body.len);
     tide_buf_slice(&out, request->body);

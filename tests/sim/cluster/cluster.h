@@ -8,10 +8,11 @@
 #include <jansson.h>
 
 /* The first machines are ingesters. The gateway is a distributor and querier. */
-#define INGESTERS_MAX (SIM_MACHINES_MAX - 3)
+#define INGESTERS_MAX (SIM_MACHINES_MAX - 4)
 #define GATEWAY (&sim_machines[INGESTERS_MAX])
 #define CONSOLE (&sim_machines[INGESTERS_MAX + 1])
 #define READER (&sim_machines[INGESTERS_MAX + 2])
+#define BACKUP_HOST (&sim_machines[INGESTERS_MAX + 3])
 /* Other installations that use the same buckets have their own networks. */
 enum network { NETWORK_ORIGINAL, NETWORK_CLONE, NETWORK_READER };
 /* For everything that needs no more than a healthy cluster. */
@@ -24,6 +25,10 @@ extern int ingester_count;
 void cluster_configure(const char *format, ...) TIDE_PRINTF(1, 2);
 /* Turns cost attribution on. Call it before the cluster is created. */
 void cluster_configure_owners(void);
+/* Gives the gateway one more role. Call it before the cluster is created. */
+void cluster_add_gateway_role(const char *role);
+/* Gives each process that starts from now on the file /NAME. Both texts are borrowed. */
+void cluster_provide_file(const char *name, const char *text);
 /* Changes a setting of a running cluster, and of the processes that start from now on. */
 void cluster_change_setting(const char *setting);
 /* Appends the options for the configured keys that begin with a prefix. */
@@ -56,6 +61,8 @@ struct request {
     const char *headers; /* NULL, or lines that end with CRLF. */
     struct tide_slice body;
     struct tide_buf *into; /* If set, it gets the body of the response, which need not be JSON. */
+    const char *authorization; /* The value of that header. NULL: the token of the operator. */
+    bool may_be_rejected;      /* requests_send() also returns the status 400 or 422. */
 };
 struct response cluster_request(struct sim_machine *machine, const struct request *request,
                                 int64_t timeout_us);
@@ -64,7 +71,10 @@ void cluster_post(const char *path);
 /* Returns `data` of a response, or NULL. It is valid until the next call returns. */
 const json_t *cluster_get(const char *tenant, const char *path);
 const json_t *cluster_status(void);
-/* Runs `tidemark cluster`, and returns its exit status. */
+/* Runs `tidemark` with these arguments as soon as a machine is free, and returns its exit status.
+ */
+int cluster_run(struct sim_machine *machine, const char *format, ...) TIDE_PRINTF(2, 3);
+/* Runs `tidemark cluster` on the console in the same way. */
 int cluster_command(const char *format, ...) TIDE_PRINTF(1, 2);
 /* Flushes and compacts everything. */
 void cluster_compact(void);

@@ -18,6 +18,12 @@ struct known_block {
 };
 static struct tide_map known_blocks;
 
+/* A backup has manifests, too, but other rules. Its workload checks it by restoring it. */
+static bool is_of_backup(const struct sim_object *object)
+{
+    return strncmp(object->key, "backups/", strlen("backups/")) == 0;
+}
+
 /* ---- Writes ---- */
 
 static void check_listed(const struct sim_object *manifest, enum bucket bucket,
@@ -55,6 +61,8 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
 {
     struct manifest_id id;
 
+    if (is_of_backup(object))
+        return;
     if (object->network == NETWORK_READER)
         sim_fail("the reader has written %s", object->key);
     /* A request may be repeated, and the identity is renewed. */
@@ -85,6 +93,8 @@ static void check_deletion(const struct sim_object *object, int network)
     const bool is_manifest = manifests_parse_key(object->key, &id);
     const bool is_own_upload = object->network == network && known == NULL && !is_manifest;
 
+    if (is_of_backup(object))
+        return;
     if (network != NETWORK_ORIGINAL && !is_own_upload)
         sim_fail("a %s deletes %s", network == NETWORK_CLONE ? "clone" : "reader", object->key);
     if (is_manifest)

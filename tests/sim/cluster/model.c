@@ -1,11 +1,14 @@
 #include "model.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* A request that has failed may still take effect for this long, for example after a pause. */
 #define REPEATED_US (3 * SIM_MINUTE)
 /* A shard's uptime advances in steps, and each suspension is one. So a mark may seem older. */
 #define UPTIME_ERROR_US (40 * SIM_MINUTE)
+/* A disaster counts up to three times. */
+#define LOSSES_MAX 8
 
 #define EACH_ITEM(item)                                                                            \
     for (struct client *owner = model_clients; owner < model_clients + model_client_count;         \
@@ -15,6 +18,18 @@
 struct client model_clients[CLIENTS_MAX];
 size_t model_client_count;
 static int64_t stored_since_us, published_since_us, deletion_delay_us;
+/* The changes between these times were only on disks that are gone. */
+static struct {
+    int64_t from_us, to_us;
+} losses[LOSSES_MAX];
+static int loss_count;
+
+struct client *model_add_client(struct client client)
+{
+    TIDE_ASSERT(model_client_count < CLIENTS_MAX);
+    model_clients[model_client_count] = client;
+    return &model_clients[model_client_count++];
+}
 
 static void set(struct item *item, enum presence presence)
 {
@@ -56,15 +71,31 @@ void model_add(struct client *client, int64_t series, int64_t time_ms, int64_t w
                                                         .is_in_request = true};
 }
 
-void model_end_write(struct client *client, size_t first, bool was_repeated)
+static void end_write(struct client *client, size_t first, enum presence presence,
+                      bool was_repeated)
 {
     for (size_t i = first; i < client->item_count; i++) {
         struct item *item = &client->items[i];
 
-        set(item, ITEM_PRESENT);
+        set(item, presence);
         item->is_in_request = false;
         item->repeated_us = was_repeated ? sim_now() + REPEATED_US : 0;
     }
+}
+
+void model_end_write(struct client *client, size_t first, bool was_repeated)
+{
+    end_write(client, first, ITEM_PRESENT, was_repeated);
+}
+
+void model_end_rejected_write(struct client *client, size_t first, bool was_repeated)
+{
+    end_write(client, first, ITEM_UNCERTAIN, was_repeated);
+}
+
+void model_end_refused_write(struct client *client, size_t first)
+{
+    end_write(client, first, ITEM_ABSENT, false);
 }
 
 void model_begin_deletion(struct client *client, size_t count, const struct deletion *deletion)
@@ -178,8 +209,29 @@ static bool is_in_store(const struct item *item)
            model_expectation(item, published_since_us) == ITEM_ABSENT;
 }
 
+static void note_loss(void)
+{
+    TIDE_ASSERT(loss_count < LOSSES_MAX);
+    losses[loss_count].from_us = stored_since_us;
+    losses[loss_count++].to_us = sim_now();
+}
+
+int model_loss_count(void)
+{
+    return loss_count;
+}
+
+bool model_may_have_lost(int64_t from_us, int64_t to_us)
+{
+    for (int i = 0; i < loss_count; i++)
+        if (from_us <= losses[i].to_us && to_us >= losses[i].from_us)
+            return true;
+    return false;
+}
+
 void model_lose_disks(void)
 {
+    note_loss();
     EACH_ITEM (item)
         if (!is_in_store(item))
             forget(item);
@@ -187,6 +239,7 @@ void model_lose_disks(void)
 
 void model_roll_back(int64_t snapshot_us, bool had_blocks)
 {
+    note_loss();
     EACH_ITEM (item) {
         /* The disks keep what they had, even if it was deleted after the snapshot. */
         const bool was_on_disks = had_blocks || item->stored_us >= snapshot_us;

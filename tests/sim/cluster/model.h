@@ -60,6 +60,8 @@ struct client {
 extern struct client model_clients[CLIENTS_MAX];
 extern size_t model_client_count;
 
+/* Copies a client without items into the model. */
+struct client *model_add_client(struct client client);
 /* Returns what a comparison as of a time expects of an item. */
 enum presence model_expectation(const struct item *item, int64_t since_us);
 /* Returns whether the retention may have removed an item. */
@@ -71,6 +73,10 @@ bool model_is_expired(const struct client *client, const struct item *item);
 void model_add(struct client *client, int64_t series, int64_t time_ms, int64_t weight);
 /* Notes that the request that has added the items from this index on was acknowledged. */
 void model_end_write(struct client *client, size_t first, bool was_repeated);
+/* Notes that a part of that request was rejected, so that any of these items may be stored. */
+void model_end_rejected_write(struct client *client, size_t first, bool was_repeated);
+/* Notes that its only attempt was refused as a whole. */
+void model_end_refused_write(struct client *client, size_t first);
 
 struct deletion {
     int64_t series;         /* -1: all. */
@@ -106,5 +112,12 @@ void model_lose_disks(void);
 /* Notes that only the object store is left, and the disks as they were at this time. had_blocks:
  * the hot store is on these disks. */
 void model_roll_back(int64_t snapshot_us, bool had_blocks);
+
+/* ---- For workloads that have a model of their own ---- */
+
+/* Returns how often disks were lost or rolled back. */
+int model_loss_count(void);
+/* Returns whether one of these events may have undone a change from between these two times. */
+bool model_may_have_lost(int64_t from_us, int64_t to_us);
 
 #endif

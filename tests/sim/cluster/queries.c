@@ -33,6 +33,8 @@ static bool is_selected(const struct query *query, const struct item *item)
 {
     if (query->series >= 0 && item->series != query->series)
         return false;
+    if (query->user != NULL && item->series != query->visible_series)
+        return false;
     return query->client->kind == CLIENT_DASHBOARDS ||
            (item->time_ms > query->from_ms && item->time_ms <= query->to_ms);
 }
@@ -221,6 +223,16 @@ static struct query query_of_all(struct client *client)
     return query_of(client, min_ms, sim_wall() / SIM_MS);
 }
 
+static void verify_in_random_way(struct query query)
+{
+    if (sim_one_in(2) || !can_list(&query, 300))
+        verify_sum(query);
+    else if (sim_one_in(5))
+        verify_series(query);
+    else
+        verify_items(query);
+}
+
 void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms)
 {
     struct query query = query_of(client, min_ms, max_ms);
@@ -228,12 +240,16 @@ void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms)
 
     if (sim_one_in(4))
         query.series = (sim_one_in(2) ? item : &client->items[client->item_count - 1])->series;
-    if (sim_one_in(2) || !can_list(&query, 300))
-        verify_sum(query);
-    else if (sim_one_in(5))
-        verify_series(query);
-    else
-        verify_items(query);
+    verify_in_random_way(query);
+}
+
+void queries_verify_restricted(struct client *client, const char *user, int64_t visible_series)
+{
+    struct query query = query_of_all(client);
+
+    query.user = user;
+    query.visible_series = visible_series;
+    verify_in_random_way(query);
 }
 
 static void verify_in_each_way(struct query query)
@@ -250,6 +266,28 @@ void queries_verify_all(struct client *client)
 
     query.teaches_model = true;
     verify_in_each_way(query);
+}
+
+void queries_learn(struct client *client, int64_t time_ms)
+{
+    struct query query = query_of(client, time_ms, time_ms);
+
+    query.teaches_model = true;
+    verify_items(query);
+}
+
+void queries_verify_copy(const char *tenant, const char *copy, int64_t since_us,
+                         int64_t restored_us)
+{
+    for (size_t i = 0; i < model_client_count; i++) {
+        struct query query = query_of_all(&model_clients[i]);
+
+        query.tenant = copy;
+        query.since_us = since_us;
+        query.restored_us = restored_us;
+        if (strcmp(model_clients[i].tenant, tenant) == 0)
+            verify_in_each_way(query);
+    }
 }
 
 void queries_verify_reader(int64_t stored_since_us, int64_t published_since_us)

@@ -15,8 +15,17 @@ bool queries_were_expected_since(int64_t time_us);
 
 /* Checks the items from min_ms to max_ms, both inclusive, in a randomly chosen way. */
 void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms);
+/* Checks in a randomly chosen way that a user sees one series of a client, and no other. `user` is
+ * the value of the header Authorization. */
+void queries_verify_restricted(struct client *client, const char *user, int64_t visible_series);
 /* Checks all items of a client in each way. The model learns the items that it did not know. */
 void queries_verify_all(struct client *client);
+/* Lists the items of a client at one time. The model learns those that it did not know. */
+void queries_learn(struct client *client, int64_t time_ms);
+/* Checks the items of a tenant as of since_us in another tenant, into which a restore has copied
+ * them. That began at restored_us. */
+void queries_verify_copy(const char *tenant, const char *copy, int64_t since_us,
+                         int64_t restored_us);
 /* Checks all items of all clients at the reader. It has read the manifests after the model had
  * these two times. */
 void queries_verify_reader(int64_t stored_since_us, int64_t published_since_us);

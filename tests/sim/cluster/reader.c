@@ -19,18 +19,21 @@ static void reserve(void)
     is_reserved = true;
 }
 
-static void start(void)
+/* Appends the options of a read-only installation, except those for its stores. */
+static void append_read_only(struct tide_buf *options)
 {
-    static const char *const prefixes[] = {"blocks.store", "blocks.s3.",   "tiering.store",
-                                           "tiering.s3.",  "self_scrape.", NULL};
+    tide_buf_str(options, " --set blocks.read_only=true");
+    if (!cluster_is_single()) /* Only a cluster can serve shards that were split. */
+        tide_buf_str(options, " --seeds reader:9095 --advertise reader:9095"
+                              " --set cluster.replication_factor=1");
+}
+
+static void start(struct tide_slice options)
+{
     struct tide_buf line = {0};
 
-    tide_buf_str(&line, "run --data-dir /simulated --set blocks.read_only=true");
-    if (!cluster_is_single()) /* Only a cluster can serve shards that were split. */
-        tide_buf_str(&line, " --seeds reader:9095 --advertise reader:9095"
-                            " --set cluster.replication_factor=1");
-    for (const char *const *prefix = prefixes; *prefix != NULL; prefix++)
-        cluster_append_settings(*prefix, &line);
+    tide_buf_printf(&line, "run --data-dir /simulated%.*s", TIDE_SLICE_ARGS(options));
+    cluster_append_settings("self_scrape.", &line);
     tide_buf_byte(&line, '\0');
     sim_disk_replace(READER);
     sim_exec(READER, (const char *)line.ptr);
@@ -47,12 +50,12 @@ static int count_shards_with_manifests(void)
     return count;
 }
 
-static void attach(void)
+static void start_and_await(struct tide_slice options)
 {
     const struct request ready = {.tenant = "operator", .path = "/-/ready"};
     int starts = 0, shard_count = 0;
 
-    sim_log("attach a reader");
+    sim_log("start a reader");
     for (int polls = 0; polls < POLLS_MAX; polls++) {
         struct response response;
 
@@ -62,7 +65,7 @@ static void attach(void)
         if (!READER->is_running && starts++ == STARTS_MAX)
             sim_fail("the reader exits with status %d", READER->exit_status);
         if (!READER->is_running)
-            start();
+            start(options);
         sim_sleep(POLL_US);
         response = cluster_request(READER, &ready, SIM_SECOND);
         json_decref(response.json);
@@ -70,6 +73,19 @@ static void attach(void)
             return;
     }
     sim_fail("the reader does not become ready");
+}
+
+static void attach(void)
+{
+    static const char *const prefixes[] = {"blocks.store", "blocks.s3.", "tiering.store",
+                                           "tiering.s3.", NULL};
+    struct tide_buf options = {0};
+
+    append_read_only(&options);
+    for (const char *const *prefix = prefixes; *prefix != NULL; prefix++)
+        cluster_append_settings(*prefix, &options);
+    start_and_await(tide_buf_view(&options));
+    tide_buf_deinit(&options);
 }
 
 static void compare_and_stop(int64_t stored_since_us, int64_t published_since_us)
@@ -99,6 +115,23 @@ void reader_check_following(void (*meanwhile)(void))
     faults_fast_forward(SIM_MINUTE); /* It looks for new manifests once a minute. */
     sim_sleep(3 * SIM_SECOND);
     compare_and_stop(model_stored_since(), 0);
+}
+
+void reader_check_backup(const char *place, int64_t since_us)
+{
+    struct tide_buf options = {0};
+
+    reserve();
+    append_read_only(&options);
+    tide_buf_printf(&options, " --set blocks.store=%s --set blocks.s3.path_style=true", place);
+    start_and_await(tide_buf_view(&options));
+    tide_buf_deinit(&options);
+    compare_and_stop(since_us, 0);
+}
+
+void reader_start_empty(const char *options)
+{
+    start_and_await(tide_slice_str(options));
 }
 
 static void *check_forever(void *context)

@@ -15,6 +15,8 @@ void requests_expect_service(bool is_expected)
 
 static bool has_succeeded(const struct request *request, const struct response *response)
 {
+    if (request->may_be_rejected && (response->status == 400 || response->status == 422))
+        return true;
     if (request->method == NULL)
         return response->status == 200 && (response->json != NULL || request->into != NULL);
     /* An earlier attempt may have deleted it. */
@@ -22,11 +24,11 @@ static bool has_succeeded(const struct request *request, const struct response *
            (response->status == 404 && strcmp(request->method, "DELETE") == 0);
 }
 
-/* Deletions and dashboards wait for the leader, however long it is stuck. */
+/* Deletions, dashboards and rules wait for the leader, however long it is stuck. */
 static bool must_be_served(const struct sim_machine *machine, const struct request *request)
 {
     return machine != READER && strstr(request->path, "/delete") == NULL &&
-           strstr(request->path, "/dashboards") == NULL;
+           strstr(request->path, "/dashboards") == NULL && strstr(request->path, "/rules/") == NULL;
 }
 
 struct outcome requests_send(struct sim_machine *machine, const struct request *request)
@@ -45,7 +47,7 @@ struct outcome requests_send(struct sim_machine *machine, const struct request *
         if (must_be_served(machine, request) && sim_now() - since_us >= OUTAGE_US_MAX)
             failure = "no service for 10 s";
         else if (has_succeeded(request, &response))
-            return (struct outcome){response.json, sent_us, attempt > 0};
+            return (struct outcome){response.json, sent_us, response.status, attempt > 0};
         else if (response.status / 100 == 4 && response.status != 429 && response.status != 408)
             failure = "a request is rejected";
         else if (attempt == ATTEMPTS_MAX)

@@ -9,8 +9,9 @@
 void requests_expect_service(bool is_expected);
 
 struct outcome {
-    json_t *json;      /* The body of the response that has succeeded. The caller owns it. */
-    int64_t sent_us;   /* When that attempt was sent. */
+    json_t *json;    /* The body of the response that has succeeded. The caller owns it. */
+    int64_t sent_us; /* When that attempt was sent. */
+    int status;
     bool was_repeated; /* An earlier attempt has failed, and may still take effect. */
 };
 /* Sends a request until it succeeds. Fails the run if it is rejected, or never succeeds. */

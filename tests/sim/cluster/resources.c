@@ -12,7 +12,7 @@ static const struct {
     int64_t noise; /* So much growth over a month is no sign of a leak. */
 } resources[SIM_RESOURCES] = {
     [SIM_HEAP_BYTES] = {"bytes of memory", 128 * MIB, MIB},
-    [SIM_THREADS] = {"threads", 128, 4},
+    [SIM_THREADS] = {"threads", 160, 4}, /* With all roles at work, a process has about 135. */
     [SIM_DESCRIPTORS] = {"file descriptors", 256, 8},
     [SIM_STREAMS] = {"RPC streams", 128, 8},
     [SIM_DISK_BYTES] = {"bytes on disk", 128 * MIB, 16 * MIB}, /* A segment of the WAL. */

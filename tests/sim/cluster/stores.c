@@ -5,7 +5,13 @@
 #include "invariants.h"
 #include "workload.h"
 
+#include "tide/base/assert.h"
+
+#define OTHER_TENANTS_MAX 8
+
 static bool has_hot, has_cold;
+static const char *other_tenants[OTHER_TENANTS_MAX];
+static size_t other_tenant_count;
 
 static void configure_bucket(const char *section, const char *bucket)
 {
@@ -39,6 +45,12 @@ bool stores_have_bucket(void)
     return has_hot || has_cold;
 }
 
+void stores_add_tenant(const char *tenant)
+{
+    TIDE_ASSERT(other_tenant_count < OTHER_TENANTS_MAX);
+    other_tenants[other_tenant_count++] = tenant;
+}
+
 static bool has_only_cold_blocks(const char *tenant)
 {
     const json_t *status = cluster_get(tenant, "/api/v1/status/blocks");
@@ -57,6 +69,9 @@ static bool have_only_cold_blocks(void)
 {
     for (size_t i = 0; i < model_client_count; i++)
         if (!has_only_cold_blocks(model_clients[i].tenant))
+            return false;
+    for (size_t i = 0; i < other_tenant_count; i++)
+        if (!has_only_cold_blocks(other_tenants[i]))
             return false;
     return true;
 }

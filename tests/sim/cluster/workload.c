@@ -143,8 +143,7 @@ struct client *workload_add(struct client client, int64_t history_us, int histor
     struct writer *writer = &writers[model_client_count];
 
     TIDE_ASSERT(model_client_count < CLIENTS_MAX && history_batches > 0);
-    writer->client = &model_clients[model_client_count++];
-    *writer->client = client;
+    writer->client = model_add_client(client);
     for (int left = history_batches; left > 0; left--) {
         if (client.kind == CLIENT_DASHBOARDS)
             (void)writes_put_dashboard(writer->client, writer->first_uid++);
@@ -170,6 +169,11 @@ void workload_hold_deletions(bool is_held)
 void workload_hold_changes(bool is_held)
 {
     holds_changes = is_held;
+}
+
+bool workload_holds_changes(void)
+{
+    return holds_changes;
 }
 
 void workload_await_deletions(void)

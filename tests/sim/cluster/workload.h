@@ -10,6 +10,7 @@ struct client *workload_add(struct client client, int64_t history_us, int histor
 void workload_hold_deletions(bool is_held);
 /* While this is on, clients begin no request that changes anything. */
 void workload_hold_changes(bool is_held);
+bool workload_holds_changes(void);
 /* Waits until each client that deletes has deleted something more. */
 void workload_await_deletions(void);
 /* Waits for the requests in progress, and checks all that each client has written, and

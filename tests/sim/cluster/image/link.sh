@@ -6,7 +6,7 @@ set -eu
 output=$1
 os=$2
 shift 2
-copies=10 # SIM_MACHINES_MAX
+copies=11 # SIM_MACHINES_MAX
 
 nm --defined-only "$os" "$1" | sed -n 's/.* T __wrap_/--wrap=/p' >"$output.options"
 ld.bfd -r --strip-debug --force-group-allocation -T "$(dirname "$0")/image.ld" "@$output.options" -o "$output.image" --start-group "$@" --end-group

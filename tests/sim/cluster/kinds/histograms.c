@@ -31,7 +31,9 @@ static enum flavor flavor(void)
 
 static struct histogram histogram_of(int64_t weight)
 {
-    const int64_t index = weight / WEIGHTS_PER_ITEM, random = weight % WEIGHTS_PER_ITEM;
+    const int64_t index = weight / WEIGHTS_PER_ITEM;
+    /* Blocks have a special encoding for long runs with the same buckets. */
+    const int64_t random = index / 70 % 2 == 0 ? 1 : weight % WEIGHTS_PER_ITEM;
     struct histogram histogram = {.schema = CUSTOM_SCHEMA,
                                   .offset = (int)(index / 40 % 3),
                                   .bucket_count = random % 8 == 0 ? BUCKETS_MAX : 3};

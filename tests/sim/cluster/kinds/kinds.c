@@ -31,10 +31,13 @@ bool query_send(struct query *query, struct request request, json_t **out)
     bool is_compared;
 
     request.tenant = query->tenant;
+    request.authorization = query->user;
     outcome = requests_send(query->machine, &request);
     if (outcome.sent_us < query->since_us)
         query->since_us = outcome.sent_us;
     is_compared = query->machine == READER || queries_were_expected_since(outcome.sent_us);
+    if (query->restored_us != 0 && model_may_have_lost(query->restored_us, sim_now()))
+        is_compared = false;
     if (is_compared && out != NULL)
         *out = outcome.json;
     else

@@ -16,9 +16,12 @@ struct query {
     const char *tenant; /* That of the client, or one into which its items were restored. */
     struct client *client;
     int64_t from_ms, to_ms;
-    int64_t series;         /* -1: all. */
+    int64_t series;   /* -1: all. */
+    const char *user; /* The credentials of a user who sees only visible_series, or NULL. */
+    int64_t visible_series;
     int64_t since_us;       /* See model.h. Sending the query lowers it to the time of that. */
     int64_t published_us;   /* For a reader: the deletions before this time are in its manifests. */
+    int64_t restored_us;    /* When the items were copied into the tenant. 0: they are its own. */
     const char *resolution; /* Of the downsampled data that a sum may use. NULL: none. */
     bool ignores_retention;
     bool teaches_model;

@@ -5,13 +5,15 @@
 
 #include "tide/base/slice.h"
 
-#define SIM_MACHINES_MAX 10
+#define SIM_MACHINES_MAX 11
 #define SIM_MS INT64_C(1000)
 #define SIM_SECOND (1000 * SIM_MS)
 #define SIM_MINUTE (60 * SIM_SECOND)
 #define SIM_HOUR (60 * SIM_MINUTE)
 #define SIM_DAY (24 * SIM_HOUR)
 #define SIM_NEVER INT64_MAX
+/* Clients and commands send this token. It only matters if the installation has users. */
+#define SIM_TOKEN "operator-of-the-simulation-0123456789"
 
 enum sim_disk_fault {
     SIM_DISK_HEALTHY,
@@ -98,6 +100,8 @@ void sim_kill(struct sim_machine *machine);
 void sim_power_off(struct sim_machine *machine);
 /* Empties the disk of a machine without a process. */
 void sim_disk_replace(struct sim_machine *machine);
+/* Stores a durable file in the root directory of a machine without a process, unless it exists. */
+void sim_disk_provide(struct sim_machine *machine, const char *name, const char *text);
 /* Returns a copy of a disk with all that was written to it, as a snapshot of a volume has it. */
 struct disk *sim_disk_snapshot(const struct sim_machine *machine);
 /* Gives a machine without a process a copy of a snapshot as its disk. */
@@ -134,6 +138,23 @@ int64_t sim_usage(const struct sim_machine *machine, enum sim_resource resource)
 bool sim_exchange(struct sim_machine *machine, struct tide_slice request, int64_t timeout_us,
                   struct tide_buf *response);
 
+/* ---- HTTP servers outside of the machines ---- */
+
+struct sim_service_request {
+    const struct sim_machine *sender;
+    const char *method, *path;
+    struct tide_slice body;
+};
+struct sim_service {
+    const char *host;
+    const char *content_type; /* Of its responses. */
+    /* Appends the body of the response, and returns its status, or 0 if the connection fails. It
+     * runs in a thread of the sender, and does not wait. */
+    int (*respond)(const struct sim_service_request *request, struct tide_buf *response);
+};
+/* Passes the requests that processes send to a host to a service, which is borrowed. */
+void sim_serve(const struct sim_service *service);
+
 /* ---- The S3 server. Every bucket exists. A key is BUCKET/NAME. ---- */
 
 #define SIM_S3_ENDPOINT "http://s3"
@@ -146,6 +167,8 @@ struct sim_object {
 };
 /* Returns NULL if there is no such object. The result is valid until other threads run. */
 const struct sim_object *sim_s3_find(const char *key);
+/* Returns the Unix time of the newest object whose key has this prefix, or 0. */
+int64_t sim_s3_last_write_us(const char *prefix);
 
 /* Sees each change of the server. The functions do not wait. */
 struct sim_s3_observer {

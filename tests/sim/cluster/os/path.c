@@ -3,6 +3,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -46,6 +47,41 @@ static int create(struct location *location, bool is_directory)
     directory_set(location->directory, location->name, location->inode, false);
     return 0;
 }
+
+void sim_disk_provide(struct sim_machine *machine, const char *name, const char *text)
+{
+    struct disk *disk = disk_of(machine);
+    struct inode *file;
+
+    if (directory_get(disk->root, name) != NULL)
+        return;
+    file = inode_new(disk, false);
+    directory_set(disk->root, name, file, false);
+    inode_write(file, 0, text, strlen(text));
+    inode_sync(file);
+    inode_sync(disk->root);
+}
+
+/* The files that a configuration names have no wildcards. */
+static int sim_glob(const char *pattern, int flags, int (*on_error)(const char *, int), glob_t *out)
+{
+    (void)flags;
+    (void)on_error;
+    *out = (glob_t){0};
+    if (locate(AT_FDCWD, pattern).inode == NULL)
+        return GLOB_NOMATCH;
+    out->gl_pathc = 1;
+    out->gl_pathv = sim_calloc(1, 2 * sizeof(char *) + strlen(pattern) + 1);
+    out->gl_pathv[0] = memcpy(&out->gl_pathv[2], pattern, strlen(pattern) + 1);
+    return 0;
+}
+REPLACE(glob);
+
+static void sim_globfree(glob_t *found)
+{
+    sim_free(found->gl_pathv);
+}
+REPLACE(globfree);
 
 static int sim_open(const char *path, int flags, ...)
 {

@@ -216,12 +216,20 @@ REPLACE(getrandom);
 /* The first variable makes libevent use poll(). The S3 server accepts any keys. */
 static char *sim_getenv(const char *name)
 {
-    static const char *const variables[] = {"EVENT_NOEPOLL", "AWS_ACCESS_KEY_ID",
-                                            "AWS_SECRET_ACCESS_KEY"};
+    static const struct {
+        const char *name;
+        char *value;
+    } variables[] = {
+        {"EVENT_NOEPOLL", "1"},
+        {"AWS_ACCESS_KEY_ID", "1"},
+        {"AWS_SECRET_ACCESS_KEY", "1"},
+        {"AWS_ENDPOINT_URL", SIM_S3_ENDPOINT},
+        {"TMPDIR", "/"},
+    };
 
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++)
-        if (strcmp(name, variables[i]) == 0)
-            return "1";
+        if (strcmp(name, variables[i].name) == 0)
+            return variables[i].value;
     return NULL;
 }
 REPLACE(getenv);

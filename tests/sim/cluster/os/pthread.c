@@ -3,6 +3,7 @@
 #include "os_private.h"
 
 #include <pthread.h>
+#include <semaphore.h>
 
 /* A mutex is a lock without readers. */
 struct lock {
@@ -256,3 +257,41 @@ static int sim_pthread_cond_broadcast(pthread_cond_t *cond)
     return 0;
 }
 REPLACE(pthread_cond_broadcast);
+
+/* ---- Semaphores ---- */
+
+struct semaphore {
+    unsigned count;
+    struct tide_list waiters;
+};
+_Static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "a semaphore is too small");
+
+static int sim_sem_init(sem_t *semaphore, int is_shared, unsigned count)
+{
+    TIDE_ASSERT(!is_shared);
+    *(struct semaphore *)semaphore = (struct semaphore){.count = count};
+    return 0;
+}
+REPLACE(sem_init);
+REPLACE_WITH_NOOP(sem_destroy);
+
+static int sim_sem_wait(sem_t *semaphore)
+{
+    struct semaphore *state = (void *)semaphore;
+
+    while (state->count == 0)
+        os_wait(&state->waiters, SIM_NEVER);
+    state->count--;
+    return 0;
+}
+REPLACE(sem_wait);
+
+static int sim_sem_post(sem_t *semaphore)
+{
+    struct semaphore *state = (void *)semaphore;
+
+    state->count++;
+    os_wake_all(&state->waiters);
+    return 0;
+}
+REPLACE(sem_post);

@@ -4,6 +4,8 @@
 
 #include "os_private.h"
 
+#include "tide/http/client.h"
+
 struct s3_request {
     char method[8];
     char target[1024]; /* BUCKET/NAME or BUCKET/?QUERY, percent-encoded. */
@@ -21,5 +23,8 @@ struct s3_response {
 
 /* Carries out a request at once. The body of *out is reused. */
 void s3_serve(const struct s3_request *request, struct s3_response *out);
+/* Sends a request of the running process, and waits for the response. *out begins empty. Errors:
+ * TIDE_ERR_UNAVAILABLE, there was none; those of http->check. */
+enum tide_err s3_send(const struct tide_http_client_request *http, struct s3_response *out);
 
 #endif

@@ -139,6 +139,16 @@ static bool has_prefix(size_t place, const char *prefix)
     return place < object_count && strncmp(objects[place].key, prefix, strlen(prefix)) == 0;
 }
 
+int64_t sim_s3_last_write_us(const char *prefix)
+{
+    int64_t last_us = 0;
+
+    for (size_t place = place_of(prefix); has_prefix(place, prefix); place++)
+        if (objects[place].modified_us > last_us)
+            last_us = objects[place].modified_us;
+    return last_us;
+}
+
 /* The continuation token is the first name of the next page. */
 static void list(const char *target, struct tide_buf *xml)
 {

@@ -3,8 +3,9 @@
 #include "../swarm.h"
 
 static const struct workload *const table[] = {
-    &workload_histograms,
-    &workload_spans,
+    &workload_histograms,      &workload_spans,   &workload_deltas,  &workload_limits,
+    &workload_recording_rules, &workload_alerts,  &workload_scrapes, &workload_users,
+    &workload_corpus,          &workload_backups,
 };
 #define WORKLOAD_COUNT (sizeof(table) / sizeof(table[0]))
 

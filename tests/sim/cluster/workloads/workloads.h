@@ -27,7 +27,9 @@ struct workload {
     void (*finish)(void);
 };
 
-extern const struct workload workload_histograms, workload_spans;
+extern const struct workload workload_histograms, workload_spans, workload_deltas, workload_limits,
+    workload_recording_rules, workload_alerts, workload_backups, workload_corpus, workload_users,
+    workload_scrapes;
 
 /* These call the functions of the seed's workloads. In a scenario that does not call the first one,
  * the others do nothing. */
