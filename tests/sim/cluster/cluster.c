@@ -348,7 +348,7 @@ bool cluster_may_lead(const struct sim_machine *machine)
         const json_t *node = json_array_get(nodes, i);
 
         if (strcmp(json_string_value(json_object_get(node, "address")), address) == 0 &&
-            (json_integer_value(json_object_get(node, "leaders")) > 0 ||
+            (json_number_value(json_object_get(node, "leaders")) > 0 ||
              json_equal(json_object_get(node, "id"), json_object_get(status, "controlLeader"))))
             return true;
     }
