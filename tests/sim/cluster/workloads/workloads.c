@@ -5,7 +5,7 @@
 static const struct workload *const table[] = {
     &workload_histograms,      &workload_spans,   &workload_deltas,  &workload_limits,
     &workload_recording_rules, &workload_alerts,  &workload_scrapes, &workload_users,
-    &workload_corpus,          &workload_backups,
+    &workload_corpus,          &workload_backups, &workload_ha_pair,
 };
 #define WORKLOAD_COUNT (sizeof(table) / sizeof(table[0]))
 

@@ -29,7 +29,7 @@ struct workload {
 
 extern const struct workload workload_histograms, workload_spans, workload_deltas, workload_limits,
     workload_recording_rules, workload_alerts, workload_backups, workload_corpus, workload_users,
-    workload_scrapes;
+    workload_scrapes, workload_ha_pair;
 
 /* These call the functions of the seed's workloads. In a scenario that does not call the first one,
  * the others do nothing. */

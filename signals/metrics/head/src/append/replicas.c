@@ -2,6 +2,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 
@@ -246,6 +247,7 @@ static enum tide_err note_deferred(struct appending *a, uint32_t ref, int64_t ts
     struct tide__deferred_times *times = NULL;
     const enum tide_err err = tide__deferred_times_begin(table, ref, newest_ms + 1, &times);
 
+    TIDE_CODE_PROBE("head: a sample of an HA replica arrives while its time is flushed");
     if (err != TIDE_OK || ts_ms >= times->from_ms)
         return err;
     a->samples->late_count++;
