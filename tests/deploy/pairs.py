@@ -80,15 +80,49 @@ RELATIONS = {
     ),
     "reachable targets are up": ('up{instance!="%s"} == 0' % BROKEN_TARGET, "up"),
 }
+# The exceptions under "What one series cannot know" in docs/design/ha-deduplication.md: for a relation and a situation,
+# how many seconds in a row it may be violated. A killed Prometheus can lose parts of two scrapes, and a stale marker
+# waits for a silent replica for one and a half intervals.
+EXCEPTIONS_S = {
+    **{
+        (relation, "lost_disk"): 2.5 * INTERVAL_S
+        for relation in (
+            "buckets ascend",
+            "the count is the last bucket",
+            "rates of buckets agree",
+            "states sum to one",
+        )
+    },
+    **{
+        ("one series follows another", situation): 1.5 * INTERVAL_S
+        for situation in ("rolling_restart", "lost_disk", "missing_targets")
+    },
+}
+STEP_S = 0.5
 # Series that begin or end are not counted. VictoriaMetrics keeps a sample for each interval of the clock that any replica
 # touches, so it can have one more of such a series than either replica.
 LASTING_SERIES = '{__name__=~"latency_seconds_.+|worker_state|up"}'
 
 
 def range_query(store, query, start, end, **params):
-    reply = store.get("/api/v1/query_range", query=query, start=start, end=end, step="500ms", **params)
+    reply = store.get("/api/v1/query_range", query=query, start=start, end=end, step=STEP_S, **params)
     assert reply.status == 200, (query, reply)
     return reply.json()["data"]["result"]
+
+
+def violations(result, cluster, allowed_s=0):
+    """Returns (time, labels) for the points of a pair in a result, except those in runs of at most allowed_s."""
+    found = []
+    for series in result:
+        if series["metric"]["cluster"] != cluster:
+            continue
+        # The points of a run have the same distance between their step and their index.
+        numbered = enumerate(t for t, _ in series["values"])
+        for _, run in itertools.groupby(numbered, lambda point: round(point[1] / STEP_S) - point[0]):
+            points = [(t, series["metric"]) for _, t in run]
+            if len(points) * STEP_S > allowed_s:
+                found += points
+    return found
 
 
 def samples(store, selector, start, end, **params):
@@ -252,10 +286,8 @@ class Pairs(unittest.TestCase):
         self.assertEqual(range_query(self.bed.reference, query, *period), [], "the reference violates " + relation)
         ours, theirs = (range_query(store, query, *period) for store in (self.bed.tide, self.bed.victoria))
         for cluster in PAIRS:
-            found, in_victoria = (
-                [(t, s["metric"]) for s in result if s["metric"]["cluster"] == cluster for t, _ in s["values"]]
-                for result in (ours, theirs)
-            )
+            found = violations(ours, cluster, EXCEPTIONS_S.get((relation, situation), 0))
+            in_victoria = violations(theirs, cluster)
             with self.subTest(relation, situation=situation, pair=cluster, place=place):
                 if found:
                     at, labels = min(found, key=lambda violation: violation[0])
