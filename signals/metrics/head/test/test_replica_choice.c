@@ -80,6 +80,7 @@ static void test_choice__takes_one_replica_if_that_has_no_gap(void **state)
     CHECK("x", "a0 a10 a20 a30 b3 b33 c6 c16 c26", "a0 a10 a20 a30");
     /* One replica sees a series first and last. That is no gap. */
     CHECK("x", "b1 b11 b21 b31 a9 a19 a29", "a9 a19 a29");
+    CHECK("x", "b0.1 b10.1 b20.1 a10 a20 a30", "a10 a20 a30");
     CHECK("x", "a0 a10 a20 a30x b8 b18 b28 b38x", "a0 a10 a20 a30x");
     /* A scrape was late, and the interval of both grew. */
     CHECK("x", "a0 a10 a24 a30 a40 b5 b15 b25 b35", "a0 a10 a24 a30 a40");
@@ -131,6 +132,7 @@ static void test_choice__waits_for_the_other_replica_after_a_failure(void **stat
     /* The other one has long been silent. */
     CHECK("x", "a0 a10 b2 b12 b22 b32x", "a0 a10 b22 b32x");
     CHECK("x", "a0 a10 a20 a30x b2 b12", "a0 a10 a20 a30x");
+    CHECK("x", "a0 a10 a20 a30x b2", "a0 a10 a20 a30x");
 }
 
 /* vmagent sends the markers of a removed target at once, and each replica learns of it by itself.

@@ -94,11 +94,13 @@ static bool bridges(const struct scan *scan, size_t replica, int64_t interval_ms
 
 /* Returns the second shortest distance between the points around the time of the scan. A distance
  * counts as no shorter than a third of how far away it is. That bounds what the result depends on:
- * nothing that is more than three intervals away. The distance to a marker says nothing, because
- * vmagent sends those of a removed target at once. */
+ * nothing that is more than three intervals away. The distance to a marker can confirm the
+ * shortest one, but is never the shortest: vmagent sends the markers of a removed target at once.
+ */
 static int64_t estimate_interval(const struct scan *scan)
 {
     int64_t shortest_ms = TIDE__INTERVAL_MS_MAX, second_ms = TIDE__INTERVAL_MS_MAX;
+    int64_t to_marker_ms = TIDE__INTERVAL_MS_MAX;
 
     for (size_t replica = 0; replica < scan->choice->replica_count; replica++) {
         const struct tide__points *points = &scan->choice->replicas[replica];
@@ -112,12 +114,15 @@ static int64_t estimate_interval(const struct scan *scan)
                 tide_max_i64(tide__distance(from->ts_ms, to->ts_ms),
                              (far_ms + TIDE__CONTEXT_SAMPLES - 1) / TIDE__CONTEXT_SAMPLES);
 
-            if (to->type == TIDE__POINT_MARKER)
+            if (to->type == TIDE__POINT_MARKER) {
+                to_marker_ms = tide_min_i64(to_marker_ms, distance_ms);
                 continue;
+            }
             second_ms = tide_min_i64(second_ms, tide_max_i64(shortest_ms, distance_ms));
             shortest_ms = tide_min_i64(shortest_ms, distance_ms);
         }
     }
+    second_ms = tide_min_i64(second_ms, tide_max_i64(shortest_ms, to_marker_ms));
     TIDE_ASSERT(second_ms > 0);
     return second_ms;
 }
@@ -176,13 +181,18 @@ static bool goes_on(const struct scan *scan, size_t replica, enum side side)
     return false;
 }
 
-/* Returns how far a value must be from one of a higher priority to begin or end a series. That is
- * an interval, with room for jitter. But replicas evaluate a rule at the same times: the first
- * result that arrives for a time is an interval after the last one, and must not count as a gap
- * yet. */
-static int64_t edge_distance(const struct tide__choice *choice, int64_t interval_ms)
+/* Returns how far a value must be from one of a higher priority, on that side of it, to begin or
+ * end a series. That is an interval, with room for jitter.
+ *
+ * In doubt a series begins later. Two replicas may scrape a moment apart, and only the later one
+ * see the new series. It would then overlap with the one that it replaces. Replicas evaluate a rule
+ * at the same times: the first result that arrives for a time is an interval after the last one,
+ * and must not count as a gap yet. */
+static int64_t edge_distance(const struct tide__choice *choice, int64_t interval_ms, enum side side)
 {
-    return choice->is_sticky ? interval_ms + interval_ms / 8 : interval_ms - interval_ms / 16;
+    if (choice->is_sticky)
+        return interval_ms + interval_ms / 8;
+    return side == LATER ? interval_ms + interval_ms / 16 : interval_ms - interval_ms / 16;
 }
 
 /* This is a little less than a half, so that jitter rather adds a sample than loses one. */
@@ -197,7 +207,7 @@ static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, 
     const struct tide__point *other = neighbour(scan, higher, side);
     const int64_t distance_ms = distance_to(scan, other), interval_ms = scan->interval_ms;
 
-    if (!is_value(other) || distance_ms >= edge_distance(scan->choice, interval_ms))
+    if (!is_value(other) || distance_ms >= edge_distance(scan->choice, interval_ms, side))
         return false;
     if (distance_ms <= half_of(interval_ms))
         return true;
@@ -499,8 +509,8 @@ static bool begins_steadily(const struct tide__spacing *replicas, size_t count,
     for (size_t i = 1; i < count; i++) {
         if (replicas[i].first_ms >= first_ms)
             continue;
-        if (replicas[i].second_ms < first_ms ||
-            tide__distance(replicas[i].first_ms, first_ms) >= edge_distance(choice, interval_ms))
+        if (replicas[i].second_ms < first_ms || tide__distance(replicas[i].first_ms, first_ms) >=
+                                                    edge_distance(choice, interval_ms, LATER))
             return false;
         earlier++;
     }
@@ -523,7 +533,7 @@ static bool ends_steadily(const struct tide__spacing *replicas, size_t count,
         if (other->last_ms <= last_ms)
             continue;
         if (other->before_last_ms > last_ms ||
-            tide__distance(last_ms, other->last_ms) >= edge_distance(choice, interval_ms))
+            tide__distance(last_ms, other->last_ms) >= edge_distance(choice, interval_ms, EARLIER))
             return false;
         /* A marker would take effect more than an interval after the last value. */
         if (!other->ends_with_value && tide__distance(last_ms, choice->maxt_ms) >= interval_ms)
