@@ -7,6 +7,7 @@
 #include "tide/base/assert.h"
 
 #define POLL_US (100 * SIM_MS)
+#define PARTITION_MS (2 * SIM_HOUR / SIM_MS)
 
 /* What the writing thread of a client remembers. */
 struct writer {
@@ -55,8 +56,16 @@ static int64_t next_time_ms(const struct writer *writer)
     if (client->late_us == 0 || !sim_one_in(6))
         return now_ms;
     late_ms = (sim_one_in(2) ? now_ms : random_time_ms(client)) - sim_between(1, 10000);
+    if (sim_one_in(4)) /* Flushes cut at the edges of partitions. */
+        late_ms -= late_ms % PARTITION_MS + sim_between(0, 1);
     return now_ms - late_ms < client->late_us / SIM_MS && is_free(writer, late_ms) ? late_ms
                                                                                    : now_ms;
+}
+
+/* Returns how far a deletion reaches beyond its item. Often the item is just at its edge. */
+static int64_t random_reach_ms(int64_t span_ms)
+{
+    return sim_one_in(3) ? 0 : sim_between(0, span_ms);
 }
 
 /* Deletes around a random item: mostly its series, and for a second or up to a few days. */
@@ -65,11 +74,13 @@ static void delete_items(struct writer *writer)
     struct client *client = writer->client;
     const int64_t time_ms = random_time_ms(client), now_ms = sim_wall() / SIM_MS;
     const int64_t span_ms = sim_one_in(3) ? 2 * SIM_DAY / SIM_MS : 10000;
-    struct deletion deletion = {-1, time_ms - sim_between(0, span_ms),
-                                time_ms + sim_between(0, span_ms)};
+    struct deletion deletion = {-1, time_ms - random_reach_ms(span_ms),
+                                time_ms + random_reach_ms(span_ms)};
 
     if (deletion.max_ms >= now_ms)
         deletion.max_ms = now_ms - 1;
+    if (deletion.min_ms > deletion.max_ms)
+        deletion.min_ms = deletion.max_ms;
     for (size_t i = 0; span_ms > 10000 && i < client->item_count; i++)
         if (client->items[i].time_ms == time_ms && (deletion.series < 0 || sim_one_in(2)))
             deletion.series = client->items[i].series;
