@@ -264,6 +264,9 @@ static void copy(struct world *w, const struct sent *sent, size_t count)
     assert_int_equal(tide_head_copy_new(original, &request, &head_copy, NULL), TIDE_OK);
     for (size_t i = 0; i < count; i++)
         (void)deliver(w, &sent[i]);
+    /* An index that is made again has no entries for the references of replica records. */
+    for (int calls = 0; calls < 10; calls++)
+        tide_head_hibernate(original);
     assert_int_equal(tide_head_copy_update(head_copy), TIDE_OK);
     w->head = tide_head_copy_take(head_copy);
     tide_head_copy_free(head_copy);

@@ -168,17 +168,18 @@ void tide_head_copy_free(struct tide_head_copy *copy)
 static enum tide_err add_series(struct tide_head *head, const struct tide_index *original,
                                 uint32_t ref, struct tide_arena *arena)
 {
-    /* An index uses the rest of an identity only for its first series. */
-    const struct tide_hash128 identity = {.hi = (uint64_t)tide_index_order_key(original, ref)
-                                                << 32};
     struct tide_labels labels;
     uint32_t own_ref = 0;
     enum tide_err err;
 
     tide_arena_reset(arena);
     err = tide_index_labels(original, ref, arena, &labels);
-    if (err == TIDE_OK)
-        err = tide_head_series(head, identity, labels, &own_ref);
+    if (err == TIDE_OK) {
+        /* An index uses the rest of an identity only for its first series. */
+        const uint64_t key = tide_index_order_key(original, ref);
+
+        err = tide_head_series(head, (struct tide_hash128){.hi = key << 32}, labels, &own_ref);
+    }
     TIDE_ASSERT(err != TIDE_OK || own_ref == ref);
     return err;
 }
