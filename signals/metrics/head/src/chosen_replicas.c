@@ -123,6 +123,7 @@ static enum tide_err report_runs(const struct series *s, const struct tide_head_
         while (end < count && continues_run(s, &chosen[end], &run.interval_ms))
             end++;
         run.last_ms = chosen[end - 1].ts_ms;
+        run.samples = end - first;
         run.interval_ms = run_interval(s, first, end);
         if (first > 0)
             run.first_ms = run_begin(s, &chosen[first]);
@@ -157,6 +158,7 @@ static enum tide_err repeat_choice(struct series *s, int64_t cut_ms,
     run = (struct tide_head_run){.replica = tide__replica_id(s->head, s->refs[steady.replica]),
                                  .first_ms = samples->times_ms[0],
                                  .last_ms = samples->times_ms[count - 1],
+                                 .samples = count,
                                  .interval_ms = steady.interval_ms};
     return sink->add(sink->context, &run);
 }

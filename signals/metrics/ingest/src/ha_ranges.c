@@ -287,7 +287,8 @@ enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
     err = tide__ha_series_get(table, ref, replica, &m);
     if (err != TIDE_OK)
         return err;
-    if (run->interval_ms > 0 && range.to_ms >= m->newest.to_ms)
+    if (run->interval_ms > 0 && range.to_ms >= m->newest.to_ms &&
+        (run->samples >= 3 || m->steps_ms[0] == 0 || run->interval_ms < m->steps_ms[0]))
         for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
             m->steps_ms[i] = (uint32_t)run->interval_ms;
     return tide__ha_series_add(m, range);

@@ -300,6 +300,21 @@ static void test_idle__a_replica_continues_a_series_with_two_flushed_samples(voi
     assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 32000:1 42000:1 52000:1\n");
 }
 
+static void test_idle__a_gap_between_two_flushes_is_filled(void **state)
+{
+    struct flush_store *a = *state;
+
+    for (int64_t second = 10; second <= 40; second += 10)
+        send_as(&a->store, "a", second * SECOND_MS);
+    flush_and_restart(a);
+    send_as(&a->store, "a", 90 * SECOND_MS);
+    flush_and_restart(a);
+    for (int64_t second = 50; second < 90; second += 10)
+        send_as(&a->store, "b", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"),
+                        "x{n=\"0\"} 50000:2 60000:2 70000:2 80000:2\n");
+}
+
 /* The last scrape of `b` was so slow that it has read the counter after the next one of `a`. */
 static void test_idle__a_retry_after_a_flush_makes_no_false_reset(void **state)
 {
@@ -671,6 +686,7 @@ int main(void)
         FLUSHED(test_idle__sums_of_deltas_go_on),
         FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
         FLUSHED(test_idle__a_replica_continues_a_series_with_two_flushed_samples),
+        FLUSHED(test_idle__a_gap_between_two_flushes_is_filled),
         FLUSHED(test_idle__a_retry_after_a_flush_makes_no_false_reset),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),

@@ -202,6 +202,8 @@ struct tide_head_truncated {
 struct tide_head_run {
     uint32_t replica; /* 0 for samples without a replica. */
     int64_t first_ms, last_ms;
+    size_t
+        samples; /* With fewer than three, a gap before the run may make the interval too long. */
     int64_t interval_ms; /* The scrape interval at its end, at most five minutes; 0: unknown. */
 };
 struct tide_head_run_sink {
