@@ -128,10 +128,12 @@ void invariants_note_garbage(void)
     }
 }
 
-const char *invariants_garbage_left(void)
+size_t invariants_garbage_left(const char **example)
 {
+    size_t count = 0;
+
     TIDE_MAP_EACH (struct known_block, known, &known_blocks)
-        if (known->is_garbage && sim_s3_find(known->key) != NULL)
-            return known->key;
-    return NULL;
+        if (known->is_garbage && sim_s3_find(known->key) != NULL && count++ == 0)
+            *example = known->key;
+    return count;
 }

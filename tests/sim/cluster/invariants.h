@@ -16,7 +16,7 @@ void invariants_begin(void);
 
 /* Remembers the objects that the newest manifests list, but only with marks. */
 void invariants_note_garbage(void);
-/* Returns the key of one of those that still exists, or NULL. */
-const char *invariants_garbage_left(void);
+/* Returns how many of those still exist. If any does, *example is set to the key of one. */
+size_t invariants_garbage_left(const char **example);
 
 #endif

@@ -81,6 +81,8 @@ static void shorten_retention_and_undelete(void)
 /* All that has a mark must leave the buckets after a purge. */
 static void purge(void)
 {
+    const char *example = NULL;
+    size_t left, left_before = SIZE_MAX;
     int64_t flush_us;
 
     workload_await_deletions();
@@ -95,9 +97,12 @@ static void purge(void)
     invariants_note_garbage();
     model_forget_restorable();
     cluster_post(sim_one_in(2) ? PURGE : PURGE_AT_ONCE);
-    for (int turns = 0; invariants_garbage_left() != NULL; turns++) {
-        if (turns == 24)
-            sim_fail("%s is still there, hours after a purge", invariants_garbage_left());
+    for (int turns = 0, idle_turns = 0; (left = invariants_garbage_left(&example)) > 0; turns++) {
+        /* With tiny knobs, a turn has time for only one deletion. */
+        idle_turns = left < left_before ? 0 : idle_turns + 1;
+        left_before = left;
+        if (idle_turns == 24)
+            sim_fail("%s is still there, hours after a purge", example);
         faults_fast_forward(SIM_MINUTE);
         /* Only a sweep deletes shared blocks, and it needs the leaders of the other shards. A
          * suspension makes sweeps and elections coincide, and a purge asks for another sweep. The
