@@ -249,12 +249,20 @@ static bool ask(const struct corpus_query *query, const char *parameters, struct
     return true;
 }
 
-static void ask_again(const struct corpus_query *query)
+/* A list may lack the names of a block that its ingester cannot read, if it says so
+ * (docs/design/lists.md). A full disk or a bucket that refuses is enough for that. */
+static bool reports_unreadable_blocks(struct tide_slice answer)
+{
+    return tide_slice_find(answer, TIDE_SLICE("some blocks are damaged or lost")) != SIZE_MAX;
+}
+
+static void ask_again(const struct corpus_query *query, bool may_have_faults)
 {
     const struct tide_slice first = tide_buf_view(&query->first_answer);
     struct tide_buf answer = {0};
 
     if (ask(query, "", &answer) && !query->varies &&
+        !(may_have_faults && reports_unreadable_blocks(tide_buf_view(&answer))) &&
         !answers_agree(first, tide_buf_view(&answer))) {
         sim_log("the first answer: %.*s", TIDE_SLICE_ARGS(first));
         sim_log("this answer: %.*s", TIDE_SLICE_ARGS(tide_buf_view(&answer)));
@@ -334,7 +342,7 @@ static void *ask_forever(void *context)
 
         sim_sleep(sim_between(0, 2 * SIM_SECOND));
         if (!query->varies)
-            ask_again(query);
+            ask_again(query, true);
     }
     return context;
 }
@@ -370,7 +378,7 @@ static void finish(void)
     if (sim_one_in(2))
         cluster_compact();
     for (size_t i = 0; i < query_count; i++)
-        ask_again(&queries[i]);
+        ask_again(&queries[i], false);
 }
 
 const struct workload workload_corpus = {"corpus", 30, configure, start, .finish = finish};
