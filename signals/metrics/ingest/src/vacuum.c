@@ -24,6 +24,8 @@
 /* Choosing among so many samples of HA replicas costs 1 of a step's budget. All ingesters must
  * count alike, so this belongs to the format of the log. */
 #define REPLICA_SAMPLES_PER_COST 16u
+/* With exemplars, the choice is repeated for each replica, and the samples count so many times. */
+#define EXEMPLARS_COST_FACTOR 8u
 
 /* ---- Truncating groups of series ---- */
 
@@ -206,8 +208,8 @@ static enum tide_err prepare_replicas(struct group *group, struct tide_head_trun
     err = tide__exemplars_drop_unchosen(group->tenant, series->ref,
                                         group->tenant->vacuum->rules.cut_ms,
                                         group->replica_batch.arena, &exemplars);
-    if (exemplars > 0) /* The choice has been made again for each replica. */
-        samples *= 8;
+    if (exemplars > 0)
+        samples *= EXEMPLARS_COST_FACTOR;
     *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)(samples / REPLICA_SAMPLES_PER_COST);
     return err;
 }

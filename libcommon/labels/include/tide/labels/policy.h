@@ -63,7 +63,8 @@ typedef bool (*tide_policy_test)(const void *item, const struct tide_matcher *ma
 /* Returns whether an item satisfies all matchers of one of the selectors. */
 bool tide_policy_allows(const struct tide_policy *policy, tide_policy_test test, const void *item);
 /* Returns whether a policy allows all items with a label, whatever their other labels are. An empty
- * value stands for those without it. In doubt, and without memory, the result is false. */
+ * value stands for those without it. The test is conservative: the result is also false if the
+ * matchers alone cannot prove it, or if there is no memory. */
 bool tide_policy_allows_all_with(const struct tide_policy *policy, struct tide_label label);
 
 /* Appends a selector as PromQL, for people. */

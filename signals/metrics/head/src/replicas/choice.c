@@ -184,10 +184,10 @@ static bool goes_on(const struct scan *scan, size_t replica, enum side side)
 /* Returns how far a value must be from one of a higher priority, on that side of it, to begin or
  * end a series. That is an interval, with room for jitter.
  *
- * In doubt a series begins later. Two replicas may scrape a moment apart, and only the later one
- * see the new series. It would then overlap with the one that it replaces. Replicas evaluate a rule
- * at the same times: the first result that arrives for a time is an interval after the last one,
- * and must not count as a gap yet. */
+ * At the beginning of a series, the distance is a little more than an interval. Two replicas may
+ * scrape a moment apart, and only the later one see the new series. It would then overlap with the
+ * one that it replaces. Replicas evaluate a rule at the same times: the first result that arrives
+ * for a time is an interval after the last one, and must not count as a gap yet. */
 static int64_t edge_distance(const struct tide__choice *choice, int64_t interval_ms, enum side side)
 {
     if (choice->is_sticky)
