@@ -5,7 +5,7 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(tide)
 
 # ARCHITECTURE.md says which library may use which.
-file(GLOB libraries CONFIGURE_DEPENDS libcommon/*/CMakeLists.txt signals/*/*/CMakeLists.txt)
+file(GLOB libraries CONFIGURE_DEPENDS libcommon/*/*/CMakeLists.txt signals/*/*/CMakeLists.txt)
 foreach(library IN LISTS libraries)
     get_filename_component(folder ${library} DIRECTORY)
     add_subdirectory(${folder})

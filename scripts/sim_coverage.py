@@ -9,7 +9,7 @@ tests/sim/cluster/coverage.h. It prints a line for each library. With --missing,
 not entered in the files whose paths begin with PATH.
 
 A function counts if it is in this repository and the compiler has kept it. One that is inlined everywhere is a part of
-its callers. The code that the simulation replaces, such as that of libcommon/rpc, counts as not entered.
+its callers. The code that the simulation replaces, such as that of libcommon/network/rpc, counts as not entered.
 """
 import argparse
 import collections

@@ -1,4 +1,4 @@
-"""Tests the guarantees of libcommon/object for a local directory and a real S3 server. For S3 it also tests keys,
+"""Tests the guarantees of libcommon/storage/object for a local directory and a real S3 server. For S3 it also tests keys,
 addresses and TLS."""
 import os
 import random

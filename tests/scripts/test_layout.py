@@ -95,12 +95,12 @@ class Layout(unittest.TestCase):
         """All other files have a pointer to void, so they would have to name the type.
 
         The reproductions of libraft's defects are programs of their own."""
-        sources = files("*.c", "*.h", "*.cc", ":!libcommon/raft/test/libraft")
+        sources = files("*.c", "*.h", "*.cc", ":!libcommon/clustering/raft/test/libraft")
         naming = [name for name in sources if re.search(r"\bstruct\s+raft\b", read(name))]
-        self.assertEqual(naming, ["libcommon/raft/src/group/libraft.c"])
+        self.assertEqual(naming, ["libcommon/clustering/raft/src/group/libraft.c"])
 
     def test_threads_come_from_a_parallel_loop_or_a_worker(self):
-        """The README of libcommon/base says why the others are exempt. Load generators are, too."""
+        """The README of libcommon/foundation/base says why the others are exempt. Load generators are, too."""
         starting = [
             name
             for name in files("*.c", "*.h", "*.cc")
@@ -109,14 +109,14 @@ class Layout(unittest.TestCase):
         self.assertCountEqual(
             starting,
             [
-                "libcommon/base/src/thread.c",
-                "libcommon/base/src/worker.c",
-                "libcommon/http/src/event_loop.c",
-                "libcommon/http/src/worker_pool.c",
-                "libcommon/raft/src/log/wal.c",
-                "libcommon/raft/src/node/group_event_loop.c",
-                "libcommon/rpc/src/grpc_runtime.c",
-                "libcommon/rpc/src/tcp/event_loop.c",
+                "libcommon/foundation/base/src/thread.c",
+                "libcommon/foundation/base/src/worker.c",
+                "libcommon/network/http/src/event_loop.c",
+                "libcommon/network/http/src/worker_pool.c",
+                "libcommon/clustering/raft/src/log/wal.c",
+                "libcommon/clustering/raft/src/node/group_event_loop.c",
+                "libcommon/network/rpc/src/grpc_runtime.c",
+                "libcommon/network/rpc/src/tcp/event_loop.c",
                 "tidemark/src/run.c",  # Waits for signals until the process ends.
             ],
         )
@@ -132,7 +132,7 @@ class Layout(unittest.TestCase):
         self.assertEqual({name: found for name, found in named.items() if len(found) > 1}, {})
 
     def test_the_program_reads_each_knob_and_sets_none(self):
-        table = read("libcommon/base/include/tide/base/knob_table.h")
+        table = read("libcommon/foundation/base/include/tide/base/knob_table.h")
         rows = set(re.findall(r"(?m)^    X\((\w+),", table))
         sources = [name for name in files("*.c", "*.h") if not re.search(r"(^|/)(tests?|bench|fuzz)/", name)]
         code = {name: re.sub(r"(?s)/\*.*?\*/", "", read(name)) for name in sources if "tide_knobs" in read(name)}
@@ -142,7 +142,7 @@ class Layout(unittest.TestCase):
         changing = r"(?<!&)&tide_knobs|\btide_knobs\b(?!\.)|\btide_knobs\.\w+\s*([-+*/|&]?=(?!=)|\+\+|--)"
         self.assertCountEqual(
             [name for name, text in code.items() if re.search(changing, text)],
-            ["libcommon/base/include/tide/base/knobs.h", "libcommon/base/src/knobs.c"],
+            ["libcommon/foundation/base/include/tide/base/knobs.h", "libcommon/foundation/base/src/knobs.c"],
         )
 
     def test_links_lead_to_a_file_and_its_heading(self):

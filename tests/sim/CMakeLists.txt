@@ -1,8 +1,8 @@
-# The simulator drives the production group of libcommon/raft, whose private headers it sees.
+# The simulator drives the production group of libcommon/clustering/raft, whose private headers it sees.
 set(sim_sources sim.c sim_check.c sim_disk.c sim_faults.c sim_net.c sim_node.c
     sim_quiescence.c)
 add_library(tide_sim STATIC ${sim_sources})
-target_include_directories(tide_sim PUBLIC . ${CMAKE_CURRENT_SOURCE_DIR}/../../libcommon/raft/src)
+target_include_directories(tide_sim PUBLIC . ${CMAKE_CURRENT_SOURCE_DIR}/../../libcommon/clustering/raft/src)
 target_link_libraries(tide_sim PUBLIC tide_raft)
 
 add_executable(sim_raft sim_main.c)

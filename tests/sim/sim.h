@@ -1,6 +1,6 @@
 /* A deterministic simulator of the Raft groups of several nodes: the production code of
- * libcommon/raft (group.c and what it calls) over a virtual clock, network and disks. All that
- * happens follows from one seed.
+ * libcommon/clustering/raft (group.c and what it calls) over a virtual clock, network and disks.
+ * All that happens follows from one seed.
  *
  * Faults: messages dropped, delayed, reordered and duplicated; links cut one way or both; disks
  * that are slow; halted nodes; crashes that lose what was not synced; disk errors, after which a

@@ -1,6 +1,7 @@
 /* Notices a libraft that behaves differently from the reviewed one, whatever its version number.
  * It hashes the outcome of each raft_step() in some simulated runs. The digest does not depend on
- * the compiler or the architecture. libcommon/raft/LIBRAFT.md says what to do if it changes. */
+ * the compiler or the architecture. libcommon/clustering/raft/LIBRAFT.md says what to do if it
+ * changes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,8 @@
 /* Faults of libraft that random runs find rarely or never, as scripts: each must show with its
  * patch off, so that we notice when a patch is no longer needed, and must not with all patches on.
  * Workarounds without a switch are tested only as they are. So are those for defects of safety,
- * which libcommon/raft/test/libraft reproduces. See libcommon/raft/LIBRAFT.md.
+ * which libcommon/clustering/raft/test/libraft reproduces. See
+ * libcommon/clustering/raft/LIBRAFT.md.
  *
  * The laboratory: replicas with instant disks and links that are there or not. */
 #include <setjmp.h>

@@ -1,4 +1,4 @@
-"""Object stores for tests: a program that calls libcommon/object, a real S3 server, and a proxy that causes errors. The
+"""Object stores for tests: a program that calls libcommon/storage/object, a real S3 server, and a proxy that causes errors. The
 server is OpenStack Swift, or SeaweedFS with S3_SERVER=seaweedfs. Uses only the standard library."""
 import collections
 import contextlib

@@ -127,7 +127,7 @@ def node_programs(name):
 
 def format_level():
     """Returns the highest format level of the sources."""
-    header = (ROOT / "libcommon/base/include/tide/base/format.h").read_text(encoding="utf-8")
+    header = (ROOT / "libcommon/foundation/base/include/tide/base/format.h").read_text(encoding="utf-8")
     return int(re.search(r"#define TIDE_FORMAT_LAST (\d+)", header)[1])
 
 

@@ -9,8 +9,8 @@ find_library(TIDE_EVENT_ARCHIVE NAMES libevent_core.a REQUIRED)
 file(GLOB os_sources CONFIGURE_DEPENDS os/*.c)
 add_library(sim_os STATIC ${os_sources})
 target_link_libraries(sim_os PUBLIC tide_base)
-set(rpc_headers ${CMAKE_SOURCE_DIR}/libcommon/rpc/include ${CMAKE_SOURCE_DIR}/libcommon/rpc/src
-    ${CMAKE_SOURCE_DIR}/libcommon/tls/include)
+set(rpc_headers ${CMAKE_SOURCE_DIR}/libcommon/network/rpc/include ${CMAKE_SOURCE_DIR}/libcommon/network/rpc/src
+    ${CMAKE_SOURCE_DIR}/libcommon/network/tls/include)
 target_include_directories(sim_os PRIVATE ${rpc_headers}
     $<TARGET_PROPERTY:tide_http,INTERFACE_INCLUDE_DIRECTORIES>)
 # The fortified longjmp() refuses to change stacks.

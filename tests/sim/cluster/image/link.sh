@@ -11,7 +11,7 @@ copies=11 # SIM_MACHINES_MAX
 nm --defined-only "$os" "$1" | sed -n 's/.* T __wrap_/--wrap=/p' >"$output.options"
 ld.bfd -r --strip-debug --force-group-allocation -T "$(dirname "$0")/image.ld" "@$output.options" -o "$output.image" --start-group "$@" --end-group
 if nm --undefined-only "$output.image" | grep -q ' grpc_'; then
-    echo "link.sh: the program calls a function of libcommon/rpc that tests/sim/cluster/os does not replace" >&2
+    echo "link.sh: the program calls a function of libcommon/network/rpc that tests/sim/cluster/os does not replace" >&2
     exit 1
 fi
 if nm --undefined-only "$output.image" | grep ' rocksdb_'; then

@@ -1,5 +1,5 @@
-/* Replaces the HTTP client of libcommon/http. The host of a URL is the S3 server, a service that a
- * workload provides, or a machine. */
+/* Replaces the HTTP client of libcommon/network/http. The host of a URL is the S3 server, a service
+ * that a workload provides, or a machine. */
 #include "s3_private.h"
 
 #include "tide/http/client_loop.h"
