@@ -28,7 +28,8 @@ struct tide_push_reject {
 /* Returns whether a sample was rejected for good, because a limit has no room for its series. */
 static inline bool tide_push_is_series_limit(enum tide_err why)
 {
-    return why == TIDE_ERR_SERIES_LIMIT || why == TIDE_ERR_METRIC_LIMIT;
+    return why == TIDE_ERR_SERIES_LIMIT || why == TIDE_ERR_METRIC_LIMIT ||
+           why == TIDE_ERR_MEMORY_LIMIT;
 }
 
 /* The outcome of one push. Valid during the callback only. */
@@ -44,8 +45,8 @@ struct tide_push_result {
     uint32_t reject_count;
     uint32_t exemplar_reject_count;
     uint32_t duplicate_count; /* Items that the shard had already. Only for statistics. */
-    /* If the tenant has owners: a sentence for the sender about the first reject of a series limit,
-     * which names the limit, the owner, and what makes it grow. Empty: there is none. */
+    /* A sentence for the sender about the first reject of a series limit, which names the limit and
+     * whose series have reached it. Empty: there is none. */
     struct tide_slice refusal;
     bool is_owner_limit; /* That limit is the owner's. Its rejects have TIDE_ERR_SERIES_LIMIT. */
     uint64_t index; /* Its index in the Raft log of the shard; 0: unknown, or it was not stored. */
