@@ -8,15 +8,16 @@
 #include <cmocka.h>
 
 #include "support_ingester.h"
+#include "support_memory.h"
 
 #include <stdio.h>
 #include <unistd.h>
 
 static atomic_uint percent;
 
-static uint32_t memory_percent(void)
+static struct tide_memory_decision memory(void)
 {
-    return atomic_load(&percent);
+    return memory_at(atomic_load(&percent));
 }
 
 static int setup(void **state)
@@ -25,7 +26,7 @@ static int setup(void **state)
 
     atomic_store(&percent, 0);
     store_init(&store);
-    store.options.memory_percent = memory_percent;
+    store.options.memory = memory;
     store.options.tenants_max = 1000;
     store_open(&store);
     *state = &store;

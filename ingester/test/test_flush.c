@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "support_flush.h"
+#include "support_memory.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
@@ -787,9 +788,9 @@ static void test_flush__a_store_without_its_mark_is_left_alone(void **state)
 
 static atomic_uint used_percent;
 
-static uint32_t memory_percent(void)
+static struct tide_memory_decision memory(void)
 {
-    return atomic_load(&used_percent);
+    return memory_at(atomic_load(&used_percent));
 }
 
 /* Samples that are too recent for a flush are flushed when memory runs out. */
@@ -799,7 +800,7 @@ static void test_flush__short_memory_moves_what_there_is(void **state)
     int64_t deadline_ms;
 
     store_close(&a->store);
-    a->store.options.memory_percent = memory_percent;
+    a->store.options.memory = memory;
     store_open(&a->store);
     for (int part = 0; part < 100; part++) {
         struct request request;

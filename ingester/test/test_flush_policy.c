@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "support_flush.h"
+#include "support_memory.h"
 
 #include "tide/base/clock.h"
 #include "tide/block/name.h"
@@ -67,9 +68,9 @@ static void test_flush_policy__the_next_backfill_is_awaited_again(void **state)
 
 static uint32_t used_percent;
 
-static uint32_t memory_percent(void)
+static struct tide_memory_decision memory(void)
 {
-    return used_percent;
+    return memory_at(used_percent);
 }
 
 /* While memory is not short, the samples that arrive last stay with their series. */
@@ -85,7 +86,7 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
 
     (void)state;
     store_init(&store);
-    store.options.memory_percent = memory_percent;
+    store.options.memory = memory;
     store.options.flush_delay_ms = DAY_MS;
     store_open(&store);
     store_clock_set(&store, day_ms + 3 * DAY_MS);
@@ -163,7 +164,7 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     (void)state;
     used_percent = 84;
     store_init(&store);
-    store.options.memory_percent = memory_percent;
+    store.options.memory = memory;
     store_open(&store);
     store_clock_set(&store, now_ms);
     request_init(&request, &store, "t");

@@ -24,9 +24,9 @@ static struct cluster cluster, *const c = &cluster;
 static struct tide_cluster_shard shards[CLUSTER_SHARDS + 1];
 static _Atomic uint64_t free_memory;
 
-static uint64_t memory_room(void)
+static struct tide_memory_decision memory(void)
 {
-    return free_memory;
+    return (struct tide_memory_decision){.write_room_bytes = free_memory};
 }
 
 /* How the new shard responds to a sweep. */
@@ -64,7 +64,7 @@ static int setup(void **unused)
     c->map.shards = memcpy(shards, c->shards, sizeof(c->shards));
     free_memory = UINT64_MAX;
     for (uint32_t node = 1; node <= 3; node++) {
-        c->members[node - 1].options.memory_room = memory_room;
+        c->members[node - 1].options.memory = memory;
         c->members[node - 1].self.list_blocks = list_shard;
         cluster_open(c, node);
     }

@@ -4,6 +4,7 @@
 #include "standalone_object_store.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -70,16 +71,11 @@ static bool same_store(const struct tide_config *a, const struct tide_config *b)
            a->blocks_read_only == b->blocks_read_only;
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static enum tide_err cache_open(struct tide_objects *objects, const struct tide_config *c)
 {
     const uint64_t reserve_bytes =
-        larger(c->disk_free_bytes_min,
-               larger(c->logs_share.disk_free_bytes_min, c->traces_share.disk_free_bytes_min));
+        tide_max_u64(c->disk_free_bytes_min, tide_max_u64(c->logs_share.disk_free_bytes_min,
+                                                          c->traces_share.disk_free_bytes_min));
     char dir[4200];
     struct tide_disk_cache_options options = {dir, c->blocks_disk_cache_bytes_max, reserve_bytes};
     struct tide_disk_cache *cache = NULL;

@@ -6,11 +6,11 @@
  * process that gets the request examines those. */
 #include "process.h"
 
-#include "memory_management.h"
 #include "tide/auth/delegation.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/cluster/broadcast.h"
 #include "tide/rpc/rpc.h"
 
@@ -108,7 +108,7 @@ void process_describe(const struct process *process, struct tide_json *json)
     tide_json_field_str(json, "machine", process->machine.text);
     write_place(process, "data", is_ingester ? c->data_dir : NULL, NULL,
                 knows_file_system ? &process->data_file_system : NULL, json);
-    tide_json_field_u64(json, "memoryPercent", memory_percent());
+    tide_json_field_u64(json, "memoryPercent", tide_memory_budget_decision().percent);
     if (scraped_ms != 0)
         tide_json_field_i64(json, "scrapedMsAgo", tide_clock_mono_ms() - scraped_ms);
     tide_json_field_bool(json, "httpExposed",

@@ -29,19 +29,16 @@
 #define ADDRESS_SPARE 8
 /* Memory that may be needed soon counts as at most this percentage of the limit. That is enough to
  * refuse new series, but not all writes. */
-#define SOON_PERCENT_MAX (TIDE_MEMORY_LARGE_PUSHES_PERCENT - 1)
+#define SOON_PERCENT_MAX TIDE_MEMORY_CRITICAL_PERCENT
 /* A container also pays for the kernel's page tables, stacks and sockets, which the process cannot
  * measure. They take a fixed amount, and one part in KERNEL_PART of the memory. */
 #define KERNEL_BYTES ((uint64_t)6 << 20)
 #define KERNEL_PART 128u
-/* Reserved work may exceed the write limit by this part. Its estimate can be far too high. */
-#define WORK_MARGIN_PART 16u
 
 static struct {
     uint64_t address_max; /* Limit of address space; UINT64_MAX: there is none. */
-    /* The last reading; 0 if there is no limit. Relaxed, like the next: they order nothing. */
+    /* The last reading; 0 if there is no limit. Relaxed: it orders nothing. */
     _Atomic uint64_t address;
-    _Atomic uint32_t address_percent;
     struct tide_worker *worker;
     /* What was logged last. For the worker alone. */
     bool over, is_spilling, is_spill_failing;
@@ -64,23 +61,22 @@ static uint64_t usable_address_bytes(void)
     return watch.address_max - watch.address_max / ADDRESS_SPARE;
 }
 
-/* Reads how much of the address space is in use, if that has a limit. */
-static void read_address_space(void)
+/* Reads how much of the address space is in use. Returns that in percent of its limit, or 0 if it
+ * has none. */
+static uint32_t read_address_space(void)
 {
     struct tide_memory_use usage;
     uint32_t now, soon;
 
     if (watch.address_max == UINT64_MAX)
-        return;
+        return 0;
     usage = tide_memory_use();
     now = percent_of(usage.address, usable_address_bytes());
     /* The next segment of a full table is as large as all before it, and the tables of all shards
      * may be full at the same time. */
     soon = percent_of(usage.address + usage.resident, watch.address_max);
     atomic_store_explicit(&watch.address, usage.address, memory_order_relaxed);
-    atomic_store_explicit(&watch.address_percent,
-                          larger(now, soon < SOON_PERCENT_MAX ? soon : SOON_PERCENT_MAX),
-                          memory_order_relaxed);
+    return larger(now, soon < SOON_PERCENT_MAX ? soon : SOON_PERCENT_MAX);
 }
 
 static uint64_t resident_bytes(void)
@@ -150,16 +146,6 @@ static void make_arenas(void)
 }
 #endif
 
-/* Returns whether all writes are rejected. The memory of a flush or of a large request is soon free
- * again, so it only keeps new series out. */
-static bool is_over_write_limit(const struct tide_memory_stats *stats)
-{
-    const uint64_t margin = stats->write_limit_bytes / WORK_MARGIN_PART;
-
-    return stats->pinned_bytes >
-           stats->write_limit_bytes + (stats->work_bytes < margin ? stats->work_bytes : margin);
-}
-
 /* Logs when spilling begins and ends, and when it fails. */
 static void log_spilling(const struct tide_memory_stats *stats)
 {
@@ -184,19 +170,19 @@ static void log_spilling(const struct tide_memory_stats *stats)
 
 static int64_t watch_tick(void *context)
 {
+    struct tide_memory_decision decision;
     struct tide_memory_stats stats;
     uint64_t address;
     bool is_over;
 
     (void)context;
-    tide_memory_budget_tick(atomic_load_explicit(&watch.address_percent, memory_order_relaxed));
-    read_address_space();
+    tide_memory_budget_tick(read_address_space());
+    decision = tide_memory_budget_decision();
     stats = tide_memory_budget_stats();
     address = atomic_load_explicit(&watch.address, memory_order_relaxed);
-    tide_mem_pressure_set(stats.resident_bytes >
-                          stats.capacity_bytes / 100 * TIDE_MEMORY_APPLY_PERCENT);
+    tide_mem_pressure_set(!decision.applies_logs);
     log_spilling(&stats);
-    is_over = is_over_write_limit(&stats) || address > usable_address_bytes();
+    is_over = decision.pressure == TIDE_PRESSURE_FULL;
     if (is_over != watch.over) {
         watch.over = is_over;
         tide_log(is_over ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
@@ -334,23 +320,6 @@ void memory_watch_stop(void)
     watch.worker = NULL;
 }
 
-uint32_t memory_percent(void)
-{
-    const struct tide_memory_stats stats = tide_memory_budget_stats();
-
-    return larger(percent_of(stats.pinned_bytes, stats.write_limit_bytes),
-                  atomic_load_explicit(&watch.address_percent, memory_order_relaxed));
-}
-
-uint64_t memory_available(void)
-{
-    const struct tide_memory_stats stats = tide_memory_budget_stats();
-
-    return stats.pinned_bytes < stats.write_limit_bytes
-               ? stats.write_limit_bytes - stats.pinned_bytes
-               : 0;
-}
-
 enum tide_err memory_admit(struct tide_diag *diag)
 {
     const struct tide_memory_stats stats = tide_memory_budget_stats();
@@ -364,7 +333,7 @@ enum tide_err memory_admit(struct tide_diag *diag)
             "memory: %llu MiB of address space are in use, too many for the limit of the process "
             "(ulimit -v, LimitAS=), %llu MiB",
             (unsigned long long)(address >> 20), (unsigned long long)(watch.address_max >> 20));
-    if (!is_over_write_limit(&stats))
+    if (tide_memory_budget_decision().pressure != TIDE_PRESSURE_FULL)
         return TIDE_OK;
     return tide_diag_err(
         diag, TIDE_ERR_UNAVAILABLE,

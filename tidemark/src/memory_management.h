@@ -26,9 +26,5 @@ TIDE_CHECK_RESULT enum tide_err memory_spill_start(const char *dir, uint64_t fre
 /* Returns TIDE_ERR_UNAVAILABLE, and the reason, while more memory is pinned than the limit allows.
  * Cheap. */
 enum tide_err memory_admit(struct tide_diag *diag);
-/* Returns the pinned memory, in percent of the limit. Cheap. */
-uint32_t memory_percent(void);
-/* Returns the bytes that are left below the limit. Cheap. */
-uint64_t memory_available(void);
 
 #endif

@@ -7,6 +7,7 @@
 #include "tide/auth/oidc.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/blockfile/disk_reserve.h"
 #include "tide/http/client.h"
@@ -59,8 +60,7 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .flush_delay_ms = config->blocks_flush_delay_ms,
         .query_timeout_ms = config->query_timeout_ms,
         .copy_bytes_per_s = config->copy_bytes_per_s,
-        .memory_percent = memory_percent,
-        .memory_room = memory_available};
+        .memory = tide_memory_budget_decision};
 }
 
 struct tide_compactor_options process_compactor_options(const struct tide_config *config,

@@ -13,7 +13,7 @@ static bool has_room(void *context)
 {
     const struct process *process = context;
 
-    return memory_percent() < TIDE_MEMORY_CACHES_PERCENT &&
+    return tide_memory_budget_decision().pressure < TIDE_PRESSURE_CRITICAL &&
            (process->ingester == NULL || tide_ingester_health(process->ingester) == TIDE_OK);
 }
 

@@ -3,6 +3,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 
 /* Recent samples need only this part of the threshold, but at least
@@ -74,11 +75,6 @@ static bool is_idle(struct log_growth *growth, uint64_t log_bytes, int64_t mono_
     return mono_ms - growth->changed_ms >= tide_knobs.checkpoint_idle_ms;
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_bytes,
                                          uint64_t threshold, int64_t mono_ms)
 {
@@ -88,11 +84,11 @@ enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_
         return CHECKPOINT_NOW;
     if (log_is_long(
             shard, log_bytes,
-            larger(threshold / SAMPLES_PART, tide_knobs.checkpoint_samples_log_bytes_min))) {
+            tide_max_u64(threshold / SAMPLES_PART, tide_knobs.checkpoint_samples_log_bytes_min))) {
         TIDE_CODE_PROBE("checkpoint: recent samples may make one due early");
         return has_recent_samples(shard) ? CHECKPOINT_NOW : CHECKPOINT_NOT_DUE;
     }
-    if (log_bytes < larger(threshold / IDLE_PART, tide_knobs.checkpoint_idle_log_bytes_min) ||
+    if (log_bytes < tide_max_u64(threshold / IDLE_PART, tide_knobs.checkpoint_idle_log_bytes_min) ||
         mono_ms < shard->growth.again_ms)
         return CHECKPOINT_NOT_DUE;
     if (!idle) {

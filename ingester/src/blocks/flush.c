@@ -213,8 +213,8 @@ static bool round_is_full(const struct round *round)
 
     if (round->count == TIDE_THREAD_PARALLEL_MAX || round->count >= options->loop_threads)
         return true;
-    return round->count > 0 && options->memory_percent != NULL &&
-           options->memory_percent() >= TIDE_MEMORY_FLUSH_PERCENT;
+    return round->count > 0 &&
+           tide__memory(round->flusher->ingester).pressure >= TIDE_PRESSURE_HIGH;
 }
 
 static bool run_job(void *context, size_t i)

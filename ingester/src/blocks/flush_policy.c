@@ -5,7 +5,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
-#include "tide/base/memory_budget.h"
 #include "tide/signal/block_name.h"
 
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
@@ -14,21 +13,19 @@
  * removed and created again, and many small blocks would have to be compacted. The wait ends when
  * their number has changed by less than 1/QUIET_PART in tide_knobs.flush_quiet_ms.
  *
- * It ends earlier for most of them when there are enough for large blocks, or when WAIT_PERCENT of
- * the memory is in use (settled_before()). Enough means that the heads take at least
+ * It ends earlier for most of them when there are enough for large blocks, or when the memory
+ * pressure is moderate (settled_before()). Enough means that the heads take at least
  * tide_knobs.flush_due_series_bytes for each series, which is several times the size of its labels,
- * and the shard's part of tide_knobs.flush_due_bytes. From SHORT_PERCENT on, no samples wait. */
+ * and the shard's part of tide_knobs.flush_due_bytes. Under high pressure, no samples wait. */
 #define QUIET_PART 64u
-#define WAIT_PERCENT 50u
 /* With churn, series never get that many samples. Whole block ranges then leave as soon as the
  * series that have ended in them take the shard's part of tide_knobs.flush_due_bytes. */
-/* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
+/* Under high memory pressure, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
  * written come back with their next sample. As soon as new series are rejected, it is done in any
  * case, and evicts series (idle_series.c), but only once in EVICT_MS, which is longer than the
  * usual scrape interval.
  */
-#define SHORT_PERCENT TIDE_MEMORY_FLUSH_PERCENT
 #define SERIES_SAMPLES_SHORT 10u
 #define EVICT_MS 20000
 /* An abandoned seal is ended after this time, by the time of the Raft log. */
@@ -177,16 +174,15 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
 static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
                           const struct tide_signal *signal, bool *soon, bool *evicts)
 {
-    const struct tide_ingester_options *options = &shard->ingester->options;
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
-    const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
+    const enum tide_memory_pressure pressure = tide__memory(shard->ingester).pressure;
     struct flush_timing *timing = &shard->flushes[signal->id];
     struct held held;
     int64_t old_ms;
 
-    *soon = used >= WAIT_PERCENT;
+    *soon = pressure >= TIDE_PRESSURE_MODERATE;
     *evicts = false;
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
         return INT64_MIN;
@@ -196,16 +192,16 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
     if (is_due(signal, &held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
         TIDE_CODE_PROBE("flush: old samples are due");
         *soon = true;
-        if (used >= SHORT_PERCENT ||
+        if (pressure >= TIDE_PRESSURE_HIGH ||
             !tide__flush_waits(&timing->wait, held.samples, tide_clock_mono_ms()))
             return old_ms;
-        if (used >= WAIT_PERCENT || are_many(shard, &held)) {
+        if (pressure >= TIDE_PRESSURE_MODERATE || are_many(shard, &held)) {
             TIDE_CODE_PROBE("flush: a backfill is flushed while it goes on");
             return settled_before(state, signal, old_ms);
         }
         return tide__flush_backfill_cut(state, signal, old_ms, bytes_due(shard));
     }
-    if (used < SHORT_PERCENT)
+    if (pressure < TIDE_PRESSURE_HIGH)
         return INT64_MIN;
     held = held_before(state, signal, INT64_MAX);
     if (held.samples < tide_knobs.flush_pressure_samples_min ||
@@ -213,7 +209,7 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
         TIDE_CODE_PROBE("memory: too few samples to relieve the pressure");
         /* A head without series may still have the state of evicted ones. */
         *evicts =
-            used >= TIDE_MEMORY_LARGE_TENANTS_PERCENT && held.bytes > 0 &&
+            tide__memory(shard->ingester).percent >= 85 && held.bytes > 0 &&
             (timing->flushed_ms == 0 || tide_clock_mono_ms() >= timing->flushed_ms + EVICT_MS);
         return *evicts ? INT64_MAX : INT64_MIN;
     }

@@ -5,7 +5,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
-#include "tide/base/memory_budget.h"
 
 /* Heads are flushed when all shards together would take this part of the share. The rest is for
  * pushes that arrive while the flusher works through the shards. */
@@ -21,13 +20,13 @@
 uint64_t tide__bulk_share(const struct tide_ingester *ingester, enum tide_signal_id signal)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
+    const enum tide_memory_pressure pressure = tide__memory(ingester).pressure;
     const uint64_t bytes_max = options->bulk[signal].memory_bytes_max;
     const bool flushes = options->objects != NULL && tide_objects_is_configured(options->objects);
 
-    if (used >= TIDE_MEMORY_LARGE_TENANTS_PERCENT)
+    if (pressure >= TIDE_PRESSURE_CRITICAL)
         return 0;
-    if (used >= TIDE_MEMORY_FLUSH_PERCENT)
+    if (pressure >= TIDE_PRESSURE_HIGH)
         return flushes ? bytes_max / SHORT_DIVISOR : 0;
     return flushes && bytes_max > 0 ? bytes_max : UINT64_MAX;
 }

@@ -169,7 +169,6 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
                              uint64_t position)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const struct tide_ingester_options *options = &shard->ingester->options;
     const bool is_within = position > state->range.first && position <= state->range.last;
 
     if (copies->state != state || copies->position != position) {
@@ -182,8 +181,8 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
     if (!is_within)
         return true;
     /* Without room this replica copies nothing, and its reports cancel the split. */
-    if (copies->rounds == 0 && options->memory_room != NULL &&
-        options->memory_room() < tide__split_memory_bytes(copies->state))
+    if (copies->rounds == 0 &&
+        tide__memory(shard->ingester).write_room_bytes < tide__split_memory_bytes(copies->state))
         return true;
     if (!copies->is_complete && copies->rounds < tide_knobs.split_copy_rounds_max &&
         !copies->state->is_vacuuming)

@@ -17,6 +17,11 @@
 
 #include <stdlib.h>
 
+/* From these percentages of the write limit on, the largest tenants get no new series, no tenant
+ * gets any, and all pushes of the largest tenants are rejected. */
+#define LARGE_TENANTS_PERCENT 85u
+#define NEW_SERIES_PERCENT 93u
+#define LARGE_PUSHES_PERCENT 97u
 /* How long the sizes of the tenants are valid. */
 #define WEIGH_MS 500
 /* A tenant is tiny below one part in this many of all heads. */
@@ -199,26 +204,24 @@ static uint32_t new_series_percent(const struct tide_signal *signal, struct tide
                                    enum size_class size)
 {
     if (size == SIZE_LARGE)
-        return TIDE_MEMORY_LARGE_TENANTS_PERCENT;
+        return LARGE_TENANTS_PERCENT;
     if (size == SIZE_TINY || (signal->is_rule_result != NULL && signal->is_rule_result(push)))
         return 100;
-    return TIDE_MEMORY_NEW_SERIES_PERCENT;
+    return NEW_SERIES_PERCENT;
 }
 
 enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *signal,
                           struct tide_buf *push)
 {
-    const struct tide_ingester_options *options = &shard->ingester->options;
-    const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
+    const uint32_t used = tide__memory(shard->ingester).percent;
     struct tide_slice tenant;
     enum size_class size;
     bool some_new;
 
-    if (used < TIDE_MEMORY_LARGE_TENANTS_PERCENT ||
-        !signal->peek(tide_buf_view(push), &tenant, &some_new))
+    if (used < LARGE_TENANTS_PERCENT || !signal->peek(tide_buf_view(push), &tenant, &some_new))
         return TIDE_OK;
     size = size_of(shard->ingester, tenant);
-    if (size == SIZE_LARGE && used >= TIDE_MEMORY_LARGE_PUSHES_PERCENT) {
+    if (size == SIZE_LARGE && used >= LARGE_PUSHES_PERCENT) {
         TIDE_CODE_PROBE("memory: a push of a large tenant is refused");
         tide_metric_add(&refused, 1);
         return TIDE_ERR_NO_MEMORY;

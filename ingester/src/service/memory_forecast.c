@@ -68,12 +68,12 @@ void tide__memory_forecast_update(struct tide_ingester *ingester)
     const struct tide_ingester_options *options = &ingester->options;
     int64_t in_ms = INT64_MAX, full_ms = 0;
 
-    if (options->memory_room == NULL)
+    if (options->memory == NULL)
         return;
     if (options->objects != NULL && tide_objects_is_configured(options->objects))
         ingester->fill = (struct tide_forecast){0};
     else
-        in_ms = full_in_ms(ingester, options->memory_room());
+        in_ms = full_in_ms(ingester, tide__memory(ingester).write_room_bytes);
     if (in_ms < FORESEEN_MS)
         full_ms = tide_clock_wall_ms() + in_ms;
     atomic_store_explicit(&ingester->full_ms, full_ms, memory_order_relaxed);

@@ -19,7 +19,7 @@ static bool has_room_to_split(const struct tide_ingester *ingester, uint64_t mem
     const struct tide_ingester_options *options = &ingester->options;
     const struct disk *disk = &ingester->disk;
 
-    return (options->memory_room == NULL || options->memory_room() / 2 >= memory_bytes) &&
+    return tide__memory(ingester).write_room_bytes / 2 >= memory_bytes &&
            (atomic_load_explicit(&disk->bytes, memory_order_relaxed) == 0 ||
             atomic_load_explicit(&disk->free_bytes, memory_order_relaxed) >=
                 options->disk_free_bytes_min / 2 + file_bytes);

@@ -3,6 +3,7 @@
  * hides nothing. */
 #include "shard_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/fragments/fragments.h"
 
 /* A flush sorts references and ranks of all series. */
@@ -14,11 +15,6 @@
 #define CHECKPOINT_BYTES_PER_SERIES 128u
 /* It also lists the sealed chunks, with 8 bytes for about 60 samples. */
 #define CHECKPOINT_SAMPLES_PER_BYTE 7u
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* The sum of some heads. Series and samples are only those of metrics. */
 struct heads_size {
@@ -52,13 +48,13 @@ uint64_t tide__flush_memory_bytes(struct shard_state *state, const struct tide_s
     const struct heads_size size = heads_measure(state, signal);
 
     return size.series * FLUSH_BYTES_PER_SERIES +
-           smaller(size.bytes * FLUSH_EXPANSION, FLUSH_BUFFER_BYTES);
+           tide_min_u64(size.bytes * FLUSH_EXPANSION, FLUSH_BUFFER_BYTES);
 }
 
 /* Returns what it takes to freeze heads and to write them. */
 static uint64_t frozen_bytes(const struct heads_size *size)
 {
-    return smaller(size->series * CHECKPOINT_BYTES_PER_SERIES, size->bytes) +
+    return tide_min_u64(size->series * CHECKPOINT_BYTES_PER_SERIES, size->bytes) +
            size->samples / CHECKPOINT_SAMPLES_PER_BYTE;
 }
 
@@ -66,7 +62,7 @@ uint64_t tide__checkpoint_memory_bytes(struct shard_state *state)
 {
     const struct heads_size size = heads_measure(state, NULL);
 
-    return frozen_bytes(&size) + smaller(size.bytes, TIDE_FRAGMENTS_MEMORY_BYTES);
+    return frozen_bytes(&size) + tide_min_u64(size.bytes, TIDE_FRAGMENTS_MEMORY_BYTES);
 }
 
 uint64_t tide__split_memory_bytes(struct shard_state *state)
@@ -81,4 +77,11 @@ uint64_t tide__split_memory_bytes(struct shard_state *state)
 uint64_t tide__repack_memory_bytes(const struct head *head)
 {
     return tide__state_head_usage(head).bytes;
+}
+
+struct tide_memory_decision tide__memory(const struct tide_ingester *ingester)
+{
+    if (ingester->options.memory == NULL)
+        return tide_memory_decide(&(struct tide_memory_facts){.capacity_bytes = 0});
+    return ingester->options.memory();
 }

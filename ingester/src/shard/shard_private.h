@@ -1000,6 +1000,8 @@ bool tide__readers_gone(struct readers *readers, uint64_t epoch);
 
 /* ---- memory_estimate.c ---- */
 
+/* Returns what the memory policy has decided for the process. Threads: any. */
+struct tide_memory_decision tide__memory(const struct tide_ingester *ingester);
 /* Return about how much memory the work takes beside the heads. Threads: any. */
 uint64_t tide__flush_memory_bytes(struct shard_state *state, const struct tide_signal *signal);
 uint64_t tide__checkpoint_memory_bytes(struct shard_state *state);

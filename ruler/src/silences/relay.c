@@ -6,6 +6,7 @@
 
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 #include "tide/cluster/broadcast.h"
@@ -225,11 +226,6 @@ static enum tide_err ask_rulers(struct tide_ruler *ruler, const char *about, str
     return b->err;
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static void take_status(void *context, struct tide_slice response)
 {
     struct tide__rulers_status *all = context;
@@ -238,7 +234,7 @@ static void take_status(void *context, struct tide_slice response)
                    dropping = tide_get_u64(&r);
     /* Each ruler sends the alerts of its own groups, so an Alertmanager that one has not discovered
      * is failing, too. */
-    const uint64_t known = larger(all->highest.count, count);
+    const uint64_t known = tide_max_u64(all->highest.count, count);
     uint64_t reached = count - failing;
 
     if (r.failed) /* A ruler that is still starting sends an empty response. */
@@ -251,7 +247,7 @@ static void take_status(void *context, struct tide_slice response)
         all->best = (struct tide__notifier_status){count, failing, dropping};
     }
     all->highest = (struct tide__notifier_status){known, known - reached,
-                                                  larger(all->highest.dropping, dropping)};
+                                                  tide_max_u64(all->highest.dropping, dropping)};
 }
 
 enum tide_err tide__rulers_status(struct tide_ruler *ruler, struct tide__rulers_status *out,

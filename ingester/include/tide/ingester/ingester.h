@@ -4,6 +4,7 @@
 #ifndef TIDE_INGESTER_INGESTER_H
 #define TIDE_INGESTER_INGESTER_H
 
+#include "tide/base/memory_policy.h"
 #include "tide/object/object.h"
 #include "tide/raft/node.h"
 #include "tide/signal/query_limits.h"
@@ -168,11 +169,8 @@ struct tide_ingester_options {
     int64_t flush_delay_ms;       /* A partition of a signal is flushed this long after its end. */
     int64_t query_timeout_ms;     /* How long queries may read blocks that were replaced. */
     uint64_t copy_bytes_per_s;    /* Rate limit for repair and scrubbing. 0: 32 MiB. */
-    /* Returns how much of the memory is in use, in percent. From 75 on, samples of any age go into
-     * blocks. NULL: memory has no limit. Threads: any. */
-    uint32_t (*memory_percent)(void);
-    /* Returns how many more bytes may be used. NULL: it is not known. Threads: any. */
-    uint64_t (*memory_room)(void);
+    /* Returns what the memory policy has decided. NULL: memory has no limit. Threads: any. */
+    struct tide_memory_decision (*memory)(void);
     /* Without a cluster: called with the ownership marker of the previous object store when its
      * migration (tide/object/migration.h) is complete. It may block. May be NULL. */
     void (*store_copied)(void *context, uint64_t mark);

@@ -2,6 +2,8 @@
 #ifndef TIDE_BASE_MEM_PRIVATE_H
 #define TIDE_BASE_MEM_PRIVATE_H
 
+#include "tide/base/memory_policy.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -27,10 +29,8 @@ bool tide__memory_budget_allows(size_t bytes);
 /* Returns the consumer for which the calling thread works, or NULL. */
 struct tide_memory_consumer *tide__memory_consumer(void);
 
-/* Measures the memory, and returns how much more fits below both a line for the memory that nobody
- * has reserved or can take back, and one for all resident memory. It takes no lock, like the next.
- */
-uint64_t tide__memory_budget_room(uint64_t pinned_line, uint64_t resident_line);
+/* Measures the memory, and returns what the policy decides now. It takes no lock, like the next. */
+struct tide_memory_decision tide__memory_budget_decide(bool expects_spill);
 /* Returns whether the process is far enough from being killed to touch this many bytes more. */
 bool tide__memory_budget_survives(size_t bytes);
 

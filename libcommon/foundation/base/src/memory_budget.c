@@ -33,6 +33,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/memory_spill.h"
 
 #include <pthread.h>
@@ -73,7 +74,12 @@ static struct {
 
     pthread_mutex_t consumers_lock; /* Guards the list. No lock is taken while it is held. */
     struct tide_list consumers;
-} budget = {.lock = PTHREAD_MUTEX_INITIALIZER, .consumers_lock = PTHREAD_MUTEX_INITIALIZER};
+
+    pthread_mutex_t decision_lock; /* Guards the decision. No lock is taken while it is held. */
+    struct tide_memory_decision decision;
+} budget = {.lock = PTHREAD_MUTEX_INITIALIZER,
+            .consumers_lock = PTHREAD_MUTEX_INITIALIZER,
+            .decision_lock = PTHREAD_MUTEX_INITIALIZER};
 
 static _Thread_local struct tide_memory_consumer *current;
 
@@ -87,27 +93,11 @@ static void set(_Atomic uint64_t *value, uint64_t to)
     atomic_store_explicit(value, to, memory_order_relaxed);
 }
 
-/* Returns a - b, or 0 if b is larger. */
-static uint64_t excess(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t of_capacity(unsigned percent)
 {
     const uint64_t capacity = get(&budget.capacity);
 
     return capacity == 0 ? UINT64_MAX : capacity / 100 * percent;
-}
-
-static uint64_t of_write_limit(unsigned percent)
-{
-    return get(&budget.write_limit) / 100 * percent;
 }
 
 static uint64_t small_bytes(void)
@@ -128,7 +118,7 @@ static uint64_t all_reserved_peak(void)
 /* Returns how much of released reservations may still be resident. */
 static uint64_t released_bytes(void)
 {
-    return excess(all_reserved_peak(), all_reserved());
+    return tide_excess_u64(all_reserved_peak(), all_reserved());
 }
 
 static uint64_t used_bytes(void)
@@ -138,17 +128,38 @@ static uint64_t used_bytes(void)
 
 /* ---- Measuring ---- */
 
+static struct tide_memory_facts facts_of(uint64_t resident_bytes, uint32_t address_percent)
+{
+    return (struct tide_memory_facts){.capacity_bytes = get(&budget.capacity),
+                                      .write_limit_bytes = get(&budget.write_limit),
+                                      .resident_bytes = resident_bytes,
+                                      .spilled_bytes = tide_memory_spilled_bytes(),
+                                      .cache_bytes = get(&budget.cached),
+                                      .query_peak_bytes = get(&budget.reserved_peak),
+                                      .work_peak_bytes = get(&budget.work_peak),
+                                      .work_bytes = get(&budget.work),
+                                      .address_percent = address_percent};
+}
+
+/* Returns the decision for the last measurement. */
+static struct tide_memory_decision decide_locked(uint32_t address_percent)
+{
+    const struct tide_memory_facts facts = facts_of(get(&budget.resident), address_percent);
+
+    return tide_memory_decide(&facts);
+}
+
 static void measure_locked(void)
 {
     const uint64_t resident = budget.measure();
     const uint64_t reserved = all_reserved();
 
-    budget.baseline = larger(budget.baseline, excess(resident, all_reserved_peak()));
+    budget.baseline = tide_max_u64(budget.baseline, tide_excess_u64(resident, all_reserved_peak()));
     if (budget.baseline > resident)
         budget.baseline = resident;
     set(&budget.resident, resident);
     /* Freed pages that the allocator still has are in use, too, until it is purged. */
-    set(&budget.unreserved, larger(budget.baseline, excess(resident, reserved)));
+    set(&budget.unreserved, tide_max_u64(budget.baseline, tide_excess_u64(resident, reserved)));
     atomic_store_explicit(&budget.measured_ms, tide_clock_mono_ms(), memory_order_relaxed);
 }
 
@@ -186,7 +197,7 @@ static uint64_t cached_bytes_locked(void)
 static void shrink_caches_locked(uint64_t wanted)
 {
     const uint64_t all = cached_bytes_locked();
-    const double kept = all == 0 ? 0 : (double)excess(all, wanted) / (double)all;
+    const double kept = all == 0 ? 0 : (double)tide_excess_u64(all, wanted) / (double)all;
 
     for (struct tide_list_node *node = budget.caches.first; node != NULL; node = node->next) {
         const struct tide_memory_cache *cache = cache_of(node);
@@ -203,8 +214,8 @@ static void purge_locked(void)
 
     reset_peak_locked(); /* First, because what is released during the purge may stay resident. */
     budget.purge();
-    purged = excess(before, budget.measure());
-    budget.baseline = excess(budget.baseline, excess(purged, released));
+    purged = tide_excess_u64(before, budget.measure());
+    budget.baseline = tide_excess_u64(budget.baseline, tide_excess_u64(purged, released));
     measure_locked();
 }
 
@@ -215,7 +226,7 @@ static void reclaim_locked(uint64_t bytes, uint64_t line)
     if (used_bytes() + bytes > line && cached_bytes_locked() > 0) {
         TIDE_CODE_PROBE("memory: caches are shrunk");
         /* Some more, so that the next reservation does not have to come here again. */
-        shrink_caches_locked(excess(used_bytes() + bytes, line) + small_bytes());
+        shrink_caches_locked(tide_excess_u64(used_bytes() + bytes, line) + small_bytes());
         purge_locked();
     }
     budget.reclaimed_ms = tide_clock_mono_ms();
@@ -292,7 +303,7 @@ static bool cancel_largest_locked(const struct tide_memory_consumer *requester, 
         uint64_t leaving;
         struct tide_memory_consumer *largest = find_largest(requester, bytes, &leaving);
 
-        if (largest == NULL || excess(used_bytes() + bytes, leaving) <= line)
+        if (largest == NULL || tide_excess_u64(used_bytes() + bytes, leaving) <= line)
             break;
         if (largest == requester)
             is_spared = false;
@@ -323,11 +334,11 @@ static bool try_reserve(struct tide_memory_consumer *consumer, uint64_t bytes, u
     _Atomic uint64_t *account = is_work(consumer) ? &budget.work : &budget.reserved;
     _Atomic uint64_t *account_peak = is_work(consumer) ? &budget.work_peak : &budget.reserved_peak;
     const uint64_t others = get(is_work(consumer) ? &budget.reserved : &budget.work);
-    const uint64_t room = excess(line, get(&budget.unreserved) + others);
+    const uint64_t room = tide_excess_u64(line, get(&budget.unreserved) + others);
     uint64_t before = get(account), peak = get(account_peak);
 
     do {
-        if (bytes > excess(room, before))
+        if (bytes > tide_excess_u64(room, before))
             return false;
     } while (!atomic_compare_exchange_weak_explicit(account, &before, before + bytes,
                                                     memory_order_relaxed, memory_order_relaxed));
@@ -356,9 +367,10 @@ static void reclaim_urgently_locked(uint64_t bytes)
 static bool never_fits_locked(const struct tide_memory_consumer *consumer, uint64_t bytes)
 {
     const uint64_t size = get(&consumer->bytes) + bytes;
-    const uint64_t pinned = excess(budget.baseline, cached_bytes_locked());
+    /* So much would be resident if all consumers ended and the caches were emptied. */
+    const uint64_t remaining = tide_excess_u64(budget.baseline, cached_bytes_locked());
 
-    return size > small_bytes() && pinned + size > last_line(consumer);
+    return size > small_bytes() && remaining + size > last_line(consumer);
 }
 
 static enum tide_memory_verdict arbitrate_query_locked(struct tide_memory_consumer *consumer,
@@ -381,11 +393,11 @@ static enum tide_memory_verdict arbitrate_query_locked(struct tide_memory_consum
  * really uses may keep small queries and rules out. */
 static void force_locked(struct tide_memory_consumer *consumer, uint64_t bytes)
 {
-    const uint64_t room = excess(of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT),
-                                 excess(used_bytes(), get(&budget.reserved)));
+    const uint64_t room = tide_excess_u64(of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT),
+                                          tide_excess_u64(used_bytes(), get(&budget.reserved)));
 
     if (consumer->priority != TIDE_MEMORY_WRITE && bytes > room)
-        bytes = larger(room, 1); /* The one byte shows that a flush is running. */
+        bytes = tide_max_u64(room, 1); /* The one byte shows that a flush is running. */
     (void)cancel_largest_locked(NULL, bytes);
     (void)try_reserve(consumer, bytes, UINT64_MAX);
 }
@@ -400,7 +412,7 @@ static bool has_precedence(const struct tide_memory_consumer *consumer, uint64_t
     const uint64_t used = bytes > small_bytes() ? used_bytes() : get(&budget.resident);
 
     if (consumer->priority == TIDE_MEMORY_WRITE)
-        return excess(used, get(&budget.reserved)) + bytes <= of_capacity(write_percent);
+        return tide_excess_u64(used, get(&budget.reserved)) + bytes <= of_capacity(write_percent);
     return consumer->priority == TIDE_MEMORY_FLUSH && get(&budget.flushing) == 0;
 }
 
@@ -455,9 +467,10 @@ void tide_memory_reserve_wait(struct tide_memory_consumer *consumer, uint64_t by
 
 uint64_t tide_memory_room(void)
 {
-    const uint64_t below_limit = excess(get(&budget.write_limit), get(&budget.pinned));
-    const uint64_t unused = excess(of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT),
-                                   excess(used_bytes(), get(&budget.cached) + released_bytes()));
+    const uint64_t below_limit = tide_excess_u64(get(&budget.write_limit), get(&budget.pinned));
+    const uint64_t unused =
+        tide_excess_u64(of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT),
+                        tide_excess_u64(used_bytes(), get(&budget.cached) + released_bytes()));
 
     if (get(&budget.capacity) == 0)
         return UINT64_MAX;
@@ -481,7 +494,8 @@ static void enforce_locked(void)
     /* The kernel needs the memory for the pages of the spill file, which are as dear to read. */
     if (tide_memory_is_spilling()) {
         TIDE_CODE_PROBE("memory: caches yield while heads spill");
-        shrink_caches_locked(excess(cached_bytes_locked(), of_capacity(SPILLING_CACHES_PERCENT)));
+        shrink_caches_locked(
+            tide_excess_u64(cached_bytes_locked(), of_capacity(SPILLING_CACHES_PERCENT)));
     }
     if (used_bytes() <= of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT))
         return;
@@ -544,13 +558,14 @@ bool tide__memory_budget_allows(size_t bytes)
 {
     const uint64_t line = of_capacity(TIDE_MEMORY_RULES_PERCENT);
 
-    if (current == NULL || get(&budget.capacity) == 0 || bytes <= excess(line, budget.measure()))
+    if (current == NULL || get(&budget.capacity) == 0 ||
+        bytes <= tide_excess_u64(line, budget.measure()))
         return true;
     budget.purge();
-    if (bytes <= excess(line, budget.measure()))
+    if (bytes <= tide_excess_u64(line, budget.measure()))
         return true;
     if (current->priority == TIDE_MEMORY_QUERY && !is_canceled(current))
-        cancel(current, bytes > excess(small_bytes(), get(&current->bytes))
+        cancel(current, bytes > tide_excess_u64(small_bytes(), get(&current->bytes))
                             ? TIDE_MEMORY_TOO_LARGE
                             : TIDE_MEMORY_EXHAUSTED);
     return false;
@@ -558,24 +573,40 @@ bool tide__memory_budget_allows(size_t bytes)
 
 /* ---- Spilling ---- */
 
-uint64_t tide__memory_budget_room(uint64_t pinned_line, uint64_t resident_line)
+struct tide_memory_decision tide__memory_budget_decide(bool expects_spill)
 {
-    const uint64_t resident = budget.measure();
-    /* Work has been granted its memory, which is soon free again. It must not make heads spill. */
-    const uint64_t transient = all_reserved_peak() + get(&budget.cached);
-    const uint64_t pinned = excess(resident, transient) + tide_memory_spilled_bytes();
-    const uint64_t for_pinned = excess(pinned_line, pinned);
-    const uint64_t for_all = excess(resident_line, resident);
+    struct tide_memory_facts facts = facts_of(budget.measure(), 0);
 
-    return for_pinned < for_all ? for_pinned : for_all;
+    facts.expects_spill = expects_spill;
+    return tide_memory_decide(&facts);
 }
 
 bool tide__memory_budget_survives(size_t bytes)
 {
-    return bytes <= excess(of_capacity(TIDE_MEMORY_APPLY_PERCENT), budget.measure());
+    return bytes <= tide_excess_u64(of_capacity(TIDE_MEMORY_APPLY_PERCENT), budget.measure());
 }
 
 /* ---- The budget ---- */
+
+static void publish(struct tide_memory_decision decision)
+{
+    set(&budget.pinned, decision.pinned_bytes);
+    pthread_mutex_lock(&budget.decision_lock);
+    budget.decision = decision;
+    pthread_mutex_unlock(&budget.decision_lock);
+}
+
+struct tide_memory_decision tide_memory_budget_decision(void)
+{
+    struct tide_memory_decision decision;
+
+    if (get(&budget.capacity) == 0)
+        return tide_memory_decide(&(struct tide_memory_facts){.capacity_bytes = 0});
+    pthread_mutex_lock(&budget.decision_lock);
+    decision = budget.decision;
+    pthread_mutex_unlock(&budget.decision_lock);
+    return decision;
+}
 
 void tide_memory_budget_set(const struct tide_memory_budget_options *options)
 {
@@ -589,8 +620,10 @@ void tide_memory_budget_set(const struct tide_memory_budget_options *options)
     set(&budget.unreserved, 0);
     set(&budget.write_limit, options->write_limit_bytes);
     set(&budget.capacity, options->capacity_bytes);
-    if (options->capacity_bytes != 0)
+    if (options->capacity_bytes != 0) {
         measure_locked();
+        publish(decide_locked(0));
+    }
     pthread_mutex_unlock(&budget.lock);
 }
 
@@ -602,12 +635,7 @@ void tide_memory_write_limit_set(uint64_t bytes)
 void tide_memory_budget_tick(uint32_t address_percent)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    const uint64_t caches_line =
-        address_percent >= TIDE_MEMORY_CACHES_PERCENT
-            ? 0
-            : excess(of_write_limit(TIDE_MEMORY_CACHES_PERCENT), tide_memory_spilled_bytes());
-    uint64_t reclaimable;
-    bool is_near;
+    struct tide_memory_decision measured;
 
     pthread_mutex_lock(&budget.lock);
     TIDE_ASSERT(get(&budget.capacity) != 0);
@@ -619,16 +647,13 @@ void tide_memory_budget_tick(uint32_t address_percent)
             reset_peak_locked();
     }
     measure_locked();
-    is_near = address_percent >= TIDE_MEMORY_FLUSH_PERCENT ||
-              get(&budget.resident) + tide_memory_spilled_bytes() >=
-                  of_write_limit(TIDE_MEMORY_FLUSH_PERCENT);
-    if (is_near && now_ms - budget.reclaimed_ms >= RECLAIM_MS)
-        reclaim_locked(0, caches_line);
+    measured = decide_locked(address_percent);
+    if (measured.reclaims && now_ms - budget.reclaimed_ms >= RECLAIM_MS)
+        reclaim_locked(0, measured.reclaim_to_bytes);
     enforce_locked();
     set(&budget.cached, cached_bytes_locked());
-    reclaimable = get(&budget.reserved_peak) + get(&budget.cached);
     tide__memory_spill_tick();
-    set(&budget.pinned, excess(get(&budget.resident), reclaimable) + tide_memory_spilled_bytes());
+    publish(decide_locked(address_percent));
     pthread_mutex_unlock(&budget.lock);
 }
 

@@ -29,8 +29,11 @@
 #define ROOM_PART 4u
 /* Spilling ends when one part in this many of the capacity is free, so that it does not flap. */
 #define HYSTERESIS_PART 64u
-/* A process that expects to spill keeps this percentage of its capacity resident. */
-#define EARLY_PERCENT 20u
+/* A process that was merely full needs about its write limit, and spills little or nothing. So only
+ * heads that need more than this percentage of the capacity are expected to spill. */
+#define EXPECTED_PERCENT 93u
+_Static_assert(EXPECTED_PERCENT > TIDE_MEMORY_LARGE_QUERIES_PERCENT,
+               "heads below the highest threshold for spilling would be expected to spill");
 /* If the expected memory is not needed within this time, the expectation was wrong. */
 #define EXPECTED_MS 600000
 
@@ -75,8 +78,7 @@ void tide_memory_spill_expect(uint64_t pinned_bytes)
 {
     const uint64_t capacity = tide_memory_budget_stats().capacity_bytes;
 
-    /* A process that was merely full needs about its write limit, and spills little or nothing. */
-    if (pinned_bytes <= capacity / 100 * TIDE_MEMORY_QUERIES_PERCENT)
+    if (pinned_bytes <= capacity / 100 * EXPECTED_PERCENT)
         return;
     atomic_store_explicit(&spill.expected_until_ms, tide_clock_mono_ms() + EXPECTED_MS,
                           memory_order_relaxed);
@@ -98,31 +100,13 @@ uint64_t tide_memory_spilled_bytes(void)
     return atomic_load_explicit(&spill.bytes, memory_order_relaxed);
 }
 
-/* Returns the pinned memory from which on a process usually spills: its write limit, within bounds.
- * A low limit leaves memory unused, and a high one would leave the kernel no cache. */
-static uint64_t usual_line(void)
-{
-    const struct tide_memory_stats stats = tide_memory_budget_stats();
-    const uint64_t lowest = stats.capacity_bytes / 100 * TIDE_MEMORY_WRITE_LIMIT_PERCENT;
-    const uint64_t highest = stats.capacity_bytes / 100 * TIDE_MEMORY_LARGE_QUERIES_PERCENT;
-
-    if (stats.write_limit_bytes < lowest)
-        return lowest;
-    return stats.write_limit_bytes < highest ? stats.write_limit_bytes : highest;
-}
-
 /* Measures the memory, and returns how much more the threads of a gate may make resident. */
 static uint64_t room_of(const struct gate *gate)
 {
-    const uint64_t percent = tide_memory_budget_stats().capacity_bytes / 100;
-    /* Heads can grow faster than caches and queries give way, so all memory has a line, too. */
-    const uint64_t resident_line = percent * TIDE_MEMORY_RULES_PERCENT;
+    const struct tide_memory_decision decision =
+        tide__memory_budget_decide(tide_memory_spill_is_expected());
 
-    if (gate == &spill.queries)
-        return tide__memory_budget_room(UINT64_MAX, resident_line);
-    if (tide_memory_spill_is_expected())
-        return tide__memory_budget_room(percent * EARLY_PERCENT, resident_line);
-    return tide__memory_budget_room(usual_line(), resident_line);
+    return gate == &spill.queries ? decision.reserved_room_bytes : decision.heap_room_bytes;
 }
 
 /* Renews the credit of a gate, and closes it if there is no room. Returns the room. */
@@ -209,7 +193,7 @@ void tide__memory_spill_tick(void)
     if (tide_memory_spill_is_expected() &&
         (tide_clock_mono_ms() >=
              atomic_load_explicit(&spill.expected_until_ms, memory_order_relaxed) ||
-         tide__memory_budget_room(usual_line(), UINT64_MAX) == 0))
+         tide__memory_budget_decide(false).heap_room_bytes == 0))
         atomic_store_explicit(&spill.expected_until_ms, 0, memory_order_relaxed);
     gate_tick(&spill.queries);
     gate_tick(&spill.others);

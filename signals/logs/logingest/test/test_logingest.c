@@ -9,6 +9,7 @@
 #include "logingest_private.h"
 #include "support_blocks.h"
 #include "support_dir.h"
+#include "support_memory.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -38,9 +39,9 @@ static struct store {
     atomic_uint percent;
 } store;
 
-static uint32_t memory_percent(void)
+static struct tide_memory_decision memory(void)
 {
-    return atomic_load(&store.percent);
+    return memory_at(atomic_load(&store.percent));
 }
 
 /* Closing takes a checkpoint. */
@@ -66,7 +67,7 @@ static int setup(void **state)
                                        .checkpoint_log_bytes = 64u << 20,
                                        .disk_free_bytes_min = 1,
                                        .bulk[TIDE_SIGNAL_LOGS] = {0, 1, 100 * DAY_MS, 1u << 20},
-                                       .memory_percent = memory_percent,
+                                       .memory = memory,
                                        .tenants_max = 10},
                            .now_ms = tide_clock_wall_ms()};
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
@@ -476,7 +477,7 @@ static void test_logingest__a_full_shard_does_not_keep_others_out(void **state)
     reopen();
     atomic_fetch_add(&logs_state()->heads.bytes, 1u << 20);
     push(store.now_ms, 1);
-    atomic_store(&store.percent, 85);
+    atomic_store(&store.percent, 95);
     assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_OVERLOADED);
     atomic_fetch_sub(&logs_state()->heads.bytes, 1u << 20);
 }

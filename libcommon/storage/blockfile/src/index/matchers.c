@@ -2,6 +2,7 @@
  * empty value, only series with one of these pairs stay; otherwise the set has the values that it
  * rejects, and their series are removed. The cheapest matcher is applied first, either with its
  * postings or by looking at the labels of the remaining series (Mimir's lazy postings). */
+#include "tide/base/integer.h"
 #include "tide/blockfile/file.h"
 
 #include "tide/base/mem.h"
@@ -283,11 +284,6 @@ static enum tide_err term_apply(struct matching *m, struct term *term, bool by_c
 
 /* ---- Planning ---- */
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Returns the cost of the next step with a term, without looking at series. */
 static uint64_t tables_cost(const struct matching *m, const struct term *term)
 {
@@ -295,7 +291,7 @@ static uint64_t tables_cost(const struct matching *m, const struct term *term)
     const uint64_t spanned =
         tide_ranges_at(series, series->count - 1).end - tide_ranges_at(series, 0).first;
     /* Postings are read where candidates are, or skipped from one range of them to the next. */
-    const uint64_t read = smaller(term->postings, TIDE_BLOCK_INDEX_SERIES_MAX) * spanned /
+    const uint64_t read = tide_min_u64(term->postings, TIDE_BLOCK_INDEX_SERIES_MAX) * spanned /
                           m->reader->block->index.series_count;
 
     if (term->untested)
@@ -307,8 +303,8 @@ static uint64_t tables_cost(const struct matching *m, const struct term *term)
     return term->pairs.numbers * PAIR_COST + POSTINGS_COST + term->lists * SEEK_COST +
            (series->count == 1
                 ? read * POSTING_COST
-                : smaller(read * POSTING_COST,
-                          smaller(term->lists * series->count, UINT32_MAX) * SEEK_COST));
+                : tide_min_u64(read * POSTING_COST,
+                               tide_min_u64(term->lists * series->count, UINT32_MAX) * SEEK_COST));
 }
 
 /* Takes the cheapest step. Returns TIDE_END if all terms are applied. */
@@ -323,13 +319,13 @@ static enum tide_err step(struct matching *m)
     for (struct term *term = m->terms; term < m->terms + m->count; term++) {
         const uint64_t tables = tables_cost(m, term);
         const uint64_t column =
-            scan_cost + (term->untested
-                             ? smaller(m->series->numbers, term->pairs.numbers) * LONE_PATTERN_COST
-                             : 0);
+            scan_cost + (term->untested ? tide_min_u64(m->series->numbers, term->pairs.numbers) *
+                                              LONE_PATTERN_COST
+                                        : 0);
 
-        if (!term->done && smaller(tables, column) < best_cost) {
+        if (!term->done && tide_min_u64(tables, column) < best_cost) {
             best = term;
-            best_cost = smaller(tables, column);
+            best_cost = tide_min_u64(tables, column);
             by_column = column < tables;
         }
     }

@@ -47,6 +47,22 @@ static inline int64_t tide_min_i64(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
+static inline uint64_t tide_max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static inline uint64_t tide_min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Returns a - b, or 0 if b is larger. */
+static inline uint64_t tide_excess_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
 /* Returns the number of significant bits: 0 for 0. */
 static inline unsigned tide_bit_width(uint64_t v)
 {

@@ -5,46 +5,18 @@
  * reserve before they allocate. All other memory is *pinned*: heads, write requests and background
  * work. The last two reserve as well, so that they begin only if there is room for them. Writes are
  * admitted by the pinned memory alone, so that no query and no cache makes them fail.
+ * memory_policy.h has the thresholds, and the function that decides by them.
  *
  * Until tide_memory_budget_set() is called there is no limit. Threads: any, for all functions. */
 #ifndef TIDE_BASE_MEMORY_BUDGET_H
 #define TIDE_BASE_MEMORY_BUDGET_H
 
 #include "tide/base/list.h"
+#include "tide/base/memory_policy.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
-
-/* What happens as pinned memory grows, in percent of the write limit. */
-enum {
-    /* Items of any age are flushed, and the allocator returns its free memory every second. */
-    TIDE_MEMORY_FLUSH_PERCENT = 75,
-    /* The largest tenants of the node get no new series, and idle series are evicted. */
-    TIDE_MEMORY_LARGE_TENANTS_PERCENT = 85,
-    /* Caches shrink, and the process stops storing its own metrics. For caches, the memory of
-     * queries and of the caches themselves counts too. */
-    TIDE_MEMORY_CACHES_PERCENT = 90,
-    /* No tenant gets new series, except for tiny ones and for rules, which have until 100. */
-    TIDE_MEMORY_NEW_SERIES_PERCENT = 93,
-    /* All pushes of the largest tenants are rejected. Above 100, all writes are. */
-    TIDE_MEMORY_LARGE_PUSHES_PERCENT = 97,
-};
-
-/* What happens as all memory grows, in percent of the capacity. */
-enum {
-    /* The default of the write limit. */
-    TIDE_MEMORY_WRITE_LIMIT_PERCENT = 85,
-    /* Background work waits, the largest query is canceled, and large write requests fail. */
-    TIDE_MEMORY_LARGE_QUERIES_PERCENT = 90,
-    /* No query gets more memory. */
-    TIDE_MEMORY_QUERIES_PERCENT = 93,
-    /* No rule gets more memory, and large allocations of queries and rules fail. */
-    TIDE_MEMORY_RULES_PERCENT = 95,
-    /* Small write requests fail, too. The Raft logs are not applied: see tide_mem_is_available().
-     */
-    TIDE_MEMORY_APPLY_PERCENT = 97,
-};
 
 /* ---- The budget ---- */
 
@@ -60,10 +32,11 @@ struct tide_memory_budget_options {
 /* Sets the budget, before any consumer exists. */
 void tide_memory_budget_set(const struct tide_memory_budget_options *options);
 void tide_memory_write_limit_set(uint64_t bytes);
-/* Measures the memory, takes back what is needed, and updates the pinned memory. Call it several
- * times a second. address_percent is how much of a limit of address space is in use, which the
- * budget cannot measure. It has the same effects as that percentage of the write limit. */
+/* Measures the memory, takes back what is needed, and renews the decision. Call it several times a
+ * second. The budget cannot measure address_percent: see struct tide_memory_facts. */
 void tide_memory_budget_tick(uint32_t address_percent);
+/* Returns the decision of the last tick. It does not wait for a measurement. */
+struct tide_memory_decision tide_memory_budget_decision(void);
 
 /* In bytes. */
 struct tide_memory_stats {
