@@ -233,8 +233,8 @@ static void collect(void *context, struct tide_buf *out)
 
     tide__grace_print(ingester, out);
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
-        if (ingester->contexts[i] != NULL && ingester->options.signals.of[i]->collect != NULL)
-            ingester->options.signals.of[i]->collect(ingester->contexts[i], out);
+        if (ingester->contexts[i] != NULL)
+            ingester->options.signals.of[i]->lifecycle->collect(ingester->contexts[i], out);
     tide__series_counts_print(ingester, out);
     tide__last_backup_print(ingester, out);
     tide_metrics_family(out, "tide_ingester_tenants", "gauge",

@@ -382,37 +382,75 @@ static void unseal(void *head)
     tide_buf_reset(&((struct toy_head *)head)->deferred);
 }
 
-const struct tide_signal toy_signal = {
-    .id = TOY_SIGNAL,
-    .name = "toy",
-    .partition_ms = TOY_PARTITION_MS,
+/* The toy has no metrics of its own. */
+static void collect(void *context, struct tide_buf *out)
+{
+    (void)context, (void)out;
+}
+
+/* Nobody caches the results of its queries. */
+static void invalidate(void *head, int64_t min_ms, int64_t max_ms)
+{
+    (void)head, (void)min_ms, (void)max_ms;
+}
+
+static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = toy_open,
     .close = toy_close,
+    .collect = collect,
     .applier_new = applier_new,
     .applier_free = applier_free,
+};
+
+static const struct tide_push_ops push_ops = {
     .push_kind_last = push_kind_last,
     .peek = peek,
     .check = check,
     .set_clock = set_clock,
     .decode = decode,
     .apply = toy_apply,
+};
+
+static const struct tide_head_ops head_ops = {
     .head_new = head_new,
     .head_free = head_free,
     .usage = usage,
     .is_empty = is_empty,
     .count_before = count_before,
+    .invalidate = invalidate,
     .digest = digest,
     .split = split,
+};
+
+static const struct tide_deletion_ops deletion_ops = {
     .truncate = truncate_before,
     .delete_step = delete_step,
     .delete_plan = delete_plan,
+};
+
+static const struct tide_checkpoint_ops checkpoint_ops = {
     .freeze = freeze,
     .frozen_free = frozen_free,
     .checkpoint_write = checkpoint_write,
     .checkpoint_read = checkpoint_read,
+};
+
+static const struct tide_flush_ops flush_ops = {
     .flush = toy_flush,
     .flush_commit = flush_commit,
     .unseal = unseal,
+};
+
+const struct tide_signal toy_signal = {
+    .id = TOY_SIGNAL,
+    .name = "toy",
+    .partition_ms = TOY_PARTITION_MS,
+    .lifecycle = &lifecycle_ops,
+    .pushes = &push_ops,
+    .heads = &head_ops,
+    .deletions = &deletion_ops,
+    .checkpoints = &checkpoint_ops,
+    .flushes = &flush_ops,
     .blocks = &toy_block_ops,
 };
 

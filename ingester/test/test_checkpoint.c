@@ -621,7 +621,7 @@ static struct tide_hash128 digest_of(struct store *store, uint32_t id)
                                               TIDE_SIGNAL_METRICS, TIDE_SLICE("a"));
 
     if (head != NULL)
-        assert_int_equal(head->signal->digest(head->data, &digest), TIDE_OK);
+        assert_int_equal(head->signal->heads->digest(head->data, &digest), TIDE_OK);
     return digest;
 }
 

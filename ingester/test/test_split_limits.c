@@ -52,11 +52,17 @@ static bool count_before(void *head, int64_t before_ms, bool exact, uint64_t *it
     return false;
 }
 
-static const struct tide_signal counting = {.head_new = head_new,
-                                            .head_free = tide_mem_free,
-                                            .count_series = count_series,
-                                            .each_limited_label = each_metric,
-                                            .count_before = count_before};
+static void invalidate(void *head, int64_t min_ms, int64_t max_ms)
+{
+    (void)head, (void)min_ms, (void)max_ms;
+}
+
+static const struct tide_head_ops head_ops = {.head_new = head_new,
+                                              .head_free = tide_mem_free,
+                                              .count_before = count_before,
+                                              .invalidate = invalidate};
+static const struct tide_series_ops series_ops = {count_series, each_metric};
+static const struct tide_signal counting = {.heads = &head_ops, .series = &series_ops};
 
 static int setup(void **unused)
 {

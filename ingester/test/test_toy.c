@@ -169,7 +169,7 @@ static struct node *flushing;
 static enum tide_err flush_and_write(void *head, const struct tide_flush *flush,
                                      struct tide_diag *diag)
 {
-    const enum tide_err err = toy_signal.flush(head, flush, diag);
+    const enum tide_err err = toy_signal.flushes->flush(head, flush, diag);
     struct toy_record *late = &model[model_count++];
 
     *late =
@@ -179,17 +179,36 @@ static enum tide_err flush_and_write(void *head, const struct tide_flush *flush,
 
 static void test_toy__records_that_arrive_during_a_flush_stay(void **state)
 {
+    static struct tide_flush_ops flushes;
     static struct tide_signal writing;
     struct node *node = flushing = *state;
 
+    flushes = *toy_signal.flushes;
+    flushes.flush = flush_and_write;
     writing = toy_signal;
-    writing.flush = flush_and_write;
+    writing.flushes = &flushes;
     node->options.signals.of[TOY_SIGNAL] = &writing;
     node_open(node);
     node_write(node, node->now_ms, 20);
     node_flush(node);
     assert_int_equal(model_count, 20 + SHARDS);
     node_expect(node, SHARDS);
+}
+
+static void test_toy__has_each_table_whole_or_not_at_all(void **state)
+{
+    struct tide_checkpoint_ops checkpoints = *toy_signal.checkpoints;
+    struct tide_signal signal = toy_signal;
+
+    (void)state;
+    assert_null(tide_signal_incomplete_table(&signal));
+    signal.repacking = &(const struct tide_repack_ops){.repack = NULL};
+    assert_string_equal(tide_signal_incomplete_table(&signal), "repacking");
+    checkpoints.checkpoint_read = NULL;
+    signal.checkpoints = &checkpoints;
+    assert_string_equal(tide_signal_incomplete_table(&signal), "checkpoints");
+    signal.pushes = NULL;
+    assert_string_equal(tide_signal_incomplete_table(&signal), "pushes");
 }
 
 static void test_toy__is_deleted_in_heads_and_blocks(void **state)
@@ -436,6 +455,7 @@ static void test_toy__moves_to_another_node(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_toy__has_each_table_whole_or_not_at_all),
         cmocka_unit_test_setup_teardown(test_toy__is_written_checkpointed_and_flushed, node_setup,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_toy__records_that_arrive_during_a_flush_stay,

@@ -30,8 +30,8 @@ static struct head *find_sparse_head(struct shard_state *state)
 
     pthread_rwlock_rdlock(&state->lock);
     TIDE__EACH_HEAD (head, state)
-        if (found == NULL && head->signal->needs_repack != NULL &&
-            head->signal->needs_repack(head->data))
+        if (found == NULL && head->signal->repacking != NULL &&
+            head->signal->repacking->needs_repack(head->data))
             found = tide__state_head_ref(head);
     pthread_rwlock_unlock(&state->lock);
     return found;
@@ -75,8 +75,8 @@ static enum tide_err repack_one(struct autovacuum *autovacuum, struct tide_shard
     else if (!reserve(autovacuum, head, &memory))
         result = TIDE_ERR_BUSY;
     else
-        err =
-            head->signal->repack(head->data, &(struct tide_applier_call){&use, tide__applier_call});
+        err = head->signal->repacking->repack(
+            head->data, &(struct tide_applier_call){&use, tide__applier_call});
     tide_memory_consumer_end(&memory);
     if (err == TIDE_ERR_NO_MEMORY)
         tide_log(TIDE_LOG_WARN, "ingester",

@@ -87,7 +87,7 @@ struct flush_job {
 };
 
 /* Makes the blocks of a shard, and puts them into the object store. Errors: those of
- * tide_objects_put() and tide_signal.flush. */
+ * tide_objects_put() and tide_flush_ops.flush. */
 TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag);
 
 /* ---- compactor_catalog.c ---- */

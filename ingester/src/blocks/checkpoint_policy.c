@@ -35,11 +35,11 @@ static bool has_recent_samples(struct tide_shard *shard)
             continue;
         /* The counts are those of whole partitions, and the last of a backfill has recent samples
          * too. */
-        (void)signal->count_before(
+        (void)signal->heads->count_before(
             head->data,
             tide__backfill_before(shard->ingester, signal, now_ms - signal->partition_ms), false,
             &old_items);
-        (void)signal->count_before(head->data, INT64_MAX, false, &items);
+        (void)signal->heads->count_before(head->data, INT64_MAX, false, &items);
         backfilled += old_items;
         all += items;
     }

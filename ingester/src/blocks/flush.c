@@ -140,7 +140,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     m.stop = &flusher->stop;
     if (err == TIDE_OK)
         err = tide__history_check_writer(shard->ingester, TIER_HOT, shard->id, diag);
-    if (err == TIDE_OK && signal->vacuum != NULL)
+    if (err == TIDE_OK && signal->vacuums != NULL)
         err = prepare_vacuum(flusher, shard);
     if (err == TIDE_OK)
         err = tide_upload_init(&m.upload, diag);
@@ -162,7 +162,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     }
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     /* The blocks are published even if this fails. Then autovacuum.c goes on, here or elsewhere. */
-    if (err == TIDE_OK && signal->vacuum != NULL)
+    if (err == TIDE_OK && signal->vacuums != NULL)
         (void)finish_vacuum(flusher, shard);
     if (err == TIDE_OK)
         shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
@@ -315,7 +315,7 @@ static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signa
     const uint32_t count = ingester->shard_count, first = flusher->next_bulk[signal->id];
     struct round round = {.flusher = flusher};
 
-    if (signal->bulk_bytes(ingester->contexts[signal->id]) == 0 ||
+    if (signal->bulk->bulk_bytes(ingester->contexts[signal->id]) == 0 ||
         atomic_load_explicit(&flusher->stop, memory_order_relaxed) ||
         tide_raft_node_health(ingester->node) != TIDE_OK)
         return TIDE_OK;

@@ -52,7 +52,7 @@ static struct held held_before(struct shard_state *state, const struct tide_sign
         if (head->signal != signal)
             continue;
         usage = tide__state_head_usage(head);
-        held.some = signal->count_before(head->data, cut_ms, false, &items) || held.some;
+        held.some = signal->heads->count_before(head->data, cut_ms, false, &items) || held.some;
         held.samples += items;
         held.series += usage.series;
         held.bytes += usage.bytes + usage.mapped_bytes;
@@ -115,8 +115,8 @@ int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_si
 
     pthread_rwlock_rdlock(&state->lock);
     TIDE__EACH_HEAD (head, state)
-        if (before_ms == INT64_MIN && head->signal == signal && signal->ended_before != NULL)
-            before_ms = signal->ended_before(head->data, old_ms, bytes_min);
+        if (before_ms == INT64_MIN && head->signal == signal && signal->backfills != NULL)
+            before_ms = signal->backfills->ended_before(head->data, old_ms, bytes_min);
     pthread_rwlock_unlock(&state->lock);
     return before_ms;
 }
@@ -132,8 +132,8 @@ static uint64_t count_full(struct shard_state *state, const struct tide_signal *
     TIDE__EACH_HEAD (head, state) {
         int64_t here_ms = INT64_MIN;
 
-        if (head->signal == signal && signal->count_full != NULL)
-            samples += signal->count_full(head->data, before_ms, &here_ms);
+        if (head->signal == signal && signal->backfills != NULL)
+            samples += signal->backfills->count_full(head->data, before_ms, &here_ms);
         *last_ms = here_ms > *last_ms ? here_ms : *last_ms;
     }
     pthread_rwlock_unlock(&state->lock);

@@ -107,7 +107,7 @@ static bool flush_heads(void *context, size_t thread)
 
         if (i >= work->count)
             break;
-        err = m->signal->flush(work->heads[i]->data, &flush, &diag);
+        err = m->signal->flushes->flush(work->heads[i]->data, &flush, &diag);
         pthread_mutex_lock(&work->lock);
         if (err != TIDE_OK && work->err == TIDE_OK) {
             work->err = err;

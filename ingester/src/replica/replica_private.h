@@ -59,7 +59,8 @@ struct transfer {
 /* A large head, and its copies for the two halves of a split. */
 struct head_copies {
     struct head *head; /* With a reference. */
-    void *halves[2];   /* From tide_signal.copy_new; NULL if the half has no keys of the tenant. */
+    void *halves[2];   /* From tide_split_copy_ops.copy_new; NULL if the half has no keys of the
+                          tenant. */
 };
 
 /* What a replica has copied ahead of a split: see split_copies.c. A zeroed one has nothing. */

@@ -15,7 +15,7 @@ static void head_copies_deinit(struct head_copies *one)
 {
     for (size_t i = 0; i < 2; i++)
         if (one->halves[i] != NULL)
-            one->head->signal->copy_free(one->halves[i]);
+            one->head->signal->split_copies->copy_free(one->halves[i]);
     one->head->is_copied = false;
     tide__state_head_unref(one->head);
 }
@@ -61,7 +61,8 @@ static enum tide_err copy_half(struct split_copies *copies, struct tide_shard *s
         return TIDE_OK;
     tide__shard_path(shard, TIDE__FETCHED_PREFIX "copy", path, sizeof(path));
     pthread_mutex_lock(&shard->freeze_lock);
-    err = one->head->signal->copy_new(one->head->data, &request, &one->halves[upper], diag);
+    err = one->head->signal->split_copies->copy_new(one->head->data, &request, &one->halves[upper],
+                                                    diag);
     pthread_mutex_unlock(&shard->freeze_lock);
     return err;
 }
@@ -98,7 +99,7 @@ static enum tide_err copy_heads(struct split_copies *copies, struct tide_shard *
     pthread_rwlock_rdlock(&state->lock);
     heads = tide_mem_array(state->head_count, sizeof(struct head *));
     TIDE__EACH_HEAD (head, state)
-        if (heads != NULL && head->signal->copy_new != NULL && !has_copies(copies, head))
+        if (heads != NULL && head->signal->split_copies != NULL && !has_copies(copies, head))
             heads[count++] = tide__state_head_ref(head);
     pthread_rwlock_unlock(&state->lock);
 
@@ -144,7 +145,8 @@ static bool update_head(const struct split_copies *copies, const struct head_cop
 
     tide__state_head_unref(current);
     for (size_t i = 0; is_usable && i < 2; i++)
-        is_usable = one->halves[i] == NULL || head->signal->copy_update(one->halves[i]) == TIDE_OK;
+        is_usable = one->halves[i] == NULL ||
+                    head->signal->split_copies->copy_update(one->halves[i]) == TIDE_OK;
     return is_usable;
 }
 

@@ -35,7 +35,7 @@ static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal
     uint64_t head_bytes, heads;
     bool has_new_series, exempt;
 
-    if (!signal->peek(push, &tenant, &has_new_series))
+    if (!signal->pushes->peek(push, &tenant, &has_new_series))
         return true; /* It will be rejected as invalid. */
     state = tide__shard_state(shard);
     head = tide__state_head_use(state, signal->id, tenant);
@@ -96,7 +96,7 @@ enum tide_err tide__admit_bulk(struct tide_shard *shard, const struct tide_signa
     struct tide_ingester *ingester = shard->ingester;
     const uint64_t share = tide__bulk_share(ingester, signal->id);
     const bool is_logs = signal->id == TIDE_SIGNAL_LOGS;
-    const uint64_t used = signal->bulk_bytes(ingester->contexts[signal->id]);
+    const uint64_t used = signal->bulk->bulk_bytes(ingester->contexts[signal->id]);
 
     if (!has_disk_space(ingester, signal->id)) {
         tide_metric_add(is_logs ? &logs_by_disk : &traces_by_disk, 1);

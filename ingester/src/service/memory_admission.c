@@ -205,7 +205,7 @@ static uint32_t new_series_percent(const struct tide_signal *signal, struct tide
 {
     if (size == SIZE_LARGE)
         return LARGE_TENANTS_PERCENT;
-    if (size == SIZE_TINY || (signal->is_rule_result != NULL && signal->is_rule_result(push)))
+    if (size == SIZE_TINY || (signal->rules != NULL && signal->rules->is_rule_result(push)))
         return 100;
     return NEW_SERIES_PERCENT;
 }
@@ -218,7 +218,8 @@ enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *si
     enum size_class size;
     bool some_new;
 
-    if (used < LARGE_TENANTS_PERCENT || !signal->peek(tide_buf_view(push), &tenant, &some_new))
+    if (used < LARGE_TENANTS_PERCENT ||
+        !signal->pushes->peek(tide_buf_view(push), &tenant, &some_new))
         return TIDE_OK;
     size = size_of(shard->ingester, tenant);
     if (size == SIZE_LARGE && used >= LARGE_PUSHES_PERCENT) {

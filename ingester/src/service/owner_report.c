@@ -32,9 +32,9 @@ static enum tide_err add_growth(const struct report *report, struct tide_slice t
     struct tide_owner_growth growth = {.series = 0};
     enum tide_err err;
 
-    if (head == NULL || head->signal->owner_growth == NULL || owner->series == 0)
+    if (head == NULL || head->signal->owners == NULL || owner->series == 0)
         return TIDE_OK;
-    err = head->signal->owner_growth(head->data, owner, report->arena, &growth);
+    err = head->signal->owners->owner_growth(head->data, owner, report->arena, &growth);
     out->growing_metric = tide_proto_bytes(growth.metric);
     out->growing_label = tide_proto_bytes(growth.label);
     out->growing_series = growth.series;

@@ -34,7 +34,7 @@ static enum tide_err add(struct counts *counts, struct tide_ingester *ingester,
     if (err != TIDE_OK || name.ptr == NULL)
         return TIDE_ERR_NO_MEMORY;
     counts->list[counts->count++] =
-        (struct count){name, head->signal->count_series(head->data, (struct tide_label){0}),
+        (struct count){name, head->signal->series->count_series(head->data, (struct tide_label){0}),
                        tide__quota_limit_desired(ingester, &(struct quota_key){.tenant = name})};
     return TIDE_OK;
 }
@@ -46,7 +46,7 @@ static enum tide_err add_shard(struct counts *counts, struct tide_shard *shard)
 
     pthread_rwlock_rdlock(&state->lock);
     TIDE__EACH_HEAD (head, state)
-        if (err == TIDE_OK && head->signal->count_series != NULL)
+        if (err == TIDE_OK && head->signal->series != NULL)
             err = add(counts, shard->ingester, head);
     pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);

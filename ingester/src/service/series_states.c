@@ -46,7 +46,7 @@ static struct head **use_heads(struct shard_state *state, const Shard__Request *
         return NULL;
     }
     TIDE__EACH_HEAD (head, state)
-        if (head->signal->series_states != NULL &&
+        if (head->signal->backups != NULL &&
             (tenant.len == 0 || tide_slice_eq(head->tenant, tenant)) &&
             compare_to_cursor(head, request->cursor) >= 0)
             heads[(*count)++] = tide__state_head_ref(head);
@@ -75,7 +75,7 @@ static void read_step(void *context, uint64_t applied)
 
     (void)applied;
     tide_buf_reset(&l->push);
-    l->err = l->head->signal->series_states(l->head->data, &l->position, &l->push);
+    l->err = l->head->signal->backups->series_states(l->head->data, &l->position, &l->push);
 }
 
 static enum tide_err add_cursor(const struct listing *l)

@@ -19,7 +19,7 @@ struct write {
 };
 
 /* Replaces an abbreviated push by the whole one, and leaves others as they are. After an error, the
- * bytes can only be freed. Errors: those of tide_signal.expand; TIDE_ERR_NOT_LEADER. */
+ * bytes can only be freed. Errors: those of tide_reference_ops.expand; TIDE_ERR_NOT_LEADER. */
 TIDE_CHECK_RESULT enum tide_err tide__write_expand(struct tide_ingester *ingester,
                                                    struct write *write);
 /* Checks that every replica will be able to apply a push, and fills its summary. A valid push is

@@ -29,13 +29,13 @@ static enum tide_err expand(struct tide_shard *shard, const struct tide_signal *
     if (!tide__shard_proposes(shard))
         return TIDE_ERR_NOT_LEADER;
     /* The whole push follows, and is rejected with the reason. */
-    if (signal == NULL || signal->expand == NULL ||
-        !signal->peek(abbreviated, &tenant, &has_series))
+    if (signal == NULL || signal->references == NULL ||
+        !signal->pushes->peek(abbreviated, &tenant, &has_series))
         return TIDE_ERR_NOT_FOUND;
     state = tide__shard_state(shard);
     head = tide__state_head_use(state, signal->id, tenant);
-    err = signal->expand(shard->ingester->contexts[signal->id], head == NULL ? NULL : head->data,
-                         abbreviated, out);
+    err = signal->references->expand(shard->ingester->contexts[signal->id],
+                                     head == NULL ? NULL : head->data, abbreviated, out);
     tide__state_head_unref(head);
     tide__state_unref(state);
     return err;
@@ -77,7 +77,8 @@ enum tide_err tide__write_check(const struct tide_ingester *ingester, struct wri
     if (write->signal == NULL)
         return tide_diag_err(diag, TIDE_ERR_NEWER,
                              "the push is of a signal that this process does not store");
-    err = write->signal->check(ingester->contexts[write->signal->id], push, &write->summary, diag);
+    err = write->signal->pushes->check(ingester->contexts[write->signal->id], push, &write->summary,
+                                       diag);
     if (err != TIDE_OK)
         return err;
     if (tide_tenant_check("push", write->summary.tenant, diag) != TIDE_OK)
@@ -183,7 +184,7 @@ static enum tide_err set_clock(struct tide_shard *shard, struct write *write)
         return TIDE_OK;
     if (tide__shard_proposes(shard) && is_time_disputed(shard, &write->summary, now_ms))
         return TIDE_ERR_CLOCK;
-    if (write->signal->set_clock(&write->bytes, now_ms) != TIDE_OK)
+    if (write->signal->pushes->set_clock(&write->bytes, now_ms) != TIDE_OK)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to set the cluster time in a push", "shard=%u",
                  shard->id);
     return TIDE_OK;

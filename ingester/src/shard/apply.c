@@ -79,8 +79,8 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
 {
     const struct tide_signal *signal = tide__push_signal(shard->ingester, apply->push);
     struct head *head = NULL;
-    enum tide_err err =
-        signal == NULL ? TIDE_ERR_CORRUPT : signal->decode(shard->appliers[signal->id], apply);
+    enum tide_err err = signal == NULL ? TIDE_ERR_CORRUPT
+                                       : signal->pushes->decode(shard->appliers[signal->id], apply);
 
     if (err != TIDE_OK)
         return err;
@@ -102,7 +102,7 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
                               memory_order_relaxed);
     shard->client_index = apply->has_client ? index : 0;
     apply->owners = head->owners;
-    err = signal->apply(shard->appliers[signal->id], head->data, apply);
+    err = signal->pushes->apply(shard->appliers[signal->id], head->data, apply);
     if (err != TIDE_OK)
         return err;
     TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */

@@ -73,8 +73,8 @@ static enum tide_err expire_heads(struct shard_state *state)
     enum tide_err err = TIDE_OK;
 
     TIDE__EACH_HEAD (head, state)
-        if (err == TIDE_OK && head->signal->expire != NULL)
-            err = head->signal->expire(head->data, state->time.now_ms, &removed);
+        if (err == TIDE_OK && head->signal->expiry != NULL)
+            err = head->signal->expiry->expire(head->data, state->time.now_ms, &removed);
     if (err == TIDE_OK)
         err = tide__vacuum(state,
                            state->has_vacuums ? tide_knobs.vacuum_step_cost : TIDE__VACUUM_ALL);

@@ -39,7 +39,7 @@ TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_duration_se
 
 struct frozen_head {
     struct head *head; /* Kept while it is frozen. */
-    void *data;        /* From tide_signal.freeze; NULL if that has failed. */
+    void *data;        /* From tide_checkpoint_ops.freeze; NULL if that has failed. */
     uint32_t ref_base;
 };
 
@@ -62,7 +62,7 @@ static void frozen_free(struct frozen_shard *frozen)
         const struct frozen_head *one = &frozen->heads[i];
 
         if (one->data != NULL)
-            one->head->signal->frozen_free(one->data);
+            one->head->signal->checkpoints->frozen_free(one->data);
         tide__state_head_unref(one->head);
     }
     tide_buf_deinit(&frozen->header);
@@ -146,11 +146,11 @@ static enum tide_err freeze_head(struct frozen_shard *frozen, struct head *head)
     one = &frozen->heads[frozen->count++];
     one->head = tide__state_head_ref(head);
     one->ref_base = head->ref_base;
-    err = head->signal->freeze(head->data, &one->data);
-    if (err == TIDE_OK && head->signal->frozen_restrict != NULL &&
+    err = head->signal->checkpoints->freeze(head->data, &one->data);
+    if (err == TIDE_OK && head->signal->split_copies != NULL &&
         !tide_keys_contain(keys, tide__state_keys(frozen->state, head->tenant))) {
         TIDE_CODE_PROBE("checkpoint: only half of a head is written");
-        err = head->signal->frozen_restrict(one->data, keys);
+        err = head->signal->split_copies->frozen_restrict(one->data, keys);
     }
     return err;
 }
@@ -224,7 +224,8 @@ static enum tide_err write_head(struct tide_file_writer *writer, const struct fr
     if (err == TIDE_OK)
         err = tide_file_writer_add(writer, tide_buf_view(&start), diag);
     tide_buf_deinit(&start);
-    return err == TIDE_OK ? head->signal->checkpoint_write(frozen->data, writer, diag) : err;
+    return err == TIDE_OK ? head->signal->checkpoints->checkpoint_write(frozen->data, writer, diag)
+                          : err;
 }
 
 /* Implements tide_fragments_content; context is a frozen shard. */

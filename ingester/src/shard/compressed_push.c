@@ -42,12 +42,13 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
     bool has_series;
     enum tide_err err;
 
-    if (signal == NULL || signal->compress == NULL || !signal->peek(push, &tenant, &has_series) ||
-        !has_series || !tide__shard_proposes(shard))
+    if (signal == NULL || signal->references == NULL ||
+        !signal->pushes->peek(push, &tenant, &has_series) || !has_series ||
+        !tide__shard_proposes(shard))
         return false;
     state = tide__shard_state(shard);
     head = tide__state_head_use(state, signal->id, tenant);
-    err = signal->compress(head == NULL ? NULL : head->data, push, &compressed);
+    err = signal->references->compress(head == NULL ? NULL : head->data, push, &compressed);
     tide__state_head_unref(head);
     tide__state_unref(state);
     if (err == TIDE_OK) {
@@ -110,14 +111,14 @@ enum tide_err tide__push_decompress(struct tide_shard *shard, struct tide_slice 
     struct head *head;
     bool has_series;
 
-    if (r.failed || signal == NULL || signal->decompress == NULL ||
-        !signal->peek(compressed, &tenant, &has_series))
+    if (r.failed || signal == NULL || signal->references == NULL ||
+        !signal->pushes->peek(compressed, &tenant, &has_series))
         return TIDE_ERR_CORRUPT;
     head = tide__state_head_find(shard->state, signal->id, tenant);
     for (;;) {
         const enum tide_err err =
-            signal->decompress(shard->ingester->contexts[signal->id],
-                               head == NULL ? NULL : head->data, compressed, out);
+            signal->references->decompress(shard->ingester->contexts[signal->id],
+                                           head == NULL ? NULL : head->data, compressed, out);
 
         if (err != TIDE_ERR_NO_MEMORY)
             return err;

@@ -94,7 +94,7 @@ static enum tide_err delete_in_head(struct shard_state *state, const struct tide
 
     if (head == NULL)
         return TIDE_OK;
-    err = head->signal->delete_step(head->data, deletion);
+    err = head->signal->deletions->delete_step(head->data, deletion);
     if (err == TIDE_OK && deletion->items && tide__state_head_usage(head).series == 0)
         tide__state_prune(state);
     return err;
@@ -194,8 +194,8 @@ static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tom
     if (atomic_load(&state->is_attaching)) /* Its blocks would come later, without a tombstone. */
         err = TIDE_ERR_UNAVAILABLE;
     if (err == TIDE_OK && head != NULL)
-        err = head->signal->delete_plan(head->data, t,
-                                        &(struct tide_deletion_sink){shard, propose_step});
+        err = head->signal->deletions->delete_plan(
+            head->data, t, &(struct tide_deletion_sink){shard, propose_step});
     tide__state_head_unref(head);
     tide__state_unref(state);
     if (err != TIDE_OK)

@@ -63,7 +63,7 @@ void tide__defer_rejected(struct shard_state *state)
 static void unseal(struct shard_state *state)
 {
     TIDE__EACH_HEAD (head, state)
-        head->signal->unseal(head->data);
+        head->signal->flushes->unseal(head->data);
     atomic_store_explicit(&state->full_before_ms[state->seal.signal], INT64_MIN,
                           memory_order_relaxed);
     state->seal.index = 0;
@@ -84,7 +84,7 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     TIDE_ASSERT(index > 0);
     /* A vacuum needs the deferred items of its own seal. Leaders let it end first, so little or
      * nothing is left to do here. */
-    if (!ends && state->is_vacuuming && signal != NULL && signal->vacuum != NULL) {
+    if (!ends && state->is_vacuuming && signal != NULL && signal->vacuums != NULL) {
         TIDE_CODE_PROBE("vacuum: a seal ends the last vacuum at once");
         err = tide__vacuum(state, TIDE__VACUUM_ALL);
         if (err != TIDE_OK)
@@ -147,7 +147,7 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
     if (head == NULL || head->signal->id != state->seal.signal)
         return TIDE_OK;
     commit.limits = tide_limits_find(&state->settings.series, head->tenant);
-    return head->signal->flush_commit(head->data, &commit);
+    return head->signal->flushes->flush_commit(head->data, &commit);
 }
 
 static enum tide_err commit_heads(struct shard_state *state, const Store__Publish *publish)

@@ -19,7 +19,7 @@ void tide__state_head_unref(struct head *head)
     /* acq_rel: the thread that drops the last reference sees what all others wrote. */
     if (head == NULL || atomic_fetch_sub_explicit(&head->refs, 1, memory_order_acq_rel) > 1)
         return;
-    head->signal->head_free(head->data);
+    head->signal->heads->head_free(head->data);
     tide_mem_free(head);
 }
 
@@ -95,11 +95,11 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
     memcpy(head + 1, tenant.ptr, tenant.len);
     head->tenant = owner.tenant = (struct tide_slice){(const uint8_t *)(head + 1), tenant.len};
     if (checkpoint != NULL)
-        err = signal->checkpoint_read(&owner, checkpoint, &head->data, diag);
+        err = signal->checkpoints->checkpoint_read(&owner, checkpoint, &head->data, diag);
     else if (copy != NULL)
-        err = signal->copy_take(copy, &owner, &head->data);
+        err = signal->split_copies->copy_take(copy, &owner, &head->data);
     else
-        err = signal->head_new(&owner, &head->data);
+        err = signal->heads->head_new(&owner, &head->data);
     if (err != TIDE_OK) {
         tide_mem_free(head);
         return err;
@@ -148,14 +148,13 @@ struct tide_head_usage tide__state_head_usage(const struct head *head)
 {
     struct tide_head_usage usage = {0};
 
-    head->signal->usage(head->data, &usage);
+    head->signal->heads->usage(head->data, &usage);
     return usage;
 }
 
 void tide__state_head_invalidate(const struct head *head, int64_t min_ms, int64_t max_ms)
 {
-    if (head->signal->invalidate != NULL)
-        head->signal->invalidate(head->data, min_ms, max_ms);
+    head->signal->heads->invalidate(head->data, min_ms, max_ms);
 }
 
 uint32_t tide__state_series(const struct shard_state *state, struct tide_slice tenant,
@@ -164,8 +163,8 @@ uint32_t tide__state_series(const struct shard_state *state, struct tide_slice t
     uint32_t count = 0;
 
     for (const struct head *head = state->heads[bucket_of(tenant)]; head != NULL; head = head->next)
-        if (head->signal->count_series != NULL && tide_slice_eq(head->tenant, tenant))
-            count += head->signal->count_series(head->data, label);
+        if (head->signal->series != NULL && tide_slice_eq(head->tenant, tenant))
+            count += head->signal->series->count_series(head->data, label);
     return count;
 }
 
@@ -218,7 +217,7 @@ void tide__state_prune(struct shard_state *state)
 
         next = tide__state_head_next(state, head);
         if (head->has_blocks ||
-            !head->signal->is_empty(head->data, keeps_metadata[head->signal->id]))
+            !head->signal->heads->is_empty(head->data, keeps_metadata[head->signal->id]))
             continue;
         refs = tide__state_head_usage(head).refs;
         if (refs > TIDE__REF_BASE_MAX - head->ref_base)
@@ -251,7 +250,7 @@ void tide__state_invalidate_refs(struct shard_state *state)
         state->ref_bases[i] = base;
     TIDE__EACH_HEAD (head, state) {
         head->ref_base = base;
-        if (head->signal->set_ref_base != NULL)
-            head->signal->set_ref_base(head->data, base);
+        if (head->signal->references != NULL)
+            head->signal->references->set_ref_base(head->data, base);
     }
 }

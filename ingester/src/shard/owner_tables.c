@@ -64,8 +64,8 @@ static enum tide_err table_for(struct shard_state *state, struct tide_slice tena
 static enum tide_err connect_head(struct head *head, struct tide_owners *owners)
 {
     head->owners = owners;
-    return head->signal->assign_owners == NULL ? TIDE_OK
-                                               : head->signal->assign_owners(head->data, owners);
+    return head->signal->owners == NULL ? TIDE_OK
+                                        : head->signal->owners->assign_owners(head->data, owners);
 }
 
 /* Does that for all heads of a tenant. */

@@ -92,7 +92,7 @@ static enum tide_err truncate_head(const struct tide_shard *shard, const struct 
         return TIDE_OK;
     TIDE_ASSERT(oldest_ms < state->time.now_ms); /* Retention never deletes current data. */
     before = tide__state_head_usage(head);
-    err = head->signal->truncate(head->data, oldest_ms);
+    err = head->signal->deletions->truncate(head->data, oldest_ms);
     after = tide__state_head_usage(head);
     if (err != TIDE_OK || after.items == before.items)
         return err;

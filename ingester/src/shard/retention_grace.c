@@ -49,8 +49,8 @@ static void head_find_at_risk(const struct head *head, const struct shard_settin
         tide__retention_new_cut(expiry->previous, settings, signal, head->tenant, expiry->now_ms);
     struct expired_blocks gone = {.signal = signal};
 
-    (void)head->signal->count_before(head->data, selected_ms > cut_ms ? selected_ms : cut_ms, true,
-                                     &gone.samples);
+    (void)head->signal->heads->count_before(head->data, selected_ms > cut_ms ? selected_ms : cut_ms,
+                                            true, &gone.samples);
     if (gone.samples > 0)
         expiry->gone(expiry->context, head->tenant, &gone, false);
 }

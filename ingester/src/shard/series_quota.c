@@ -484,7 +484,7 @@ enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
     pthread_rwlock_wrlock(&state->lock);
     settle_listed(shard, before);
     TIDE__EACH_HEAD (head, state)
-        if (err == TIDE_OK && head->signal->count_series != NULL)
+        if (err == TIDE_OK && head->signal->series != NULL)
             err = settle_tenant(shard, head->tenant, before);
     state->quotas.listed = true;
     pthread_rwlock_unlock(&state->lock);
@@ -546,14 +546,13 @@ static void list_uneven(struct halves *halves, const struct shard_state *state,
     TIDE__EACH_HEAD (head, state) {
         enum tide_err err = TIDE_OK;
 
-        if (head->signal->count_series == NULL ||
+        if (head->signal->series == NULL ||
             tide_keys_count(tide__state_keys(other, head->tenant)) == 0)
             continue;
         halves->tenant = head->tenant;
         list_if_uneven(halves, (struct tide_label){0});
-        if (head->signal->each_limited_label != NULL &&
-            tide_limits_find(&state->settings.series, head->tenant)->series_per_metric_max != 0)
-            err = head->signal->each_limited_label(head->data, list_if_uneven, halves);
+        if (tide_limits_find(&state->settings.series, head->tenant)->series_per_metric_max != 0)
+            err = head->signal->series->each_limited_label(head->data, list_if_uneven, halves);
         halves->err = halves->err != TIDE_OK ? halves->err : err;
     }
 }

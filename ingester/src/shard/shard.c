@@ -45,8 +45,8 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
         set_first_range(shard);
     for (size_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (ingester->options.signals.of[i] != NULL)
-            err = ingester->options.signals.of[i]->applier_new(ingester->contexts[i], shard,
-                                                               &shard->appliers[i]);
+            err = ingester->options.signals.of[i]->lifecycle->applier_new(
+                ingester->contexts[i], shard, &shard->appliers[i]);
     if (err != TIDE_OK) {
         tide__shard_free(shard);
         return err;
@@ -67,7 +67,7 @@ void tide__shard_free(struct tide_shard *shard)
     pthread_mutex_destroy(&shard->files_lock);
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (shard->appliers[i] != NULL)
-            shard->ingester->options.signals.of[i]->applier_free(shard->appliers[i]);
+            shard->ingester->options.signals.of[i]->lifecycle->applier_free(shard->appliers[i]);
     tide_mem_free(shard);
 }
 

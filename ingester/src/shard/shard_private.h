@@ -371,7 +371,7 @@ struct tide_ingester {
      * is up to date even if a loop thread is stuck. Takes the lock of the cluster view. */
     bool (*is_known_leader)(const struct tide_shard *shard);
     struct tide_push_sink sink;
-    void *contexts[TIDE_SIGNALS];         /* From tide_signal.open. */
+    void *contexts[TIDE_SIGNALS];         /* From tide_lifecycle_ops.open. */
     struct signal_worker *signal_workers; /* A list. */
     struct tide_catalog catalog;
     struct flusher *flusher;               /* NULL: everything stays in memory. */
@@ -586,8 +586,8 @@ void tide__state_invalidate_refs(struct shard_state *state);
  * raised. */
 void tide__state_head_remove(struct shard_state *state, struct head *head);
 /* Adds a head for a tenant that has none of this signal: an empty one, or the one in a checkpoint.
- * The caller checks limits, and calls tide__owners_attach(). Errors: those of tide_signal.head_new
- * and .checkpoint_read. */
+ * The caller checks limits, and calls tide__owners_attach(). Errors: those of
+ * tide_head_ops.head_new and of tide_checkpoint_ops.checkpoint_read. */
 TIDE_CHECK_RESULT enum tide_err tide__state_head_new(struct shard_state *state,
                                                      const struct tide_signal *signal,
                                                      struct tide_slice tenant, struct head **out);
@@ -595,7 +595,7 @@ TIDE_CHECK_RESULT enum tide_err
 tide__state_head_restore(struct shard_state *state, const struct tide_signal *signal,
                          struct tide_slice tenant, uint32_t ref_base,
                          struct tide_reader *checkpoint, struct tide_diag *diag);
-/* Adds the head that tide_signal.copy_take makes of a copy of `original`. */
+/* Adds the head that tide_split_copy_ops.copy_take makes of a copy of `original`. */
 TIDE_CHECK_RESULT enum tide_err tide__state_head_take(struct shard_state *state,
                                                       const struct head *original, void *copy);
 /* Returns a head, or NULL. For the applier, or under state->lock. */
@@ -633,10 +633,10 @@ void tide__signals_close(struct tide_ingester *ingester);
 const struct tide_signal *tide__signal(const struct tide_ingester *ingester, uint32_t id);
 const struct tide_signal *tide__push_signal(const struct tide_ingester *ingester,
                                             struct tide_slice push);
-/* See tide_signal.bulk_bytes. */
+/* See tide_bulk_ops.bulk_bytes. */
 static inline bool tide__is_bulk(const struct tide_signal *signal)
 {
-    return signal->bulk_bytes != NULL;
+    return signal->bulk != NULL;
 }
 
 /* ---- shard.c ---- */
@@ -707,7 +707,7 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 void tide__shard_propose_push(struct tide_shard *shard, struct tide_buf *item, tide_push_done done,
                               void *done_context);
 /* Fills an empty buffer with the push in an item that begins with TIDE__ITEM_COMPRESSED. For the
- * applier. Errors: TIDE_ERR_NOT_FOUND and TIDE_ERR_CORRUPT, as of tide_signal.decompress. */
+ * applier. Errors: TIDE_ERR_NOT_FOUND and TIDE_ERR_CORRUPT, as of tide_reference_ops.decompress. */
 TIDE_CHECK_RESULT enum tide_err tide__push_decompress(struct tide_shard *shard,
                                                       struct tide_slice item, struct tide_buf *out);
 

@@ -66,8 +66,9 @@ enum tide_err tide__signals_open(struct tide_ingester *ingester)
             continue;
         TIDE_ASSERT(signal->id == i);
         TIDE_ASSERT(signal->partition_ms > 0);
-        TIDE_ASSERT(signal->push_kind_last() < TIDE_PUSH_KINDS);
-        err = signal->open(ingester, &ingester->options, &ingester->contexts[i]);
+        TIDE_ASSERT(tide_signal_incomplete_table(signal) == NULL);
+        TIDE_ASSERT(signal->pushes->push_kind_last() < TIDE_PUSH_KINDS);
+        err = signal->lifecycle->open(ingester, &ingester->options, &ingester->contexts[i]);
     }
     return err;
 }
@@ -76,7 +77,7 @@ void tide__signals_close(struct tide_ingester *ingester)
 {
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (ingester->contexts[i] != NULL)
-            ingester->options.signals.of[i]->close(ingester->contexts[i]);
+            ingester->options.signals.of[i]->lifecycle->close(ingester->contexts[i]);
     while (ingester->signal_workers != NULL) {
         struct signal_worker *first = ingester->signal_workers;
 

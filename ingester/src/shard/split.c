@@ -267,7 +267,7 @@ static enum tide_err keep_heads(struct shard_state *half, const struct shard_sta
             tide__state_head_remove(half, head);
         } else if (kept < tide_keys_count(tide__state_keys(whole, head->tenant))) {
             TIDE_CODE_PROBE("split: a head is cut in two");
-            err = head->signal->split(head->data, (uint32_t)whole->split_position, upper);
+            err = head->signal->heads->split(head->data, (uint32_t)whole->split_position, upper);
         }
     }
     return err;

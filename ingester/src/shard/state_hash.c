@@ -8,7 +8,7 @@
 static enum tide_err add_head(const struct head *head, struct tide_buf *out)
 {
     struct tide_hash128 hash;
-    const enum tide_err err = head->signal->digest(head->data, &hash);
+    const enum tide_err err = head->signal->heads->digest(head->data, &hash);
 
     if (err != TIDE_OK)
         return err;

@@ -17,7 +17,8 @@ static int push_kind_max(const struct tide_ingester *ingester, uint8_t kind)
 {
     const struct tide_signal *signal = tide__signal(ingester, kind / TIDE_PUSH_KINDS);
 
-    return signal == NULL ? -1 : (int)(signal->id * TIDE_PUSH_KINDS + signal->push_kind_last());
+    return signal == NULL ? -1
+                          : (int)(signal->id * TIDE_PUSH_KINDS + signal->pushes->push_kind_last());
 }
 
 /* Returns whether this process can read an item with this first byte. */

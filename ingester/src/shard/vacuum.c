@@ -15,7 +15,7 @@
 
 static bool is_vacuuming(const struct head *head)
 {
-    return head->signal->is_vacuuming != NULL && head->signal->is_vacuuming(head->data);
+    return head->signal->vacuums != NULL && head->signal->vacuums->is_vacuuming(head->data);
 }
 
 enum tide_err tide__vacuum(struct shard_state *state, int64_t budget)
@@ -33,7 +33,7 @@ enum tide_err tide__vacuum(struct shard_state *state, int64_t budget)
     tide__heads_sort(heads, count);
 
     while (err == TIDE_OK && done < count && step.budget > 0) {
-        err = heads[done]->signal->vacuum(heads[done]->data, &step);
+        err = heads[done]->signal->vacuums->vacuum(heads[done]->data, &step);
         if (!is_vacuuming(heads[done]))
             done++;
     }

@@ -114,7 +114,7 @@ struct tide_ingester_cluster {
     void (*answered)(void *context);
 };
 
-/* The share of a bulk signal (tide_signal.bulk_bytes). Beyond it, its pushes get
+/* The share of a bulk signal (tide_bulk_ops.bulk_bytes). Beyond it, its pushes get
  * TIDE_ERR_OVERLOADED or TIDE_ERR_DISK_FULL, so that they never keep those of other signals out. */
 struct tide_bulk_options {
     /* Limit for its heads in all shards on this node, if there is an object store. 0: none. */

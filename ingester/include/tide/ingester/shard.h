@@ -12,7 +12,7 @@
 uint32_t tide_ingester_shard_count(const struct tide_ingester *ingester);
 /* Returns the routing with as many shards. The last one may still be splitting from its parent. */
 struct tide_routing tide_ingester_routing(const struct tide_ingester *ingester);
-/* Returns what tide_signal.open has created. The ingester must have this signal. */
+/* Returns what tide_lifecycle_ops.open has created. The ingester must have this signal. */
 void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_signal_id signal);
 /* Calls visit for each head of the signal on this node. It must not call the ingester. */
 void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id signal,
@@ -23,12 +23,12 @@ void tide_ingester_each_led_head(struct tide_ingester *ingester, enum tide_signa
                                  void *context);
 /* Gives a signal a background thread, which calls fn only from the end of tide_ingester_open() to
  * the start of tide_ingester_close(). *out may be woken until the signal is closed. Only in
- * tide_signal.open. Errors: TIDE_ERR_NO_MEMORY. */
+ * tide_lifecycle_ops.open. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_add_worker(struct tide_ingester *ingester,
                                                          tide_worker_fn fn, void *context,
                                                          struct tide_worker **out);
 
-/* ---- One replica of a shard. Only in tide_signal.decode and .apply. ---- */
+/* ---- One replica of a shard. Only in tide_push_ops.decode and .apply. ---- */
 
 /* The time bounds for the items of a push. All replicas get the same. */
 struct tide_push_bounds {
@@ -38,7 +38,7 @@ struct tide_push_bounds {
     bool clock_is_behind;
     int64_t backfill_ms; /* A push is a backfill if all its items are before this time. */
     /* Items before this time are being flushed; INT64_MIN: none are. Those that arrive now are
-     * deferred: they must survive tide_signal.flush_commit. */
+     * deferred: they must survive tide_flush_ops.flush_commit. */
     int64_t sealed_ms;
     bool defer_is_full; /* Reject a push with such items with TIDE_ERR_OVERLOADED. */
     bool vacuums;       /* The value that tide_flush_commit.vacuums will have. */

@@ -229,22 +229,24 @@ static enum tide_err apply_push(void *applier, void *head, struct tide_apply *ap
     return err == TIDE_OK ? tide_push_head_apply(applier, head, apply) : err;
 }
 
-const struct tide_signal tide_logs_signal = {
-    .id = TIDE_SIGNAL_LOGS,
-    .name = "logs",
-    .partition_ms = PARTITION_MS,
+static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = logs_open,
     .close = logs_close,
     .collect = collect,
-    .bulk_bytes = tide_push_heads_bulk_bytes,
     .applier_new = tide_push_head_applier_new,
     .applier_free = tide_mem_free,
+};
+
+static const struct tide_push_ops push_ops = {
     .push_kind_last = push_kind_last,
     .peek = peek,
     .check = check,
     .set_clock = tide_logs_push_set_clock,
     .decode = tide_push_head_decode,
     .apply = apply_push,
+};
+
+static const struct tide_head_ops head_ops = {
     .head_new = head_new,
     .head_free = head_free,
     .usage = tide_push_head_usage,
@@ -253,15 +255,41 @@ const struct tide_signal tide_logs_signal = {
     .invalidate = tide_push_head_invalidate,
     .digest = tide_push_head_digest,
     .split = tide__log_head_split,
+};
+
+static const struct tide_deletion_ops deletion_ops = {
     .truncate = tide_push_head_truncate,
     .delete_step = delete_step,
     .delete_plan = tide_push_head_delete_plan,
+};
+
+static const struct tide_checkpoint_ops checkpoint_ops = {
     .freeze = tide_push_head_freeze,
     .frozen_free = tide_push_head_frozen_free,
     .checkpoint_write = tide_push_head_checkpoint_write,
     .checkpoint_read = checkpoint_read,
+};
+
+static const struct tide_flush_ops flush_ops = {
     .flush = flush_head,
     .flush_commit = flush_commit,
     .unseal = tide_push_head_unseal,
+};
+
+static const struct tide_bulk_ops bulk_ops = {
+    .bulk_bytes = tide_push_heads_bulk_bytes,
+};
+
+const struct tide_signal tide_logs_signal = {
+    .id = TIDE_SIGNAL_LOGS,
+    .name = "logs",
+    .partition_ms = PARTITION_MS,
+    .lifecycle = &lifecycle_ops,
+    .pushes = &push_ops,
+    .heads = &head_ops,
+    .deletions = &deletion_ops,
+    .checkpoints = &checkpoint_ops,
+    .flushes = &flush_ops,
     .blocks = &tide_logs_block_ops,
+    .bulk = &bulk_ops,
 };

@@ -261,7 +261,7 @@ static struct tide_hash128 digest(void)
     struct head *head = tide__state_head_use(state, TIDE_SIGNAL_LOGS, TIDE_SLICE("a"));
 
     if (head != NULL)
-        assert_int_equal(tide_logs_signal.digest(head->data, &hash), TIDE_OK);
+        assert_int_equal(tide_logs_signal.heads->digest(head->data, &hash), TIDE_OK);
     tide__state_head_unref(head);
     tide__state_unref(state);
     return hash;
@@ -504,7 +504,8 @@ static void test_logingest__is_split_at_a_key(void **state)
         push(store.now_ms, 1);
         shard = tide__shard_state(store.ingester->shards[0]);
         head = tide__state_head_use(shard, TIDE_SIGNAL_LOGS, TIDE_SLICE("a"));
-        assert_int_equal(tide_logs_signal.split(head->data, UINT32_C(2) << 30, upper), TIDE_OK);
+        assert_int_equal(tide_logs_signal.heads->split(head->data, UINT32_C(2) << 30, upper),
+                         TIDE_OK);
         tide__state_head_unref(head);
         tide__state_unref(shard);
         for (unsigned n = first; n < store.count; n++)
@@ -534,11 +535,11 @@ static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
     push(store.now_ms, 1);
     head = tide__state_head_use(shard, TIDE_SIGNAL_LOGS, TIDE_SLICE("a"));
     snprintf(path, sizeof(path), "%s/head", store.dir);
-    assert_int_equal(tide_logs_signal.freeze(head->data, &frozen), TIDE_OK);
+    assert_int_equal(tide_logs_signal.checkpoints->freeze(head->data, &frozen), TIDE_OK);
     assert_int_equal(tide_file_writer_begin(path, &writer, NULL), TIDE_OK);
-    assert_int_equal(tide_logs_signal.checkpoint_write(frozen, writer, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_signal.checkpoints->checkpoint_write(frozen, writer, NULL), TIDE_OK);
     assert_int_equal(tide_file_writer_commit(writer, NULL), TIDE_OK);
-    tide_logs_signal.frozen_free(frozen);
+    tide_logs_signal.checkpoints->frozen_free(frozen);
     assert_int_equal(tide_file_map(path, &file, NULL), TIDE_OK);
     tide_buf_slice(&bytes, file.bytes);
     tide_file_unmap(&file);
@@ -548,11 +549,13 @@ static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
         struct tide_reader changed = tide_reader(tide_buf_view(&bytes));
         void *restored;
 
-        assert_int_equal(tide_logs_signal.checkpoint_read(&owner, &cut, &restored, NULL),
-                         TIDE_ERR_CORRUPT);
+        assert_int_equal(
+            tide_logs_signal.checkpoints->checkpoint_read(&owner, &cut, &restored, NULL),
+            TIDE_ERR_CORRUPT);
         bytes.ptr[i] ^= 0x41;
-        if (tide_logs_signal.checkpoint_read(&owner, &changed, &restored, NULL) == TIDE_OK)
-            tide_logs_signal.head_free(restored);
+        if (tide_logs_signal.checkpoints->checkpoint_read(&owner, &changed, &restored, NULL) ==
+            TIDE_OK)
+            tide_logs_signal.heads->head_free(restored);
         bytes.ptr[i] ^= 0x41;
     }
     assert_int_equal(logs_state()->heads.bytes, head_bytes);

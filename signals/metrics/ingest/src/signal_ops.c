@@ -240,61 +240,125 @@ static bool is_rule_result(struct tide_slice push)
     return push.ptr[0] == TIDE_PUSH_RULE_RESULTS;
 }
 
-const struct tide_signal tide_metrics_signal = {
-    .id = TIDE_SIGNAL_METRICS,
-    .name = "metrics",
-    .partition_ms = TIDE_HEAD_PARTITION_MS,
+static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = ingest_open,
     .close = ingest_close,
     .collect = tide__ingest_collect,
     .applier_new = tide__applier_new,
     .applier_free = tide__applier_free,
+};
+
+static const struct tide_push_ops push_ops = {
     .push_kind_last = tide_push_kind_last,
     .peek = tide_push_peek,
-    .is_rule_result = is_rule_result,
-    .expand = expand,
-    .compress = compress,
-    .decompress = decompress,
     .check = tide__push_check,
     .set_clock = tide_push_now_set,
     .decode = tide__decode,
     .apply = tide__apply,
+};
+
+static const struct tide_head_ops head_ops = {
     .head_new = tide__tenant_new,
     .head_free = tide__tenant_free,
     .usage = usage,
-    .set_ref_base = set_ref_base,
     .is_empty = is_empty,
     .count_before = count_before,
-    .count_series = count_series,
-    .each_limited_label = each_metric,
-    .assign_owners = tide__assign_owners,
-    .owner_growth = tide__owner_growth,
     .invalidate = invalidate,
     .digest = tide__tenant_digest,
     .split = tide__tenant_split,
+};
+
+static const struct tide_deletion_ops deletion_ops = {
     .truncate = truncate_before,
-    .expire = tide__expire,
     .delete_step = tide__delete_step,
     .delete_plan = tide__delete_plan,
+};
+
+static const struct tide_checkpoint_ops checkpoint_ops = {
     .freeze = tide__freeze,
-    .frozen_restrict = tide__frozen_restrict,
     .frozen_free = tide__frozen_free,
     .checkpoint_write = tide__frozen_write,
     .checkpoint_read = tide__tenant_restore,
-    .series_states = tide__series_states_backup,
+};
+
+static const struct tide_flush_ops flush_ops = {
     .flush = tide__flush,
     .flush_commit = tide__flush_commit,
     .unseal = tide__unseal,
+};
+
+static const struct tide_reference_ops reference_ops = {
+    .expand = expand,
+    .compress = compress,
+    .decompress = decompress,
+    .set_ref_base = set_ref_base,
+};
+
+static const struct tide_series_ops series_ops = {
+    .count_series = count_series,
+    .each_limited_label = each_metric,
+};
+
+static const struct tide_owner_ops owner_ops = {
+    .assign_owners = tide__assign_owners,
+    .owner_growth = tide__owner_growth,
+};
+
+static const struct tide_rule_ops rule_ops = {
+    .is_rule_result = is_rule_result,
+};
+
+static const struct tide_expiry_ops expiry_ops = {
+    .expire = tide__expire,
+};
+
+static const struct tide_backup_ops backup_ops = {
+    .series_states = tide__series_states_backup,
+};
+
+static const struct tide_backfill_ops backfill_ops = {
+    .count_full = tide__count_full,
+    .ended_before = tide__ended_before,
+};
+
+static const struct tide_vacuum_ops vacuum_ops = {
     .is_vacuuming = tide__is_vacuuming,
     .vacuum = tide__vacuum_step,
+};
+
+static const struct tide_split_copy_ops split_copy_ops = {
     .copy_new = tide__copy_new,
     .copy_update = tide__copy_update,
     .copy_take = tide__copy_take,
     .copy_free = tide__copy_free,
+    .frozen_restrict = tide__frozen_restrict,
+};
+
+static const struct tide_repack_ops repack_ops = {
     .needs_repack = needs_repack,
     .repack = repack,
-    .count_full = tide__count_full,
-    .ended_before = tide__ended_before,
+};
+
+const struct tide_signal tide_metrics_signal = {
+    .id = TIDE_SIGNAL_METRICS,
+    .name = "metrics",
+    .partition_ms = TIDE_HEAD_PARTITION_MS,
+    .lifecycle = &lifecycle_ops,
+    .pushes = &push_ops,
+    .heads = &head_ops,
+    .deletions = &deletion_ops,
+    .checkpoints = &checkpoint_ops,
+    .flushes = &flush_ops,
     .blocks = &tide_metrics_block_ops,
+    .references = &reference_ops,
+    .series = &series_ops,
+    .owners = &owner_ops,
+    .rules = &rule_ops,
+    .expiry = &expiry_ops,
+    .backups = &backup_ops,
+    .backfills = &backfill_ops,
+    .vacuums = &vacuum_ops,
+    .split_copies = &split_copy_ops,
+    .repacking = &repack_ops,
     .reads = &tide_metrics_read_ops,
 };

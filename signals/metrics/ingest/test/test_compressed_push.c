@@ -109,7 +109,8 @@ static void push_and_truncate(void *context, uint64_t applied)
     (void)applied;
     sink->push(sink->context, 0, &race->push, race_done, race);
     sink->flush(sink->context);
-    TIDE_ASSERT(head->signal->truncate(head->data, head->signal->partition_ms) == TIDE_OK);
+    TIDE_ASSERT(head->signal->deletions->truncate(head->data, head->signal->partition_ms) ==
+                TIDE_OK);
 }
 
 static void test_compressed_push__is_repeated_with_labels_if_its_series_have_gone(void **state)

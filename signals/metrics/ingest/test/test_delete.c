@@ -359,7 +359,7 @@ static unsigned count_sparse_heads(const struct store *store)
         struct head *head = tide__state_head_use(store->ingester->shards[id]->state,
                                                  TIDE_SIGNAL_METRICS, TIDE_SLICE("t"));
 
-        count += head->signal->needs_repack(head->data);
+        count += head->signal->repacking->needs_repack(head->data);
         tide__state_head_unref(head);
     }
     return count;

@@ -634,10 +634,10 @@ static void test_idle__evicted_sums_expire(void **state)
 static void split_all_away(void *context, void *head)
 {
     (void)context;
-    assert_int_equal(tide_metrics_signal.split(head, 0, true), TIDE_OK);
-    assert_false(tide_metrics_signal.is_empty(head, false));
-    assert_int_equal(tide_metrics_signal.split(head, 0, false), TIDE_OK);
-    assert_true(tide_metrics_signal.is_empty(head, false));
+    assert_int_equal(tide_metrics_signal.heads->split(head, 0, true), TIDE_OK);
+    assert_false(tide_metrics_signal.heads->is_empty(head, false));
+    assert_int_equal(tide_metrics_signal.heads->split(head, 0, false), TIDE_OK);
+    assert_true(tide_metrics_signal.heads->is_empty(head, false));
 }
 
 static void test_idle__evicted_sums_follow_a_split(void **state)

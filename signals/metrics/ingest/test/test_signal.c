@@ -154,7 +154,7 @@ static void expect_half(struct store *store, struct tenant *whole, uint32_t key,
     assert_int_equal(tide__tenant_metadata(half, &metadata), TIDE_OK);
     assert_int_equal(
         tide_metadata_table_set(metadata, &(struct tide_metadata){.metric = name.value}), TIDE_OK);
-    assert_int_equal(tide_metrics_signal.split(half, key, upper), TIDE_OK);
+    assert_int_equal(tide_metrics_signal.heads->split(half, key, upper), TIDE_OK);
     assert_int_equal(tide_head_contains(half->head, empty), owns_name);
     assert_int_equal(tide_metadata_table_count(metadata), owns_name);
     for (uint32_t ref = 0; ref < tide_head_ref_count(whole->head); ref++) {
@@ -217,10 +217,10 @@ static void test_signal__a_push_states_the_key_of_its_metadata(void **state)
     metadata.metric = request_metric_of(&request, 1);
     request_metadata(&request, &metadata);
     assert_int_equal(tide_push_encode(&request.builders[1], TIDE_SLICE("t"), 0, &push), TIDE_OK);
-    assert_int_equal(
-        tide_metrics_signal.check(tide_ingester_context(store->ingester, TIDE_SIGNAL_METRICS),
-                                  tide_buf_view(&push), &summary, NULL),
-        TIDE_OK);
+    assert_int_equal(tide_metrics_signal.pushes->check(
+                         tide_ingester_context(store->ingester, TIDE_SIGNAL_METRICS),
+                         tide_buf_view(&push), &summary, NULL),
+                     TIDE_OK);
     assert_int_equal(tide_keys_count(summary.keys), 1);
     assert_int_equal(tide_key_shard(summary.keys.first, STORE_SHARDS), 1);
     tide_buf_deinit(&push);

@@ -247,22 +247,24 @@ static enum tide_err flush_commit(void *head, const struct tide_flush_commit *co
     return err;
 }
 
-const struct tide_signal tide_traces_signal = {
-    .id = TIDE_SIGNAL_TRACES,
-    .name = "traces",
-    .partition_ms = PARTITION_MS,
+static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = traces_open,
     .close = traces_close,
     .collect = collect,
-    .bulk_bytes = tide_push_heads_bulk_bytes,
     .applier_new = tide__trace_applier_new,
     .applier_free = tide__trace_applier_free,
+};
+
+static const struct tide_push_ops push_ops = {
     .push_kind_last = push_kind_last,
     .peek = peek,
     .check = check,
     .set_clock = set_clock,
     .decode = tide__trace_decode,
     .apply = tide__trace_apply,
+};
+
+static const struct tide_head_ops head_ops = {
     .head_new = head_new,
     .head_free = head_free,
     .usage = tide_push_head_usage,
@@ -271,16 +273,46 @@ const struct tide_signal tide_traces_signal = {
     .invalidate = invalidate,
     .digest = tide__trace_head_digest,
     .split = tide__trace_head_split,
+};
+
+static const struct tide_deletion_ops deletion_ops = {
     .truncate = truncate_before,
-    .expire = tide__trace_head_expire,
     .delete_step = tide_push_head_delete_step,
     .delete_plan = tide_push_head_delete_plan,
+};
+
+static const struct tide_checkpoint_ops checkpoint_ops = {
     .freeze = tide__trace_head_freeze,
     .frozen_free = tide__trace_head_frozen_free,
     .checkpoint_write = tide__trace_head_checkpoint_write,
     .checkpoint_read = checkpoint_read,
+};
+
+static const struct tide_flush_ops flush_ops = {
     .flush = tide__trace_head_flush,
     .flush_commit = flush_commit,
     .unseal = tide_push_head_unseal,
+};
+
+static const struct tide_bulk_ops bulk_ops = {
+    .bulk_bytes = tide_push_heads_bulk_bytes,
+};
+
+static const struct tide_expiry_ops expiry_ops = {
+    .expire = tide__trace_head_expire,
+};
+
+const struct tide_signal tide_traces_signal = {
+    .id = TIDE_SIGNAL_TRACES,
+    .name = "traces",
+    .partition_ms = PARTITION_MS,
+    .lifecycle = &lifecycle_ops,
+    .pushes = &push_ops,
+    .heads = &head_ops,
+    .deletions = &deletion_ops,
+    .checkpoints = &checkpoint_ops,
+    .flushes = &flush_ops,
     .blocks = &tide_traces_block_ops,
+    .bulk = &bulk_ops,
+    .expiry = &expiry_ops,
 };

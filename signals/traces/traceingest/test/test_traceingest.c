@@ -661,7 +661,7 @@ static void test_traceingest__is_split_at_a_key(void **state)
     push(0);
     expect_scan(&select);
     head = tide__state_head_use(shard, TIDE_SIGNAL_TRACES, TENANT);
-    assert_int_equal(tide_traces_signal.split(head->data, UINT32_C(1) << 30, true), TIDE_OK);
+    assert_int_equal(tide_traces_signal.heads->split(head->data, UINT32_C(1) << 30, true), TIDE_OK);
     tide__state_head_unref(head);
     tide__state_unref(shard);
     for (size_t i = 0; i < store.stored.count; i++)

@@ -2,8 +2,9 @@
  *
  * Ingesters and compactors replicate, checkpoint, flush, compact, move, repair and expire data
  * without knowing what it is. All that depends on the kind of data is behind one constant struct
- * tide_signal, which the program passes to them. Its operations are called once for a push, a head
- * or a block, never once for an item. A signal calls the ingester through tide/ingester/shard.h.
+ * tide_signal, which the program passes to them. It has a small table of operations for each
+ * capability. They are called once for a push, a head or a block, never once for an item. A signal
+ * calls the ingester through tide/ingester/shard.h.
  *
  *   item     the unit of data, which has a timestamp: a sample, a log line or a span
  *   key      32 bits that the signal derives from an item. A shard owns a range of the keys of
@@ -157,101 +158,57 @@ struct tide_deletion_sink {
     enum tide_err (*step)(void *context, const struct tide_deletion *step);
 };
 
-/* ---- The interface ---- */
+/* ---- Capabilities that every signal has ---- */
 
-/* Operations that are marked as optional may be NULL. */
-struct tide_signal {
-    enum tide_signal_id id;
-    const char *name;     /* For logs and errors: "metrics". */
-    int64_t partition_ms; /* Flushes cut heads at multiples of this time. Above 0. */
-
-    /* -- An ingester and its replicas -- */
-
+/* Creates and frees the signal's state for an ingester and for each of its replicas. */
+struct tide_lifecycle_ops {
     /* Creates the signal's state for an ingester, before any shard is opened. The options live as
      * long as the ingester. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_IO. */
     enum tide_err (*open)(struct tide_ingester *ingester,
                           const struct tide_ingester_options *options, void **context);
     void (*close)(void *context);
-    /* Appends the signal's own metrics in the text exposition format. Optional. Threads: any. */
+    /* Appends the signal's own metrics in the text exposition format. Threads: any. */
     void (*collect)(void *context, struct tide_buf *out);
-    /* Returns the memory of all its heads in the ingester. Optional: a signal that has it is a bulk
-     * signal. It gets only a share of the memory, of the Raft log's queues and of the disk (struct
-     * tide_bulk_options), and its heads are flushed whole, by their size. Threads: any. */
-    uint64_t (*bulk_bytes)(void *context);
     /* Errors: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*applier_new)(void *context, struct tide_shard *shard, void **applier);
     void (*applier_free)(void *applier);
+};
 
-    /* -- Pushes before the Raft log. Threads: any. -- */
-
+/* Checks and applies pushes. `decode` and `apply` run on the applier, and the others on any thread,
+ * before the push is in the Raft log. */
+struct tide_push_ops {
     /* Returns the newest kind of push that this program reads, below TIDE_PUSH_KINDS. */
     uint8_t (*push_kind_last)(void);
     /* Reads only the header of a push. Returns false if it is unreadable. */
     bool (*peek)(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series);
-    /* Returns whether a push that peek has read holds the results of rules. Optional. */
-    bool (*is_rule_result)(struct tide_slice push);
     /* Decodes a push, and checks that every replica will be able to apply it. Errors with diag:
      * TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. Without diag: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*check)(void *context, struct tide_slice push, struct tide_push_summary *out,
                            struct tide_diag *diag);
     /* Replaces the sender's clock in a push. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*set_clock)(struct tide_buf *push, int64_t clock_ms);
-    /* Appends the push whose abbreviated form followed TIDE_PUSH_ABBREVIATED. head may be NULL.
-     * Errors: TIDE_ERR_NOT_FOUND, the head lacks a series; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY.
-     * Optional. */
-    enum tide_err (*expand)(void *context, void *head, struct tide_slice abbreviated,
-                            struct tide_buf *out);
-    /* Appends a shorter form of a push, which `peek` can read, and which may refer to the series of
-     * its tenant's head. head may be NULL. After anything but TIDE_OK, the push is logged as it is.
-     * Optional. */
-    enum tide_err (*compress)(void *head, struct tide_slice push, struct tide_buf *out);
-
-    /* -- Committed pushes. On the applier. -- */
-
-    /* Appends the push that `compress` was given, or one with the same effect on this head. head
-     * may be NULL. Errors: TIDE_ERR_NOT_FOUND, the head has lost a series; TIDE_ERR_CORRUPT;
-     * TIDE_ERR_NO_MEMORY. Optional, with `compress`. */
-    enum tide_err (*decompress)(void *context, void *head, struct tide_slice compressed,
-                                struct tide_buf *out);
-    /* Decodes a push into the applier, and changes no head. Sets result.err to reject the whole
-     * push. Errors: TIDE_ERR_CORRUPT, every replica skips the push; TIDE_ERR_NO_MEMORY. */
+    /* Decodes a committed push into the applier, and changes no head. Sets result.err to reject the
+     * whole push. Errors: TIDE_ERR_CORRUPT, every replica skips the push; TIDE_ERR_NO_MEMORY. */
     enum tide_err (*decode)(void *applier, struct tide_apply *apply);
     /* Adds the decoded push to the head of its tenant. While the shard is sealed, it must remember
      * the items before the cut, because `flush` may have missed them. Errors: as `decode`. */
     enum tide_err (*apply)(void *applier, void *head, struct tide_apply *apply);
+};
 
-    /* -- Heads. Threads: any, unless the operation changes the head. -- */
-
+/* Creates, measures and splits heads. Threads: any, unless the operation changes the head. */
+struct tide_head_ops {
     /* Errors: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*head_new)(const struct tide_head_owner *owner, void **head);
     void (*head_free)(void *head);
     void (*usage)(void *head, struct tide_head_usage *out);
-    /* Replaces the ref_base of the head's owner. Optional if heads give out no references. */
-    void (*set_ref_base)(void *head, uint32_t ref_base);
     /* Returns whether nothing is left, so that the head may be removed. Metadata counts only if
      * keeps_metadata is set. On the applier. */
     bool (*is_empty)(void *head, bool keeps_metadata);
     /* Returns whether the head has items before before_ms, and estimates their number. exact: the
      * number is an upper bound that is equal on all replicas, which may take longer to compute. */
     bool (*count_before)(void *head, int64_t before_ms, bool exact, uint64_t *items);
-    /* Returns the number of series with a label, or of all series if its name is empty. Limits on
-     * series count these. Optional. */
-    uint32_t (*count_series)(void *head, struct tide_label label);
-    /* Calls visit with each label whose series have a limit of their own, in any order. It may
-     * call count_series. Errors: TIDE_ERR_NO_MEMORY. Optional. */
-    enum tide_err (*each_limited_label)(void *head,
-                                        void (*visit)(void *context, struct tide_label label),
-                                        void *context);
-    /* Finds the owner of each series again, the oldest series first, and keeps the numbers of
-     * series in the table from then on. The table lives until the next call, or for as long as the
-     * head is changed. NULL ends that. On the applier. Errors: TIDE_ERR_NO_MEMORY. Optional. */
-    enum tide_err (*assign_owners)(void *head, struct tide_owners *owners);
-    /* Gets what makes an owner of that table grow. The texts are in arena. On the applier. Errors:
-     * TIDE_ERR_NO_MEMORY. Optional, with `assign_owners`. */
-    enum tide_err (*owner_growth)(void *head, const struct tide_owner *owner,
-                                  struct tide_arena *arena, struct tide_owner_growth *out);
-    /* Invalidates cached query results of a time range, because blocks or tombstones have changed.
-     * Optional. */
+    /* Invalidates cached query results of a time range, because blocks or tombstones have
+     * changed. */
     void (*invalidate)(void *head, int64_t min_ms, int64_t max_ms);
     /* Computes a hash of the head's contents that is equal on all replicas. On the applier. */
     enum tide_err (*digest)(void *head, struct tide_hash128 *out);
@@ -260,14 +217,13 @@ struct tide_signal {
      * other thread may have the head yet. Both halves own keys of the tenant: a head that moves to
      * the new shard whole gets no call. */
     enum tide_err (*split)(void *head, uint32_t key, bool upper);
+};
 
-    /* -- Retention and deletion. On the applier, except for `delete_plan`. -- */
-
+/* Removes items from a head, for retention and for deletions. On the applier, except for
+ * `delete_plan`. */
+struct tide_deletion_ops {
     /* Drops items before before_ms. It may keep some until a later call. */
     enum tide_err (*truncate)(void *head, int64_t before_ms);
-    /* Drops state that expires by the time of the Raft log, and sets *removed if series are gone.
-     * It may begin a vacuum for that. Optional. */
-    enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
     enum tide_err (*delete_step)(void *head, const struct tide_deletion *deletion);
     /* Cuts a long deletion into steps of some milliseconds each, on the leader. A last step deletes
      * the rest, unless the tombstone has regular expressions: replicas never evaluate those, so the
@@ -275,16 +231,14 @@ struct tide_signal {
      * TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*delete_plan)(void *head, const struct tide_tombstone *tombstone,
                                  const struct tide_deletion_sink *sink);
+};
 
-    /* -- Checkpoints -- */
-
+/* Writes heads into checkpoints, and reads them back. */
+struct tide_checkpoint_ops {
     /* Takes a snapshot of a head, on the applier. Writes wait meanwhile, so it should copy little.
      * The head outlives the snapshot. Errors: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*freeze)(void *head, void **frozen);
     void (*frozen_free)(void *frozen);
-    /* Lets a snapshot leave out items with other keys, to save time. The head that is read from it
-     * is then split to these keys. Errors: TIDE_ERR_NO_MEMORY. Optional. */
-    enum tide_err (*frozen_restrict)(void *frozen, struct tide_key_range keys);
     /* Writes a snapshot while pushes go on. Errors with diag: those of the writer. */
     enum tide_err (*checkpoint_write)(const void *frozen, struct tide_file_writer *writer,
                                       struct tide_diag *diag);
@@ -293,17 +247,10 @@ struct tide_signal {
     enum tide_err (*checkpoint_read)(const struct tide_head_owner *owner,
                                      struct tide_reader *reader, void **head,
                                      struct tide_diag *diag);
+};
 
-    /* -- Backups -- */
-
-    /* Appends a push that gives another store what later pushes depend on, for some series from
-     * *position on, which begins at 0. It advances *position, and may append nothing. Returns
-     * TIDE_END if no series is left. Errors: TIDE_ERR_NO_MEMORY. On the applier; it changes
-     * nothing. Optional. */
-    enum tide_err (*series_states)(void *head, uint32_t *position, struct tide_buf *push);
-
-    /* -- Flushes -- */
-
+/* Moves the items of a head into blocks. */
+struct tide_flush_ops {
     /* Writes blocks, on the leader, while pushes go on. Errors with diag: those of `upload` and of
      * writing files. */
     enum tide_err (*flush)(void *head, const struct tide_flush *flush, struct tide_diag *diag);
@@ -312,26 +259,107 @@ struct tide_signal {
     enum tide_err (*flush_commit)(void *head, const struct tide_flush_commit *commit);
     /* Forgets which items were applied after the seal, which has ended. On the applier. */
     void (*unseal)(void *head);
-    /* Two optional hints for cutting a head while a backfill still writes to it. Threads: any.
-     * The first returns the number of items before before_ms in full chunks, and sets *last_ms to
-     * the start of the last partition that has some. The second returns a time before which series
-     * of at least bytes_min have ended, or INT64_MIN. It ignores series with items from old_ms on.
-     */
+};
+
+/* ---- Optional capabilities ---- */
+
+/* A signal with this table is a bulk signal. It gets only a share of the memory, of the Raft log's
+ * queues and of the disk (struct tide_bulk_options), and its heads are flushed whole, by their
+ * size. */
+struct tide_bulk_ops {
+    /* Returns the memory of all its heads in the ingester. Threads: any. */
+    uint64_t (*bulk_bytes)(void *context);
+};
+
+/* Lets pushes name a series by a reference that its head has given out, in place of its labels
+ * (docs/design/series-references.md). Threads: any, unless stated. */
+struct tide_reference_ops {
+    /* Appends the push whose abbreviated form followed TIDE_PUSH_ABBREVIATED. head may be NULL.
+     * Errors: TIDE_ERR_NOT_FOUND, the head lacks a series; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*expand)(void *context, void *head, struct tide_slice abbreviated,
+                            struct tide_buf *out);
+    /* Appends a shorter form of a push, which `peek` can read, and which may refer to the series of
+     * its tenant's head. head may be NULL. After anything but TIDE_OK, the push is logged as it
+     * is. */
+    enum tide_err (*compress)(void *head, struct tide_slice push, struct tide_buf *out);
+    /* Appends the push that `compress` was given, or one with the same effect on this head. head
+     * may be NULL. Errors: TIDE_ERR_NOT_FOUND, the head has lost a series; TIDE_ERR_CORRUPT;
+     * TIDE_ERR_NO_MEMORY. On the applier. */
+    enum tide_err (*decompress)(void *context, void *head, struct tide_slice compressed,
+                                struct tide_buf *out);
+    /* Replaces the ref_base of the head's owner. On the applier. */
+    void (*set_ref_base)(void *head, uint32_t ref_base);
+};
+
+/* Counts series, so that limits on series apply to the signal. Threads: any. */
+struct tide_series_ops {
+    /* Returns the number of series with a label, or of all series if its name is empty. Limits on
+     * series count these. */
+    uint32_t (*count_series)(void *head, struct tide_label label);
+    /* Calls visit with each label whose series have a limit of their own, in any order. It may call
+     * count_series. Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*each_limited_label)(void *head,
+                                        void (*visit)(void *context, struct tide_label label),
+                                        void *context);
+};
+
+/* Attributes series to their owners (owners.h). On the applier. */
+struct tide_owner_ops {
+    /* Finds the owner of each series again, the oldest series first, and keeps the numbers of
+     * series in the table from then on. The table lives until the next call, or for as long as the
+     * head is changed. NULL ends that. Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*assign_owners)(void *head, struct tide_owners *owners);
+    /* Gets what makes an owner of that table grow. The texts are in arena. Errors:
+     * TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*owner_growth)(void *head, const struct tide_owner *owner,
+                                  struct tide_arena *arena, struct tide_owner_growth *out);
+};
+
+/* Recognizes what rulers write, which is admitted for longer when memory is short. Threads: any. */
+struct tide_rule_ops {
+    /* Returns whether a push that peek has read holds the results of rules. */
+    bool (*is_rule_result)(struct tide_slice push);
+};
+
+/* Drops what a head keeps beside its items when that has grown old. On the applier. */
+struct tide_expiry_ops {
+    /* Drops state that expires by the time of the Raft log, and sets *removed if series are gone.
+     * It may begin a vacuum for that. */
+    enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
+};
+
+/* Puts into a backup what a head keeps beside its items. */
+struct tide_backup_ops {
+    /* Appends a push that gives another store what later pushes depend on, for some series from
+     * *position on, which begins at 0. It advances *position, and may append nothing. Returns
+     * TIDE_END if no series is left. Errors: TIDE_ERR_NO_MEMORY. On the applier; it changes
+     * nothing. */
+    enum tide_err (*series_states)(void *head, uint32_t *position, struct tide_buf *push);
+};
+
+/* Gives hints for cutting a head while a backfill still writes to it. Threads: any. */
+struct tide_backfill_ops {
+    /* Returns the number of items before before_ms in full chunks, and sets *last_ms to the start
+     * of the last partition that has some. */
     uint64_t (*count_full)(void *head, int64_t before_ms, int64_t *last_ms);
+    /* Returns a time before which series of at least bytes_min have ended, or INT64_MIN. It ignores
+     * series with items from old_ms on. */
     int64_t (*ended_before)(void *head, int64_t old_ms, uint64_t bytes_min);
+};
 
-    /* -- Vacuums. On the applier. Optional, but only together. -- */
-
+/* Does long work on a head in steps (struct tide_vacuum_step). On the applier. */
+struct tide_vacuum_ops {
     /* Returns whether `flush_commit` or `expire` has begun a vacuum that has not ended. Such a head
      * is neither frozen nor split, and its signal is not sealed again. */
     bool (*is_vacuuming)(void *head);
-    /* Continues the vacuum. How far it gets may depend only on the head's content and the budget.
-     */
+    /* Continues the vacuum. How far it gets may depend only on the head's content and the
+     * budget. */
     enum tide_err (*vacuum)(void *head, struct tide_vacuum_step *step);
+};
 
-    /* -- Copies that are made ahead of a split, and follow their head. On one background thread of
-     * each replica. Optional, but only together. -- */
-
+/* Makes the split of a large head short. Copies of its halves are made ahead of the split, and
+ * follow the head. On one background thread of each replica, except for `frozen_restrict`. */
+struct tide_split_copy_ops {
     /* Makes a copy, which the head must outlive. It freezes the head for a while. Returns TIDE_END
      * if the head is so small that the split can copy it. Errors with diag: those of writing files.
      * Without: those of the applier; TIDE_ERR_NO_MEMORY. */
@@ -345,20 +373,56 @@ struct tide_signal {
      * TIDE_ERR_NO_MEMORY. */
     enum tide_err (*copy_take)(void *copy, const struct tide_head_owner *owner, void **head);
     void (*copy_free)(void *copy);
+    /* Lets a snapshot from `freeze` leave out items with other keys, to save time. The head that is
+     * read from it is then split to these keys. Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*frozen_restrict)(void *frozen, struct tide_key_range keys);
+};
 
-    /* -- Repacking. On a background thread of each replica. Optional, but only together. -- */
-
+/* Frees the unused memory of a head. On a background thread of each replica. */
+struct tide_repack_ops {
     /* Returns quickly whether `repack` would free memory. */
     bool (*needs_repack)(void *head);
     /* Frees memory by copying, which would take too long on the applier. The content of the head
      * stays the same, also after an error. Errors: those of `applier`; TIDE_ERR_NO_MEMORY. */
     enum tide_err (*repack)(void *head, const struct tide_applier_call *applier);
-
-    /* -- Outside of the ingester's shards -- */
-
-    const struct tide_block_ops *blocks; /* tide/signal/block_ops.h */
-    const struct tide_read_ops *reads;   /* tide/signal/read_ops.h */
 };
+
+/* ---- The interface ---- */
+
+/* A signal has a table of operations for each of its capabilities. It has a whole table or none: no
+ * operation in a table is NULL. */
+struct tide_signal {
+    enum tide_signal_id id;
+    const char *name;     /* Logs and errors call the signal by this name, such as "metrics". */
+    int64_t partition_ms; /* Flushes cut heads at multiples of this time. Above 0. */
+
+    /* An ingester needs these tables. Compactors and backups need only the last one. */
+    const struct tide_lifecycle_ops *lifecycle;
+    const struct tide_push_ops *pushes;
+    const struct tide_head_ops *heads;
+    const struct tide_deletion_ops *deletions;
+    const struct tide_checkpoint_ops *checkpoints;
+    const struct tide_flush_ops *flushes;
+    const struct tide_block_ops *blocks; /* tide/signal/block_ops.h */
+
+    /* These are NULL if the signal lacks the capability. */
+    const struct tide_bulk_ops *bulk;
+    const struct tide_reference_ops *references;
+    const struct tide_series_ops *series;
+    const struct tide_owner_ops *owners;
+    const struct tide_rule_ops *rules;
+    const struct tide_expiry_ops *expiry;
+    const struct tide_backup_ops *backups;
+    const struct tide_backfill_ops *backfills;
+    const struct tide_vacuum_ops *vacuums;
+    const struct tide_split_copy_ops *split_copies;
+    const struct tide_repack_ops *repacking;
+    const struct tide_read_ops *reads; /* tide/signal/read_ops.h */
+};
+
+/* Returns the name of the first table of this header that the signal needs and lacks, or in which
+ * an operation is NULL. Returns NULL if an ingester can use the signal. */
+const char *tide_signal_incomplete_table(const struct tide_signal *signal);
 
 /* The signals of a process, by their ids. NULL: the process does not store this signal. */
 struct tide_signals {

@@ -72,7 +72,7 @@ enum tide_err tide_push_head_delete_plan(void *head, const struct tide_tombstone
 /* Appends a push with those items of `push` that stay in a split head, or nothing if none do. */
 typedef enum tide_err (*tide_push_cut_fn)(void *context, struct tide_slice push,
                                           struct tide_buf *out);
-/* Does the work of tide_signal.split. Only pushes with keys on both sides are passed to `cut`. */
+/* Does the work of tide_head_ops.split. Only pushes with keys on both sides are passed to `cut`. */
 TIDE_CHECK_RESULT enum tide_err tide_push_head_split(struct tide_push_head *head, uint32_t key,
                                                      bool upper, tide_push_cut_fn cut,
                                                      void *context);
@@ -113,8 +113,8 @@ enum tide_err tide_push_head_digest(void *head, struct tide_hash128 *out);
 typedef enum tide_err (*tide_push_write_fn)(const struct tide_push_head *head,
                                             const struct tide_push_snapshot *sealed,
                                             const struct tide_flush *flush, struct tide_diag *diag);
-/* Does the work of tide_signal.flush: passes all records before the seal to `write`, whatever their
- * timestamps, unless there are none. */
+/* Does the work of tide_flush_ops.flush: passes all records before the seal to `write`, whatever
+ * their timestamps, unless there are none. */
 TIDE_CHECK_RESULT enum tide_err tide_push_head_flush(struct tide_push_head *head,
                                                      const struct tide_flush *flush,
                                                      tide_push_write_fn write,

@@ -8,7 +8,7 @@
 #include "tide/logchunk/chunk.h"
 #include "tide/signal/signal.h"
 
-/* The newest kind of push, for tide_signal.push_kind_last. */
+/* The newest kind of push, for tide_push_ops.push_kind_last. */
 #define TIDE_LOGS_PUSH_KIND 1u
 
 struct tide_logs_push_stream {
@@ -51,7 +51,7 @@ tide_logs_push_read(struct tide_slice push, struct tide_logs_push *out, struct t
 bool tide_logs_push_next_stream(struct tide_reader *streams, struct tide_logs_push_stream *out);
 
 /* Decodes all of a push, and checks that the header agrees with the chunk. This is
- * tide_signal.check. `decoder` only lends its buffers, and may be NULL.
+ * tide_push_ops.check. `decoder` only lends its buffers, and may be NULL.
  * Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. Without diag: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_push_check(struct tide_logs_decoder *decoder,
                                                      struct tide_slice push,

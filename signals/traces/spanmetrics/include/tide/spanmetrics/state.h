@@ -25,9 +25,10 @@ uint64_t tide_span_metrics_bytes(struct tide_span_metrics *state);
 /* Drops what is too old at this time of the Raft log. */
 void tide_span_metrics_expire(struct tide_span_metrics *state, int64_t now_ms);
 
-/* Keeps the part for one half of a shard that is split at a key, as in tide_signal.split. The lower
- * half keeps the counts that are not in the totals yet, and the half with the tenant's aggregating
- * key the totals. Both remember all spans, because retries and the ends of calls cross a split. */
+/* Keeps the part for one half of a shard that is split at a key, as in tide_head_ops.split. The
+ * lower half keeps the counts that are not in the totals yet, and the half with the tenant's
+ * aggregating key the totals. Both remember all spans, because retries and the ends of calls cross
+ * a split. */
 void tide_span_metrics_split(struct tide_span_metrics *state, uint64_t identity_seed, uint32_t key,
                              bool upper);
 

@@ -39,7 +39,7 @@ bool tide_traces_push_peek(struct tide_slice push, struct tide_slice *tenant);
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_push_read(struct tide_slice push, struct tide_traces_push *out, struct tide_diag *diag);
 
-/* Decodes all of a push, and checks its spans and keys. This is tide_signal.check. `decoder` only
+/* Decodes all of a push, and checks its spans and keys. This is tide_push_ops.check. `decoder` only
  * lends its buffers, and may be NULL.
  * Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. Without diag: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_traces_push_check(struct tide_traces_decoder *decoder,
