@@ -41,8 +41,6 @@ def main():
         "    {0},",
         "};",
         "",
-        '_Static_assert(%d <= TIDE_WEB_FILES_MAX, "the web application has too many files");' % len(table),
-        "",
     ]
     pathlib.Path(out).write_text("\n".join(lines), encoding="ascii")
 

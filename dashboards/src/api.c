@@ -267,11 +267,10 @@ static void handle_delete(void *context, struct tide_http_exchange *x)
     request_end(&r, err);
 }
 
-size_t tide_dashboards_routes(struct tide_dashboards *dashboards,
-                              struct tide_http_route routes[TIDE_DASHBOARDS_ROUTES_MAX])
+void tide_dashboards_routes(struct tide_dashboards *dashboards, struct tide_http_routes *routes)
 {
     /* Changes do not use the pool for queries, so that pages of other sites cannot make them. */
-    const struct tide_http_route table[TIDE_DASHBOARDS_ROUTES_MAX] = {
+    const struct tide_http_route table[] = {
         {"GET", "/api/v1/dashboards", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_list,
          dashboards, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/dashboards/*", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get,
@@ -282,6 +281,5 @@ size_t tide_dashboards_routes(struct tide_dashboards *dashboards,
          handle_delete, dashboards, TIDE_HTTP_REFUSES},
     };
 
-    memcpy(routes, table, sizeof(table));
-    return TIDE_DASHBOARDS_ROUTES_MAX;
+    TIDE_HTTP_ROUTES_ADD(routes, table);
 }

@@ -236,3 +236,16 @@ void tide__slow_add(struct tide__request *request)
     pthread_mutex_unlock(&distributor->lock);
     tide_worker_wake(distributor->slow_worker);
 }
+
+void tide__write_routes_add(struct tide_distributor *distributor, const struct write_route *table,
+                            size_t count, enum tide_http_pool pool, size_t body_bytes_max,
+                            struct tide_http_routes *routes)
+{
+    for (const struct write_route *row = table; row < table + count; row++) {
+        const struct tide_http_route route = {row->methods, row->path,        TIDE_HTTP_WRITE,
+                                              pool,         body_bytes_max,   row->handler,
+                                              distributor,  TIDE_HTTP_REFUSES};
+
+        tide_http_routes_add(routes, &route, 1);
+    }
+}

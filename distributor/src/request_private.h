@@ -117,4 +117,15 @@ void tide__rejection_report(struct tide_distributor *distributor,
 /* Ends a request, before its response: reports it, ends the span and releases the room. */
 void tide__request_end(struct tide__request *request, const struct tide__sent *sent);
 
+/* A row in the table of the routes that receive one signal. */
+struct write_route {
+    const char *methods, *path;
+    void (*handler)(void *distributor, struct tide_http_exchange *x);
+};
+
+/* Adds such a table. All its routes need the right to write. */
+void tide__write_routes_add(struct tide_distributor *distributor, const struct write_route *table,
+                            size_t count, enum tide_http_pool pool, size_t body_bytes_max,
+                            struct tide_http_routes *routes);
+
 #endif

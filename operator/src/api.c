@@ -147,15 +147,12 @@ static void handle_objects(void *context, struct tide_http_exchange *x)
     gather(op, TIDE__RULES, tenants, &call->parts[TIDE__RULES]);
 }
 
-size_t tide_operator_routes(struct tide_operator *op, struct tide_http_route *routes)
+void tide_operator_routes(struct tide_operator *op, struct tide_http_routes *routes)
 {
-    routes[0] = (struct tide_http_route){"GET",
-                                         "/api/v1/operator/objects",
-                                         TIDE_HTTP_READ,
-                                         TIDE_HTTP_POOL_QUERY,
-                                         BODY_BYTES_MAX,
-                                         handle_objects,
-                                         op,
-                                         TIDE_HTTP_REFUSES};
-    return TIDE_OPERATOR_ROUTES_MAX;
+    const struct tide_http_route table[] = {
+        {"GET", "/api/v1/operator/objects", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES_MAX,
+         handle_objects, op, TIDE_HTTP_REFUSES},
+    };
+
+    TIDE_HTTP_ROUTES_ADD(routes, table);
 }

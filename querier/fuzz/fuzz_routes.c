@@ -169,8 +169,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (world.client == NULL)
         start();
-    for (size_t i = 0; i < world.service.route_count; i++)
-        if (tide_slice_starts(tide_slice_str(world.service.routes[i].path), prefix))
-            check_route(&world.service.routes[i], segment, parameters);
+    for (size_t i = 0; i < world.service.routes.count; i++)
+        if (tide_slice_starts(tide_slice_str(world.service.routes.list[i].path), prefix))
+            check_route(&world.service.routes.list[i], segment, parameters);
     return 0;
 }

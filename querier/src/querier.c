@@ -19,7 +19,8 @@ enum tide_err tide_querier_new(const struct tide_querier_options *options,
     querier->budget.memory_bytes_max = options->total_memory_bytes_max;
     pthread_mutex_init(&querier->share_lock, NULL);
     tide__active_init(querier);
-    if (tide__top_queries_init(querier) != TIDE_OK) {
+    querier->query_routes = tide_arena_new(0);
+    if (tide__top_queries_init(querier) != TIDE_OK || querier->query_routes == NULL) {
         tide_querier_free(querier);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -34,6 +35,7 @@ void tide_querier_free(struct tide_querier *querier)
     tide__active_deinit(querier);
     tide__top_queries_deinit(querier);
     pthread_mutex_destroy(&querier->share_lock);
+    tide_arena_free(querier->query_routes);
     tide_mem_free(querier);
 }
 
@@ -53,31 +55,30 @@ static void handle_query_route(void *context, struct tide_http_exchange *x)
     tide__call_finish(&call);
 }
 
-/* Adds a table of endpoints after the first `count` routes, and returns the new count. */
-static size_t add_endpoints(struct tide_querier *querier, const struct endpoint *endpoints,
-                            struct tide_http_route *routes, size_t count)
+static void add_endpoints(struct tide_querier *querier, const struct endpoint *endpoints,
+                          struct tide_http_routes *routes)
 {
-    for (const struct endpoint *e = endpoints; e->methods != NULL; e++, count++) {
-        TIDE_ASSERT(count < TIDE_QUERIER_ROUTES_MAX);
-        routes[count] = (struct tide_http_route){.methods = e->methods,
-                                                 .path = e->path,
-                                                 .needs = e->needs,
-                                                 .pool = TIDE_HTTP_POOL_QUERY,
-                                                 .body_bytes_max = TIDE__FORM_BYTES_MAX,
-                                                 .handler = e->handler,
-                                                 .context = querier,
-                                                 .restricted = e->restricted};
+    for (const struct endpoint *e = endpoints; e->methods != NULL; e++) {
+        struct tide_http_route route = {
+            e->methods,           e->path,    e->needs, TIDE_HTTP_POOL_QUERY,
+            TIDE__FORM_BYTES_MAX, e->handler, querier,  e->restricted};
+
         if (e->serve != NULL) {
-            querier->query_routes[count] = (struct query_route){querier, e->serve};
-            routes[count].handler = handle_query_route;
-            routes[count].context = &querier->query_routes[count];
+            struct query_route *context = tide_arena_alloc(querier->query_routes, sizeof(*context));
+
+            if (context == NULL) {
+                routes->failed = true;
+                return;
+            }
+            *context = (struct query_route){querier, e->serve};
+            route.handler = handle_query_route;
+            route.context = context;
         }
+        tide_http_routes_add(routes, &route, 1);
     }
-    return count;
 }
 
-size_t tide_querier_routes(struct tide_querier *querier,
-                           struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX])
+void tide_querier_routes(struct tide_querier *querier, struct tide_http_routes *routes)
 {
     static const struct {
         const char *methods;
@@ -153,23 +154,18 @@ size_t tide_querier_routes(struct tide_querier *querier,
         {"POST,PUT", "/api/v1/admin/tsdb/clean_tombstones?", TIDE_HTTP_ADMIN_ALL,
          TIDE_HTTP_POOL_QUERY, tide__handle_clean_tombstones, TIDE_HTTP_REFUSES},
     };
-    size_t count = sizeof(table) / sizeof(table[0]);
 
-    _Static_assert(sizeof(table) / sizeof(table[0]) <= TIDE_QUERIER_ROUTES_MAX, "too many routes");
-    for (size_t i = 0; i < count; i++)
-        routes[i] = (struct tide_http_route){.methods = table[i].methods,
-                                             .path = table[i].path,
-                                             .needs = table[i].needs,
-                                             .pool = table[i].pool,
-                                             .body_bytes_max = TIDE__FORM_BYTES_MAX,
-                                             .handler = table[i].handler,
-                                             .context = querier,
-                                             .restricted = table[i].restricted};
-    if (querier->options.logs != NULL)
-        count = add_endpoints(querier, tide__loki_endpoints, routes, count);
-    if (querier->options.traces != NULL) {
-        count = add_endpoints(querier, tide__jaeger_endpoints, routes, count);
-        count = add_endpoints(querier, tide__tempo_endpoints, routes, count);
+    for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
+        const struct tide_http_route route = {
+            table[i].methods,     table[i].path,    table[i].needs, table[i].pool,
+            TIDE__FORM_BYTES_MAX, table[i].handler, querier,        table[i].restricted};
+
+        tide_http_routes_add(routes, &route, 1);
     }
-    return count;
+    if (querier->options.logs != NULL)
+        add_endpoints(querier, tide__loki_endpoints, routes);
+    if (querier->options.traces != NULL) {
+        add_endpoints(querier, tide__jaeger_endpoints, routes);
+        add_endpoints(querier, tide__tempo_endpoints, routes);
+    }
 }

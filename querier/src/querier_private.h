@@ -41,8 +41,8 @@ struct query_route {
 
 struct tide_querier {
     struct tide_querier_options options;
-    struct tide_source source; /* The source of the options, for several tenants at once. */
-    struct query_route query_routes[TIDE_QUERIER_ROUTES_MAX];
+    struct tide_source source;       /* The source of the options, for several tenants at once. */
+    struct tide_arena *query_routes; /* Holds each struct query_route. */
     struct tide_query_budget budget; /* For all calls together. */
     pthread_mutex_t active_lock;     /* Guards the next two fields, and the links of the list. */
     struct call *active;

@@ -252,7 +252,6 @@ void service_start(struct service *service, struct memory_source *memory,
                                      .idle_timeout_s = 60,
                                      .request_timeout_s = 60,
                                      .bodies_bytes_max = 1 << 20,
-                                     .routes = service->routes,
                                      .error_body = tide_http_api_error_body};
 
     *service = (struct service){.memory = memory};
@@ -272,8 +271,10 @@ void service_start(struct service *service, struct memory_source *memory,
     http.queue_timeout_ms = tide_querier_timeout_ms;
     http.queue_timed_out = tide_querier_respond_timed_out;
     http.queue_timeout_context = service->querier;
-    http.route_count = service->route_count =
-        tide_querier_routes(service->querier, service->routes);
+    service->routes = (struct tide_http_routes){.list = NULL};
+    tide_querier_routes(service->querier, &service->routes);
+    http.routes = service->routes.list;
+    http.route_count = service->routes.count;
     if (tide_http_server_start(&http, &service->server, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
     service->port = tide_http_server_port(service->server);
@@ -282,6 +283,7 @@ void service_start(struct service *service, struct memory_source *memory,
 void service_stop(struct service *service)
 {
     tide_http_server_stop(service->server, 1000);
+    tide_http_routes_deinit(&service->routes);
     tide_querier_free(service->querier);
     tide_engine_free(service->engine);
     free(service->body);

@@ -53,8 +53,7 @@ struct service {
     struct tide_engine *engine;
     struct tide_querier *querier;
     struct tide_http_server *server;
-    struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX];
-    size_t route_count;
+    struct tide_http_routes routes;
     uint16_t port;
     char *body;    /* Body of the last response. */
     bool streamed; /* The response was chunked. */

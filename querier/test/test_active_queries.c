@@ -274,8 +274,8 @@ static void test_waiting_queries__end_at_their_timeout(void **state)
 /* Where /metrics and other calls work, they would wait for the locks that these hold up. */
 static void test_active_queries__are_canceled_without_waiting_for_work(void **state)
 {
-    struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX];
-    const size_t count = tide_querier_routes(service.querier, routes);
+    const struct tide_http_route *routes = service.routes.list;
+    const size_t count = service.routes.count;
     size_t found = 0;
 
     (void)state;

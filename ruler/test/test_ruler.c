@@ -862,31 +862,32 @@ static void expect(const struct tide_http_server *server, const char *path, int 
     tide_buf_deinit(&body);
 }
 
-static struct tide_http_server *serve(struct tide_ruler *ruler,
-                                      struct tide_http_route routes[TIDE_RULER_ROUTES_MAX])
+static struct tide_http_server *serve(struct tide_ruler *ruler)
 {
-    const struct tide_http_options options = {.listen = "127.0.0.1:0",
-                                              .loop_threads = 1,
-                                              .pool_threads = {1, 1, 1, 1},
-                                              .pool_queue_max = {4, 4, 4, 4},
-                                              .connections_max = 16,
-                                              .idle_timeout_s = 600,
-                                              .request_timeout_s = 600,
-                                              .bodies_bytes_max = 16 << 20,
-                                              .routes = routes,
-                                              .route_count = tide_ruler_routes(ruler, routes)};
+    struct tide_http_routes routes = {.list = NULL};
+    struct tide_http_options options = {.listen = "127.0.0.1:0",
+                                        .loop_threads = 1,
+                                        .pool_threads = {1, 1, 1, 1},
+                                        .pool_queue_max = {4, 4, 4, 4},
+                                        .connections_max = 16,
+                                        .idle_timeout_s = 600,
+                                        .request_timeout_s = 600,
+                                        .bodies_bytes_max = 16 << 20};
     struct tide_http_server *server;
 
     ruler->options.tenant = tenant_a;
+    tide_ruler_routes(ruler, &routes);
+    options.routes = routes.list;
+    options.route_count = routes.count;
     assert_int_equal(tide_http_server_start(&options, &server, NULL), TIDE_OK);
+    tide_http_routes_deinit(&routes);
     return server;
 }
 
 static void check_parameters(struct world *w, struct tide_ruler *ruler)
 {
     static const char no_groups[] = "{\"status\":\"success\",\"data\":{\"groups\":[]}}";
-    struct tide_http_route routes[TIDE_RULER_ROUTES_MAX];
-    struct tide_http_server *s = serve(ruler, routes);
+    struct tide_http_server *s = serve(ruler);
 
     (void)w;
     expect(s, "/api/v1/rules", 200, no_groups);
@@ -934,8 +935,7 @@ static void test_api__large_responses_count_against_the_tenant(void **state)
                                    .options = {.kv = &kv, .query_timeout_ms = 600000},
                                    .api_budget = {.memory_bytes_max = fits ? 450000 : 350000},
                                    .set = {.groups = groups, .group_count = 1}};
-        struct tide_http_route routes[TIDE_RULER_ROUTES_MAX];
-        struct tide_http_server *s = serve(&ruler, routes);
+        struct tide_http_server *s = serve(&ruler);
 
         expect(s, "/api/v1/rules", fits ? 200 : 422, fits ? NULL : "needs more memory");
         tide_http_server_stop(s, 0);

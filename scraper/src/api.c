@@ -266,9 +266,9 @@ static void handle_pools(void *scraper, struct tide_http_exchange *x)
     handle(scraper, x, request.sections, &request);
 }
 
-size_t tide_scraper_routes(struct tide_scraper *s, struct tide_http_route *routes)
+void tide_scraper_routes(struct tide_scraper *s, struct tide_http_routes *routes)
 {
-    const struct tide_http_route all[TIDE_SCRAPER_ROUTES_MAX] = {
+    const struct tide_http_route all[] = {
         {"GET", "/api/v1/targets", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES_MAX,
          handle_targets, s, TIDE_HTTP_FILTERS},
         {"GET", "/api/v1/targets/metadata", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES_MAX,
@@ -279,6 +279,5 @@ size_t tide_scraper_routes(struct tide_scraper *s, struct tide_http_route *route
          handle_pools, s, TIDE_HTTP_REFUSES},
     };
 
-    memcpy(routes, all, sizeof(all));
-    return TIDE_SCRAPER_ROUTES_MAX;
+    TIDE_HTTP_ROUTES_ADD(routes, all);
 }

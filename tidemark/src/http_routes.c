@@ -17,11 +17,6 @@
 #include <limits.h>
 #include <unistd.h>
 
-#define ROUTES_MAX                                                                                 \
-    (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
-     TIDE_BLOCKS_API_ROUTES_MAX + TIDE_SCRAPER_ROUTES_MAX + TIDE_DASHBOARDS_ROUTES_MAX +           \
-     TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX +                         \
-     TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + TIDE_OPERATOR_ROUTES_MAX + 48)
 /* The longest body of a request that needs none. Some clients send one with each request. */
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
@@ -394,7 +389,7 @@ static void handle_web(void *context, struct tide_http_exchange *x)
     tide_http_respond(x, 200, file->content_type, &body);
 }
 
-static size_t add_admin_routes(struct process *process, struct tide_http_route *routes)
+static void add_admin_routes(struct process *process, struct tide_http_routes *routes)
 {
     const struct tide_http_route admin[] = {
         {"GET,HEAD", "/-/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
@@ -432,34 +427,40 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
         {"GET", "/api/v1/admin/blocks", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          IGNORED_BYTES_MAX, handle_blocks_of_all, process, TIDE_HTTP_REFUSES},
     };
-    const size_t count = sizeof(admin) / sizeof(admin[0]);
 
-    memcpy(routes, admin, sizeof(admin));
-    return count;
+    TIDE_HTTP_ROUTES_ADD(routes, admin);
 }
 
-static size_t add_pages(struct process *process, struct tide_http_route *routes)
+static void add_pages(struct process *process, struct tide_http_routes *routes)
 {
     const struct tide_http_route graph[] = {
         {"GET,HEAD", "/graph", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_graph, process, TIDE_HTTP_SHARED},
         {"GET,HEAD", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_graph, process, TIDE_HTTP_SHARED},
-        {"GET", "/api/v1/status/flags", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
-         IGNORED_BYTES_MAX, handle_flags, process, TIDE_HTTP_SHARED},
     };
-    /* The last one is there only if it is configured. */
-    size_t count = sizeof(graph) / sizeof(graph[0]) - !process->config->http_status_flags;
+    const struct tide_http_route flags = {"GET",
+                                          "/api/v1/status/flags",
+                                          TIDE_HTTP_AUTHENTICATED,
+                                          TIDE_HTTP_POOL_ADMIN,
+                                          IGNORED_BYTES_MAX,
+                                          handle_flags,
+                                          process,
+                                          TIDE_HTTP_SHARED};
 
-    memcpy(routes, graph, count * sizeof(graph[0]));
-    for (const struct tide_web_file *file = tide_web_files; file->path != NULL; file++)
-        routes[count++] = (struct tide_http_route){
+    TIDE_HTTP_ROUTES_ADD(routes, graph);
+    if (process->config->http_status_flags)
+        tide_http_routes_add(routes, &flags, 1);
+    for (const struct tide_web_file *file = tide_web_files; file->path != NULL; file++) {
+        const struct tide_http_route page = {
             "GET,HEAD",        file->path, TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
             IGNORED_BYTES_MAX, handle_web, (void *)(uintptr_t)file, TIDE_HTTP_SHARED};
-    return count;
+
+        tide_http_routes_add(routes, &page, 1);
+    }
 }
 
-static size_t add_influx_routes(struct process *process, struct tide_http_route *routes)
+static void add_influx_routes(struct process *process, struct tide_http_routes *routes)
 {
     const struct tide_http_route influx[] = {
         {"GET", "/ping", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
@@ -469,10 +470,40 @@ static size_t add_influx_routes(struct process *process, struct tide_http_route 
         {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_influx_query, process, TIDE_HTTP_REFUSES},
     };
-    const size_t count = sizeof(influx) / sizeof(influx[0]);
 
-    memcpy(routes, influx, sizeof(influx));
-    return count;
+    TIDE_HTTP_ROUTES_ADD(routes, influx);
+}
+
+/* Adds the routes of all roles of this process. The first route that matches is taken. */
+static void add_routes(struct process *process, struct tide_http_routes *routes)
+{
+    const struct tide_config *c = process->config;
+
+    add_admin_routes(process, routes);
+    if (process->distributor != NULL) {
+        tide_distributor_metric_routes(process->distributor, c->write_body_bytes_max, routes);
+        add_influx_routes(process, routes);
+    }
+    if (process->querier != NULL) {
+        tide_querier_routes(process->querier, routes);
+        tide_dashboards_routes(&process->dashboards, routes);
+    }
+    if (process->scraper != NULL)
+        tide_scraper_routes(process->scraper, routes);
+    if (process->prometheus_operator != NULL)
+        tide_operator_routes(process->prometheus_operator, routes);
+    if (process->backup != NULL)
+        tide_backup_api_routes(process->backup, routes);
+    if (process->blocks_api.client != NULL)
+        tide_blocks_api_routes(&process->blocks_api, routes);
+    if (process->ruler != NULL)
+        tide_ruler_routes(process->ruler, routes);
+    if (process->distributor != NULL && !c->metrics_only) {
+        tide_distributor_trace_routes(process->distributor, c->write_body_bytes_max, routes);
+        /* These come after the others, because some of them begin with a wildcard. */
+        tide_distributor_log_routes(process->distributor, c->write_body_bytes_max, routes);
+    }
+    add_pages(process, routes);
 }
 
 /* Returns where calls go that this process lacks because of its roles; NULL: it has all. */
@@ -504,8 +535,6 @@ static struct tide_diag not_found_message(const struct process *process)
 enum tide_err process_start_server(struct process *process, struct tide_diag *diag)
 {
     const struct tide_config *c = process->config;
-    struct tide_http_route routes[ROUTES_MAX + TIDE_WEB_FILES_MAX];
-    size_t count = add_admin_routes(process, routes);
     uint32_t cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
     const struct tide_diag not_found = not_found_message(process);
     struct tide_http_options options = {
@@ -535,42 +564,25 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .error_body = tide_http_api_error_body,
         .plain_errors_prefix = "/loki/",
         .starts_paused = true};
+    struct tide_http_routes routes = {.has_grpc = options.grpc_listen != NULL};
+    enum tide_err err;
 
     if (process->distributor != NULL) {
-        count += tide_distributor_metric_routes(process->distributor, c->write_body_bytes_max,
-                                                options.grpc_listen != NULL, &routes[count]);
-        count += add_influx_routes(process, &routes[count]);
         options.rejected = tide_distributor_http_rejected;
         options.rejected_context = process->distributor;
     }
     if (process->querier != NULL) {
-        count += tide_querier_routes(process->querier, &routes[count]);
-        count += tide_dashboards_routes(&process->dashboards, &routes[count]);
         options.queue_timeout_ms = tide_querier_timeout_ms;
         options.queue_timed_out = tide_querier_respond_timed_out;
         options.queue_timeout_context = process->querier;
         options.concurrent_max = tide_querier_concurrent_max;
         options.concurrent_context = process->querier;
     }
-    if (process->scraper != NULL)
-        count += tide_scraper_routes(process->scraper, &routes[count]);
-    if (process->prometheus_operator != NULL)
-        count += tide_operator_routes(process->prometheus_operator, &routes[count]);
-    if (process->backup != NULL)
-        count += tide_backup_api_routes(process->backup, &routes[count]);
-    if (process->blocks_api.client != NULL)
-        count += tide_blocks_api_routes(&process->blocks_api, &routes[count]);
-    if (process->ruler != NULL)
-        count += tide_ruler_routes(process->ruler, &routes[count]);
-    if (process->distributor != NULL && !c->metrics_only)
-        count += tide_distributor_trace_routes(process->distributor, c->write_body_bytes_max,
-                                               options.grpc_listen != NULL, &routes[count]);
-    /* After the others, because some of these begin with a wildcard. */
-    if (process->distributor != NULL && !c->metrics_only)
-        count += tide_distributor_log_routes(process->distributor, c->write_body_bytes_max,
-                                             options.grpc_listen != NULL, &routes[count]);
-    count += add_pages(process, &routes[count]);
-    options.routes = routes;
-    options.route_count = count;
-    return tide_http_server_start(&options, &process->server, diag);
+    add_routes(process, &routes);
+    options.routes = routes.list;
+    options.route_count = routes.count;
+    err = routes.failed ? TIDE_ERR_NO_MEMORY
+                        : tide_http_server_start(&options, &process->server, diag);
+    tide_http_routes_deinit(&routes);
+    return err;
 }

@@ -5,8 +5,6 @@
 #include "otlp/response_private.h"
 #include "write_request_private.h"
 
-#include "tide/base/assert.h"
-
 #define JSON "application/json"
 /* The highest number of parameters extra_label, and the longest list of fields. */
 #define EXTRA_LABELS_MAX 64u
@@ -115,39 +113,33 @@ static void handle_otlp_grpc(void *context, struct tide_http_exchange *x)
 
 /* ---- Routes ---- */
 
-size_t tide_distributor_log_routes(struct tide_distributor *distributor, size_t body_bytes_max,
-                                   bool with_grpc, struct tide_http_route *routes)
+void tide_distributor_log_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                 struct tide_http_routes *routes)
 {
-    static const struct {
-        const char *methods, *path;
-        void (*handler)(void *context, struct tide_http_exchange *x);
-    } table[] = {{"POST", "/loki/api/v1/push", handle_loki},
-                 {"POST", "/api/prom/push", handle_loki},
-                 /* The paths of Loki, of SDKs by default, and beside the one for metrics. */
-                 {"POST", "/otlp/v1/logs", handle_otlp},
-                 {"POST", "/v1/logs", handle_otlp},
-                 {"POST", "/api/v1/otlp/v1/logs", handle_otlp},
-                 {"POST", "/api/v1/import/logs", handle_lines},
-                 /* The first route that fits is taken. At the root, / is the web application. */
-                 {"POST,PUT", "/elasticsearch/_bulk", tide__handle_elasticsearch},
-                 {"POST,PUT", "/elasticsearch/*/_bulk", tide__handle_elasticsearch},
-                 {"GET,POST", "/elasticsearch/*/_refresh", tide__handle_elasticsearch},
-                 {"POST", "/elasticsearch/*/_doc", tide__handle_elasticsearch},
-                 {"GET", "/elasticsearch", tide__handle_elasticsearch},
-                 {"GET", "/elasticsearch/", tide__handle_elasticsearch},
-                 {"GET,POST,PUT", "/elasticsearch/**", tide__handle_elasticsearch},
-                 {"POST,PUT", "/_bulk", tide__handle_elasticsearch},
-                 {"POST,PUT", "/*/_bulk", tide__handle_elasticsearch},
-                 {"POST", "/*/_doc", tide__handle_elasticsearch},
-                 {"GET,POST", "/*/_refresh", tide__handle_elasticsearch},
-                 {TIDE_HTTP_GRPC, "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
-                  handle_otlp_grpc}};
-    const size_t count = sizeof(table) / sizeof(table[0]) - !with_grpc;
+    static const struct write_route table[] = {
+        {"POST", "/loki/api/v1/push", handle_loki},
+        {"POST", "/api/prom/push", handle_loki},
+        /* The paths of Loki, of SDKs by default, and beside the one for metrics. */
+        {"POST", "/otlp/v1/logs", handle_otlp},
+        {"POST", "/v1/logs", handle_otlp},
+        {"POST", "/api/v1/otlp/v1/logs", handle_otlp},
+        {"POST", "/api/v1/import/logs", handle_lines},
+        /* The first route that fits is taken. At the root, / is the web application. */
+        {"POST,PUT", "/elasticsearch/_bulk", tide__handle_elasticsearch},
+        {"POST,PUT", "/elasticsearch/*/_bulk", tide__handle_elasticsearch},
+        {"GET,POST", "/elasticsearch/*/_refresh", tide__handle_elasticsearch},
+        {"POST", "/elasticsearch/*/_doc", tide__handle_elasticsearch},
+        {"GET", "/elasticsearch", tide__handle_elasticsearch},
+        {"GET", "/elasticsearch/", tide__handle_elasticsearch},
+        {"GET,POST,PUT", "/elasticsearch/**", tide__handle_elasticsearch},
+        {"POST,PUT", "/_bulk", tide__handle_elasticsearch},
+        {"POST,PUT", "/*/_bulk", tide__handle_elasticsearch},
+        {"POST", "/*/_doc", tide__handle_elasticsearch},
+        {"GET,POST", "/*/_refresh", tide__handle_elasticsearch},
+        {TIDE_HTTP_GRPC, "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
+         handle_otlp_grpc},
+    };
 
-    TIDE_ASSERT(count <= TIDE_DISTRIBUTOR_LOG_ROUTES_MAX);
-    for (size_t i = 0; i < count; i++)
-        routes[i] = (struct tide_http_route){
-            table[i].methods, table[i].path,    TIDE_HTTP_WRITE, TIDE_HTTP_POOL_LOGS,
-            body_bytes_max,   table[i].handler, distributor,     TIDE_HTTP_REFUSES};
-    return count;
+    tide__write_routes_add(distributor, table, sizeof(table) / sizeof(table[0]),
+                           TIDE_HTTP_POOL_LOGS, body_bytes_max, routes);
 }

@@ -56,28 +56,19 @@ static void handle_zipkin(void *context, struct tide_http_exchange *x)
     take(context, x, &body, err, &diag);
 }
 
-size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
-                                     bool with_grpc, struct tide_http_route *routes)
+void tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                   struct tide_http_routes *routes)
 {
-    /* The default of SDKs, and the paths beside those for metrics and logs. */
-    static const char *const paths[TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX - 2] = {
-        "/v1/traces", "/otlp/v1/traces", "/api/v1/otlp/v1/traces"};
-    struct tide_http_route route = {
-        "POST",         NULL,        TIDE_HTTP_WRITE, TIDE_HTTP_POOL_LOGS,
-        body_bytes_max, handle_http, distributor,     TIDE_HTTP_REFUSES};
-    size_t count;
+    static const struct write_route table[] = {
+        /* The default of SDKs, and the paths beside those for metrics and logs. */
+        {"POST", "/v1/traces", handle_http},
+        {"POST", "/otlp/v1/traces", handle_http},
+        {"POST", "/api/v1/otlp/v1/traces", handle_http},
+        {"POST", "/api/v2/spans", handle_zipkin},
+        {TIDE_HTTP_GRPC, "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+         handle_grpc},
+    };
 
-    for (count = 0; count < sizeof(paths) / sizeof(paths[0]); count++) {
-        route.path = paths[count];
-        routes[count] = route;
-    }
-    route.path = "/api/v2/spans";
-    route.handler = handle_zipkin;
-    routes[count++] = route;
-    route.methods = TIDE_HTTP_GRPC;
-    route.path = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-    route.handler = handle_grpc;
-    if (with_grpc)
-        routes[count++] = route;
-    return count;
+    tide__write_routes_add(distributor, table, sizeof(table) / sizeof(table[0]),
+                           TIDE_HTTP_POOL_LOGS, body_bytes_max, routes);
 }

@@ -503,8 +503,7 @@ const struct tide_backup_store *tide_backup_api_store(const struct tide_backup_a
     return &api->whole;
 }
 
-size_t tide_backup_api_routes(struct tide_backup_api *api,
-                              struct tide_http_route routes[TIDE_BACKUP_ROUTES_MAX])
+void tide_backup_api_routes(struct tide_backup_api *api, struct tide_http_routes *routes)
 {
     const struct tide_http_route all[] = {
         {"POST", "/api/v1/admin/backup", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX,
@@ -528,8 +527,6 @@ size_t tide_backup_api_routes(struct tide_backup_api *api,
         {"POST", "/api/v1/admin/restore/ancestors", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          ANCESTORS_BYTES_MAX, handle_add_ancestors, api, TIDE_HTTP_REFUSES},
     };
-    const size_t count = sizeof(all) / sizeof(all[0]);
 
-    memcpy(routes, all, sizeof(all));
-    return count;
+    TIDE_HTTP_ROUTES_ADD(routes, all);
 }

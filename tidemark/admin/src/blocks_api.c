@@ -403,10 +403,9 @@ static void handle_purge(void *context, struct tide_http_exchange *x)
         respond_error(x, err, &diag);
 }
 
-size_t tide_blocks_api_routes(struct tide_blocks_api *api,
-                              struct tide_http_route routes[TIDE_BLOCKS_API_ROUTES_MAX])
+void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes *routes)
 {
-    const struct tide_http_route all[TIDE_BLOCKS_API_ROUTES_MAX] = {
+    const struct tide_http_route all[] = {
         {"GET", "/api/v1/admin/blocks/lost", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_lost, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/forget", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
@@ -421,6 +420,5 @@ size_t tide_blocks_api_routes(struct tide_blocks_api *api,
          TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_purge, api, TIDE_HTTP_REFUSES},
     };
 
-    memcpy(routes, all, sizeof(all));
-    return TIDE_BLOCKS_API_ROUTES_MAX;
+    TIDE_HTTP_ROUTES_ADD(routes, all);
 }

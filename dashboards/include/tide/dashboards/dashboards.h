@@ -3,7 +3,7 @@
 #ifndef TIDE_DASHBOARDS_DASHBOARDS_H
 #define TIDE_DASHBOARDS_DASHBOARDS_H
 
-#include "tide/http/server.h"
+#include "tide/http/routes.h"
 #include "tide/signal/kv.h"
 
 /* The keys of uploaded dashboards begin with this, followed by "TENANT/". */
@@ -18,10 +18,8 @@ struct tide_dashboards {
     const char *directory_tenant; /* The tenant that sees the dashboards of the directory. */
 };
 
-#define TIDE_DASHBOARDS_ROUTES_MAX 4
-/* Writes the routes, which borrow `dashboards`, and returns their number. */
-size_t tide_dashboards_routes(struct tide_dashboards *dashboards,
-                              struct tide_http_route routes[TIDE_DASHBOARDS_ROUTES_MAX]);
+/* Adds the routes, which borrow `dashboards`. */
+void tide_dashboards_routes(struct tide_dashboards *dashboards, struct tide_http_routes *routes);
 
 /* Checks all dashboards of a directory. Errors with diag, which names the first bad file:
  * TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */

@@ -8,7 +8,7 @@
 #include "tide/distributor/otlp.h"
 #include "tide/formats/scraped_write.h"
 #include "tide/formats/write_request.h"
-#include "tide/http/server.h"
+#include "tide/http/routes.h"
 #include "tide/model/push.h"
 #include "tide/relabel/tenant_relabel.h"
 #include "tide/signal/catalog.h"
@@ -77,21 +77,17 @@ void tide_distributor_relabel_set(struct tide_distributor *distributor,
  * pushes. */
 void tide_distributor_free(struct tide_distributor *distributor);
 
-/* Writes the routes that receive samples, as docs/reference/api.md describes them, and returns how
- * many there are. with_grpc: the server has a port for gRPC. */
-#define TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX 11u
-size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size_t body_bytes_max,
-                                      bool with_grpc, struct tide_http_route *routes);
+/* Adds the routes that receive samples, as docs/reference/api.md describes them. */
+void tide_distributor_metric_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                    struct tide_http_routes *routes);
 
 /* Returns the sink for the scraper of this process. It rejects new series under memory pressure for
  * good, because retries would hold up the samples of all other targets. */
 struct tide_scraped_sink tide_distributor_scraped_sink(struct tide_distributor *distributor);
 
-/* Writes the routes that receive logs, as docs/how-to/sending-logs.md describes them, and returns
- * how many there are. with_grpc: the server has a port for gRPC. */
-#define TIDE_DISTRIBUTOR_LOG_ROUTES_MAX 18u
-size_t tide_distributor_log_routes(struct tide_distributor *distributor, size_t body_bytes_max,
-                                   bool with_grpc, struct tide_http_route *routes);
+/* Adds the routes that receive logs, as docs/how-to/sending-logs.md describes them. */
+void tide_distributor_log_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                 struct tide_http_routes *routes);
 
 /* Implements tide_http_options.rejected, with the distributor as its context: counts, lists and
  * logs a write that has not reached its handler, and words the error as its protocol does. */

@@ -4,11 +4,9 @@
 
 #include "tide/distributor/distributor.h"
 
-/* Writes the routes of OTLP and Zipkin, and returns how many there are. with_grpc: the server has a
- * port for gRPC. */
-#define TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX 5u
-size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
-                                     bool with_grpc, struct tide_http_route *routes);
+/* Adds the routes of OTLP and Zipkin. */
+void tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                   struct tide_http_routes *routes);
 
 /* Implements tide_tracing_options.store, with the tenant TIDE_TENANT_INTERNAL. It waits for the
  * shards. Threads: any. */

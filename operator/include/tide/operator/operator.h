@@ -50,9 +50,8 @@ TIDE_CHECK_RESULT enum tide_err tide_operator_start(struct tide_operator *op);
 void tide_operator_stop(struct tide_operator *op);
 void tide_operator_free(struct tide_operator *op); /* NULL is allowed. */
 
-/* Writes the route that lists the objects with their states, and returns 1. */
-#define TIDE_OPERATOR_ROUTES_MAX 1
-size_t tide_operator_routes(struct tide_operator *op, struct tide_http_route *routes);
+/* Adds the route that lists the objects with their states. */
+void tide_operator_routes(struct tide_operator *op, struct tide_http_routes *routes);
 /* Handles a broadcast. Returns false if it is about something else. Threads: any. */
 bool tide_operator_respond(struct tide_operator *op, const struct tide_cluster_request *request,
                            struct tide_buf *out);

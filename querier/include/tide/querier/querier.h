@@ -6,6 +6,7 @@
 #define TIDE_QUERIER_QUERIER_H
 
 #include "tide/http/api.h"
+#include "tide/http/routes.h"
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
 #include "tide/querier/metric_usage.h"
@@ -116,10 +117,8 @@ void tide_querier_free(struct tide_querier *querier); /* The HTTP server must ha
 void tide_querier_limits_set(struct tide_querier *querier,
                              const struct tide_querier_limits *bounds);
 
-#define TIDE_QUERIER_ROUTES_MAX 100
-/* Writes the querier's routes and returns their number. */
-size_t tide_querier_routes(struct tide_querier *querier,
-                           struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX]);
+/* Adds the querier's routes. */
+void tide_querier_routes(struct tide_querier *querier, struct tide_http_routes *routes);
 
 /* Implements tide_http_options.queue_timeout_ms: returns the timeout of a call. context is the
  * querier.

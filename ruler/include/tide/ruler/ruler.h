@@ -4,7 +4,7 @@
 #ifndef TIDE_RULER_RULER_H
 #define TIDE_RULER_RULER_H
 
-#include "tide/http/server.h"
+#include "tide/http/routes.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
@@ -176,12 +176,10 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_namespaces_set(struct tide_ruler *rul
 /* The same for the states of all groups. Each value is a ruler.Group. */
 #define TIDE_RULER_STATE_KEYS "ruler/state/"
 
-#define TIDE_RULER_ROUTES_MAX 28
-/* Writes the routes that list rules and alerts, manage rule groups and silences, and backfill
+/* Adds the routes that list rules and alerts, manage rule groups and silences, and backfill
  * rules, and returns their number. Sources: Prometheus' HTTP API; Mimir's and Loki's HTTP APIs,
  * "Ruler". */
-size_t tide_ruler_routes(struct tide_ruler *ruler,
-                         struct tide_http_route routes[TIDE_RULER_ROUTES_MAX]);
+void tide_ruler_routes(struct tide_ruler *ruler, struct tide_http_routes *routes);
 
 /* Unit tests of rules. All pointers are borrowed. */
 struct tide_rule_tests {

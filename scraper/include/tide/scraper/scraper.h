@@ -7,7 +7,7 @@
 #include "tide/cluster/broadcast.h"
 #include "tide/codec/compression.h"
 #include "tide/formats/scraped_write.h"
-#include "tide/http/server.h"
+#include "tide/http/routes.h"
 #include "tide/model/source.h"
 
 /* The jobs of a prometheus.yml. The ruler reads rule_files and alerting from the same file. */
@@ -75,9 +75,8 @@ void tide_scraper_stop(struct tide_scraper *scraper);
  */
 void tide_scraper_free(struct tide_scraper *scraper);
 
-/* Writes the routes of Prometheus' targets API, and returns their number. */
-#define TIDE_SCRAPER_ROUTES_MAX 4
-size_t tide_scraper_routes(struct tide_scraper *scraper, struct tide_http_route *routes);
+/* Adds the routes of Prometheus' targets API. */
+void tide_scraper_routes(struct tide_scraper *scraper, struct tide_http_routes *routes);
 /* Handles a broadcast. Returns false if it is not for scrapers. Threads: any. */
 bool tide_scraper_respond(struct tide_scraper *scraper, const struct tide_cluster_request *request,
                           struct tide_buf *out);

@@ -11,9 +11,6 @@ struct tide_web_file {
     size_t len;
 };
 
-/* The most files that the application may have. The build fails if it has more. */
-#define TIDE_WEB_FILES_MAX 96
-
 /* All files. The path of the last entry is NULL. */
 extern const struct tide_web_file tide_web_files[];
 

@@ -5,7 +5,7 @@
 
 #include "tide/backup/store.h"
 #include "tide/compact/metadata_backup.h"
-#include "tide/http/server.h"
+#include "tide/http/routes.h"
 
 struct tide_backup_api_options {
     struct tide_backup_store_options store;
@@ -27,9 +27,7 @@ void tide_backup_api_free(struct tide_backup_api *api); /* NULL is allowed. */
  * has all functions but `add`. */
 const struct tide_backup_store *tide_backup_api_store(const struct tide_backup_api *api);
 
-#define TIDE_BACKUP_ROUTES_MAX 10
-/* Writes the routes, and returns their number. */
-size_t tide_backup_api_routes(struct tide_backup_api *api,
-                              struct tide_http_route routes[TIDE_BACKUP_ROUTES_MAX]);
+/* Adds the routes, which borrow api. */
+void tide_backup_api_routes(struct tide_backup_api *api, struct tide_http_routes *routes);
 
 #endif

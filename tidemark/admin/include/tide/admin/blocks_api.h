@@ -3,7 +3,7 @@
 #ifndef TIDE_ADMIN_BLOCKS_API_H
 #define TIDE_ADMIN_BLOCKS_API_H
 
-#include "tide/http/server.h"
+#include "tide/http/routes.h"
 #include "tide/object/object.h"
 #include "tide/shardrpc/client.h"
 
@@ -13,9 +13,7 @@ struct tide_blocks_api {
     struct tide_objects *objects;
 };
 
-#define TIDE_BLOCKS_API_ROUTES_MAX 6
-/* Fills routes, which borrow api, and returns their number. */
-size_t tide_blocks_api_routes(struct tide_blocks_api *api,
-                              struct tide_http_route routes[TIDE_BLOCKS_API_ROUTES_MAX]);
+/* Adds the routes, which borrow api. */
+void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes *routes);
 
 #endif
