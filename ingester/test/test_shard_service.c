@@ -190,6 +190,18 @@ static void test_shard_service__a_large_upload_gets_more_time(void **state)
     assert_true(may_publish(2));
 }
 
+static void test_shard_service__needs_the_rpc_service_for_some_requests(void **state)
+{
+    const struct tide_shard_client client = tide_ingester_shard_client(store.ingester);
+    Shard__Request request = SHARD__REQUEST__INIT;
+
+    (void)state;
+    request.ask = SHARD__REQUEST__METHOD__COMPACTOR_STATUS;
+    assert_int_equal(ask(request.ask, NULL), TIDE_OK);
+    assert_int_equal(tide_shard_call(&client, &request, INT64_MAX, NULL, NULL, NULL),
+                     TIDE_ERR_UNSUPPORTED);
+}
+
 static void test_shard_service__refuse_what_they_cannot_answer(void **state)
 {
     struct tide_diag diag = {{0}};
@@ -232,6 +244,7 @@ int main(void)
         cmocka_unit_test(test_shard_service__deletions_reach_the_catalog),
         cmocka_unit_test(test_shard_service__are_shared_out_among_compactors),
         cmocka_unit_test(test_shard_service__a_large_upload_gets_more_time),
+        cmocka_unit_test(test_shard_service__needs_the_rpc_service_for_some_requests),
         cmocka_unit_test(test_shard_service__refuse_what_they_cannot_answer),
         cmocka_unit_test(
             test_shard_service__without_a_leader_are_not_waited_for_until_the_deadline),

@@ -1,6 +1,6 @@
 /* Answers the request CHECK_IDLE: runs an idle check (tide/base/idle.h) in this process, and adds
  * what the workers cannot know, namely what is still on its way through the Raft logs. */
-#include "service_private.h"
+#include "shard_requests_private.h"
 
 #include "tide/base/idle.h"
 
@@ -47,19 +47,19 @@ static enum tide_err check_workers(struct tide_ingester *ingester, const Shard__
     return err;
 }
 
-enum tide_err tide__idle_check_handle(struct tide_ingester *ingester, const Shard__Request *request,
-                                      struct tide_arena *arena, Shard__Response *response)
+enum tide_err tide__handle_check_idle(struct request_call *call)
 {
+    struct tide_ingester *ingester = call->ingester;
     const uint32_t count = ingester->shard_count;
-    Shard__IdleCheck *result = tide_arena_alloc(arena, sizeof(*result));
+    Shard__IdleCheck *result = tide_arena_alloc(call->arena, sizeof(*result));
     struct tide_diag busy = {""};
 
     if (result == NULL)
         return TIDE_ERR_NO_MEMORY;
     shard__idle_check__init(result);
-    if (check_workers(ingester, request, &response->index, &busy) != TIDE_OK)
-        result->busy = (char *)(uintptr_t)tide_arena_printf(arena, "%s", busy.text);
-    result->commit_indexes = tide_arena_new_array(arena, count + 1, sizeof(uint64_t));
+    if (check_workers(ingester, call->request, &call->response->index, &busy) != TIDE_OK)
+        result->busy = (char *)(uintptr_t)tide_arena_printf(call->arena, "%s", busy.text);
+    result->commit_indexes = tide_arena_new_array(call->arena, count + 1, sizeof(uint64_t));
     if (result->busy == NULL || result->commit_indexes == NULL)
         return TIDE_ERR_NO_MEMORY;
 
@@ -76,6 +76,6 @@ enum tide_err tide__idle_check_handle(struct tide_ingester *ingester, const Shar
         }
         result->commit_indexes[id] = stats.commit_index;
     }
-    response->idle_check = result;
+    call->response->idle_check = result;
     return TIDE_OK;
 }

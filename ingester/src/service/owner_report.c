@@ -1,5 +1,5 @@
 /* Serves the requests about the owners in one shard: reports their usage, and logs changes. */
-#include "service_private.h"
+#include "shard_requests_private.h"
 
 #include "shard.pb-c.h"
 
@@ -163,18 +163,18 @@ static void fill_report(void *context, uint64_t applied)
     tide_map_clear(&report->tenants, NULL);
 }
 
-enum tide_err tide__owner_report(struct tide_ingester *ingester, const Shard__Request *request,
-                                 struct tide_arena *arena, Shard__Response *response,
-                                 struct tide_diag *diag)
+enum tide_err tide__handle_owner_usage(struct request_call *call)
 {
-    struct report report = {.request = request, .arena = arena, .response = response};
+    struct tide_ingester *ingester = call->ingester;
+    const Shard__Request *request = call->request;
+    struct report report = {.request = request, .arena = call->arena, .response = call->response};
     struct shard_state *confirmed = NULL;
     enum tide_err err;
 
     if (request->shard >= ingester->shard_count)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the shard is not known yet");
+        return tide_diag_err(call->diag, TIDE_ERR_UNAVAILABLE, "the shard is not known yet");
     /* The replica must have all acknowledged writes, or counters would seem to go back. */
-    err = tide__confirmed_state(ingester, request->shard, &confirmed, diag);
+    err = tide__confirmed_state(ingester, request->shard, &confirmed, call->diag);
     if (err != TIDE_OK)
         return err;
     tide__state_unref(confirmed);
@@ -186,16 +186,16 @@ enum tide_err tide__owner_report(struct tide_ingester *ingester, const Shard__Re
     return err == TIDE_OK ? report.err : err;
 }
 
-enum tide_err tide__owner_changes_propose(struct tide_ingester *ingester,
-                                          const Shard__Request *request, struct tide_diag *diag)
+enum tide_err tide__handle_owner_changes(struct request_call *call)
 {
+    const Shard__Request *request = call->request;
     struct tide_buf item = {0};
     struct tide_shard *shard;
     enum tide_err err;
 
     if (request->owner_changes == NULL)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the request has no changes of owners");
-    shard = tide__shard_use(ingester, request->shard);
+        return tide_diag_err(call->diag, TIDE_ERR_CORRUPT, "the request has no changes of owners");
+    shard = tide__shard_use(call->ingester, request->shard);
     if (shard == NULL)
         return TIDE_ERR_NOT_LEADER;
     tide__item_write(TIDE__ITEM_OWNERS, request->owner_changes, &item);

@@ -1,6 +1,6 @@
 /* Lists the state of series in the heads of a shard, for a backup. Only the applier may read it, so
  * it is read in small steps, between which writes go on. */
-#include "service_private.h"
+#include "shard_requests_private.h"
 
 #include "tide/base/knobs.h"
 #include "tide/proto/proto.h"
@@ -138,18 +138,17 @@ static enum tide_err list_heads(struct listing *l, const Shard__Request *request
     return err;
 }
 
-enum tide_err tide__series_states_list(struct tide_ingester *ingester,
-                                       const Shard__Request *request, struct tide_arena *arena,
-                                       Shard__Response *response)
+enum tide_err tide__handle_series_states(struct request_call *call)
 {
-    struct listing listing = {
-        .shard = tide__shard_use(ingester, request->shard), .arena = arena, .response = response};
+    struct listing listing = {.shard = tide__shard_use(call->ingester, call->request->shard),
+                              .arena = call->arena,
+                              .response = call->response};
     enum tide_err err = TIDE_ERR_NOT_LEADER;
 
     if (listing.shard == NULL)
         return err;
     if (tide__shard_proposes(listing.shard))
-        err = list_heads(&listing, request);
+        err = list_heads(&listing, call->request);
     tide_buf_deinit(&listing.push);
     tide__shard_release(listing.shard);
     return err;

@@ -39,18 +39,6 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 TIDE_CHECK_RESULT enum tide_err
 tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
 
-/* ---- idle_check.c ---- */
-
-struct Shard__Request;
-struct Shard__Response;
-
-/* Executes the request CHECK_IDLE without waiting. The response borrows from arena. Errors:
- * TIDE_ERR_NO_MEMORY. Threads: any. */
-TIDE_CHECK_RESULT enum tide_err tide__idle_check_handle(struct tide_ingester *ingester,
-                                                        const struct Shard__Request *request,
-                                                        struct tide_arena *arena,
-                                                        struct Shard__Response *response);
-
 /* ---- bulk_admission.c ---- */
 
 /* Does the same for a bulk signal. Errors: TIDE_ERR_OVERLOADED: try again soon; TIDE_ERR_DISK_FULL.
@@ -75,31 +63,6 @@ bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write);
 
 /* Appends a metric with the series of each tenant that has a limit. */
 void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *out);
-
-/* ---- series_states.c ---- */
-
-struct Shard__Request;
-struct Shard__Response;
-
-/* Executes the request SERIES_STATES. The response is in arena. Errors: TIDE_ERR_NOT_LEADER,
- * TIDE_ERR_NO_MEMORY, those of tide_raft_group_call(). */
-TIDE_CHECK_RESULT enum tide_err tide__series_states_list(struct tide_ingester *ingester,
-                                                         const struct Shard__Request *request,
-                                                         struct tide_arena *arena,
-                                                         struct Shard__Response *response);
-
-/* ---- owner_report.c ---- */
-
-/* Handle the requests OWNER_USAGE, whose response is in arena, and OWNER_CHANGES. Errors with diag:
- * those of tide_ingester_pin() and of the Raft log; TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED. */
-TIDE_CHECK_RESULT enum tide_err tide__owner_report(struct tide_ingester *ingester,
-                                                   const struct Shard__Request *request,
-                                                   struct tide_arena *arena,
-                                                   struct Shard__Response *response,
-                                                   struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__owner_changes_propose(struct tide_ingester *ingester,
-                                                            const struct Shard__Request *request,
-                                                            struct tide_diag *diag);
 
 /* ---- last_backup.c ---- */
 

@@ -1,5 +1,7 @@
 #include "usage_totals_private.h"
 
+#include "shard_requests_private.h"
+
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -169,20 +171,20 @@ static enum tide_err sum_up(const struct tide__usage_totals *usages, struct tide
     return err;
 }
 
-enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
-                                        const Shard__Request *request, struct tide_arena *arena,
-                                        struct tide_buf *response)
+enum tide_err tide__handle_usage(struct request_call *call)
 {
-    Shard__Response message;
+    struct tide__usage_totals *usages = call->rpc->usages;
+    const Shard__Request *request = call->request;
+    Shard__Response *response = call->response;
     enum tide_err err = request->process == 0 ? TIDE_OK : store_report(usages, request);
 
-    shard__response__init(&message);
-    message.usage = tide_arena_new_array(arena, request->n_usage + 1, sizeof(Shard__Usage *));
-    if (message.usage == NULL)
+    response->usage =
+        tide_arena_new_array(call->arena, request->n_usage + 1, sizeof(Shard__Usage *));
+    if (response->usage == NULL)
         err = TIDE_ERR_NO_MEMORY;
     pthread_mutex_lock(&usages->lock);
     for (size_t i = 0; err == TIDE_OK && i < request->n_usage; i++) {
-        Shard__Usage *sum = tide_arena_alloc(arena, sizeof(*sum));
+        Shard__Usage *sum = tide_arena_alloc(call->arena, sizeof(*sum));
 
         if (sum == NULL) {
             err = TIDE_ERR_NO_MEMORY;
@@ -190,12 +192,9 @@ enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
         }
         shard__usage__init(sum);
         sum->tenant = request->usage[i]->tenant;
-        message.usage[message.n_usage++] = sum;
-        err = sum_up(usages, arena, sum);
+        response->usage[response->n_usage++] = sum;
+        err = sum_up(usages, call->arena, sum);
     }
     pthread_mutex_unlock(&usages->lock);
-    if (err != TIDE_OK)
-        return err;
-    tide_proto_write(&message, response);
-    return tide_buf_ok(response);
+    return err;
 }

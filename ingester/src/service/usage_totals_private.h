@@ -5,15 +5,8 @@
 
 #include "tide/base/slice.h"
 
-#include "shard.pb-c.h"
-
 struct tide__usage_totals;
 TIDE_CHECK_RESULT enum tide_err tide__usage_totals_new(struct tide__usage_totals **out);
 void tide__usage_totals_free(struct tide__usage_totals *usages); /* NULL is allowed. */
-/* Handles a USAGE request. Threads: any. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
-                                                          const Shard__Request *request,
-                                                          struct tide_arena *arena,
-                                                          struct tide_buf *response);
 
 #endif

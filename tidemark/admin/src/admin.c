@@ -7,10 +7,8 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
-#include "tide/base/thread.h"
 #include "tide/base/worker.h"
 
-#include <pthread.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -34,94 +32,6 @@ struct tide_admin {
     _Atomic bool compact_wanted;
     struct tide_worker *worker; /* Compacts on request if the caller does not wait for it. */
 };
-
-/* ---- Shards ---- */
-
-/* The same request for all shards. */
-struct broadcast {
-    struct tide_admin *admin;
-    Shard__Request request;
-    int64_t deadline_ms;
-
-    pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
-    uint32_t next;
-    uint32_t count;  /* The number of shards. It rises if a response reports a split. */
-    uint32_t failed; /* The first shard that has failed, or UINT32_MAX. */
-    enum tide_err err;
-    struct tide_diag diag;
-};
-
-/* Sends the request to one shard, and raises *count if the shard has been split. */
-static enum tide_err broadcast_call(const struct broadcast *b, const Shard__Request *request,
-                                    uint32_t *count, struct tide_diag *diag)
-{
-    struct tide_arena *arena = tide_arena_new(0);
-    Shard__Response *response = NULL;
-    const enum tide_err err =
-        arena == NULL
-            ? TIDE_ERR_NO_MEMORY
-            : tide_shard_call(&b->admin->client, request, b->deadline_ms, arena, &response, diag);
-
-    if (err == TIDE_OK)
-        *count = tide_shard_count_after(response, *count);
-    tide_arena_free(arena);
-    return err;
-}
-
-static bool broadcast_run(void *context, size_t thread)
-{
-    struct broadcast *b = context;
-    Shard__Request request = b->request;
-
-    if (thread > 0)
-        tide_thread_lower_priority();
-    pthread_mutex_lock(&b->lock);
-    while (b->next < b->count && b->next < b->failed) {
-        struct tide_diag diag = {{0}};
-        uint32_t count = b->count;
-        enum tide_err err;
-
-        request.shard = b->next++;
-        pthread_mutex_unlock(&b->lock);
-        if (request.ask == SHARD__REQUEST__METHOD__FLUSH &&
-            atomic_load_explicit(&b->admin->stop, memory_order_relaxed))
-            err = TIDE_ERR_CANCELED;
-        else if (tide_clock_mono_ms() >= b->deadline_ms)
-            err = TIDE_ERR_TIMEOUT;
-        else
-            err = broadcast_call(b, &request, &count, &diag);
-        pthread_mutex_lock(&b->lock);
-        b->count = count > b->count ? count : b->count;
-        if (err != TIDE_OK && request.shard < b->failed) {
-            b->failed = request.shard;
-            b->err = err;
-            b->diag = diag;
-        }
-    }
-    pthread_mutex_unlock(&b->lock);
-    return false; /* No shard is left, or one has failed. */
-}
-
-/* Sends the same request to all shards, `threads` of them at a time. */
-static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Method ask,
-                                   Store__Tombstone *tombstone, unsigned threads,
-                                   int64_t deadline_ms, struct tide_diag *diag)
-{
-    struct broadcast b = {.admin = admin,
-                          .deadline_ms = deadline_ms,
-                          .count = admin->catalog.shard_count(admin->catalog.context),
-                          .failed = UINT32_MAX};
-
-    if (b.count == 0)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
-    shard__request__init(&b.request);
-    b.request.ask = ask;
-    b.request.tombstone = tombstone;
-    pthread_mutex_init(&b.lock, NULL);
-    tide_thread_parallel_for(&tide_thread_pool_default, threads, broadcast_run, &b);
-    pthread_mutex_destroy(&b.lock);
-    return b.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, b.err, "%s", b.diag.text);
-}
 
 /* ---- Merging ---- */
 
@@ -237,14 +147,16 @@ static enum tide_err compact_now(struct tide_admin *admin, int64_t deadline_ms,
                                  struct tide_diag *diag)
 {
     const unsigned threads = admin->options.compactor.threads;
+    const struct tide_all_shards_options options = {.deadline_ms = deadline_ms,
+                                                    .threads = threads < FLUSHES_MAX ? threads
+                                                                                     : FLUSHES_MAX,
+                                                    .stop = &admin->stop};
+    Shard__Request request = SHARD__REQUEST__INIT;
     enum tide_err err = need_store(admin, diag);
 
+    request.ask = SHARD__REQUEST__METHOD__FLUSH;
     if (err == TIDE_OK)
-        err = broadcast_all(admin, SHARD__REQUEST__METHOD__FLUSH, NULL,
-                            threads == 0            ? 1
-                            : threads < FLUSHES_MAX ? threads
-                                                    : FLUSHES_MAX,
-                            deadline_ms, diag);
+        err = tide_shard_call_all(&admin->client, &request, &options, diag);
     return err == TIDE_OK ? merge_all(admin, deadline_ms, diag) : err;
 }
 
@@ -277,21 +189,28 @@ static enum tide_err compact(void *context, bool wait, int64_t deadline_ms, stru
 static enum tide_err delete_series(void *context, const struct tide_tombstone *tombstone,
                                    int64_t deadline_ms, struct tide_diag *diag)
 {
+    const struct tide_admin *admin = context;
+    const struct tide_all_shards_options options = {.deadline_ms = deadline_ms};
     struct tide_arena *arena = tide_arena_new(0);
-    Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
-    const enum tide_err err =
-        message == NULL
-            ? TIDE_ERR_NO_MEMORY
-            : broadcast_all(context, SHARD__REQUEST__METHOD__DELETE, message, 1, deadline_ms, diag);
+    Shard__Request request = SHARD__REQUEST__INIT;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
 
+    request.ask = SHARD__REQUEST__METHOD__DELETE;
+    request.tombstone = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
+    if (request.tombstone != NULL)
+        err = tide_shard_call_all(&admin->client, &request, &options, diag);
     tide_arena_free(arena);
     return err;
 }
 
 static enum tide_err await_adoption(void *context, int64_t deadline_ms, struct tide_diag *diag)
 {
-    return broadcast_all(context, SHARD__REQUEST__METHOD__AWAIT_ADOPTION, NULL, 1, deadline_ms,
-                         diag);
+    const struct tide_admin *admin = context;
+    const struct tide_all_shards_options options = {.deadline_ms = deadline_ms};
+    Shard__Request request = SHARD__REQUEST__INIT;
+
+    request.ask = SHARD__REQUEST__METHOD__AWAIT_ADOPTION;
+    return tide_shard_call_all(&admin->client, &request, &options, diag);
 }
 
 static enum tide_err clean_tombstones(void *context, int64_t deadline_ms, struct tide_diag *diag)

@@ -53,30 +53,15 @@ static void respond_begin(struct tide_json *json)
     tide_json_field_string(json, "status", TIDE_SLICE("success"));
 }
 
-/* Sends a request to each shard, also to those that are split off meanwhile, and gives `take` each
- * response. Stops at the first error. */
+/* Sends a request to all shards, and gives `take` each response. */
 static enum tide_err ask_all(const struct tide_blocks_api *api, Shard__Request request,
                              enum tide_err (*take)(void *context, const Shard__Response *response),
                              void *context, struct tide_diag *diag)
 {
-    uint32_t count = tide_shard_client_count(api->client);
-    enum tide_err err = count == 0 ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
+    const struct tide_all_shards_options options = {
+        .deadline_ms = INT64_MAX, .shard_timeout_ms = SHARD_MS, .take = take, .context = context};
 
-    for (request.shard = 0; err == TIDE_OK && request.shard < count; request.shard++) {
-        struct tide_arena *arena = tide_arena_new(0);
-        Shard__Response *response = NULL;
-
-        err = arena == NULL
-                  ? TIDE_ERR_NO_MEMORY
-                  : tide_shard_call(api->client, &request, tide_clock_mono_ms() + SHARD_MS, arena,
-                                    &response, diag);
-        if (err == TIDE_OK) {
-            count = tide_shard_count_after(response, count);
-            err = take(context, response);
-        }
-        tide_arena_free(arena);
-    }
-    return err;
+    return tide_shard_call_all(api->client, &request, &options, diag);
 }
 
 /* ---- Comparing the stores with the catalogs ---- */

@@ -4,6 +4,7 @@
 
 #include "tide/base/file.h"
 #include "tide/rpc/rpc.h"
+#include "tide/shardrpc/request_table.h"
 
 #include <stdlib.h>
 
@@ -118,14 +119,20 @@ static bool is_in(struct tide_slice names, const struct tide_config_strings *lis
 /* Each role may do all that those before it may. */
 enum role { ROLE_DISTRIBUTOR, ROLE_RULER, ROLE_OTHER, ROLE_OPERATOR, ROLE_INGESTER, ROLES };
 
+struct rule {
+    const char *method;
+    enum role role;
+};
+
 /* Returns the first role that may use a method, or a kind of request to a shard. */
 static enum role role_for(const char *method)
 {
-    /* The first prefix that matches decides. */
-    static const struct {
-        const char *prefix;
-        enum role role;
-    } rules[] = {
+#define REQUEST(name, handler, scope, role, transport, waiting)                                    \
+    {"/tide.Shard/Ask/" #name, ROLE_##role},
+    static const struct rule requests[] = {TIDE_SHARD_REQUESTS(REQUEST)};
+#undef REQUEST
+    /* These are prefixes, of which the first that matches decides. */
+    static const struct rule rules[] = {
         {"/tide.Cluster/Watch", ROLE_DISTRIBUTOR},
         {"/tide.Cluster/Status", ROLE_DISTRIBUTOR},
         {"/tide.Cluster/Gather/SILENCES", ROLE_RULER},
@@ -139,17 +146,15 @@ static enum role role_for(const char *method)
         {"/tide.Blocks/Read", ROLE_RULER},
         {"/tide.Blocks/Suspect", ROLE_RULER},
         {"/tide.Blocks/", ROLE_OTHER},
-        {"/tide.Shard/Ask/USAGE", ROLE_DISTRIBUTOR},
-        {"/tide.Shard/Ask/KV_", ROLE_RULER},
-        {"/tide.Shard/Ask/OWNER_USAGE", ROLE_DISTRIBUTOR},
-        {"/tide.Shard/Ask/OWNER_CHANGES", ROLE_INGESTER},
-        {"/tide.Shard/Ask/QUOTA", ROLE_INGESTER},
-        {"/tide.Shard/Ask/", ROLE_OTHER},
+        {"/tide.Shard/Ask/", ROLE_OTHER},      /* An unknown request, which gets UNSUPPORTED. */
         {"/tide.Shard/Ask", ROLE_DISTRIBUTOR}, /* The kind of the request is checked, too. */
     };
 
+    for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++)
+        if (strcmp(method, requests[i].method) == 0)
+            return requests[i].role;
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
-        if (strncmp(method, rules[i].prefix, strlen(rules[i].prefix)) == 0)
+        if (strncmp(method, rules[i].method, strlen(rules[i].method)) == 0)
             return rules[i].role;
     return ROLE_INGESTER;
 }

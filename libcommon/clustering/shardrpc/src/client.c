@@ -5,14 +5,15 @@
 #include "tide/base/mem.h"
 #include "tide/base/waiter.h"
 #include "tide/proto/proto.h"
+#include "tide/shardrpc/request_table.h"
 
 #include "shard.pb-c.h"
 
 #define POLL_MS 20
 /* How long tide_shard_call() waits for a leader. */
 #define LEADER_MS 10000
-/* A request without a response checks this often whether its caller still waits, and a KV request
- * also whether its shard has another leader. */
+/* A request without a response checks this often whether its caller still waits, and one that
+ * is resent also whether its shard has another leader. */
 #define SUSPECT_MS 250
 
 /* A call that its caller may abandon. */
@@ -52,11 +53,12 @@ static void on_response(void *context, enum tide_err err, const char *detail,
     pending_unref_unlock(pending);
 }
 
-/* Other requests may take long, and go on after a transfer of leadership. */
-static bool is_kv_at_leader(const Shard__Request *request)
+/* Returns whether a request turns to a new leader. One that any replica answers has no need to. */
+static bool resends(const Shard__Request *request)
 {
-    return request->ask == SHARD__REQUEST__METHOD__KV_PUT ||
-           (request->ask == SHARD__REQUEST__METHOD__KV_LIST && !request->allows_stale);
+    const struct tide_shard_method *row = tide_shard_method_find((int)request->ask);
+
+    return row != NULL && row->waiting == TIDE_METHOD_RESENDS && !request->allows_stale;
 }
 
 static bool is_deposed(struct tide_cluster_view *view, uint32_t shard, uint32_t node)
@@ -95,7 +97,7 @@ static enum tide_err call(struct tide_cluster_view *view, uint32_t node,
         pthread_mutex_lock(&pending->lock);
         if (err != TIDE_OK)
             break;
-        if (!is_kv_at_leader(request))
+        if (!resends(request))
             continue;
         tide_cluster_view_probe(view, node);
         if (is_deposed(view, request->shard, node))
@@ -147,7 +149,7 @@ enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard
                                                  arena, out, &cause);
         if ((err != TIDE_ERR_NOT_LEADER && err != TIDE_ERR_UNAVAILABLE) ||
             waited_ms >= retry_for_ms || tide_clock_mono_ms() >= deadline_ms ||
-            (is_kv_at_leader(request) && tide_cluster_view_is_leaderless(view, request->shard)))
+            (resends(request) && tide_cluster_view_is_leaderless(view, request->shard)))
             break;
         err = tide_waiter_check(false);
         if (err != TIDE_OK)

@@ -25,8 +25,8 @@ TIDE_CHECK_RESULT enum tide_err tide_shard_call_node(struct tide_cluster_view *v
                                                      struct Shard__Response **out,
                                                      struct tide_diag *diag);
 /* Sends a request to the leader of its shard. It is retried while there is no leader or the leader
- * does not respond, even if it may have been executed. A KV request also follows a new leader
- * while the old one hangs, and does not wait for a shard that has been leaderless for long.
+ * does not respond, even if it may have been executed. The column `waiting` of request_table.h says
+ * whether it also follows a new leader while the old one hangs.
  * retry_for_ms  How long to retry. INT64_MAX: until the deadline.
  * deadline_ms   When to give up (tide_clock_mono_ms()), even if a leader is working on it. */
 TIDE_CHECK_RESULT enum tide_err
@@ -60,6 +60,26 @@ TIDE_CHECK_RESULT enum tide_err tide_shard_call(const struct tide_shard_client *
                                                 int64_t deadline_ms, struct tide_arena *arena,
                                                 struct Shard__Response **out,
                                                 struct tide_diag *diag);
+
+struct tide_all_shards_options {
+    int64_t deadline_ms;      /* When to give up, by tide_clock_mono_ms(). INT64_MAX: never. */
+    int64_t shard_timeout_ms; /* How long each shard may take. 0: until the deadline. */
+    unsigned threads;         /* How many shards are called at a time. 0 counts as 1. */
+    const _Atomic bool *stop; /* Once it is set, no further shard is called. May be NULL. */
+    /* Gets each response, which is valid during the call. Its error ends the request. May be NULL,
+     * and must be with several threads. */
+    enum tide_err (*take)(void *context, const struct Shard__Response *response);
+    void *context;
+};
+/* Sends a request to each shard, also to those that are split off meanwhile. Its row in
+ * request_table.h must have the scope ALL_SHARDS. It stops at the first error, and undoes nothing,
+ * so the request must be safe to repeat. Errors: TIDE_ERR_CANCELED, `stop` was set;
+ * TIDE_ERR_TIMEOUT; those of tide_shard_call() and of `take`. */
+TIDE_CHECK_RESULT enum tide_err tide_shard_call_all(const struct tide_shard_client *client,
+                                                    const struct Shard__Request *request,
+                                                    const struct tide_all_shards_options *options,
+                                                    struct tide_diag *diag);
+
 /* Returns the KV store of the shards. It borrows the client. */
 struct tide_kv tide_shard_client_kv(struct tide_shard_client *client);
 
