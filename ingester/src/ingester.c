@@ -311,8 +311,7 @@ static void destroy(struct tide_ingester *ingester)
     for (enum tier tier = 0; tier < TIERS; tier++)
         pthread_mutex_destroy(&ingester->ownership_locks[tier]);
 
-    tide_arena_free(ingester->settings_memory);
-    tide__selector_retention_unref(ingester->selector_set);
+    tide__desired_settings_unref(ingester->desired);
     tide_mem_free(ingester->data_dir);
     tide_mem_free(ingester);
 }
@@ -465,6 +464,10 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     }
     memcpy(ingester->data_dir, options->data_dir, strlen(options->data_dir) + 1);
     ingester->options.data_dir = ingester->data_dir;
+    /* These lists are the caller's, and the desired settings have copies. */
+    ingester->options.tenants = NULL;
+    ingester->options.tenant_count = 0;
+    ingester->options.limits = (struct tide_limits_table){.count = 0};
     ingester->sink = (struct tide_push_sink){
         .context = ingester, .routing = routing, .push = push, .flush = flush};
 

@@ -700,7 +700,7 @@ test_ingester__other_options_after_a_crash_change_nothing_that_was_answered(void
     struct store *store = *state;
 
     crash(store, (char[]){"crash with rules"});
-    store->options.limits.others.series_max = 3;
+    store->options.limits.others.shard.series_max = 3;
     store->options.tenants_max = 1;
     store_open(store);
     for (int round = 0; round < 2; round++) { /* From the log, then from a checkpoint. */
@@ -724,7 +724,7 @@ static void test_ingester__lower_limits_never_keep_a_store_from_opening(void **s
     }
     store_close(store);
     store->options.tenants_max = 1;
-    store->options.limits.others.series_max = 1;
+    store->options.limits.others.shard.series_max = 1;
     store->options.exemplars_max = 1;
     store_open(store);
     assert_non_null(strstr(read_all(store, "a", "x"), "x{n=\"19\"} 1000:19\n"));

@@ -74,7 +74,7 @@ static void test_quotas__exactly_as_many_series_as_the_limit_says(void **state)
 {
     struct store *store = *state;
 
-    store->options.limits.others.series_max = 100;
+    store->options.limits.others.shard.series_max = 100;
     store_open(store);
     assert_int_equal(write_new(store, "a", "x", 0, 200, TIDE_ERR_SERIES_LIMIT), 100);
     assert_int_equal(count_lines(read_all(store, "a", "x")), 100);
@@ -96,7 +96,7 @@ static void test_quotas__histograms_of_series_over_the_limit_are_refused(void **
     struct request request;
     struct outcome out;
 
-    store->options.limits.others.series_max = 10;
+    store->options.limits.others.shard.series_max = 10;
     store_open(store);
     assert_int_equal(write_new(store, "a", "x", 0, 20, TIDE_ERR_SERIES_LIMIT), 10);
     request_init(&request, store, "a");
@@ -118,7 +118,7 @@ static void test_quotas__a_limit_below_the_number_of_shards_is_exact_too(void **
 {
     struct store *store = *state;
 
-    store->options.limits.others.series_max = 2;
+    store->options.limits.others.shard.series_max = 2;
     store_open(store);
     assert_int_equal(write_new(store, "a", "x", 0, 40, TIDE_ERR_SERIES_LIMIT), 38);
     assert_int_equal(count_lines(read_all(store, "a", "x")), 2);
@@ -148,23 +148,24 @@ static void settings_set(struct store *store)
 
 static void test_quotas__a_changed_limit_is_exact_at_once(void **state)
 {
-    struct tide_limits_override own = {.tenant = TIDE_SLICE("a"), .limits = {.series_max = 20}};
+    struct tide_limits_override own = {.tenant = TIDE_SLICE("a"),
+                                       .limits = {.shard.series_max = 20}};
     struct store *store = *state;
 
     store_open(store);
     assert_int_equal(write_new(store, "a", "x", 0, 10, TIDE_ERR_SERIES_LIMIT), 0);
     store->options.limits =
-        (struct tide_limits_table){.others = {.series_max = 5}, .tenants = &own, .count = 1};
+        (struct tide_limits_table){.others = {.shard.series_max = 5}, .tenants = &own, .count = 1};
     settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 30);
     assert_int_equal(write_new(store, "b", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 45);
-    own.limits.series_max = 33;
+    own.limits.shard.series_max = 33;
     settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 17);
-    own.limits.series_max = 12; /* Existing series stay. */
+    own.limits.shard.series_max = 12; /* Existing series stay. */
     settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 17);
-    own.limits.series_max = 0;
+    own.limits.shard.series_max = 0;
     settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 0);
     assert_int_equal(write_new(store, "b", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 45);
@@ -174,7 +175,7 @@ static void test_quotas__only_the_metric_with_too_many_series_is_refused(void **
 {
     struct store *store = *state;
 
-    store->options.limits.others.series_per_metric_max = 30;
+    store->options.limits.others.shard.series_per_metric_max = 30;
     store_open(store);
     assert_int_equal(write_new(store, "a", "x", 0, 90, TIDE_ERR_METRIC_LIMIT), 60);
     assert_int_equal(write_new(store, "a", "y", 0, 30, TIDE_ERR_METRIC_LIMIT), 0);
@@ -194,7 +195,7 @@ static void test_quotas__places_of_deleted_series_are_free_again(void **state)
     const int64_t deadline_ms = tide_clock_mono_ms() + WAIT_MS;
     struct store *store = *state;
 
-    store->options.limits.others.series_max = 40;
+    store->options.limits.others.shard.series_max = 40;
     store_open(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 10);
     assert_int_equal(tide_matcher_init(&matcher, TIDE_MATCH_EQ, TIDE_SLICE(TIDE_LABEL_METRIC),
@@ -220,7 +221,7 @@ static void test_quotas__huge_demands_of_other_nodes_keep_to_the_limit(void **st
     Store__Quotas messages[2] = {STORE__QUOTAS__INIT, STORE__QUOTAS__INIT};
     Store__Quotas *list[2] = {&messages[0], &messages[1]};
 
-    store->options.limits.others.series_max = 100;
+    store->options.limits.others.shard.series_max = 100;
     store_open(store);
     settings_await(store);
     quota.tenant = tide_proto_bytes(TIDE_SLICE("a"));
@@ -297,7 +298,7 @@ static void test_quotas__two_nodes_that_divide_never_give_more_than_there_is(voi
     struct tide_arena *arena = tide_arena_new(0);
     pthread_t threads[2];
 
-    store->options.limits.others.series_max = LIMIT;
+    store->options.limits.others.shard.series_max = LIMIT;
     store_open(store);
     for (int again = 0; again < 3; again++) {
         uint64_t sum = 0;

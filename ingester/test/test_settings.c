@@ -8,6 +8,8 @@
 
 #include "shard/catalog_private.h"
 
+#include "tide/base/format.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -76,6 +78,88 @@ static void test_settings__come_back_with_the_sizes_of_a_shard(void **state)
     tide__shard_settings_deinit(&back);
     tide_buf_deinit(&bytes);
     tide_buf_deinit(&again);
+}
+
+/* Gives each single number of a message a value, whichever fields the .proto file has by now. */
+static void set_numbers(void *message)
+{
+    const ProtobufCMessageDescriptor *type = ((ProtobufCMessage *)message)->descriptor;
+
+    for (const ProtobufCFieldDescriptor *field = type->fields;
+         field < type->fields + type->n_fields; field++) {
+        void *value = (uint8_t *)message + field->offset;
+
+        if (field->label == PROTOBUF_C_LABEL_REPEATED || field->type == PROTOBUF_C_TYPE_BYTES ||
+            field->type == PROTOBUF_C_TYPE_MESSAGE)
+            continue;
+        if (field->type == PROTOBUF_C_TYPE_BOOL)
+            *(protobuf_c_boolean *)value = true;
+        else if (field->type == PROTOBUF_C_TYPE_UINT32)
+            *(uint32_t *)value = field->id;
+        else if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_SINT64)
+            *(uint64_t *)value = field->id;
+        else
+            fail_msg("this test cannot set %s.%s", type->name, field->name);
+    }
+}
+
+/* Appends a message of settings in which each number has a value. */
+static void write_all_numbers(struct tide_buf *out)
+{
+    int64_t rows_ms[TIDE_RESOLUTIONS] = {1};
+    Store__Retention retention = STORE__RETENTION__INIT;
+    Store__CostAttribution attribution = STORE__COST_ATTRIBUTION__INIT;
+    Store__SeriesLimits limits = STORE__SERIES_LIMITS__INIT;
+    Store__Settings message = STORE__SETTINGS__INIT;
+
+    set_numbers(&retention);
+    retention.rows_ms = rows_ms;
+    retention.n_rows_ms = TIDE_RESOLUTIONS;
+    set_numbers(&attribution);
+    attribution.label = tide_proto_bytes(TIDE_SLICE("team"));
+    set_numbers(&limits);
+    limits.attribution = &attribution;
+    set_numbers(&message);
+    message.retention = &retention;
+    message.series = &limits;
+    tide_proto_write(&message, out);
+}
+
+/* A field without a row would be lost in a checkpoint, and replicas would differ after a restart.
+ */
+static void test_settings__have_a_row_for_each_number_in_the_log(void **state)
+{
+    struct tide_buf logged = {0}, kept = {0};
+    struct shard_settings read;
+
+    (void)state;
+    write_all_numbers(&logged);
+    assert_int_equal(settings_read(&logged, &read), TIDE_OK);
+    tide__shard_settings_write(&read, 1, &kept);
+    if (!tide_slice_eq(tide_buf_view(&logged), tide_buf_view(&kept)))
+        fail_msg("a field in store.proto has no row in TIDE__SHARD_SETTINGS or TIDE_SHARD_LIMITS");
+    tide__shard_settings_deinit(&read);
+    tide_buf_deinit(&logged);
+    tide_buf_deinit(&kept);
+}
+
+static void test_settings__are_left_out_before_their_format_level(void **state)
+{
+    struct tide_buf logged = {0}, older = {0};
+    struct shard_settings all, read;
+
+    (void)state;
+    write_all_numbers(&logged);
+    assert_int_equal(settings_read(&logged, &all), TIDE_OK);
+    tide__shard_settings_write_for(&all, 1, TIDE_FORMAT_FIRST, &older);
+    assert_int_equal(settings_read(&older, &read), TIDE_OK);
+    assert_true(read.tenants_max > 0 && read.series.others.shard.series_max > 0);
+    assert_int_equal(read.size_factor, 0);
+    assert_int_equal(read.series.others.shard.series_per_owner_max, 0);
+    tide__shard_settings_deinit(&all);
+    tide__shard_settings_deinit(&read);
+    tide_buf_deinit(&logged);
+    tide_buf_deinit(&older);
 }
 
 static void test_settings__that_cannot_be_are_refused(void **state)
@@ -489,6 +573,8 @@ static void test_settings__rows_go_with_samples_that_are_replaced(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_settings__have_a_row_for_each_number_in_the_log),
+        cmocka_unit_test(test_settings__are_left_out_before_their_format_level),
         cmocka_unit_test(test_settings__come_back_with_the_sizes_of_a_shard),
         cmocka_unit_test(test_settings__that_cannot_be_are_refused),
         cmocka_unit_test(test_settings__each_tenant_has_its_own),

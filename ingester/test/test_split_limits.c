@@ -102,9 +102,9 @@ static void split(void)
 
 /* ---- Series ---- */
 
-static void limits_set(struct tide_tenant_limits limits)
+static void limits_set(struct tide_shard_limits limits)
 {
-    parent.state->settings.series.others = child.state->settings.series.others = limits;
+    parent.state->settings.series.others.shard = child.state->settings.series.others.shard = limits;
 }
 
 static void series_add(struct tide_shard *shard, uint32_t series)
@@ -142,7 +142,7 @@ static void test_split_limits__parts_follow_the_keys_and_add_up_to_the_limit(voi
     uint32_t sum = 0;
 
     (void)unused;
-    limits_set((struct tide_tenant_limits){.series_max = 1001});
+    limits_set((struct tide_shard_limits){.series_max = 1001});
     ingester.initial_count = 3;
     for (uint32_t i = 0; i < 3; i++) {
         const struct tide_shard_range range = tide_shard_range_initial(i, 3);
@@ -163,7 +163,7 @@ static void test_split_limits__parts_follow_the_keys_and_add_up_to_the_limit(voi
 static void test_split_limits__uneven_halves_keep_their_series_and_share_the_rest(void **unused)
 {
     (void)unused;
-    limits_set((struct tide_tenant_limits){.series_max = 1000, .series_per_metric_max = 100});
+    limits_set((struct tide_shard_limits){.series_max = 1000, .series_per_metric_max = 100});
     cut(HALF);
     series_add(&parent, 20);
     series_add(&child, 70);
@@ -179,7 +179,7 @@ static void test_split_limits__quotas_of_rounds_are_divided_or_moved(void **unus
     struct tide_shard *with_u, *without_u;
 
     (void)unused;
-    limits_set((struct tide_tenant_limits){.series_max = 1000});
+    limits_set((struct tide_shard_limits){.series_max = 1000});
     for (int i = 0; i < 2; i++) {
         step(i == 0 ? &parent : &child, STORE__QUOTAS__STEP__TAKE, "t", 600);
         step(i == 0 ? &parent : &child, STORE__QUOTAS__STEP__TAKE, "u", 7);

@@ -28,7 +28,7 @@ struct tide_querier_limits tide__process_limits(struct tide_querier *querier)
 
 #define BOUND(own, bound)                                                                          \
     {                                                                                              \
-        offsetof(struct tide_tenant_limits, own), sizeof((struct tide_tenant_limits){0}.own),      \
+        offsetof(struct tide_tenant_limits, own), sizeof(((struct tide_tenant_limits *)0)->own),   \
             offsetof(struct tide_querier_limits, bound)                                            \
     }
 

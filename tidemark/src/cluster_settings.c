@@ -633,7 +633,7 @@ void cluster_settings_write_limits(struct cluster_settings *cluster_settings,
 
     pthread_mutex_lock(&cluster_settings->lock);
     tide_json_field_i64(json, "deletionDelayMs", now->blocks_deletion_delay_ms);
-    tide_json_field_u64(json, "seriesLimit", now->defaults.limits.series_max);
+    tide_json_field_u64(json, "seriesLimit", now->defaults.limits.shard.series_max);
     tide_json_field_array(json, "retentions");
     write_retention(TIDE_SLICE(""), &now->retention, &now->selectors, json);
     for (size_t i = 0; i < now->tenant_count; i++)

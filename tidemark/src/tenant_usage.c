@@ -309,7 +309,7 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
         arena == NULL ? TIDE_ERR_NO_MEMORY : usage_of(process, tenant, arena, &usage, diag);
 
     if (err == TIDE_OK)
-        err = count_series(process, tenant, own.series_max, arena, &series, &in_force, diag);
+        err = count_series(process, tenant, own.shard.series_max, arena, &series, &in_force, diag);
     tide_json_array_begin(json);
     for (size_t i = 0; err == TIDE_OK && tide_config_limit_next(&own, &i, &limit);) {
         tide_json_object_begin(json);

@@ -505,7 +505,7 @@ static enum tide_err exempt_import(const struct tide_distributor *distributor,
     const struct tide_tenant_limits limits =
         tide_limits_get(distributor->options.tenant_limits, body->tenant);
 
-    if (!tide_limits_count_series(&limits))
+    if (!tide_limits_count_series(&limits.shard))
         return TIDE_OK;
     if (!tide_http_has_right(x, TIDE_RIGHT_ADMIN))
         return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,

@@ -323,13 +323,12 @@ int64_t tide__tiering_step(struct tiering *tiering)
 {
     struct tide_ingester *ingester = tiering->ingester;
     struct tide_diag diag = {{0}};
-    struct tide_tiering settings;
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
+    const struct tide_tiering settings = desired->options.tiering;
     int64_t delay_ms;
     enum tide_err err;
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    settings = ingester->options.tiering;
-    pthread_mutex_unlock(&ingester->settings_lock);
+    tide__desired_settings_unref(desired);
     if (settings.after_ms == 0 ||
         (tide_idle_check() != 0 && tide_map_first(&tiering->due) == NULL) ||
         tide_clock_mono_ms() - tiering->scanned_ms >= settings.interval_ms)

@@ -105,10 +105,10 @@ static struct gc_policy policy_of(const struct gc_run *run)
                                .query_timeout_ms = ingester->options.query_timeout_ms,
                                .has_remote_readers = is_shared,
                                .is_local = is_peerstore || !is_shared};
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    policy.deletion_delay_ms = ingester->options.deletion_delay_ms;
-    pthread_mutex_unlock(&ingester->settings_lock);
+    policy.deletion_delay_ms = desired->options.deletion_delay_ms;
+    tide__desired_settings_unref(desired);
     return policy;
 }
 

@@ -155,7 +155,8 @@ bool tide__disk_has_blocks(const struct tide_ingester *ingester)
 /* Sums up the blocks in the data directory. */
 static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
 {
-    const struct tide_ingester_options *options = &ingester->options;
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
+    const struct shard_settings settings = tide__desired_shard_settings(ingester, desired);
     const uint32_t shards = atomic_load(&ingester->shard_count);
     struct blocks_growth sum = {0};
 
@@ -168,18 +169,15 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
         state = tide__shard_state(shard);
         pthread_rwlock_rdlock(&state->lock);
         pthread_mutex_lock(&ingester->settings_lock);
-        tide__blocks_growth_add(&state->blocks,
-                                &(struct shard_settings){.retention = options->retention,
-                                                         .tenants = options->tenants,
-                                                         .tenant_count = options->tenant_count},
-                                &state->range, ingester->initial_count, &ingester->tenant_sizes,
-                                options->tiering.after_ms, &sum);
+        tide__blocks_growth_add(&state->blocks, &settings, &state->range, ingester->initial_count,
+                                &ingester->tenant_sizes, desired->options.tiering.after_ms, &sum);
         pthread_mutex_unlock(&ingester->settings_lock);
         pthread_rwlock_unlock(&state->lock);
         sum.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
         tide__state_unref(state);
         tide__shard_release(shard);
     }
+    tide__desired_settings_unref(desired);
     return sum;
 }
 

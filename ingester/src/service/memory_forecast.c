@@ -35,17 +35,16 @@ static uint64_t heads_bytes(struct tide_ingester *ingester)
 /* Returns the longest retention of all tenants; 0: some keep their samples forever. */
 static int64_t longest_retention(struct tide_ingester *ingester)
 {
-    const struct tide_ingester_options *options = &ingester->options;
-    int64_t longest_ms;
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
+    const struct tide_ingester_options *options = &desired->options;
+    int64_t longest_ms = options->retention.of[TIDE_SIGNAL_METRICS].time_ms;
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    longest_ms = options->retention.of[TIDE_SIGNAL_METRICS].time_ms;
     for (size_t i = 0; i < options->tenant_count && longest_ms > 0; i++) {
         const int64_t time_ms = options->tenants[i].retention.of[TIDE_SIGNAL_METRICS].time_ms;
 
         longest_ms = time_ms == 0 || time_ms > longest_ms ? time_ms : longest_ms;
     }
-    pthread_mutex_unlock(&ingester->settings_lock);
+    tide__desired_settings_unref(desired);
     return longest_ms;
 }
 

@@ -42,7 +42,7 @@ static enum tide_err add_growth(const struct report *report, struct tide_slice t
 }
 
 static enum tide_err describe_owner(const struct report *report, const struct owner_table *table,
-                                    const struct tide_tenant_limits *limits,
+                                    const struct tide_shard_limits *limits,
                                     const struct tide_owner *owner, struct reported_owner *copy)
 {
     Shard__OwnerUsage *out = &copy->message;
@@ -72,7 +72,7 @@ static enum tide_err describe_owner(const struct report *report, const struct ow
 static enum tide_err describe_table(const struct report *report, const struct owner_table *table,
                                     Shard__TenantOwners *out)
 {
-    const struct tide_tenant_limits *limits = tide_shard_limits(report->shard, table->node.key);
+    const struct tide_shard_limits *limits = tide_shard_limits(report->shard, table->node.key);
     const size_t count = table->owners.by_name.count;
     struct reported_owner *copies = tide_arena_new_array(report->arena, count, sizeof(*copies));
 

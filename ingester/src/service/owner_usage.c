@@ -133,12 +133,11 @@ static bool has_label(const struct tide_limits_table *table)
 
 bool tide_ingester_coordinates_owners(struct tide_ingester *ingester)
 {
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
+    const bool has_owners = has_label(&desired->options.limits);
     uint32_t node = 0;
-    bool has_owners;
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    has_owners = has_label(&ingester->options.limits);
-    pthread_mutex_unlock(&ingester->settings_lock);
+    tide__desired_settings_unref(desired);
     if (!has_owners)
         return false;
     if (ingester->replicas == NULL)

@@ -60,17 +60,12 @@ enum tide_err tide__retention_report(struct tide_ingester *ingester, struct tide
                                      struct tide_buf *out)
 {
     Backup__Backup message = BACKUP__BACKUP__INIT;
-    struct shard_settings settings = {.arena = NULL};
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
+    const struct shard_settings settings = tide__desired_shard_settings(ingester, desired);
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    settings.retention = ingester->options.retention;
-    settings.tenants = ingester->options.tenants;
-    settings.tenant_count = ingester->options.tenant_count;
-    settings.selectors = tide__selector_retention_table(ingester->selector_set);
-    settings.downsamples = ingester->options.downsamples;
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
         signal_write(&settings, signal, tenant, out);
-    pthread_mutex_unlock(&ingester->settings_lock);
+    tide__desired_settings_unref(desired);
     message.taken_ms = tide_clock_wall_ms();
     tide_proto_write(&message, out);
     return tide_buf_ok(out);

@@ -146,7 +146,7 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
 
     if (head == NULL || head->signal->id != state->seal.signal)
         return TIDE_OK;
-    commit.limits = tide_limits_find(&state->settings.series, head->tenant);
+    commit.limits = &tide_limits_find(&state->settings.series, head->tenant)->shard;
     return head->signal->flushes->flush_commit(head->data, &commit);
 }
 

@@ -42,7 +42,7 @@ struct tide_selector_set *tide__selector_retention_use(struct tide_ingester *ing
     struct tide_selector_set *selector_set;
 
     pthread_mutex_lock(&ingester->settings_lock);
-    selector_set = ingester->selector_set;
+    selector_set = ingester->desired->selector_set;
     if (selector_set != NULL) /* Relaxed: the lock orders it. */
         atomic_fetch_add_explicit(&selector_set->refs, 1, memory_order_relaxed);
     pthread_mutex_unlock(&ingester->settings_lock);
@@ -56,12 +56,10 @@ struct selector_table tide__selector_retention_table(const struct tide_selector_
 
 uint64_t tide__selector_retention_hash(struct tide_ingester *ingester)
 {
-    uint64_t hash;
+    struct tide_selector_set *selector_set = tide__selector_retention_use(ingester);
+    const uint64_t hash = selector_set == NULL ? 0 : tide__selectors_hash(&selector_set->table);
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    hash =
-        ingester->selector_set == NULL ? 0 : tide__selectors_hash(&ingester->selector_set->table);
-    pthread_mutex_unlock(&ingester->settings_lock);
+    tide__selector_retention_unref(selector_set);
     return hash;
 }
 

@@ -179,7 +179,7 @@ enum tide_err tide__quotas_restore(struct quotas *quotas, const Store__Quotas *m
 /* Returns the limit that is divided; 0: there is none. */
 static uint32_t limit_in(const struct tide_limits_table *table, const struct quota_key *key)
 {
-    const struct tide_tenant_limits *limits = tide_limits_find(table, key->tenant);
+    const struct tide_shard_limits *limits = &tide_limits_find(table, key->tenant)->shard;
     const enum quota_kind kind = kind_of(key);
     struct tide_cost_attribution attribution;
 
@@ -263,10 +263,10 @@ static uint32_t count_series(const struct shard_state *state, const struct quota
     return tide__state_series(state, key->tenant, label);
 }
 
-const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
-                                                   struct tide_slice tenant)
+const struct tide_shard_limits *tide_shard_limits(const struct tide_shard *shard,
+                                                  struct tide_slice tenant)
 {
-    return tide_limits_find(&shard->state->settings.series, tenant);
+    return &tide_limits_find(&shard->state->settings.series, tenant)->shard;
 }
 
 uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tenant,
@@ -314,11 +314,10 @@ bool tide_shard_owner_is_small(const struct tide_shard *shard, struct tide_slice
 
 uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key)
 {
-    uint32_t limit;
+    struct desired_settings *desired = tide__desired_settings_use(ingester);
+    const uint32_t limit = limit_in(&desired->options.limits, key);
 
-    pthread_mutex_lock(&ingester->settings_lock);
-    limit = limit_in(&ingester->options.limits, key);
-    pthread_mutex_unlock(&ingester->settings_lock);
+    tide__desired_settings_unref(desired);
     return limit;
 }
 
@@ -454,20 +453,14 @@ static enum tide_err settle_tenant(struct tide_shard *shard, struct tide_slice t
                                                   : count_series(state, &key));
 }
 
-static bool same_numbers(const struct tide_tenant_limits *a, const struct tide_tenant_limits *b)
-{
-    return a->series_max == b->series_max && a->series_per_metric_max == b->series_per_metric_max &&
-           a->series_per_owner_max == b->series_per_owner_max;
-}
-
 static bool same_limits(const struct tide_limits_table *a, const struct tide_limits_table *b)
 {
-    bool same = a->count == b->count && same_numbers(&a->others, &b->others) &&
+    bool same = a->count == b->count && tide_limits_quotas_eq(&a->others.shard, &b->others.shard) &&
                 tide_cost_attribution_eq(&a->attribution, &b->attribution);
 
     for (size_t i = 0; same && i < a->count; i++)
         same = tide_slice_eq(a->tenants[i].tenant, b->tenants[i].tenant) &&
-               same_numbers(&a->tenants[i].limits, &b->tenants[i].limits) &&
+               tide_limits_quotas_eq(&a->tenants[i].limits.shard, &b->tenants[i].limits.shard) &&
                tide_cost_attribution_eq(&a->tenants[i].attribution, &b->tenants[i].attribution);
     return same;
 }
@@ -551,7 +544,8 @@ static void list_uneven(struct halves *halves, const struct shard_state *state,
             continue;
         halves->tenant = head->tenant;
         list_if_uneven(halves, (struct tide_label){0});
-        if (tide_limits_find(&state->settings.series, head->tenant)->series_per_metric_max != 0)
+        if (tide_limits_find(&state->settings.series, head->tenant)->shard.series_per_metric_max !=
+            0)
             err = head->signal->series->each_limited_label(head->data, list_if_uneven, halves);
         halves->err = halves->err != TIDE_OK ? halves->err : err;
     }

@@ -1,6 +1,7 @@
 /* Compares and encodes the settings of a shard. */
 #include "settings_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/search.h"
 
@@ -178,6 +179,18 @@ bool tide__shard_settings_keep_less(const struct shard_settings *before,
 
 /* ---- In the log ---- */
 
+/* No program could apply a setting of a level that does not exist yet. */
+#define CHECK_LEVEL(type, name, third, fourth, level)                                              \
+    _Static_assert((level) <= TIDE_FORMAT_LAST, "raise TIDE_FORMAT_LAST for " #name);
+TIDE__SHARD_SETTINGS(CHECK_LEVEL)
+TIDE_SHARD_LIMITS(CHECK_LEVEL)
+#undef CHECK_LEVEL
+
+/* The column `message` of the table of limits selects one of these, which take a pointer to a
+ * store.SeriesLimits. */
+#define SERIES_LIMITS(limits) (limits)
+#define COST_ATTRIBUTION(limits) ((limits)->attribution)
+
 /* Returns each shard's part of a tenant's size limit. */
 static uint64_t share_of(uint64_t bytes_max, uint32_t shards)
 {
@@ -208,7 +221,6 @@ struct tenant_message {
 
 /* Returns the message, which borrows from the attribution, or NULL if there is no memory. */
 static Store__CostAttribution *attribution_to_message(const struct tide_cost_attribution *from,
-                                                      uint32_t series_per_owner_max,
                                                       struct tide_arena *arena)
 {
     const size_t count = from->override_count;
@@ -229,37 +241,44 @@ static Store__CostAttribution *attribution_to_message(const struct tide_cost_att
     store__cost_attribution__init(out);
     out->label = tide_proto_bytes(from->label);
     out->owners_max = from->owners_max;
-    out->series_per_owner_max = series_per_owner_max;
     out->n_overrides = count;
     out->overrides = list;
     return out;
 }
 
-/* Returns false if there is no memory. */
-static bool series_to_message(const struct tide_limits_override *own, struct tide_arena *arena,
+/* Sets the limits in a message that has its attribution already. Returns whether it has any. */
+static bool limits_to_message(const struct tide_shard_limits *limits, uint32_t format_level,
+                              Store__SeriesLimits *out)
+{
+    bool has_limit = false;
+
+#define WRITE(type, name, message, is_quota, level)                                                \
+    if (message(out) != NULL && (level) <= format_level && limits->name != 0) {                    \
+        message(out)->name = limits->name;                                                         \
+        has_limit = true;                                                                          \
+    }
+    TIDE_SHARD_LIMITS(WRITE)
+#undef WRITE
+    return has_limit;
+}
+
+/* Sets the tenant and its owners in a message. Returns false if there is no memory. */
+static bool owners_to_message(const struct tide_limits_override *own, struct tide_arena *arena,
                               Store__SeriesLimits *out)
 {
     store__series_limits__init(out);
     out->tenant = tide_proto_bytes(own->tenant);
-    out->series_max = own->limits.series_max;
-    out->series_per_metric_max = own->limits.series_per_metric_max;
     /* The overrides of the table are needed even without a label: tenants may inherit them. */
     if (own->attribution.label.len == 0 && own->attribution.override_count == 0)
         return true;
-    out->attribution =
-        attribution_to_message(&own->attribution, own->limits.series_per_owner_max, arena);
+    out->attribution = attribution_to_message(&own->attribution, arena);
     return out->attribution != NULL;
 }
 
-static bool has_series_limit(const Store__SeriesLimits *limits)
-{
-    return limits->series_max != 0 || limits->series_per_metric_max != 0 ||
-           limits->attribution != NULL;
-}
-
-/* Adds the limits of series to a message, if there are any. Returns false if there is no memory. */
-static bool add_series(const struct shard_settings *settings, struct tide_arena *arena,
-                       Store__Settings *out)
+/* Adds the limits of tenants to a message, if there are any. Returns false if there is no memory.
+ */
+static bool add_series(const struct shard_settings *settings, uint32_t format_level,
+                       struct tide_arena *arena, Store__Settings *out)
 {
     const struct tide_limits_table *table = &settings->series;
     const struct tide_limits_override others = {.limits = table->others,
@@ -273,10 +292,13 @@ static bool add_series(const struct shard_settings *settings, struct tide_arena 
     if (messages == NULL || out->tenant_series == NULL)
         return false;
     for (size_t i = 0; i <= table->count; i++) {
-        if (!series_to_message(i < table->count ? &table->tenants[i] : &others, arena,
-                               &messages[i]))
+        const struct tide_limits_override *own = i < table->count ? &table->tenants[i] : &others;
+
+        if (!owners_to_message(own, arena, &messages[i]))
             return false;
-        some = some || has_series_limit(&messages[i]);
+        if (limits_to_message(&own->limits.shard, format_level, &messages[i]))
+            some = true;
+        some = some || messages[i].attribution != NULL;
         out->tenant_series[i] = &messages[i];
     }
     out->series = some ? &messages[table->count] : NULL;
@@ -318,8 +340,8 @@ static bool add_selectors(const struct selector_table *table, struct tide_arena 
     return out->selectors != NULL;
 }
 
-Store__Settings *tide__shard_settings_to_message(const struct shard_settings *settings,
-                                                 uint32_t shards, struct tide_arena *arena)
+static Store__Settings *to_message(const struct shard_settings *settings, uint32_t shards,
+                                   uint32_t format_level, struct tide_arena *arena)
 {
     const size_t count = settings->tenant_count;
     struct tenant_message *tenants = tide_arena_new_array(arena, count, sizeof(*tenants));
@@ -340,25 +362,37 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     retention_to_message(&settings->retention, shards, retention);
     store__settings__init(out);
     out->retention = retention;
-    out->tenants_max = settings->tenants_max;
-    out->series_max = settings->series_max;
-    out->future_skew_ms_max = settings->future_skew_ms_max;
     out->n_tenants = count;
     out->tenants = list;
-    out->size_factor = settings->size_factor;
-    out->downsamples = settings->downsamples;
-    out->has_grace_for_parts = settings->has_grace_for_parts;
-    return add_series(settings, arena, out) && add_selectors(&settings->selectors, arena, out)
-               ? out
-               : NULL;
+#define WRITE(type, name, desired, merged, level)                                                  \
+    if ((level) <= format_level)                                                                   \
+        out->name = settings->name;
+    TIDE__SHARD_SETTINGS(WRITE)
+#undef WRITE
+    if (!add_series(settings, format_level, arena, out) ||
+        !add_selectors(&settings->selectors, arena, out))
+        return NULL;
+    return out;
+}
+
+Store__Settings *tide__shard_settings_to_message(const struct shard_settings *settings,
+                                                 uint32_t shards, struct tide_arena *arena)
+{
+    return to_message(settings, shards, TIDE_FORMAT_LAST, arena);
 }
 
 void tide__shard_settings_write(const struct shard_settings *settings, uint32_t shards,
                                 struct tide_buf *out)
 {
+    tide__shard_settings_write_for(settings, shards, TIDE_FORMAT_LAST, out);
+}
+
+void tide__shard_settings_write_for(const struct shard_settings *settings, uint32_t shards,
+                                    uint32_t format_level, struct tide_buf *out)
+{
     struct tide_arena *arena = tide_arena_new(0);
     const Store__Settings *message =
-        arena == NULL ? NULL : tide__shard_settings_to_message(settings, shards, arena);
+        arena == NULL ? NULL : to_message(settings, shards, format_level, arena);
 
     if (message != NULL)
         tide_proto_write(message, out);
@@ -443,12 +477,14 @@ static enum tide_err series_from_message(const Store__SeriesLimits *message, siz
 {
     const Store__CostAttribution *attribution = message->attribution;
 
-    out->limits.series_max = message->series_max;
-    out->limits.series_per_metric_max = message->series_per_metric_max;
+#define READ(type, name, holder, is_quota, level)                                                  \
+    if (holder(message) != NULL)                                                                   \
+        out->limits.shard.name = holder(message)->name;
+    TIDE_SHARD_LIMITS(READ)
+#undef READ
     if (attribution == NULL)
         return TIDE_OK;
-    out->limits.series_per_owner_max = attribution->series_per_owner_max;
-    out->limits.has_owner_overrides =
+    out->limits.shard.has_owner_overrides =
         attribution->label.len > 0 && attribution->n_overrides + inherited > 0;
     return attribution_from_message(attribution, arena, &out->attribution);
 }
@@ -516,19 +552,30 @@ static enum tide_err take_selectors(const Store__Settings *message, struct shard
     return TIDE_OK;
 }
 
+static bool is_negative(int64_t value)
+{
+    return value < 0;
+}
+
+static enum tide_err take_numbers(const Store__Settings *message, struct shard_settings *settings)
+{
+#define READ(type, name, desired, merged, level)                                                   \
+    if (is_negative((int64_t)message->name))                                                       \
+        return TIDE_ERR_CORRUPT;                                                                   \
+    settings->name = message->name;
+    TIDE__SHARD_SETTINGS(READ)
+#undef READ
+    return TIDE_OK;
+}
+
 enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
                                                 struct shard_settings *out)
 {
-    struct shard_settings settings = {.tenants_max = message->tenants_max,
-                                      .series_max = message->series_max,
-                                      .future_skew_ms_max = message->future_skew_ms_max,
-                                      .size_factor = message->size_factor,
-                                      .downsamples = message->downsamples,
-                                      .has_grace_for_parts = message->has_grace_for_parts};
-    enum tide_err err = retention_from_message(message->retention, &settings.retention);
+    struct shard_settings settings = {.arena = NULL};
+    enum tide_err err = take_numbers(message, &settings);
 
-    if (err == TIDE_OK && settings.future_skew_ms_max < 0)
-        err = TIDE_ERR_CORRUPT;
+    if (err == TIDE_OK)
+        err = retention_from_message(message->retention, &settings.retention);
     if (err == TIDE_OK &&
         (message->n_tenants > 0 || message->series != NULL || message->n_selectors > 0)) {
         settings.arena = tide_arena_new(0);

@@ -42,22 +42,43 @@ int64_t tide__selector_time(const struct tenant_selectors *selectors, uint64_t h
 /* Returns a hash of all tenants, selectors and times; 0: the table is empty. */
 uint64_t tide__selectors_hash(const struct selector_table *table);
 
+/* The table of the settings that are one number for a whole shard. Their fields below, their way
+ * through the log and through checkpoints, and their merging are made from the rows. Limits for
+ * each tenant have their own table, in tide/tenant/shard_limits.h.
+ *
+ * type     An integer type or bool. A negative value makes a message corrupt.
+ * name     The field of struct shard_settings, and of store.Settings.
+ * desired  The value that a leader writes into the log. It may use `ingester`, and `options`, which
+ *          are those of the last reload.
+ * merged   What tide__shard_settings_union() makes of two values: FIRST keeps the first one, EITHER
+ *          is their logical or, and ZERO is for a setting that has no bearing on what is deleted.
+ * level    The format level that has introduced it. Until that is in force, the log has 0. */
+#define TIDE__SHARD_SETTINGS(X)                                                                    \
+    /* Limits the heads of each signal. */                                                         \
+    X(uint32_t, tenants_max, options->tenants_max, FIRST, 6)                                       \
+    /* Limits the series of one tenant in this shard, whatever its own limits are. */              \
+    X(uint32_t, series_max, TIDE__SERIES_MAX, FIRST, 6)                                            \
+    /* Samples further ahead of the clock are rejected. 0: none are. */                            \
+    X(int64_t, future_skew_ms_max, options->future_skew_ms_max, ZERO, 6)                           \
+    /* Compactors create downsampled blocks. */                                                    \
+    X(bool, downsamples, options->downsamples, EITHER, 6)                                          \
+    /* It has no effect, but it is part of the digest that replicas of two versions compare. */    \
+    X(bool, has_grace_for_parts, true, ZERO, 6)                                                    \
+    /* A size times this number is the limit for all shards of a tenant together. It is 0 in */    \
+    /* settings of format level 6, with which each shard enforces the part for its keys. */        \
+    X(uint32_t, size_factor, ingester->initial_count, ZERO, 7)
+
 struct shard_settings {
-    struct tide_retention retention; /* For all other tenants. Sizes: of an initial shard. */
-    /* A size times this number is the limit for all shards of a tenant together. It is 0 in
-     * settings of format level 6, with which each shard enforces the part for its keys. */
-    uint32_t size_factor;
-    uint32_t tenants_max;
-    uint32_t series_max; /* Limit for one tenant in this shard. */
-    /* The limits of series in all shards together: see quota_private.h. Others are not set. */
-    struct tide_limits_table series;
-    int64_t future_skew_ms_max; /* Samples further ahead of the clock are rejected. 0: none are. */
+#define FIELD(type, name, desired, merged, level) type name;
+    TIDE__SHARD_SETTINGS(FIELD)
+#undef FIELD
+    struct tide_retention
+        retention; /* For all other tenants. Sizes are those of an initial shard. */
     const struct tide_tenant_retention *tenants; /* By rising name, each once. */
     size_t tenant_count;
     struct selector_table selectors;
-    bool downsamples;
-    /* It has no effect, but it is part of the digest that replicas of two versions compare. */
-    bool has_grace_for_parts;
+    struct tide_limits_table
+        series;               /* The log has only the part `shard` of the limits, and the owners. */
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
 void tide__shard_settings_deinit(struct shard_settings *settings);
@@ -114,14 +135,16 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_settings_union(const struct shard_se
                                                            const struct shard_settings *b,
                                                            struct shard_settings *out);
 
-/* Returns the message in arena, which borrows from the settings, with sizes divided by shards, at
- * least
- * 1. NULL: no memory. */
+/* Returns the message in arena, or NULL if there is no memory. It borrows from the settings. Sizes
+ * are divided by `shards`, which is at least 1. */
 Store__Settings *tide__shard_settings_to_message(const struct shard_settings *settings,
                                                  uint32_t shards, struct tide_arena *arena);
 /* Appends the encoded message. Equal settings give equal bytes. */
 void tide__shard_settings_write(const struct shard_settings *settings, uint32_t shards,
                                 struct tide_buf *out);
+/* Does the same, but leaves out the settings and limits that are newer than a format level. */
+void tide__shard_settings_write_for(const struct shard_settings *settings, uint32_t shards,
+                                    uint32_t format_level, struct tide_buf *out);
 /* Copies the settings, to be freed by tide__shard_settings_deinit(). Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__shard_settings_from_message(const Store__Settings *message,

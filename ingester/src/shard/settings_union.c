@@ -112,15 +112,20 @@ static bool tenants_union(const struct shard_settings *const both[2], struct sha
     return true;
 }
 
+/* The values of the column `merged`. */
+#define FIRST(a, b) (a)
+#define EITHER(a, b) ((a) || (b))
+#define ZERO(a, b) 0
+
 enum tide_err tide__shard_settings_union(const struct shard_settings *a,
                                          const struct shard_settings *b, struct shard_settings *out)
 {
     const struct shard_settings *const both[] = {a, b};
 
-    *out = (struct shard_settings){.tenants_max = a->tenants_max,
-                                   .series_max = a->series_max,
-                                   .downsamples = a->downsamples || b->downsamples,
-                                   .arena = tide_arena_new(0)};
+    *out = (struct shard_settings){.arena = tide_arena_new(0)};
+#define MERGE(type, name, desired, merged, level) out->name = merged(a->name, b->name);
+    TIDE__SHARD_SETTINGS(MERGE)
+#undef MERGE
     if (out->arena != NULL && tenants_union(both, out))
         return TIDE_OK;
     tide__shard_settings_deinit(out);

@@ -357,13 +357,20 @@ struct disk {
     _Atomic int64_t full_ms; /* Wall clock time when writes will be rejected; 0: not foreseeable. */
 };
 
+/* The settings of the configuration as of one reload. They never change. Reference-counted. */
+struct desired_settings {
+    atomic_uint_fast32_t refs;
+    /* Only the fields that tide_ingester_settings_set() changes may be read. */
+    struct tide_ingester_options options;
+    struct tide_selector_set *selector_set; /* NULL: no tenant has a retention by selector. */
+    struct tide_arena *arena;               /* Holds the lists of the options. */
+};
+
 struct tide_ingester {
     pthread_mutex_t
-        settings_lock; /* Level 5; nothing is taken under it. Guards those of the options
-                       that tide_ingester_settings_set() sets, and the next two fields. */
-    struct tide_arena *settings_memory;
-    struct tide_selector_set *selector_set; /* NULL: no tenant has a retention by selector. */
-    struct tide_ingester_options options;
+        settings_lock; /* Level 5; nothing is taken under it. Guards the next pointer. */
+    struct desired_settings *desired;
+    struct tide_ingester_options options; /* As at the start. `desired` has what may be reloaded. */
     char *data_dir;
     uint64_t identity_seed;
     struct tide_raft_node *node;
@@ -860,10 +867,17 @@ bool tide__shard_has_stopped(const struct tide_shard *shard);
 
 /* ---- settings_desired.c ---- */
 
-/* Copies retention, selectors and limits from options. */
+/* Makes a copy of the options the desired settings. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide__desired_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
+/* Returns the settings of the last reload, with a reference for the caller. Threads: any. */
+struct desired_settings *tide__desired_settings_use(struct tide_ingester *ingester);
+void tide__desired_settings_unref(struct desired_settings *desired); /* NULL is allowed. */
+/* Returns them as the settings of a shard, which borrow from `desired`. Their sizes are those of
+ * all shards together. */
+struct shard_settings tide__desired_shard_settings(const struct tide_ingester *ingester,
+                                                   const struct desired_settings *desired);
 /* Appends the settings of the options in the form that they have in the log. */
 void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out);
 

@@ -272,7 +272,7 @@ static struct tide_tenant_limits inherited_limits(const struct tide_config *c, c
     struct tide_tenant_limits limits = c->defaults.limits;
 
     if (strcmp(tenant, TIDE_TENANT_INTERNAL) == 0)
-        limits.series_max = limits.series_per_metric_max = limits.series_per_owner_max = 0;
+        tide_limits_quotas_clear(&limits.shard);
     return limits;
 }
 
@@ -365,12 +365,13 @@ static enum tide_err resolve_attribution(const struct tide_config *c,
             "cannot be " TIDE_LABEL_METRIC "; use max_global_series_per_metric");
     err = resolve_owners(c, values, is_root ? "limits.owners" : "owners", out, diag);
     if (label == NULL || label[0] == '\0') {
-        limits->series_per_owner_max = 0;
+        limits->shard.series_per_owner_max = 0;
         return err;
     }
     out->label = tide_slice_str(label);
     out->owners_max = tenant->owners_max != 0 ? tenant->owners_max : OWNERS_DEFAULT;
-    limits->has_owner_overrides = out->override_count + c->limits.attribution.override_count > 0;
+    limits->shard.has_owner_overrides =
+        out->override_count + c->limits.attribution.override_count > 0;
     return err;
 }
 

@@ -109,11 +109,11 @@ static void test_tenants_inherit_and_override(void **state)
          "limits.tenants.a.max_global_series_per_user=3");
     a = tide_limits_find(&c.limits, TIDE_SLICE("a"));
     assert_int_equal(a->samples_per_s_max, 7);
-    assert_int_equal(a->series_max, 3);
+    assert_int_equal(a->shard.series_max, 3);
     assert_true(a->query_samples_max == UINT64_MAX);
     assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("b"))->samples_per_s_max, 0);
-    assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("b"))->series_max, 9);
-    assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("_tidemark"))->series_max, 0);
+    assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("b"))->shard.series_max, 9);
+    assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("_tidemark"))->shard.series_max, 0);
     assert_int_equal(c.http_threads, 1);
     assert_true(c.tracing_sampling_fraction == 0.01);
     tide_config_deinit(&c);
@@ -259,9 +259,33 @@ static void test_restart_keys_compare_values_not_spellings(void **state)
     tide_config_deinit(&b);
 }
 
+/* Returns whether a cluster-wide key sets the member of a tenant's limits at this offset. */
+static bool has_shared_key(size_t offset)
+{
+    for (size_t i = 0; i < tide__config_tenant_table.count; i++) {
+        const struct config_key *key = &tide__config_tenant_table.keys[i];
+
+        if (key->offset == offsetof(struct tide_config_tenant, limits) + offset)
+            return (key->properties & CONFIG_CLUSTER_WIDE) != 0;
+    }
+    return false;
+}
+
+/* Otherwise a limit would be 0 for ever, or change with the leader of a shard. */
+static void test_config__has_a_cluster_wide_key_for_each_limit_of_shards(void **state)
+{
+    (void)state;
+#define CHECK(type, name, message, is_quota, level)                                                \
+    if (!has_shared_key(offsetof(struct tide_tenant_limits, shard.name)))                          \
+        fail_msg("keys.c has no SHARED row with LIMIT(shard.%s)", #name);
+    TIDE_SHARD_LIMITS(CHECK)
+#undef CHECK
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_config__has_a_cluster_wide_key_for_each_limit_of_shards),
         cmocka_unit_test(test_every_row_is_consistent),
         cmocka_unit_test(test_unknown_names_lead_to_the_nearest_key),
         cmocka_unit_test(test_tenants_inherit_and_override),

@@ -61,9 +61,9 @@ bool tide_shard_tombstone_fits(const struct tide_shard *shard, struct tide_slice
 TIDE_CHECK_RESULT enum tide_err tide_shard_tombstone_add(struct tide_shard *shard,
                                                          const struct tide_tombstone *tombstone);
 
-/* Returns the tenant's limits on series in all shards together. Its other limits are not set. */
-const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
-                                                   struct tide_slice tenant);
+/* Returns the tenant's limits, as the log has them. Quotas are those of all shards together. */
+const struct tide_shard_limits *tide_shard_limits(const struct tide_shard *shard,
+                                                  struct tide_slice tenant);
 /* Returns how many series with this label the tenant may have in the shard. A label without a name
  * stands for all series. The label for cost attribution has the name of an owner as its value.
  * Without a value, it stands for all series as far as owners that are not small may create them. */

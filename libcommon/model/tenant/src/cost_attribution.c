@@ -52,7 +52,7 @@ tide_cost_attribution_override(const struct tide_cost_attribution *attribution,
 }
 
 uint32_t tide_owner_series_max(const struct tide_cost_attribution *attribution,
-                               const struct tide_tenant_limits *limits, struct tide_slice owner)
+                               const struct tide_shard_limits *limits, struct tide_slice owner)
 {
     const struct tide_owner_override *override = tide_cost_attribution_override(attribution, owner);
 

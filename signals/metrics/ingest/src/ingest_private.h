@@ -41,10 +41,10 @@ struct applier {
     struct tide_arena *arena; /* Holds the push. */
     struct tide_push push;
     struct tide_push_bounds bounds;
-    const struct tide_tenant_limits *limits; /* For its new series. NULL: they are exempt. */
-    struct tide_buf ref_column;              /* uint32_t */
-    struct tide_buf new_refs;                /* uint32_t */
-    struct tide_buf new_whys;                /* enum tide_err: why a new series has no reference. */
+    const struct tide_shard_limits *limits; /* For its new series. NULL: they are exempt. */
+    struct tide_buf ref_column;             /* uint32_t */
+    struct tide_buf new_refs;               /* uint32_t */
+    struct tide_buf new_whys;               /* enum tide_err: why a new series has no reference. */
     struct tide_head_rejects rejects;
     size_t duplicates; /* Samples that were sent before, or by another replica of an HA pair. */
     struct tide_buf duplicate_indexes; /* uint32_t: those that the last append has found. */

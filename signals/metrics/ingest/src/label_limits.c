@@ -15,7 +15,7 @@ enum label_limit tide__full_label_limit(const struct applier *applier, struct te
                                         struct tide_labels labels, const struct tide_owner *owner,
                                         struct tide_label *quota)
 {
-    const struct tide_tenant_limits *limits = applier->limits;
+    const struct tide_shard_limits *limits = applier->limits;
 
     if (limits == NULL)
         return LABEL_LIMIT_NONE;

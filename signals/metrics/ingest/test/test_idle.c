@@ -89,10 +89,10 @@ static enum tide_err write_limited(struct store *store, int n, int64_t ts_ms)
 }
 
 /* Fills a limit of three series, whose samples then go into blocks. */
-static void fill_and_flush(struct flush_store *a, struct tide_tenant_limits limits)
+static void fill_and_flush(struct flush_store *a, struct tide_shard_limits limits)
 {
     store_close(&a->store);
-    a->store.options.limits.others = limits;
+    a->store.options.limits.others.shard = limits;
     store_open(&a->store);
     store_clock_set(&a->store, flush_now_ms);
     for (int n = 0; n < 3; n++)
@@ -105,7 +105,7 @@ static void test_idle__series_keep_their_places_in_a_limit(void **state)
 {
     struct flush_store *a = *state;
 
-    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    fill_and_flush(a, (struct tide_shard_limits){.series_max = 3});
     assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_SERIES_LIMIT);
     for (int n = 0; n < 3; n++)
@@ -116,7 +116,7 @@ static void test_idle__series_keep_their_places_in_the_limit_of_a_metric(void **
 {
     struct flush_store *a = *state;
 
-    fill_and_flush(a, (struct tide_tenant_limits){.series_per_metric_max = 3});
+    fill_and_flush(a, (struct tide_shard_limits){.series_per_metric_max = 3});
     assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_METRIC_LIMIT);
     assert_int_equal(write_limited(&a->store, 2, flush_now_ms), TIDE_OK);
 }
@@ -127,10 +127,10 @@ static void test_idle__a_limit_counts_the_active_series_of_an_earlier_flush(void
 
     store_clock_set(&a->store, flush_now_ms);
     write_one(&a->store, "t", "x", 9, flush_now_ms - 4 * HOUR_MS, 1); /* It is not active. */
-    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 0});
+    fill_and_flush(a, (struct tide_shard_limits){.series_max = 0});
     assert_int_equal(series_in_heads(&a->store, "t"), 3);
     store_close(&a->store);
-    a->store.options.limits.others.series_max = 3;
+    a->store.options.limits.others.shard.series_max = 3;
     store_open(&a->store);
     assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_SERIES_LIMIT);
     assert_int_equal(write_limited(&a->store, 2, flush_now_ms), TIDE_OK);
@@ -140,7 +140,7 @@ static void test_idle__series_expire_unless_they_are_written(void **state)
 {
     struct flush_store *a = *state;
 
-    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    fill_and_flush(a, (struct tide_shard_limits){.series_max = 3});
     store_clock_set(&a->store, flush_now_ms + HOUR_MS + 30 * MINUTE_MS);
     assert_int_equal(series_in_heads(&a->store, "t"), 3);
     assert_int_equal(write_limited(&a->store, 1, flush_now_ms + 4 * HOUR_MS), TIDE_OK);
@@ -152,7 +152,7 @@ static void test_idle__deleted_series_free_their_places(void **state)
 {
     struct flush_store *a = *state;
 
-    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    fill_and_flush(a, (struct tide_shard_limits){.series_max = 3});
     delete_range(&a->store, 0, flush_now_ms - HOUR_MS);
     assert_int_equal(series_in_heads(&a->store, "t"), 3);
     delete_range(&a->store, 0, flush_now_ms);
@@ -177,7 +177,7 @@ static void test_idle__heads_list_no_labels_of_idle_series(void **state)
     const struct tide_source *source;
     size_t count = 0;
 
-    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    fill_and_flush(a, (struct tide_shard_limits){.series_max = 3});
     assert_int_equal(write_limited(&a->store, 1, flush_now_ms), TIDE_OK);
     source = tide_ingest_source(a->store.ingester);
     assert_int_equal(source->request(source->context, &source_request, &limits,

@@ -244,7 +244,7 @@ static void test_owners__limits_are_exact_also_if_they_come_later(void **state)
     /* One shard has more of these than its part of a limit of 2 would be. */
     assert_int_equal(offer(store, "early", 2), 2);
     assert_int_equal(offer(store, "large", 12), 12);
-    store->options.limits.others.series_per_owner_max = 2;
+    store->options.limits.others.shard.series_per_owner_max = 2;
     store->options.limits.attribution.overrides = overrides;
     store->options.limits.attribution.override_count = 2;
     set_label(store, "team", 10);
@@ -256,7 +256,7 @@ static void test_owners__limits_are_exact_also_if_they_come_later(void **state)
 
     restart_from_checkpoint(store);
     assert_int_equal(offer(store, "big", 100), 70);
-    store->options.limits.others.series_per_owner_max = 25;
+    store->options.limits.others.shard.series_per_owner_max = 25;
     store_reload(store);
     assert_int_equal(offer(store, "early", 40), 25);
     assert_int_equal(offer(store, "large", 40), 25);
@@ -282,7 +282,7 @@ static void test_owners__junk_values_displace_nobody_and_share_one_limit(void **
     uint64_t samples;
     int stored;
 
-    store->options.limits.others.series_per_owner_max = 20;
+    store->options.limits.others.shard.series_per_owner_max = 20;
     set_label(store, "team", 4);
     assert_int_equal(offer(store, "real", 1), 1); /* Two shards have not seen it. */
     coordinate(store);
@@ -375,7 +375,7 @@ static void test_owners__a_full_tenant_keeps_room_for_small_ones(void **state)
     struct store *store = &((struct flush_store *)*state)->store;
     int large, second;
 
-    store->options.limits.others.series_max = 3000;
+    store->options.limits.others.shard.series_max = 3000;
     set_label(store, "team", 1000);
     assert_int_equal(offer(store, "small", 3), 3);
     assert_int_equal(offer(store, "second", 3), 3);

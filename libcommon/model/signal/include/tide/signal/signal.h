@@ -34,7 +34,7 @@ struct tide_owner_growth;
 struct tide_owners;
 struct tide_read_ops;
 struct tide_shard;
-struct tide_tenant_limits;
+struct tide_shard_limits;
 
 /* ---- Pushes ---- */
 
@@ -115,7 +115,7 @@ struct tide_flush_commit {
     bool evicts;    /* Memory is short: series that have been idle for a while are removed. */
     bool vacuums;   /* The shard has vacuums, to which the work on each series may be left. */
     int64_t active_since_ms; /* Series with an item from this time on stay, too. 0: none. */
-    const struct tide_tenant_limits *limits; /* The tenant's limits on series. */
+    const struct tide_shard_limits *limits; /* The tenant's limits on series. */
 };
 
 /* One step of a vacuum: a pass over the series of a head, between whose steps other items of the

@@ -5,15 +5,14 @@
 #define TIDE_TENANT_LIMITS_H
 
 #include "tide/base/slice.h"
+#include "tide/tenant/shard_limits.h"
 
 /* The limits of one tenant. */
 struct tide_tenant_limits {
-    /* Limits on the series in memory, in all shards together. 0: no limit. */
-    uint32_t series_max;            /* All series of the tenant. */
-    uint32_t series_per_metric_max; /* The series of each metric. */
-    uint32_t series_per_owner_max;  /* The series of each owner that has no override. */
-    uint32_t samples_per_s_max;     /* Over all distributors. 0: no limit. */
-    uint32_t samples_burst_max;     /* Burst size. 0: ten seconds at the rate limit. */
+    struct tide_shard_limits shard; /* Shards enforce these, and other roles the rest. */
+
+    uint32_t samples_per_s_max; /* Over all distributors. 0: no limit. */
+    uint32_t samples_burst_max; /* Burst size. 0: ten seconds at the rate limit. */
     /* 0: the limit of the process (tide_write_limits). */
     uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
     /* Limits on queries. 0: the limit of the process applies; the highest value of the type: there
@@ -40,16 +39,7 @@ struct tide_tenant_limits {
     uint32_t span_metrics_label_sets_max, span_metrics_spans_remembered;
     uint32_t span_metrics_service_label_sets_max;
     bool span_metrics_extrapolates;
-
-    bool has_owner_overrides; /* Some owners have a series limit of their own. */
 };
-
-/* Returns whether any limit counts the series of the tenant. */
-static inline bool tide_limits_count_series(const struct tide_tenant_limits *limits)
-{
-    return limits->series_max != 0 || limits->series_per_metric_max != 0 ||
-           limits->series_per_owner_max != 0 || limits->has_owner_overrides;
-}
 
 /* Returns how long after the end of an interval the shards wait for its spans. */
 static inline int64_t tide_span_metrics_wait_ms(int64_t interval_ms)
@@ -82,7 +72,7 @@ tide_cost_attribution_override(const struct tide_cost_attribution *attribution,
                                struct tide_slice owner);
 /* Returns the series limit of an owner of a tenant with these limits; 0: it has none. */
 uint32_t tide_owner_series_max(const struct tide_cost_attribution *attribution,
-                               const struct tide_tenant_limits *limits, struct tide_slice owner);
+                               const struct tide_shard_limits *limits, struct tide_slice owner);
 
 /* Blocked queries. */
 struct tide_blocked_query {
