@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/idle.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -222,10 +223,8 @@ static void collect(void *context, struct tide_buf *out)
         log_bytes += raft.log_bytes;
         queue_bytes += raft.queue_bytes;
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->lock);
-        for (size_t s = 0; s < TIDE_SIGNALS; s++)
-            tenants = state->tenant_counts[s] > tenants ? state->tenant_counts[s] : tenants;
-        pthread_rwlock_unlock(&state->lock);
+        for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++)
+            tenants = tide_max_u64(tenants, tide__state_head_count(state, id));
         tide__state_unref(state);
         tide__shard_release(shard);
     }
@@ -316,21 +315,6 @@ static void destroy(struct tide_ingester *ingester)
     tide_mem_free(ingester);
 }
 
-/* Makes a shard of an attached directory wait for its manifest, unless it has adopted one. There is
- * no other replica, so this needs no item in the log. */
-static void begin_attaching(struct tide_shard *shard)
-{
-    struct shard_state *state = tide__shard_state(shard);
-
-    pthread_rwlock_wrlock(&state->lock);
-    if (state->incarnation == 0) /* The log of the earlier installation is lost. */
-        state->incarnation = 1;
-    if (state->manifests[TIER_HOT].id.number == 0 && state->manifests[TIER_COLD].id.number == 0)
-        atomic_store(&state->is_attaching, true);
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
-}
-
 /* The shards of a store of one process. */
 static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag *diag)
 {
@@ -345,7 +329,7 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
         if (tide__shard_settings_differ(ingester->shards[i]))
             tide__shard_settings_propose(ingester->shards[i]);
         if (ingester->is_attached)
-            begin_attaching(ingester->shards[i]);
+            tide__shard_begin_attaching(ingester->shards[i]);
     }
     return err;
 }

@@ -132,7 +132,7 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
     assert_int_equal(out.reject_count, 0);
     shard = tide__shard_use(store->ingester, 0);
     state = tide__shard_state(shard);
-    before_ms = tide__flush_backfill_cut(state, &tide_metrics_signal, flush_now_ms, bytes_min);
+    before_ms = tide__state_ended_before(state, TIDE_SIGNAL_METRICS, flush_now_ms, bytes_min);
     tide__state_unref(state);
     tide__shard_release(shard);
     return before_ms;

@@ -23,17 +23,22 @@ struct autovacuum {
 
 /* ---- Repacking ---- */
 
+static enum tide_err take_if_sparse(void *context, struct head *head)
+{
+    struct head **found = context;
+
+    if (head->signal->repacking == NULL || !head->signal->repacking->needs_repack(head->data))
+        return TIDE_OK;
+    *found = tide__state_head_ref(head);
+    return TIDE_END;
+}
+
 /* Returns a head that needs repacking, with a reference for the caller, or NULL. */
 static struct head *find_sparse_head(struct shard_state *state)
 {
     struct head *found = NULL;
 
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state)
-        if (found == NULL && head->signal->repacking != NULL &&
-            head->signal->repacking->needs_repack(head->data))
-            found = tide__state_head_ref(head);
-    pthread_rwlock_unlock(&state->lock);
+    (void)tide__state_each_head(state, take_if_sparse, &found);
     return found;
 }
 

@@ -45,10 +45,6 @@ enum checkpoint_due { CHECKPOINT_NOT_DUE, CHECKPOINT_WHEN_IDLE, CHECKPOINT_NOW }
 enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_bytes,
                                          uint64_t threshold, int64_t mono_ms);
 
-/* Returns the end of the last whole block range of a backfill, if series of a tenant that take at
- * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */
-int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,
-                                 int64_t old_ms, uint64_t bytes_min);
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
 bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_ms);
@@ -59,9 +55,6 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
 uint64_t tide__bulk_share(const struct tide_ingester *ingester, enum tide_signal_id signal);
 /* Returns the size at which the heads of a bulk signal in one shard are flushed. Threads: any. */
 uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester, enum tide_signal_id signal);
-/* Returns the size of these heads, and sets *heads to the number with items. Threads: any. */
-uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_signal *signal,
-                                uint64_t *heads);
 /* Returns whether heads of a bulk signal should be flushed now: those with at least
  * *head_bytes_min. */
 bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
@@ -141,5 +134,8 @@ void tide__migration_stop(struct tide_ingester *ingester);
 
 /* Starts ingester->size_worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__size_retention_start(struct tide_ingester *ingester);
+/* Adds a struct tenant_size to an empty map for each tenant whose total the last round has found,
+ * as far as there is memory. Free them with tide_mem_free(). Threads: any. */
+void tide__tenant_sizes_copy(struct tide_ingester *ingester, struct tide_map *out);
 
 #endif

@@ -25,25 +25,25 @@ static bool has_recent_samples(struct tide_shard *shard)
     uint64_t all = 0, backfilled = 0;
     bool has_bulk = false;
 
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state) {
-        const struct tide_signal *signal = head->signal;
-        uint64_t items = 0, old_items = 0;
+    for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
+        const struct tide_signal *signal = tide__signal(shard->ingester, id);
+        uint64_t items, old_items;
 
+        if (tide__state_head_count(state, id) == 0)
+            continue;
         has_bulk = has_bulk || tide__is_bulk(signal);
         if (has_bulk || now_ms == INT64_MIN)
             continue;
         /* The counts are those of whole partitions, and the last of a backfill has recent samples
          * too. */
-        (void)signal->heads->count_before(
-            head->data,
-            tide__backfill_before(shard->ingester, signal, now_ms - signal->partition_ms), false,
+        (void)tide__state_count_before(
+            state, id,
+            tide__backfill_before(shard->ingester, signal, now_ms - signal->partition_ms),
             &old_items);
-        (void)signal->heads->count_before(head->data, INT64_MAX, false, &items);
+        (void)tide__state_count_before(state, id, INT64_MAX, &items);
         backfilled += old_items;
         all += items;
     }
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     return !has_bulk && backfilled <= all / 2;
 }

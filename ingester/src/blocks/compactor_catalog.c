@@ -20,6 +20,28 @@ static void list_restorable(const struct catalog *marked, const struct tide_cata
             sink->block(sink->context, &marked->list[i]->entry);
 }
 
+struct catalog_listing {
+    const struct tide_selector_set *selector_set;
+    const struct tide_catalog_sink *sink;
+    struct mark_sinks marks;
+    uint64_t *index;
+};
+
+static void list_state(void *context, const struct shard_state *state)
+{
+    const struct catalog_listing *listing = context;
+
+    tide__catalog_list(&state->blocks, listing->sink);
+    tide__selector_retention_list(
+        listing->selector_set, state,
+        &(struct catalog_filter){.signal = TIDE_SIGNALS, .min_ms = INT64_MIN}, listing->sink);
+    if (listing->marks.pending != NULL)
+        tide__gc_list_pending(state, listing->marks.pending);
+    if (listing->marks.restorable != NULL)
+        list_restorable(&state->marked, listing->marks.restorable);
+    *listing->index = state->blocks.last + 1;
+}
+
 enum tide_err tide__catalog_list_led(struct tide_ingester *ingester, uint32_t shard_id,
                                      const struct tide_catalog_sink *sink, struct mark_sinks marks,
                                      uint64_t *index, struct tide_diag *diag)
@@ -32,19 +54,9 @@ enum tide_err tide__catalog_list_led(struct tide_ingester *ingester, uint32_t sh
     if (err != TIDE_OK)
         return err;
     selector_set = tide__selector_retention_use(ingester);
-    for (size_t i = 0; i < pinned.count; i++) {
-        pthread_rwlock_rdlock(&pinned.pins[i].state->lock);
-        tide__catalog_list(&pinned.pins[i].state->blocks, sink);
-        tide__selector_retention_list(
-            selector_set, pinned.pins[i].state,
-            &(struct catalog_filter){.signal = TIDE_SIGNALS, .min_ms = INT64_MIN}, sink);
-        if (marks.pending != NULL)
-            tide__gc_list_pending(pinned.pins[i].state, marks.pending);
-        if (marks.restorable != NULL)
-            list_restorable(&pinned.pins[i].state->marked, marks.restorable);
-        *index = pinned.pins[i].state->blocks.last + 1;
-        pthread_rwlock_unlock(&pinned.pins[i].state->lock);
-    }
+    for (size_t i = 0; i < pinned.count; i++)
+        tide__state_read(pinned.pins[i].state, list_state,
+                         &(struct catalog_listing){selector_set, sink, marks, index});
     tide__selector_retention_unref(selector_set);
     tide_pinned_release(&pinned);
     return TIDE_OK;
@@ -75,6 +87,20 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
     return list_for_reader(context, shard_id, sink, index, diag);
 }
 
+struct source_search {
+    const Store__Replace *change;
+    bool has_all;
+};
+
+static void find_sources(void *context, const struct shard_state *state)
+{
+    struct source_search *search = context;
+
+    for (size_t i = 0; search->has_all && i < search->change->n_names; i++)
+        search->has_all =
+            tide__catalog_has(&state->blocks, tide_proto_slice(search->change->names[i]));
+}
+
 /* Called if a new block is not in the store. Returns TIDE_OK if the shard no longer has all old
  * blocks. Then the change may have been made before, and a later compaction has replaced the new
  * block: the log decides. Returns TIDE_ERR_CONFLICT if the change surely was not made. */
@@ -84,17 +110,13 @@ static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_i
     const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
     struct tide_pinned pinned;
     enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &pinned, diag);
-    bool all = true;
+    struct source_search search = {change, true};
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&pinned.pins[0].state->lock);
-    for (size_t i = 0; i < change->n_names; i++)
-        all = all &&
-              tide__catalog_has(&pinned.pins[0].state->blocks, tide_proto_slice(change->names[i]));
-    pthread_rwlock_unlock(&pinned.pins[0].state->lock);
+    tide__state_read(pinned.pins[0].state, find_sources, &search);
     tide_pinned_release(&pinned);
-    return all ? TIDE_ERR_CONFLICT : TIDE_OK;
+    return search.has_all ? TIDE_ERR_CONFLICT : TIDE_OK;
 }
 
 /* Checks that the new blocks are valid and in the newest store. A compactor that was suspended for

@@ -487,9 +487,7 @@ static bool is_flushed(struct tide_shard *shard, const struct tide_signal *signa
     if (signal == NULL || !tide__is_bulk(signal))
         return signal != NULL;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    has_heads = state->tenant_counts[signal->id] > 0;
-    pthread_rwlock_unlock(&state->lock);
+    has_heads = tide__state_head_count(state, signal->id) > 0;
     tide__state_unref(state);
     return has_heads;
 }

@@ -42,22 +42,10 @@ struct held {
 static struct held held_before(struct shard_state *state, const struct tide_signal *signal,
                                int64_t cut_ms)
 {
-    struct held held = {.some = false};
+    const struct head_totals totals = tide__state_head_totals(state, signal->id);
+    struct held held = {.series = totals.series, .bytes = totals.bytes + totals.mapped_bytes};
 
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state) {
-        struct tide_head_usage usage;
-        uint64_t items = 0;
-
-        if (head->signal != signal)
-            continue;
-        usage = tide__state_head_usage(head);
-        held.some = signal->heads->count_before(head->data, cut_ms, false, &items) || held.some;
-        held.samples += items;
-        held.series += usage.series;
-        held.bytes += usage.bytes + usage.mapped_bytes;
-    }
-    pthread_rwlock_unlock(&state->lock);
+    held.some = tide__state_count_before(state, signal->id, cut_ms, &held.samples);
     return held;
 }
 
@@ -108,38 +96,6 @@ static bool are_many(const struct tide_shard *shard, const struct held *held)
            held->bytes >= bytes_due(shard);
 }
 
-int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,
-                                 int64_t old_ms, uint64_t bytes_min)
-{
-    int64_t before_ms = INT64_MIN;
-
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state)
-        if (before_ms == INT64_MIN && head->signal == signal && signal->backfills != NULL)
-            before_ms = signal->backfills->ended_before(head->data, old_ms, bytes_min);
-    pthread_rwlock_unlock(&state->lock);
-    return before_ms;
-}
-
-/* Returns the number of samples in full chunks before before_ms. Sets *last_ms to the start of the
- * last partition that has some. */
-static uint64_t count_full(struct shard_state *state, const struct tide_signal *signal,
-                           int64_t before_ms, int64_t *last_ms)
-{
-    uint64_t samples = 0;
-
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state) {
-        int64_t here_ms = INT64_MIN;
-
-        if (head->signal == signal && signal->backfills != NULL)
-            samples += signal->backfills->count_full(head->data, before_ms, &here_ms);
-        *last_ms = here_ms > *last_ms ? here_ms : *last_ms;
-    }
-    pthread_rwlock_unlock(&state->lock);
-    return samples;
-}
-
 /* Returns the time before which samples are flushed while others still arrive. Imports usually
  * send samples in the order of time, so the newest block range, day or partition is probably
  * incomplete, and stays in memory. Returns old_ms if most samples would stay. */
@@ -148,12 +104,12 @@ static int64_t settled_before(struct shard_state *state, const struct tide_signa
 {
     const int64_t lengths_ms[] = {TIDE_BLOCK_RANGE_MS, DAY_MS, signal->partition_ms};
     int64_t last_ms = INT64_MIN, ignored_ms = INT64_MIN;
-    const uint64_t all = count_full(state, signal, old_ms, &last_ms);
+    const uint64_t all = tide__state_count_full(state, signal->id, old_ms, &last_ms);
 
     for (size_t i = 0; last_ms >= 0 && i < sizeof(lengths_ms) / sizeof(lengths_ms[0]); i++) {
         const int64_t before_ms = last_ms - last_ms % lengths_ms[i];
 
-        if (count_full(state, signal, before_ms, &ignored_ms) > all / 2)
+        if (tide__state_count_full(state, signal->id, before_ms, &ignored_ms) > all / 2)
             return before_ms;
     }
     return old_ms;
@@ -199,7 +155,7 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
             TIDE_CODE_PROBE("flush: a backfill is flushed while it goes on");
             return settled_before(state, signal, old_ms);
         }
-        return tide__flush_backfill_cut(state, signal, old_ms, bytes_due(shard));
+        return tide__state_ended_before(state, signal->id, old_ms, bytes_due(shard));
     }
     if (pressure < TIDE_PRESSURE_HIGH)
         return INT64_MIN;
@@ -222,11 +178,8 @@ bool tide__seal_is_abandoned(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
-    bool sealed;
+    const bool sealed = tide__state_summary(state).is_sealed && now_ms != INT64_MIN;
 
-    pthread_rwlock_rdlock(&state->lock);
-    sealed = state->blocks.reserved_index != 0 && now_ms != INT64_MIN;
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     if (!sealed || shard->sealed_ms == 0 || now_ms < shard->sealed_ms)
         shard->sealed_ms = sealed ? now_ms : 0;

@@ -38,37 +38,14 @@ uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester, enum tide_
     return tide__bulk_share(ingester, signal) / FLUSH_DIVISOR / (shards == 0 ? 1 : shards);
 }
 
-uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_signal *signal,
-                                uint64_t *heads)
-{
-    uint64_t bytes = 0;
-
-    *heads = 0;
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state) {
-        const struct tide_head_usage usage =
-            head->signal == signal ? tide__state_head_usage(head) : (struct tide_head_usage){0};
-
-        *heads += usage.items > 0;
-        bytes += usage.bytes;
-    }
-    pthread_rwlock_unlock(&state->lock);
-    return bytes;
-}
-
 /* Returns whether the catalog takes more blocks of a bulk signal, and logs it if not. */
 static bool has_room(const struct tide_shard *shard, struct shard_state *state,
                      const struct tide_signal *signal)
 {
     static _Atomic int64_t next_warning_ms; /* Relaxed: it orders nothing. */
-    size_t count, own = 0;
+    const size_t count = tide__state_summary(state).block_count;
 
-    pthread_rwlock_rdlock(&state->lock);
-    count = state->blocks.count;
-    for (size_t i = 0; count >= BLOCKS_MAX && i < count; i++)
-        own += tide__catalog_at(&state->blocks, i)->signal == signal->id;
-    pthread_rwlock_unlock(&state->lock);
-    if (own < FEW_BLOCKS)
+    if (count < BLOCKS_MAX || tide__state_count_blocks(state, signal->id) < FEW_BLOCKS)
         return true;
     if (tide_clock_mono_ms() >= atomic_load_explicit(&next_warning_ms, memory_order_relaxed)) {
         atomic_store_explicit(&next_warning_ms, tide_clock_mono_ms() + WARNING_INTERVAL_MS,
@@ -89,9 +66,8 @@ bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signa
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
-    uint64_t heads;
-    const uint64_t bytes = tide__bulk_shard_bytes(state, signal, &heads);
-    const bool may_flush = heads > 0 && has_room(shard, state, signal);
+    const struct head_totals totals = tide__state_head_totals(state, signal->id);
+    const bool may_flush = totals.heads_with_items > 0 && has_room(shard, state, signal);
 
     tide__state_unref(state);
     *head_bytes_min = 0;
@@ -104,6 +80,6 @@ bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signa
         return true;
     /* One busy tenant must not cause a tiny block for each of the others every few seconds. The
      * heads below half of the mean have less than half of the bytes together. */
-    *head_bytes_min = bytes / heads / 2;
-    return bytes >= tide__bulk_flush_bytes(shard->ingester, signal->id);
+    *head_bytes_min = totals.bytes / totals.heads_with_items / 2;
+    return totals.bytes >= tide__bulk_flush_bytes(shard->ingester, signal->id);
 }

@@ -148,22 +148,25 @@ static void name_tenant(struct flush_job *job, struct tide_slice tenant)
     tide_proto_write(&publish, &job->blocks);
 }
 
+static bool is_flushed(const void *context, const struct head *head)
+{
+    const struct flush_job *job = context;
+
+    return head->signal == job->signal &&
+           (job->head_bytes_min == 0 || tide__state_head_usage(head).bytes >= job->head_bytes_min);
+}
+
 enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
 {
     struct shard_state *state = job->state;
     struct work work = {.job = job, .err = TIDE_OK};
     struct tide_memory_consumer memory;
+    struct head_list list;
 
-    pthread_rwlock_rdlock(&state->lock);
-    work.heads = tide_mem_array(state->tenant_counts[job->signal->id], sizeof(struct head *));
-    TIDE__EACH_HEAD (head, state)
-        if (work.heads != NULL && head->signal == job->signal &&
-            (job->head_bytes_min == 0 || tide__state_head_usage(head).bytes >= job->head_bytes_min))
-            work.heads[work.count++] = tide__state_head_ref(head);
-    pthread_rwlock_unlock(&state->lock);
-    if (work.heads == NULL)
+    if (tide__state_list_heads(state, is_flushed, job, &list) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-
+    work.heads = list.heads;
+    work.count = list.count;
     tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
     tide_memory_reserve_wait(&memory, tide__flush_memory_bytes(state, job->signal), MEMORY_WAIT_MS,
                              job->stop);
@@ -173,11 +176,8 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
     tide_memory_consumer_end(&memory);
-    for (size_t i = 0; i < work.count; i++) {
-        if (job->head_bytes_min > 0)
-            name_tenant(job, work.heads[i]->tenant);
-        tide__state_head_unref(work.heads[i]);
-    }
-    tide_mem_free(work.heads);
+    for (size_t i = 0; job->head_bytes_min > 0 && i < list.count; i++)
+        name_tenant(job, list.heads[i]->tenant);
+    tide__head_list_deinit(&list);
     return work.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, work.err, "%s", work.diag.text);
 }

@@ -86,6 +86,20 @@ static enum tide_err limit_add(struct round *round, const struct shard_state *st
     return TIDE_OK;
 }
 
+struct limit_search {
+    struct round *round;
+    bool leads;
+};
+
+static void add_limits(void *context, const struct shard_state *state)
+{
+    const struct limit_search *search = context;
+    struct round *round = search->round;
+
+    for (size_t i = 0; round->err == TIDE_OK && i < state->blocks.count; i++)
+        round->err = limit_add(round, state, search->leads, tide__catalog_at(&state->blocks, i));
+}
+
 static void find_limits(struct round *round, uint32_t id)
 {
     struct tide_shard *shard = tide__shard_use(round->ingester, id);
@@ -93,13 +107,10 @@ static void find_limits(struct round *round, uint32_t id)
     if (shard == NULL)
         return;
     if (!shard->is_discarded) {
-        const bool leads = tide__shard_proposes(shard);
+        struct limit_search search = {round, tide__shard_proposes(shard)};
         struct shard_state *state = tide__shard_state(shard);
 
-        pthread_rwlock_rdlock(&state->lock);
-        for (size_t i = 0; round->err == TIDE_OK && i < state->blocks.count; i++)
-            round->err = limit_add(round, state, leads, tide__catalog_at(&state->blocks, i));
-        pthread_rwlock_unlock(&state->lock);
+        tide__state_read(state, add_limits, &search);
         tide__state_unref(state);
     }
     tide__shard_release(shard);
@@ -198,6 +209,18 @@ static void publish_sizes(struct round *round)
     pthread_mutex_lock(&ingester->settings_lock);
     tide_map_clear(&ingester->tenant_sizes, tide_mem_free);
     ingester->tenant_sizes = sizes;
+    pthread_mutex_unlock(&ingester->settings_lock);
+}
+
+void tide__tenant_sizes_copy(struct tide_ingester *ingester, struct tide_map *out)
+{
+    pthread_mutex_lock(&ingester->settings_lock);
+    TIDE_MAP_EACH (const struct tenant_size, size, &ingester->tenant_sizes) {
+        struct tenant_size *copy = tide_map_add(out, size->node.key, sizeof(*copy));
+
+        if (copy != NULL)
+            memcpy(copy->bytes, size->bytes, sizeof(copy->bytes));
+    }
     pthread_mutex_unlock(&ingester->settings_lock);
 }
 

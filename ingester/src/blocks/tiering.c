@@ -49,13 +49,18 @@ static struct block_facts cold_facts(const struct tide_block_entry *entry, int64
                                 .is_missing = tide__tier_of(entry->name) != TIER_COLD};
 }
 
-static void scan_shard(struct tiering *tiering, struct shard_state *state,
-                       struct tide_tiering settings)
-{
-    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
-    const int64_t before_ms = tide__time_before(now_ms, settings.after_ms);
+struct shard_scan {
+    struct tiering *tiering;
+    struct tide_tiering settings;
+};
 
-    pthread_rwlock_rdlock(&state->lock);
+static void scan_shard(void *context, const struct shard_state *state)
+{
+    const struct shard_scan *scan = context;
+    struct tiering *tiering = scan->tiering;
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const int64_t before_ms = tide__time_before(now_ms, scan->settings.after_ms);
+
     for (size_t i = 0; i < state->blocks.count; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
         const struct block_facts facts = cold_facts(entry, before_ms);
@@ -70,12 +75,11 @@ static void scan_shard(struct tiering *tiering, struct shard_state *state,
                 break; /* The next scan finds it. */
             block->bytes = entry->bytes;
             block->shard = entry->shard;
-            block->ready_ms = tiering->scanned_ms + settings.interval_ms;
+            block->ready_ms = tiering->scanned_ms + scan->settings.interval_ms;
             tide_metric_add(&pending_bytes, (int64_t)block->bytes);
         }
         block->seen_ms = tiering->scanned_ms;
     }
-    pthread_rwlock_unlock(&state->lock);
 }
 
 static void drop(struct tiering *tiering, struct due_block *block)
@@ -98,7 +102,7 @@ static void scan(struct tiering *tiering, struct tide_tiering settings)
         if (tide__shard_proposes(shard)) {
             struct shard_state *state = tide__shard_state(shard);
 
-            scan_shard(tiering, state, settings);
+            tide__state_read(state, scan_shard, &(struct shard_scan){tiering, settings});
             tide__state_unref(state);
         }
         tide__shard_release(shard);
@@ -134,13 +138,26 @@ static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *
         return NO_TERM;
     term = tide__shard_proposes(shard) ? atomic_load(&shard->term) : NO_TERM;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    if (!tide__catalog_has(&state->blocks, block->node.key))
+    if (!tide__state_has_block(state, block->node.key))
         term = NO_TERM;
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     tide__shard_release(shard);
     return term;
+}
+
+struct raw_search {
+    struct tide_slice name;
+    bool is_hot; /* The block has a raw block, which is not in the cold store. */
+};
+
+static void find_raw_block(void *context, const struct shard_state *state)
+{
+    struct raw_search *search = context;
+    const struct tide_block_entry *entry = tide__catalog_find(&state->blocks, search->name);
+    const struct tide_block_entry *raw =
+        entry == NULL ? NULL : tide__catalog_raw_block(&state->blocks, entry);
+
+    search->is_hot = raw != NULL && tide__tier_of(raw->name) != TIER_COLD;
 }
 
 /* Returns whether a block is downsampled, and its raw block has not moved yet. If it went first and
@@ -148,18 +165,13 @@ static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *
 static bool waits_for_raw_block(struct tide_ingester *ingester, const struct due_block *block)
 {
     struct shard_state *state = tide__history_led_state(ingester, block->shard);
-    const struct tide_block_entry *entry, *raw;
-    bool waits;
+    struct raw_search search = {.name = block->node.key};
 
     if (state == NULL)
         return false;
-    pthread_rwlock_rdlock(&state->lock);
-    entry = tide__catalog_find(&state->blocks, block->node.key);
-    raw = entry == NULL ? NULL : tide__catalog_raw_block(&state->blocks, entry);
-    waits = raw != NULL && tide__tier_of(raw->name) != TIER_COLD;
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(state, find_raw_block, &search);
     tide__state_unref(state);
-    return waits;
+    return search.is_hot;
 }
 
 /* Errors: TIDE_ERR_CONFLICT, it surely was not published; after others it may have been. */

@@ -36,13 +36,10 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
 static bool is_abandoned(struct tide_shard *shard, const char *name)
 {
     struct shard_state *state = tide__shard_state(shard);
-    enum upload_state upload;
+    const bool has_failed = tide__state_upload_is_abandoned(state, tide_upload_id_of(name));
 
-    pthread_rwlock_rdlock(&state->lock);
-    upload = tide__uploads_state(&state->uploads, tide_upload_id_of(name));
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
-    return upload == UPLOAD_ABANDONED;
+    return has_failed;
 }
 
 /* Returns what the shard says about a file. A replica that is behind may not know it yet. */

@@ -91,6 +91,20 @@ static bool is_outdated(struct replicas *replicas)
     return outdated;
 }
 
+struct block_search {
+    Store__Split *split;
+    struct names *names;
+};
+
+/* Lists the blocks of the new shard that have not been copied, and sets the hash of them all. */
+static void find_uncopied(void *context, const struct shard_state *state)
+{
+    const struct block_search *search = context;
+    const struct tide_catalog_sink sink = {search->names, note_uncopied, NULL};
+
+    search->split->blocks_hash = tide__split_blocks(state, search->split->position, &sink);
+}
+
 static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *state,
                                  Store__Split *split, struct tide_diag *diag)
 {
@@ -102,10 +116,7 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
         splits->copied_count = 0;
     splits->copied_for = split->shard;
     tide_sort(splits->copied, splits->copied_count, sizeof(*splits->copied), tide_compare_u64);
-    pthread_rwlock_rdlock(&state->lock);
-    split->blocks_hash = tide__split_blocks(
-        state, split->position, &(struct tide_catalog_sink){&names, note_uncopied, NULL});
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(state, find_uncopied, &(struct block_search){split, &names});
     err = tide_buf_ok(&names.text);
     for (size_t at = 0; err == TIDE_OK && at < names.text.len;) {
         const char *name = (const char *)names.text.ptr + at;

@@ -87,30 +87,23 @@ static enum tide_err copy_head(struct split_copies *copies, struct tide_shard *s
     return err == TIDE_END ? TIDE_OK : err;
 }
 
+static bool lacks_copies(const void *copies, const struct head *head)
+{
+    return head->signal->split_copies != NULL && !has_copies(copies, head);
+}
+
 /* Copies the large heads that have no copies. */
 static enum tide_err copy_heads(struct split_copies *copies, struct tide_shard *shard,
                                 struct tide_diag *diag)
 {
     struct shard_state *state = copies->state;
-    struct head **heads;
-    size_t count = 0;
-    enum tide_err err;
+    struct head_list list;
+    enum tide_err err = tide__state_list_heads(state, lacks_copies, copies, &list);
 
-    pthread_rwlock_rdlock(&state->lock);
-    heads = tide_mem_array(state->head_count, sizeof(struct head *));
-    TIDE__EACH_HEAD (head, state)
-        if (heads != NULL && head->signal->split_copies != NULL && !has_copies(copies, head))
-            heads[count++] = tide__state_head_ref(head);
-    pthread_rwlock_unlock(&state->lock);
-
-    err = heads == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    for (size_t i = 0; i < count; i++) {
-        /* Once the shard is paused, the split copies the rest sooner, on two threads. */
-        if (err == TIDE_OK && !tide__state_is_retired(state))
-            err = copy_head(copies, shard, heads[i], diag);
-        tide__state_head_unref(heads[i]);
-    }
-    tide_mem_free(heads);
+    /* Once the shard is paused, the split copies the rest sooner, on two threads. */
+    for (size_t i = 0; err == TIDE_OK && i < list.count && !tide__state_is_retired(state); i++)
+        err = copy_head(copies, shard, list.heads[i], diag);
+    tide__head_list_deinit(&list);
     return err;
 }
 

@@ -32,7 +32,7 @@ static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal
     struct shard_state *state;
     struct head *head;
     struct tide_slice tenant;
-    uint64_t head_bytes, heads;
+    uint64_t head_bytes;
     bool has_new_series, exempt;
 
     if (!signal->pushes->peek(push, &tenant, &has_new_series))
@@ -42,9 +42,9 @@ static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal
     head_bytes = head == NULL ? 0 : tide__state_head_usage(head).bytes;
     /* A shard that is not even due for a flush must not wait for others: their leaders may have
      * more memory than this node, and be in no hurry. */
-    exempt =
-        (has_reserve && head_bytes <= flush_bytes / SMALL_DIVISOR) ||
-        (head_bytes < flush_bytes && tide__bulk_shard_bytes(state, signal, &heads) < flush_bytes);
+    exempt = (has_reserve && head_bytes <= flush_bytes / SMALL_DIVISOR) ||
+             (head_bytes < flush_bytes &&
+              tide__state_head_totals(state, signal->id).bytes < flush_bytes);
     tide__state_head_unref(head);
     tide__state_unref(state);
     return exempt;

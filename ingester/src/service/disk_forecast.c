@@ -6,6 +6,7 @@
 #include "service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 #include <math.h>
@@ -152,14 +153,36 @@ bool tide__disk_has_blocks(const struct tide_ingester *ingester)
     return access(path, F_OK) == 0;
 }
 
+struct growth_sum {
+    struct shard_settings settings;
+    struct tide_map tenant_sizes;
+    uint32_t initial_count;
+    int64_t hot_ms;
+    struct blocks_growth total;
+};
+
+static void add_growth(void *context, const struct shard_state *state)
+{
+    struct growth_sum *sum = context;
+
+    tide__blocks_growth_add(&state->blocks, &sum->settings, &state->range, sum->initial_count,
+                            &sum->tenant_sizes, sum->hot_ms, &sum->total);
+}
+
 /* Sums up the blocks in the data directory. */
 static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
 {
-    struct desired_settings *desired = tide__desired_settings_use(ingester);
-    const struct shard_settings settings = tide__desired_shard_settings(ingester, desired);
     const uint32_t shards = atomic_load(&ingester->shard_count);
-    struct blocks_growth sum = {0};
+    struct desired_settings *desired;
+    struct growth_sum sum = {.initial_count = 0};
 
+    if (shards == 0) /* Until the first map, initial_count may still be set. */
+        return sum.total;
+    desired = tide__desired_settings_use(ingester);
+    sum.settings = tide__desired_shard_settings(ingester, desired);
+    sum.initial_count = ingester->initial_count;
+    sum.hot_ms = desired->options.tiering.after_ms;
+    tide__tenant_sizes_copy(ingester, &sum.tenant_sizes);
     for (uint32_t i = 0; i < shards && tide__disk_has_blocks(ingester); i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
         struct shard_state *state;
@@ -167,18 +190,14 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
         if (shard == NULL)
             continue;
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->lock);
-        pthread_mutex_lock(&ingester->settings_lock);
-        tide__blocks_growth_add(&state->blocks, &settings, &state->range, ingester->initial_count,
-                                &ingester->tenant_sizes, desired->options.tiering.after_ms, &sum);
-        pthread_mutex_unlock(&ingester->settings_lock);
-        pthread_rwlock_unlock(&state->lock);
-        sum.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
+        tide__state_read(state, add_growth, &sum);
+        sum.total.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
         tide__state_unref(state);
         tide__shard_release(shard);
     }
+    tide_map_clear(&sum.tenant_sizes, tide_mem_free);
     tide__desired_settings_unref(desired);
-    return sum;
+    return sum.total;
 }
 
 /* ---- When the disk will be full ---- */

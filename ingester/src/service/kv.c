@@ -50,11 +50,7 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
     if (tide__shard_proposes(shard) || (allows_stale && was_current(shard))) {
         struct shard_state *state = tide__shard_state(shard);
 
-        pthread_rwlock_rdlock(&state->lock);
-        err = atomic_load(&state->is_attaching)
-                  ? TIDE_ERR_UNAVAILABLE
-                  : tide__kv_list(&state->kv, prefix, after, arena, out, count);
-        pthread_rwlock_unlock(&state->lock);
+        err = tide__state_kv_list(state, prefix, after, arena, out, count);
         tide__state_unref(state);
     }
     tide__shard_release(shard);

@@ -4,24 +4,18 @@
 
 #include "tide/base/integer.h"
 #include "tide/base/metrics.h"
-#include "tide/base/number.h"
 
 /* Returns the time that a shard on this node has, or 0. */
 static int64_t time_in_shard(struct tide_ingester *ingester, uint32_t id)
 {
     struct tide_shard *shard = tide__shard_use(ingester, id);
-    const struct kv_entry *entry;
     struct shard_state *state;
-    int64_t time_ms = 0;
+    int64_t time_ms;
 
     if (shard == NULL)
         return 0;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    entry = tide__kv_find(&state->kv, TIDE_SLICE(TIDE_LAST_BACKUP_KEY));
-    if (entry != NULL && !tide_number_parse_i64(entry->value, &time_ms))
-        time_ms = 0;
-    pthread_rwlock_unlock(&state->lock);
+    time_ms = tide__state_kv_number(state, TIDE_SLICE(TIDE_LAST_BACKUP_KEY));
     tide__state_unref(state);
     tide__shard_release(shard);
     return time_ms;

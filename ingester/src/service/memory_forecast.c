@@ -22,10 +22,8 @@ static uint64_t heads_bytes(struct tide_ingester *ingester)
         if (shard == NULL)
             continue;
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->lock);
-        TIDE__EACH_HEAD (head, state)
-            bytes += tide__state_head_usage(head).bytes;
-        pthread_rwlock_unlock(&state->lock);
+        for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++)
+            bytes += tide__state_head_totals(state, id).bytes;
         tide__state_unref(state);
         tide__shard_release(shard);
     }

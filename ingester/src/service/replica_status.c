@@ -29,22 +29,24 @@ static bool has_room_to_split(const struct tide_ingester *ingester, uint64_t mem
 static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
 {
     struct shard_state *state = tide__shard_state(shard);
+    const struct state_summary summary = tide__state_summary(state);
     uint64_t memory_bytes = 0, file_bytes;
 
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state) {
-        const struct tide_head_usage usage = tide__state_head_usage(head);
+    for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
+        const struct tide_signal *signal = tide__signal(shard->ingester, id);
+        const struct head_totals totals = tide__state_head_totals(state, id);
 
-        out->series += tide__is_bulk(head->signal) ? 0 : usage.series;
-        out->memory_bytes += tide__is_bulk(head->signal) ? 0 : usage.bytes;
-        memory_bytes += usage.bytes;
+        memory_bytes += totals.bytes;
+        if (signal == NULL || tide__is_bulk(signal))
+            continue;
+        out->series += totals.series;
+        out->memory_bytes += totals.bytes;
     }
-    out->stored_bytes = state->blocks.hot_bytes;
-    out->block_count = state->blocks.count;
+    out->stored_bytes = summary.hot_bytes;
+    out->block_count = summary.block_count;
     if (tide__disk_has_blocks(shard->ingester) &&
-        state->blocks.hot_bytes > out->blocks_under_replicated_bytes)
-        out->disk_bytes = state->blocks.hot_bytes - out->blocks_under_replicated_bytes;
-    pthread_rwlock_unlock(&state->lock);
+        summary.hot_bytes > out->blocks_under_replicated_bytes)
+        out->disk_bytes = summary.hot_bytes - out->blocks_under_replicated_bytes;
     /* Copies that are made ahead of a split take the room that was needed for it. */
     if (atomic_load_explicit(&state->is_copied_ahead, memory_order_relaxed))
         memory_bytes = 0;

@@ -71,23 +71,29 @@ enum tide_err tide__retention_report(struct tide_ingester *ingester, struct tide
     return tide_buf_ok(out);
 }
 
+/* Appends the report to a buffer, and marks that as failed if there is no memory. */
+static void write_settings(void *context, const struct shard_state *state)
+{
+    struct tide_buf *out = context;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_arena *arena = tide_arena_new(0);
+
+    if (arena != NULL)
+        message.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
+    tide_proto_write(&message, out);
+    out->failed = out->failed || message.settings == NULL;
+    tide_arena_free(arena);
+}
+
 enum tide_err tide__settings_report(struct tide_ingester *ingester, uint32_t shard,
                                     struct tide_buf *out, struct tide_diag *diag)
 {
-    Backup__Backup message = BACKUP__BACKUP__INIT;
-    struct tide_arena *arena = tide_arena_new(0);
-    struct shard_state *state = NULL;
-    enum tide_err err =
-        arena == NULL ? TIDE_ERR_NO_MEMORY : tide__confirmed_state(ingester, shard, &state, diag);
+    struct shard_state *state;
+    const enum tide_err err = tide__confirmed_state(ingester, shard, &state, diag);
 
-    if (err == TIDE_OK) {
-        pthread_rwlock_rdlock(&state->lock);
-        message.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
-        tide_proto_write(&message, out);
-        pthread_rwlock_unlock(&state->lock);
-        tide__state_unref(state);
-        err = message.settings == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(out);
-    }
-    tide_arena_free(arena);
-    return err;
+    if (err != TIDE_OK)
+        return err;
+    tide__state_read(state, write_settings, out);
+    tide__state_unref(state);
+    return tide_buf_ok(out);
 }

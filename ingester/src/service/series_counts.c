@@ -19,36 +19,36 @@ struct count {
 };
 
 struct counts {
+    struct tide_ingester *ingester;
     struct tide_arena *arena; /* Holds the names. */
     struct count *list;
     size_t count, capacity;
 };
 
-static enum tide_err add(struct counts *counts, struct tide_ingester *ingester,
-                         const struct head *head)
+static enum tide_err add(void *context, struct head *head)
 {
-    const struct tide_slice name = tide_arena_copy(counts->arena, head->tenant);
-    enum tide_err err = tide_mem_grow((void **)&counts->list, &counts->capacity, counts->count + 1,
-                                      sizeof(*counts->list));
+    struct counts *counts = context;
+    struct tide_slice name;
+    enum tide_err err;
 
+    if (head->signal->series == NULL)
+        return TIDE_OK;
+    name = tide_arena_copy(counts->arena, head->tenant);
+    err = tide_mem_grow((void **)&counts->list, &counts->capacity, counts->count + 1,
+                        sizeof(*counts->list));
     if (err != TIDE_OK || name.ptr == NULL)
         return TIDE_ERR_NO_MEMORY;
-    counts->list[counts->count++] =
-        (struct count){name, head->signal->series->count_series(head->data, (struct tide_label){0}),
-                       tide__quota_limit_desired(ingester, &(struct quota_key){.tenant = name})};
+    counts->list[counts->count++] = (struct count){
+        name, head->signal->series->count_series(head->data, (struct tide_label){0}),
+        tide__quota_limit_desired(counts->ingester, &(struct quota_key){.tenant = name})};
     return TIDE_OK;
 }
 
 static enum tide_err add_shard(struct counts *counts, struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
-    enum tide_err err = TIDE_OK;
+    const enum tide_err err = tide__state_each_head(state, add, counts);
 
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state)
-        if (err == TIDE_OK && head->signal->series != NULL)
-            err = add(counts, shard->ingester, head);
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     return err;
 }
@@ -88,7 +88,7 @@ static void sum_up(struct counts *counts)
 
 void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *out)
 {
-    struct counts counts = {.arena = tide_arena_new(0)};
+    struct counts counts = {.ingester = ingester, .arena = tide_arena_new(0)};
     enum tide_err err = counts.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     size_t limited = 0;
 

@@ -31,28 +31,15 @@ static int compare_to_cursor(const struct head *head, const Shard__Cursor *curso
     return cursor == NULL ? 1 : compare_to(head, cursor->signal, tide_proto_slice(cursor->tenant));
 }
 
-/* Returns the sorted heads that are still to be listed, each with a reference, or NULL if there is
- * no memory. */
-static struct head **use_heads(struct shard_state *state, const Shard__Request *request,
-                               struct tide_arena *arena, size_t *count)
+/* Returns whether a head is still to be listed for a request. */
+static bool is_due(const void *context, const struct head *head)
 {
+    const Shard__Request *request = context;
     const struct tide_slice tenant = tide_proto_slice(request->tenant);
-    struct head **heads;
 
-    pthread_rwlock_rdlock(&state->lock);
-    heads = tide_arena_new_array(arena, state->head_count + 1, sizeof(struct head *));
-    if (heads == NULL) {
-        pthread_rwlock_unlock(&state->lock);
-        return NULL;
-    }
-    TIDE__EACH_HEAD (head, state)
-        if (head->signal->backups != NULL &&
-            (tenant.len == 0 || tide_slice_eq(head->tenant, tenant)) &&
-            compare_to_cursor(head, request->cursor) >= 0)
-            heads[(*count)++] = tide__state_head_ref(head);
-    pthread_rwlock_unlock(&state->lock);
-    qsort(heads, *count, sizeof(struct head *), compare_heads);
-    return heads;
+    return head->signal->backups != NULL &&
+           (tenant.len == 0 || tide_slice_eq(head->tenant, tenant)) &&
+           compare_to_cursor(head, request->cursor) >= 0;
 }
 
 struct listing {
@@ -119,21 +106,22 @@ static enum tide_err list_head(struct listing *l)
 static enum tide_err list_heads(struct listing *l, const Shard__Request *request)
 {
     struct shard_state *state = tide__shard_state(l->shard);
-    size_t count = 0;
-    struct head **heads = use_heads(state, request, l->arena, &count);
-    enum tide_err err;
+    struct head_list list;
+    enum tide_err err = tide__state_list_heads(state, is_due, request, &list);
 
     l->response->pushes = tide_arena_new_array(l->arena, tide_knobs.backup_state_response_pushes,
                                                sizeof(*l->response->pushes));
-    err = heads == NULL || l->response->pushes == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    for (size_t i = 0; err == TIDE_OK && i < count && l->response->cursor == NULL; i++) {
-        l->head = heads[i];
+    if (l->response->pushes == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        qsort(list.heads, list.count, sizeof(struct head *), compare_heads);
+    for (size_t i = 0; err == TIDE_OK && i < list.count && l->response->cursor == NULL; i++) {
+        l->head = list.heads[i];
         l->position =
-            compare_to_cursor(heads[i], request->cursor) == 0 ? request->cursor->position : 0;
+            compare_to_cursor(l->head, request->cursor) == 0 ? request->cursor->position : 0;
         err = list_head(l);
     }
-    for (size_t i = 0; heads != NULL && i < count; i++)
-        tide__state_head_unref(heads[i]);
+    tide__head_list_deinit(&list);
     tide__state_unref(state);
     return err;
 }

@@ -301,9 +301,7 @@ static enum tide_err add_epoch(struct request_call *call)
         return TIDE_ERR_NOT_LEADER;
     state = tide__shard_state(shard);
     call->response->routing_epoch = tide__state_last_child(state);
-    pthread_rwlock_rdlock(&state->lock);
-    call->response->incarnation = state->incarnation;
-    pthread_rwlock_unlock(&state->lock);
+    call->response->incarnation = tide__state_summary(state).incarnation;
     tide__state_unref(state);
     tide__shard_release(shard);
     return TIDE_OK;

@@ -128,10 +128,8 @@ static enum tide_err check_initialized(struct tide_shard *shard)
         atomic_load_explicit(&shard->is_initialized, memory_order_relaxed))
         return TIDE_OK;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    is_initialized = state->settings.tenants_max != TIDE__TENANTS_MAX_NONE &&
+    is_initialized = tide__state_summary(state).has_settings &&
                      atomic_load_explicit(&state->now_ms, memory_order_relaxed) != INT64_MIN;
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     atomic_store_explicit(&shard->is_initialized, is_initialized, memory_order_relaxed);
     return is_initialized ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
@@ -166,9 +164,7 @@ static bool is_time_disputed(struct tide_shard *shard, const struct tide_push_su
     if (quorum_ms < 0 || clock_ms <= quorum_ms || clock_ms - quorum_ms <= CLOCK_DELAY_MS)
         return false;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    skew_ms = state->settings.future_skew_ms_max;
-    pthread_rwlock_unlock(&state->lock);
+    skew_ms = tide__state_summary(state).future_skew_ms_max;
     tide__state_unref(state);
     return skew_ms > 0 && clock_ms - quorum_ms > skew_ms / 2 &&
            push->max_ms > quorum_ms + skew_ms && push->min_ms <= clock_ms + skew_ms;

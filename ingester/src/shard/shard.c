@@ -107,6 +107,19 @@ void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state)
     tide__catalog_note_change(shard);
 }
 
+void tide__shard_begin_attaching(struct tide_shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    pthread_rwlock_wrlock(&state->lock);
+    if (state->incarnation == 0) /* The log of the earlier installation is lost. */
+        state->incarnation = 1;
+    if (state->manifests[TIER_HOT].id.number == 0 && state->manifests[TIER_COLD].id.number == 0)
+        atomic_store(&state->is_attaching, true);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+}
+
 /* ---- Calls from other threads ---- */
 
 struct applier_call {

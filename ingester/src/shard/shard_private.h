@@ -12,6 +12,7 @@
 #include "log_time_private.h"
 #include "owner_tables_private.h"
 #include "quota_table_private.h"
+#include "state_readers_private.h"
 
 #include "tide/base/forecast.h"
 #include "tide/base/format.h"
@@ -114,7 +115,9 @@ struct shard_state {
     bool split_links;
     _Atomic bool is_copied_ahead; /* The splitter has begun to copy heads. Relaxed: for reports. */
 
-    pthread_rwlock_t lock; /* Level 3 in docs/design/locks.md. The applier writes, readers read. */
+    /* Level 3 in docs/design/locks.md. The applier writes, readers read. Other folders do not take
+     * it, but call state_readers_private.h. */
+    pthread_rwlock_t lock;
     struct head *heads[TIDE__HEAD_BUCKETS];
     uint32_t ref_bases[TIDE__HEAD_BUCKETS]; /* ref_base of the next tenant in each bucket. */
     uint32_t head_count;
@@ -658,6 +661,9 @@ struct shard_state *tide__shard_state(struct tide_shard *shard);
 bool tide__shard_is_empty(struct tide_shard *shard);
 /* Replaces the state and takes over the reference to the new one. For the applier. */
 void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state);
+/* Makes a shard of an attached directory wait for its manifest, unless it has adopted one. There is
+ * no other replica, so this needs no item in the log. */
+void tide__shard_begin_attaching(struct tide_shard *shard);
 
 /* The context of tide__applier_call(). */
 struct applier_use {
