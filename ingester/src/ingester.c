@@ -3,12 +3,10 @@
 #include "service/service_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/code_probe.h"
 #include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/ingester/data_dir.h"
 
@@ -16,16 +14,26 @@
 
 #define CHECKPOINT_POLL_MS 500
 
+/* The state of the background worker. */
+struct maintenance {
+    struct format_progress format; /* Only a process without a cluster has it. */
+    uint32_t settings_level;       /* The format level when settings were last written. */
+    struct dirty_tracker dirty; /* The changes that it has seen, for the time and the settings. */
+    int64_t wall_offset_ms;     /* See tide__clock_watch(). */
+};
+
+/* ---- The background worker ---- */
+
 /* Writes the time into the logs of the shards that this node leads. Also writes settings that could
  * not be written before, because the disk was full or the leader is new, and all settings when a
  * new format level begins: it may add settings. */
 static void propose_clocks(struct tide_ingester *ingester)
 {
     const uint32_t level = tide_format();
-    const bool is_new_level = level != ingester->settings_level;
-    struct dirty_tracker *dirty = &ingester->clock_dirty;
+    const bool is_new_level = level != ingester->maintenance->settings_level;
+    struct dirty_tracker *dirty = &ingester->maintenance->dirty;
 
-    ingester->settings_level = level;
+    ingester->maintenance->settings_level = level;
     if (is_new_level)
         dirty->all_ms = 0;
     tide__dirty_begin(dirty);
@@ -52,13 +60,12 @@ static int64_t maintain_shards(void *context)
     struct tide_ingester *ingester = context;
 
     pthread_mutex_lock(&ingester->lock);
-    tide__clock_watch(ingester);
+    tide__clock_watch(&ingester->maintenance->wall_offset_ms);
     tide__memory_forecast_update(ingester);
     tide__disk_forecast_update(ingester);
     propose_clocks(ingester);
     if (ingester->replicas == NULL)
-        tide__format_keep(ingester);
-    /* A failure was logged, and the log is still there: it is retried at the next turn. */
+        tide__format_keep(ingester, &ingester->maintenance->format);
     if (tide_raft_node_health(ingester->node) == TIDE_OK) {
         tide__checkpoints_take_due(ingester);
         tide__wal_purge_turn(ingester);
@@ -168,14 +175,28 @@ static void flush(void *context)
 
 /* ---- Opening and closing ---- */
 
+/* Ends the threads that change shards, those that have been started. */
+static void stop_workers(struct tide_ingester *ingester)
+{
+    tide__throttle_stop(ingester);
+    tide__quotas_stop(ingester);
+    tide__size_retention_stop(ingester);
+    tide__migration_stop(ingester);
+    tide__repair_stop(ingester);
+    tide__flusher_stop(ingester);
+    tide__autovacuum_stop(ingester);
+    tide__history_stop(ingester);
+    tide_worker_stop(ingester->background);
+    tide__replicas_stop(ingester);
+}
+
 static void destroy(struct tide_ingester *ingester)
 {
     tide_metrics_collector_remove(collect, ingester);
     tide_worker_free(ingester->background);
     tide_raft_node_close(ingester->node);
-    tide_worker_free(ingester->size_worker); /* Appliers wake it. */
-    tide_map_clear(&ingester->tenant_sizes, tide_mem_free);
-    tide__throttle_free(ingester);
+    tide__blocks_free(ingester);
+    tide__service_free(ingester);
     tide__history_free(ingester);
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
@@ -194,6 +215,7 @@ static void destroy(struct tide_ingester *ingester)
         pthread_mutex_destroy(&ingester->ownership_locks[tier]);
 
     tide__desired_settings_unref(ingester->desired);
+    tide_mem_free(ingester->maintenance);
     tide_mem_free(ingester->data_dir);
     tide_mem_free(ingester);
 }
@@ -255,11 +277,11 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
         raft_options.turn_context = options->cluster->context;
         err = tide__replicas_new(ingester, options->cluster, diag);
     } else if (err == TIDE_OK) {
-        err = tide__format_open(ingester, diag);
+        err = tide__format_open(ingester, &ingester->maintenance->format, diag);
     }
     if (err != TIDE_OK)
         return err;
-    ingester->settings_level = tide_format();
+    ingester->maintenance->settings_level = tide_format();
     snprintf(log_dir, sizeof(log_dir), "%s/log", ingester->data_dir);
     snprintf(manifest, sizeof(manifest), "%s/segments", ingester->data_dir);
     err = tide__throttle_start(ingester);
@@ -323,7 +345,11 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     ingester->shards =
         tide_mem_array(options->cluster != NULL ? TIDE_SHARDS_MAX : options->shard_count,
                        sizeof(struct tide_shard *));
-    if (ingester->data_dir == NULL || ingester->shards == NULL ||
+    ingester->maintenance = tide_mem_new(sizeof(*ingester->maintenance));
+    ingester->part_sizes = (struct part_sizes){tide__replica_part_bytes, tide__blocks_part_bytes,
+                                               tide__repair_part_bytes, tide__service_part_bytes};
+    if (ingester->data_dir == NULL || ingester->shards == NULL || ingester->maintenance == NULL ||
+        tide__blocks_new(ingester) != TIDE_OK || tide__service_new(ingester) != TIDE_OK ||
         tide_split_table_new(&ingester->splits) != TIDE_OK ||
         tide__desired_settings_set(ingester, options) != TIDE_OK) {
         destroy(ingester);
@@ -342,16 +368,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     err = open_all(ingester, diag);
     ingester->options.cluster = NULL; /* The caller's; what is needed of it was copied. */
     if (err != TIDE_OK) {
-        tide__throttle_stop(ingester);
-        tide__quotas_stop(ingester);
-        tide_worker_stop(ingester->size_worker);
-        tide__migration_stop(ingester);
-        tide__repair_stop(ingester);
-        tide__flusher_stop(ingester);
-        tide__autovacuum_stop(ingester);
-        tide__history_stop(ingester);
-        tide_worker_stop(ingester->background);
-        tide__replicas_stop(ingester);
+        stop_workers(ingester);
         destroy(ingester);
         return err;
     }
@@ -368,16 +385,7 @@ void tide_ingester_close(struct tide_ingester *ingester)
     if (ingester == NULL)
         return;
     tide__signals_stop(ingester);
-    tide__throttle_stop(ingester);
-    tide__quotas_stop(ingester);
-    tide_worker_stop(ingester->size_worker);
-    tide__migration_stop(ingester);
-    tide__repair_stop(ingester);
-    tide__flusher_stop(ingester);
-    tide__autovacuum_stop(ingester);
-    tide__history_stop(ingester);
-    tide_worker_stop(ingester->background);
-    tide__replicas_stop(ingester);
+    stop_workers(ingester);
     /* Without this checkpoint the next start replays the log instead: nothing is lost. */
     if (tide_raft_node_health(ingester->node) == TIDE_OK &&
         tide_ingester_checkpoint(ingester, NULL) != TIDE_OK)

@@ -6,6 +6,8 @@
 #include <cmocka.h>
 
 #include "support_cluster.h"
+
+#include "replica/replica_state_private.h"
 #include "support_dir.h"
 
 #include "tide/base/clock.h"

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "replica/replica_state_private.h"
 #include "support_cluster.h"
 #include "support_ingester.h"
 #include "support_samples.h"

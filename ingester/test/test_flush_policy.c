@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "blocks/blocks_state_private.h"
 #include "support_flush.h"
 #include "support_memory.h"
 
@@ -176,7 +177,7 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     used_percent = 85;
     assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MAX);
     assert_true(evicts);
-    shard->flushes[TIDE_SIGNAL_METRICS].flushed_ms =
+    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].flushed_ms =
         tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
     assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
     tide__shard_release(shard);

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "shard/load_history_private.h"
+#include "service/load_history_private.h"
 
 struct replica {
     struct load_history history;

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "replica/replica_private.h"
+#include "replica/replica_state_private.h"
 
 #define R(node, number) TIDE_RAFT_REPLICA(node, number)
 #define LAST_INDEX 100000u

@@ -12,7 +12,7 @@
 #include "support_blocks.h"
 #include "support_ingester.h"
 
-#include "repair/repair_private.h"
+#include "repair/repair_state_private.h"
 #include "support_samples.h"
 
 #include <stdio.h>
@@ -170,7 +170,7 @@ static bool has_lost_one(struct cluster *c, void *context)
     for (uint32_t i = 0; i < CLUSTER_SHARDS; i++) {
         struct tide_shard *shard = tide__shard_use(c->members[goal->node - 1].ingester, i);
 
-        count += atomic_load(&shard->lost_blocks);
+        count += atomic_load(&shard->repair_part->lost_blocks);
         tide__shard_release(shard);
     }
     return count == 1;

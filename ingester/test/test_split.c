@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "blocks/blocks_private.h"
+#include "replica/replica_state_private.h"
 #include "support_blocks.h"
 #include "support_samples.h"
 

@@ -1,7 +1,7 @@
 /* Proposes the steps of vacuums (shard/vacuum.c) that no flush takes care of: those that expire
  * idle series, and those that an earlier leader or process has left. Also repacks the heads of all
  * replicas on this node, once they have lost many series. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/idle.h"
@@ -138,7 +138,7 @@ enum tide_err tide__autovacuum_start(struct tide_ingester *ingester)
     if (autovacuum == NULL)
         return TIDE_ERR_NO_MEMORY;
     autovacuum->ingester = ingester;
-    ingester->autovacuum = autovacuum;
+    ingester->blocks->autovacuum = autovacuum;
     err = tide_worker_new(turn, autovacuum, 1, &autovacuum->worker);
     tide_worker_watch(autovacuum->worker, "vacuums");
     return err;
@@ -146,9 +146,9 @@ enum tide_err tide__autovacuum_start(struct tide_ingester *ingester)
 
 void tide__autovacuum_stop(struct tide_ingester *ingester)
 {
-    if (ingester->autovacuum == NULL)
+    if (ingester->blocks->autovacuum == NULL)
         return;
-    tide_worker_free(ingester->autovacuum->worker);
-    tide_mem_free(ingester->autovacuum);
-    ingester->autovacuum = NULL;
+    tide_worker_free(ingester->blocks->autovacuum->worker);
+    tide_mem_free(ingester->blocks->autovacuum);
+    ingester->blocks->autovacuum = NULL;
 }

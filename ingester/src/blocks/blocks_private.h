@@ -3,7 +3,16 @@
 #ifndef TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 #define TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 
-#include "blocks_state_private.h"
+#include "history/history_private.h"
+
+/* ---- blocks_state.c ---- */
+
+/* The size of tide_shard.blocks_part. */
+extern const size_t tide__blocks_part_bytes;
+/* Creates the state of this folder, before a shard is opened. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__blocks_new(struct tide_ingester *ingester);
+/* Frees it, if there is one. Its threads must have stopped, and the Raft node must be closed. */
+void tide__blocks_free(struct tide_ingester *ingester);
 
 /* ---- flush.c ---- */
 
@@ -32,10 +41,6 @@ void tide__checkpoints_take_due(struct tide_ingester *ingester);
 uint64_t tide__bulk_share(const struct tide_ingester *ingester, enum tide_signal_id signal);
 /* Returns the size at which the heads of a bulk signal in one shard are flushed. Threads: any. */
 uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester, enum tide_signal_id signal);
-/* Returns whether heads of a bulk signal should be flushed now: those with at least
- * *head_bytes_min. */
-bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
-                       uint64_t *head_bytes_min);
 
 /* ---- compactor_catalog.c ---- */
 
@@ -70,11 +75,22 @@ TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingeste
  * shards must be open. */
 TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
 void tide__migration_stop(struct tide_ingester *ingester);
+/* Returns why blocks cannot be copied from the previous store, or TIDE_OK. Threads: any. */
+enum tide_err tide__migration_error(const struct tide_ingester *ingester);
+/* Adds to the report of a leader how much of its shard is left to copy. Threads: any. */
+void tide__migration_report_shard(const struct tide_shard *shard, struct Cluster__ShardReport *out);
 
 /* ---- size_retention.c ---- */
 
-/* Starts ingester->size_worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
+/* The blocks of a tenant with a size limit, in all shards. */
+struct tenant_size {
+    struct tide_map_node node;
+    uint64_t bytes[TIDE_SIGNALS];
+};
+
+/* Starts the worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__size_retention_start(struct tide_ingester *ingester);
+void tide__size_retention_stop(struct tide_ingester *ingester);
 /* Adds a struct tenant_size to an empty map for each tenant whose total the last round has found,
  * as far as there is memory. Free them with tide_mem_free(). Threads: any. */
 void tide__tenant_sizes_copy(struct tide_ingester *ingester, struct tide_map *out);

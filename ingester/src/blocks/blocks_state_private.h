@@ -1,8 +1,62 @@
-/* The state of blocks/, and what its files call of each other. */
+/* The state of blocks/, and what its files call of each other. No other folder includes this. */
 #ifndef TIDE_INGESTER_BLOCKS_BLOCKS_STATE_PRIVATE_H
 #define TIDE_INGESTER_BLOCKS_BLOCKS_STATE_PRIVATE_H
 
-#include "history/history_private.h"
+#include "blocks_private.h"
+
+struct size_retention {
+    struct tide_worker *_Atomic worker; /* NULL until it starts. Appliers wake it. */
+    int64_t round_ms; /* For the worker: no round begins before this monotonic time. */
+
+    pthread_mutex_t lock;         /* Level 5; nothing is taken under it. Guards the map. */
+    struct tide_map tenant_sizes; /* It holds the struct tenant_size of the last round. */
+};
+
+struct blocks_state {
+    struct flusher *flusher;     /* NULL: everything stays in memory. */
+    struct migration *migration; /* The same. */
+    struct autovacuum *autovacuum;
+    struct size_retention sizes;
+    struct dirty_tracker checkpoint_dirty; /* Guarded by the ingester's lock. */
+    _Atomic uint32_t copy_err; /* See tide__migration_error(). Relaxed: it is for reports. */
+};
+
+/* The last change in the number of a shard's old samples. */
+struct flush_wait {
+    uint64_t samples;   /* Their number when it last changed considerably. */
+    int64_t changed_ms; /* Monotonic time of that change. */
+};
+
+/* The last considerable change in the size of a shard's log. Times are monotonic. */
+struct log_growth {
+    uint64_t bytes;
+    int64_t changed_ms;
+    int64_t again_ms;   /* Being idle causes no checkpoint before this. */
+    int64_t waiting_ms; /* Since when a checkpoint waits for memory; 0: none does. */
+};
+
+/* What the leader remembers about the flushes of one signal in a shard. */
+struct flush_timing {
+    int64_t flushed_ms; /* tide_clock_mono_ms() of the last flush by this node; 0: never. */
+    struct flush_wait wait;
+};
+
+/* What this folder keeps for each replica. */
+struct blocks_part {
+    /* The next two are guarded by the lock of the flusher. */
+    struct flush_timing flushes[TIDE_SIGNALS];
+    /* The time of the log when tide__seal_is_abandoned() first saw the seal; 0: there was none. */
+    int64_t sealed_ms;
+
+    struct log_growth growth; /* Guarded by the ingester's lock. */
+
+    /* These are for reports while the object store is being changed. */
+    struct {
+        _Atomic uint64_t counted; /* The previous store's marker when the next two were counted. */
+        _Atomic uint64_t blocks_left, bytes_left;
+        _Atomic uint64_t done; /* The marker of the last store that is no longer needed. */
+    } migration;
+};
 
 /* ---- flush_policy.c ---- */
 
@@ -31,6 +85,13 @@ enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
 bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_ms);
+
+/* ---- flush_policy_bulk.c ---- */
+
+/* Returns whether heads of a bulk signal should be flushed now: those with at least
+ * *head_bytes_min. */
+bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
+                       uint64_t *head_bytes_min);
 
 /* ---- flush_upload.c ---- */
 

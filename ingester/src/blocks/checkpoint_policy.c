@@ -1,6 +1,6 @@
 /* Decides when a replica takes a checkpoint. Restoring samples is about ten times as fast as
  * replaying them, and they take less than half of the space. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
@@ -78,7 +78,7 @@ static bool is_idle(struct log_growth *growth, uint64_t log_bytes, int64_t mono_
 enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_bytes,
                                          uint64_t threshold, int64_t mono_ms)
 {
-    const bool idle = is_idle(&shard->growth, log_bytes, mono_ms);
+    const bool idle = is_idle(&shard->blocks_part->growth, log_bytes, mono_ms);
 
     if (log_is_long(shard, log_bytes, threshold))
         return CHECKPOINT_NOW;
@@ -89,7 +89,7 @@ enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_
         return has_recent_samples(shard) ? CHECKPOINT_NOW : CHECKPOINT_NOT_DUE;
     }
     if (log_bytes < tide_max_u64(threshold / IDLE_PART, tide_knobs.checkpoint_idle_log_bytes_min) ||
-        mono_ms < shard->growth.again_ms)
+        mono_ms < shard->blocks_part->growth.again_ms)
         return CHECKPOINT_NOT_DUE;
     if (!idle) {
         TIDE_CODE_PROBE("checkpoint: one waits for an idle shard");
@@ -97,6 +97,6 @@ enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_
     }
     if (tide__flush_is_near(shard) || !has_recent_samples(shard))
         return CHECKPOINT_NOT_DUE;
-    shard->growth.again_ms = mono_ms + tide_knobs.checkpoint_idle_again_ms;
+    shard->blocks_part->growth.again_ms = mono_ms + tide_knobs.checkpoint_idle_again_ms;
     return CHECKPOINT_NOW;
 }

@@ -1,6 +1,6 @@
 /* Takes the checkpoints that are due (checkpoint_policy.c) or requested, within the memory budget.
  */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
@@ -43,7 +43,7 @@ static enum checkpoint_due checkpoint_due(struct tide_shard *shard)
         atomic_load_explicit(&shard->decompressed_bytes, memory_order_relaxed);
     struct tide_raft_group_stats stats;
 
-    if (shard->growth.waiting_ms != 0)
+    if (shard->blocks_part->growth.waiting_ms != 0)
         return CHECKPOINT_NOW;
     tide_raft_group_stats(shard->group, &stats);
     return tide__checkpoint_due(shard, stats.log_bytes + decompressed / DECOMPRESSED_PART,
@@ -58,7 +58,7 @@ static enum tide_err checkpoint_within_budget(struct tide_shard *shard, bool may
 {
     struct shard_state *state = tide__shard_state(shard);
     const uint64_t bytes = tide__checkpoint_memory_bytes(state);
-    struct log_growth *growth = &shard->growth;
+    struct log_growth *growth = &shard->blocks_part->growth;
     struct tide_memory_consumer memory;
     enum tide_err err = TIDE_OK;
 
@@ -81,7 +81,7 @@ static enum tide_err checkpoint_within_budget(struct tide_shard *shard, bool may
 static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_only,
                                     struct tide_diag *diag)
 {
-    struct dirty_tracker *dirty = &ingester->checkpoint_dirty;
+    struct dirty_tracker *dirty = &ingester->blocks->checkpoint_dirty;
     enum tide_err first = TIDE_OK;
 
     tide__dirty_begin(dirty);

@@ -1,6 +1,6 @@
 /* Implements tide_catalog: lets compactors see and replace the blocks of the shards that this node
  * leads. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/object/migration.h"
 

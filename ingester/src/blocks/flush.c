@@ -1,7 +1,7 @@
 /* Flushes heads to blocks, for the shards that this node leads. One worker finds those that are
  * due, and flushes them in rounds of several at once; so do requests. It costs a few percent of the
  * CPU time that ingesting the samples has cost. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
@@ -165,7 +165,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     if (err == TIDE_OK && signal->vacuums != NULL)
         (void)finish_vacuum(flusher, shard);
     if (err == TIDE_OK)
-        shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
+        shard->blocks_part->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
     else
         end_seal(shard);
     if (!may_be_published) {
@@ -418,7 +418,7 @@ enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_di
     flusher = tide_mem_new(sizeof(*flusher));
     if (flusher == NULL)
         return TIDE_ERR_NO_MEMORY;
-    ingester->flusher = flusher;
+    ingester->blocks->flusher = flusher;
     flusher->ingester = ingester;
     flusher->objects = ingester->options.objects;
     pthread_rwlock_init(&flusher->lock, NULL);
@@ -436,13 +436,13 @@ enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_di
 
 void tide__flusher_wake(struct tide_ingester *ingester)
 {
-    if (ingester->flusher != NULL)
-        tide_worker_wake(ingester->flusher->worker);
+    if (ingester->blocks->flusher != NULL)
+        tide_worker_wake(ingester->blocks->flusher->worker);
 }
 
 void tide__flusher_stop(struct tide_ingester *ingester)
 {
-    struct flusher *flusher = ingester->flusher;
+    struct flusher *flusher = ingester->blocks->flusher;
 
     if (flusher == NULL)
         return;
@@ -452,7 +452,7 @@ void tide__flusher_stop(struct tide_ingester *ingester)
     for (size_t i = 0; i < REQUESTS_MAX; i++)
         pthread_mutex_destroy(&flusher->requests[i]);
     tide_mem_free(flusher);
-    ingester->flusher = NULL;
+    ingester->blocks->flusher = NULL;
 }
 
 /* ---- Requested flushes ---- */
@@ -462,7 +462,8 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
 {
     struct tide_shard *shard;
 
-    if (ingester->flusher == NULL || !tide_objects_is_configured(ingester->options.objects)) {
+    if (ingester->blocks->flusher == NULL ||
+        !tide_objects_is_configured(ingester->options.objects)) {
         tide_diag_set(diag, "no object store is configured (blocks.store)");
         return TIDE_ERR_UNSUPPORTED;
     }
@@ -501,8 +502,8 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&ingester->flusher->lock);
-    pthread_mutex_lock(&ingester->flusher->requests[id % REQUESTS_MAX]);
+    pthread_rwlock_rdlock(&ingester->blocks->flusher->lock);
+    pthread_mutex_lock(&ingester->blocks->flusher->requests[id % REQUESTS_MAX]);
     state = tide__shard_state(shard);
     for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++) {
         struct flush_job job = {
@@ -511,15 +512,15 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
         if (!is_flushed(shard, job.signal))
             continue;
         job.active_since_ms = tide__flush_active_since(shard, state, job.signal);
-        err = flush_shard(ingester->flusher, job, diag);
+        err = flush_shard(ingester->blocks->flusher, job, diag);
     }
     if (err == TIDE_ERR_CONFLICT && tide__state_is_retired(state)) { /* The sender tries again. */
         TIDE_CODE_PROBE("flush: a split ends one that was requested");
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "a split has ended the flush");
     }
     tide__state_unref(state);
-    pthread_mutex_unlock(&ingester->flusher->requests[id % REQUESTS_MAX]);
-    pthread_rwlock_unlock(&ingester->flusher->lock);
+    pthread_mutex_unlock(&ingester->blocks->flusher->requests[id % REQUESTS_MAX]);
+    pthread_rwlock_unlock(&ingester->blocks->flusher->lock);
     tide__shard_release(shard);
     if (err == TIDE_OK) /* Whoever asks for a flush relies on the store alone afterwards. */
         err = tide__history_sync(ingester, id, diag);

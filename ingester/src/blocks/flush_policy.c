@@ -1,6 +1,6 @@
 /* Decides when the heads of a shard are flushed, and up to which time. Only the leader does, so it
  * may use its own clock and memory. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
@@ -134,7 +134,7 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
     const enum tide_memory_pressure pressure = tide__memory(shard->ingester).pressure;
-    struct flush_timing *timing = &shard->flushes[signal->id];
+    struct flush_timing *timing = &shard->blocks_part->flushes[signal->id];
     struct held held;
     int64_t old_ms;
 
@@ -181,9 +181,9 @@ bool tide__seal_is_abandoned(struct tide_shard *shard)
     const bool sealed = tide__state_summary(state).is_sealed && now_ms != INT64_MIN;
 
     tide__state_unref(state);
-    if (!sealed || shard->sealed_ms == 0 || now_ms < shard->sealed_ms)
-        shard->sealed_ms = sealed ? now_ms : 0;
-    return sealed && now_ms - shard->sealed_ms >= LEFT_MS;
+    if (!sealed || shard->blocks_part->sealed_ms == 0 || now_ms < shard->blocks_part->sealed_ms)
+        shard->blocks_part->sealed_ms = sealed ? now_ms : 0;
+    return sealed && now_ms - shard->blocks_part->sealed_ms >= LEFT_MS;
 }
 
 bool tide__flush_is_near(struct tide_shard *shard)

@@ -1,7 +1,7 @@
 /* The flush policy for bulk signals, such as logs. Their heads hold pushes that nothing is appended
  * to, so waiting gains nothing but larger blocks. A head is flushed whole: the larger ones as soon
  * as the shard has used its part of the memory, and all at a fixed interval. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"

@@ -1,6 +1,6 @@
 /* Has a signal write the sealed items of a shard into blocks, and uploads these to the object
  * store. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/knobs.h"

@@ -1,5 +1,5 @@
 /* Gives up a lost block at the request of an operator. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/log.h"
 

@@ -3,7 +3,7 @@
  * done when the new store has all its live and restorable blocks. After a crash or a change of
  * leaders the next pass finds what is still missing. The same thread moves blocks to the cold
  * store. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
@@ -13,6 +13,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/object/migration.h"
+
+#include "cluster.pb-c.h"
 #include "tide/object/owner.h"
 
 #include <stdio.h>
@@ -128,7 +130,7 @@ static void ask_held(const struct migration *migration, uint32_t id,
                      const struct tide_block_file *files, size_t count,
                      bool held[TIDE_BLOCKS_STATUS_MAX])
 {
-    const struct tide_ingester_cluster *cluster = &migration->ingester->replicas->cluster;
+    const struct tide_ingester_cluster *cluster = &migration->ingester->cluster;
     const struct tide_cluster_shard *shard = &migration->map->shards[id];
     enum tide_block_presence claims[TIDE_BLOCKS_STATUS_MAX];
     uint32_t copies[TIDE_BLOCKS_STATUS_MAX] = {0};
@@ -187,12 +189,12 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
     if (pass->err == TIDE_OK && pinned.count == 1) {
         for (size_t i = first; i < pass->pending_count; i++)
             bytes += pass->pending[i].bytes;
-        atomic_store(&shard->migration.counted, 0);
-        atomic_store(&shard->migration.blocks_left, pass->pending_count - first);
-        atomic_store(&shard->migration.bytes_left, bytes);
-        atomic_store(&shard->migration.counted, migration->mark);
+        atomic_store(&shard->blocks_part->migration.counted, 0);
+        atomic_store(&shard->blocks_part->migration.blocks_left, pass->pending_count - first);
+        atomic_store(&shard->blocks_part->migration.bytes_left, bytes);
+        atomic_store(&shard->blocks_part->migration.counted, migration->mark);
         if (pass->pending_count == first && migration->closed == migration->mark)
-            atomic_store(&shard->migration.done, migration->mark);
+            atomic_store(&shard->blocks_part->migration.done, migration->mark);
         tide__shard_changed(shard);
     }
     tide_pinned_release(&pinned);
@@ -205,7 +207,7 @@ static bool is_open(const struct migration *migration, const struct tide_shard *
 {
     return shard != NULL && tide__shard_proposes(shard) &&
            (migration->map == NULL || shard->id < migration->map->shard_count) &&
-           atomic_load(&shard->migration.done) != migration->mark;
+           atomic_load(&shard->blocks_part->migration.done) != migration->mark;
 }
 
 static bool any_open(const struct migration *migration)
@@ -292,8 +294,8 @@ static enum tide_err copy(struct migration *migration, const struct pending *pen
             err = TIDE_OK; /* It was compacted and removed in the meantime. */
     }
     if (shard != NULL && err == TIDE_OK) {
-        atomic_fetch_sub(&shard->migration.blocks_left, 1);
-        atomic_fetch_sub(&shard->migration.bytes_left, pending->bytes);
+        atomic_fetch_sub(&shard->blocks_part->migration.blocks_left, 1);
+        atomic_fetch_sub(&shard->blocks_part->migration.bytes_left, pending->bytes);
         tide__shard_changed(shard);
     }
     if (shard != NULL)
@@ -408,8 +410,8 @@ static void forget(struct migration *migration)
 
         if (shard == NULL)
             continue;
-        atomic_store(&shard->migration.counted, 0);
-        atomic_store(&shard->migration.done, 0);
+        atomic_store(&shard->blocks_part->migration.counted, 0);
+        atomic_store(&shard->blocks_part->migration.done, 0);
         tide__shard_release(shard);
     }
 }
@@ -453,7 +455,7 @@ static int64_t migrate(struct migration *migration)
         if (migration->previous != NULL && options->store_copied != NULL)
             options->store_copied(options->store_context, migration->mark);
     }
-    atomic_store_explicit(&migration->ingester->copy_err,
+    atomic_store_explicit(&migration->ingester->blocks->copy_err,
                           (uint32_t)(err == TIDE_ERR_CANCELED ? TIDE_OK : err),
                           memory_order_relaxed);
     return err == TIDE_OK && again ? 0 : POLL_MS;
@@ -479,7 +481,7 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
     migration = tide_mem_new(sizeof(*migration));
     if (migration == NULL)
         return TIDE_ERR_NO_MEMORY;
-    ingester->migration = migration;
+    ingester->blocks->migration = migration;
     migration->ingester = ingester;
     migration->newest = tide_objects_current(ingester->options.objects);
     /* After a crash, the flusher removes files of this prefix. */
@@ -498,12 +500,27 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
 
 void tide__migration_stop(struct tide_ingester *ingester)
 {
-    if (ingester->migration == NULL)
+    if (ingester->blocks->migration == NULL)
         return;
-    ingester->migration->stop = true;
-    tide_worker_free(ingester->migration->worker);
-    tide_map_clear(&ingester->migration->tiering.due, tide_mem_free);
-    tide_cluster_map_free(ingester->migration->map);
-    tide_mem_free(ingester->migration);
-    ingester->migration = NULL;
+    ingester->blocks->migration->stop = true;
+    tide_worker_free(ingester->blocks->migration->worker);
+    tide_map_clear(&ingester->blocks->migration->tiering.due, tide_mem_free);
+    tide_cluster_map_free(ingester->blocks->migration->map);
+    tide_mem_free(ingester->blocks->migration);
+    ingester->blocks->migration = NULL;
+}
+
+enum tide_err tide__migration_error(const struct tide_ingester *ingester)
+{
+    return (enum tide_err)atomic_load_explicit(&ingester->blocks->copy_err, memory_order_relaxed);
+}
+
+void tide__migration_report_shard(const struct tide_shard *shard, Cluster__ShardReport *out)
+{
+    const struct blocks_part *part = shard->blocks_part;
+
+    out->previous_store_mark = atomic_load(&part->migration.counted);
+    out->blocks_left = atomic_load(&part->migration.blocks_left);
+    out->bytes_left = atomic_load(&part->migration.bytes_left);
+    out->store_done = atomic_load(&part->migration.done) == out->previous_store_mark;
 }

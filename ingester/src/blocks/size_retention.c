@@ -6,7 +6,7 @@
  * Leaders need not agree: whether a block fits depends only on the blocks that are newer.
  *
  * The totals also go to the forecast of the disk, which needs them for followers, too. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/idle.h"
@@ -139,7 +139,7 @@ static enum listing list_shard(struct round *round, uint32_t shard)
     uint32_t epoch;
     enum tide_err err;
 
-    if (tide_worker_stopping(round->ingester->size_worker))
+    if (tide_worker_stopping(round->ingester->blocks->sizes.worker))
         return LISTING_FAILED;
     err = tide__history_list_blocks(round->ingester, shard, &sink, NULL, &epoch, &diag);
     if (err == TIDE_OK)
@@ -206,22 +206,22 @@ static void publish_sizes(struct round *round)
                 size->bytes[block->signal] += tide_block_part(block, block->bytes);
         }
     }
-    pthread_mutex_lock(&ingester->settings_lock);
-    tide_map_clear(&ingester->tenant_sizes, tide_mem_free);
-    ingester->tenant_sizes = sizes;
-    pthread_mutex_unlock(&ingester->settings_lock);
+    pthread_mutex_lock(&ingester->blocks->sizes.lock);
+    tide_map_clear(&ingester->blocks->sizes.tenant_sizes, tide_mem_free);
+    ingester->blocks->sizes.tenant_sizes = sizes;
+    pthread_mutex_unlock(&ingester->blocks->sizes.lock);
 }
 
 void tide__tenant_sizes_copy(struct tide_ingester *ingester, struct tide_map *out)
 {
-    pthread_mutex_lock(&ingester->settings_lock);
-    TIDE_MAP_EACH (const struct tenant_size, size, &ingester->tenant_sizes) {
+    pthread_mutex_lock(&ingester->blocks->sizes.lock);
+    TIDE_MAP_EACH (const struct tenant_size, size, &ingester->blocks->sizes.tenant_sizes) {
         struct tenant_size *copy = tide_map_add(out, size->node.key, sizeof(*copy));
 
         if (copy != NULL)
             memcpy(copy->bytes, size->bytes, sizeof(copy->bytes));
     }
-    pthread_mutex_unlock(&ingester->settings_lock);
+    pthread_mutex_unlock(&ingester->blocks->sizes.lock);
 }
 
 static void tenant_free(void *entry)
@@ -257,13 +257,14 @@ static int64_t turn(void *context)
     const int64_t began_ms = tide_clock_mono_ms();
     int64_t now_ms;
 
-    if (ingester->size_worker == NULL || tide_worker_stopping(ingester->size_worker))
+    if (ingester->blocks->sizes.worker == NULL ||
+        tide_worker_stopping(ingester->blocks->sizes.worker))
         return TIDE_WORKER_IDLE;
-    if (began_ms < ingester->size_round_ms && tide_idle_check() == 0)
-        return ingester->size_round_ms - began_ms;
+    if (began_ms < ingester->blocks->sizes.round_ms && tide_idle_check() == 0)
+        return ingester->blocks->sizes.round_ms - began_ms;
     run_round(ingester);
     now_ms = tide_clock_mono_ms();
-    ingester->size_round_ms =
+    ingester->blocks->sizes.round_ms =
         now_ms + tide_min_i64(PAUSE_MS_MIN + PAUSE_FACTOR * (now_ms - began_ms), PAUSE_MS_MAX);
     return IDLE_MS;
 }
@@ -273,8 +274,13 @@ enum tide_err tide__size_retention_start(struct tide_ingester *ingester)
     struct tide_worker *worker;
     const enum tide_err err = tide_worker_new(turn, ingester, 1, &worker);
 
-    ingester->size_worker = worker;
+    ingester->blocks->sizes.worker = worker;
     tide_worker_watch(worker, "retention by size");
     tide_worker_wake(worker);
     return err;
+}
+
+void tide__size_retention_stop(struct tide_ingester *ingester)
+{
+    tide_worker_stop(ingester->blocks->sizes.worker);
 }

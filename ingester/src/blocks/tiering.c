@@ -2,7 +2,7 @@
  * (docs/how-to/tiering.md). A block is copied under a new name and read back. Then the shard's log
  * renames it, and the hot copies are deleted like the sources of a compaction. Each attempt is an
  * upload with its own name, so what a failed one has written can be deleted. */
-#include "blocks_private.h"
+#include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/idle.h"
@@ -113,18 +113,6 @@ static void scan(struct tiering *tiering, struct tide_tiering settings)
 }
 
 /* ---- Moving one block ---- */
-
-static bool is_splitting(struct replicas *replicas, uint32_t shard)
-{
-    bool splits;
-
-    if (replicas == NULL)
-        return false;
-    pthread_mutex_lock(&replicas->lock);
-    splits = replicas->map != NULL && tide_cluster_map_is_splitting(replicas->map, shard);
-    pthread_mutex_unlock(&replicas->lock);
-    return splits;
-}
 
 /* Returns the term in which this node leads the shard; NO_TERM if it does not, or the block is
  * gone. */
@@ -254,7 +242,8 @@ static enum tide_err move(struct tiering *tiering, const struct due_block *block
     enum tide_err err;
 
     /* A split begins again whenever the catalog changes. */
-    if (term == NO_TERM || is_splitting(ingester->replicas, block->shard))
+    if (term == NO_TERM ||
+        (ingester->replicas != NULL && tide__map_is_splitting(ingester, block->shard)))
         return TIDE_ERR_CONFLICT;
     snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->node.key));
     err = tide__ownership_check(ingester, TIER_COLD, diag);

@@ -187,7 +187,7 @@ enum tide_err tide__history_list_blocks(struct tide_ingester *ingester, uint32_t
     enum tide_err err;
 
     if (ingester->replicas != NULL) {
-        const struct tide_ingester_cluster *cluster = &ingester->replicas->cluster;
+        const struct tide_ingester_cluster *cluster = &ingester->cluster;
 
         if (cluster->leader(cluster->context, shard) == 0)
             return tide_diag_err(diag, TIDE_ERR_NOT_LEADER, "shard %u has no leader", shard);

@@ -23,11 +23,11 @@
 static enum tide_err remember(const struct tide_ingester *ingester, uint64_t proposed,
                               uint64_t *mark, struct tide_diag *diag)
 {
-    const struct replicas *replicas = ingester->replicas;
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
     enum tide_err err;
 
-    if (replicas != NULL)
-        return replicas->cluster.store_mark(replicas->cluster.context, proposed, mark, diag);
+    if (ingester->replicas != NULL)
+        return cluster->store_mark(cluster->context, proposed, mark, diag);
     err = tide_ingester_store_mark(ingester, mark, diag);
     if (err != TIDE_OK || *mark != 0 || proposed == 0)
         return err;
@@ -112,11 +112,10 @@ static void skip_tombstone(void *context, const struct tide_tombstone *tombstone
 static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found)
 {
     const struct tide_catalog_sink sink = {found, note_cold, skip_tombstone};
-    const struct replicas *replicas = ingester->replicas;
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
     enum tide_err err = TIDE_OK;
 
-    if (replicas != NULL &&
-        replicas->cluster.leader(replicas->cluster.context, 0) != replicas->cluster.node)
+    if (ingester->replicas != NULL && cluster->leader(cluster->context, 0) != cluster->node)
         return TIDE_ERR_NOT_LEADER;
     for (uint32_t i = 0; err == TIDE_OK && !*found && i < ingester->shard_count; i++) {
         struct tide_diag unused = {{0}};

@@ -194,8 +194,7 @@ static void sweep_shard(struct tide_ingester *ingester, struct tide_objects *fol
 
 void tide__replica_manifests_sweep(struct tide_ingester *ingester, const _Atomic bool *stop)
 {
-    struct tide_objects *folder =
-        ingester->replicas == NULL ? NULL : ingester->replicas->cluster.own_blocks;
+    struct tide_objects *folder = ingester->replicas == NULL ? NULL : ingester->cluster.own_blocks;
     struct tide_manifest_list manifests = {0};
 
     if (folder == NULL || tide__stores_are_read_only(ingester))

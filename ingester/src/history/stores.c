@@ -44,7 +44,7 @@ struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *inges
 
     if (store == NULL || !tide_objects_is_peerstore(store))
         return store;
-    return ingester->replicas == NULL ? NULL : ingester->replicas->cluster.own_blocks;
+    return ingester->replicas == NULL ? NULL : ingester->cluster.own_blocks;
 }
 
 bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier)

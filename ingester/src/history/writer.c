@@ -120,14 +120,8 @@ static bool add_splits(const struct comparison *comparison, struct tide_arena *a
 
 static void copy_cluster_settings(const struct manifest_writer *writer, struct tide_buf *out)
 {
-    struct replicas *replicas = writer->ingester->replicas;
-
-    if (replicas == NULL || writer->shard != 0)
-        return;
-    pthread_mutex_lock(&replicas->lock);
-    if (replicas->map != NULL)
-        tide_buf_slice(out, tide_buf_view(&replicas->map->settings));
-    pthread_mutex_unlock(&replicas->lock);
+    if (writer->ingester->replicas != NULL && writer->shard == 0)
+        tide__map_settings_write(writer->ingester, out);
 }
 
 /* Appends the message history.Description of the shard. */

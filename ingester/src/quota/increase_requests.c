@@ -1,6 +1,6 @@
 /* Collects which shards of this node have exceeded a quota, and requests more from the leader of
  * the first available shard. */
-#include "quota_private.h"
+#include "quota_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/knobs.h"
@@ -85,7 +85,7 @@ static struct need *need_add(struct quota_demand *needs, uint32_t shard,
  * larger one soon; if not, the limit is used up in all shards. */
 static bool demand_add(struct tide_shard *shard, const struct quota_key *key)
 {
-    struct quota_demand *needs = shard->ingester->quota_demand;
+    struct quota_demand *needs = shard->ingester->quota->demand;
     const int64_t now_ms = tide_clock_mono_ms();
     struct need *need;
     bool is_scarce = true, asks = false;
@@ -106,7 +106,7 @@ static bool demand_add(struct tide_shard *shard, const struct quota_key *key)
     }
     pthread_mutex_unlock(&needs->lock);
     if (asks)
-        tide_worker_wake(shard->ingester->quota_worker);
+        tide_worker_wake(shard->ingester->quota->worker);
     return is_scarce;
 }
 
@@ -128,7 +128,7 @@ enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_sl
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)
 {
     const struct quota_key key = tide__quota_key(quota);
-    struct quota_demand *needs = ingester->quota_demand;
+    struct quota_demand *needs = ingester->quota->demand;
     struct need *need;
 
     pthread_mutex_lock(&needs->lock);
@@ -143,7 +143,7 @@ void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const S
 
 void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard)
 {
-    struct quota_demand *needs = ingester->quota_demand;
+    struct quota_demand *needs = ingester->quota->demand;
 
     pthread_mutex_lock(&needs->lock);
     TIDE_MAP_EACH (struct need, need, &needs->map)
@@ -256,7 +256,7 @@ static void forget_asked(struct quota_demand *needs, const struct tide_quotas *a
 
 int64_t tide__quota_demand_send(struct tide_ingester *ingester, tide__demand_sender send)
 {
-    struct quota_demand *needs = ingester->quota_demand;
+    struct quota_demand *needs = ingester->quota->demand;
     struct request request = {.arena = NULL};
     enum tide_err err = TIDE_OK;
     size_t count;

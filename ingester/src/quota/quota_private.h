@@ -27,9 +27,14 @@
 #ifndef TIDE_INGESTER_QUOTA_QUOTA_PRIVATE_H
 #define TIDE_INGESTER_QUOTA_QUOTA_PRIVATE_H
 
-#include "quota_state_private.h"
+#include "replica/replica_private.h"
 
 /* ---- rpc.c ---- */
+
+/* Returns the node that leads a shard; 0: it is not known. */
+uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shard);
+
+/* ---- worker.c ---- */
 
 /* Start and stop the thread that requests and rebalances quotas. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_start(struct tide_ingester *ingester);

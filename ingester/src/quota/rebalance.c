@@ -1,6 +1,6 @@
 /* Divides series limits into quotas for the shards. The leader of the first available shard does
  * it; quota_private.h says why it is safe if two nodes do. */
-#include "quota_private.h"
+#include "quota_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
@@ -147,7 +147,7 @@ static struct division *find_or_add(struct quota_rounds *rounds, const struct qu
 enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
                                           const struct tide_quotas *request)
 {
-    struct quota_rounds *rounds = ingester->quota_rounds;
+    struct quota_rounds *rounds = ingester->quota->rounds;
     const struct tide_routing routing = routing_of(ingester);
     enum tide_err err = TIDE_OK;
 
@@ -172,7 +172,7 @@ enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
     }
     pthread_mutex_unlock(&rounds->lock);
     if (err == TIDE_OK)
-        tide_worker_wake(ingester->quota_worker);
+        tide_worker_wake(ingester->quota->worker);
     return err;
 }
 
@@ -286,7 +286,7 @@ static Store__Quotas *message_for(const struct round *round, Store__Quotas__Step
 
 static void take_answer(struct round *round, const Store__Quotas *answer)
 {
-    struct quota_rounds *rounds = round->ingester->quota_rounds;
+    struct quota_rounds *rounds = round->ingester->quota->rounds;
     size_t next = 0;
 
     if (answer->round > rounds->round)
@@ -383,16 +383,16 @@ static void divide(struct division *division)
 /* Returns a number that is higher than that of all known rounds, and that no other process uses. */
 static uint64_t next_number(const struct tide_ingester *ingester)
 {
-    const uint64_t last = ingester->quota_rounds->round >> NODE_BITS,
+    const uint64_t last = ingester->quota->rounds->round >> NODE_BITS,
                    now_ms = (uint64_t)tide_clock_wall_ms();
-    const uint32_t node = ingester->replicas == NULL ? 0 : ingester->replicas->cluster.node;
+    const uint32_t node = ingester->replicas == NULL ? 0 : ingester->cluster.node;
 
     return ((now_ms > last ? now_ms : last + 1) << NODE_BITS) | (node & ((1u << NODE_BITS) - 1));
 }
 
 static enum tide_err run(struct round *round, struct tide_arena *arena)
 {
-    struct quota_rounds *rounds = round->ingester->quota_rounds;
+    struct quota_rounds *rounds = round->ingester->quota->rounds;
     bool ready = true;
     enum tide_err err;
 
@@ -419,7 +419,7 @@ static enum tide_err run(struct round *round, struct tide_arena *arena)
 int64_t tide__quota_rounds_turn(struct tide_ingester *ingester)
 {
     struct round round = {.ingester = ingester, .shards = routing_of(ingester).shard_count};
-    struct quota_rounds *rounds = ingester->quota_rounds;
+    struct quota_rounds *rounds = ingester->quota->rounds;
     const bool some = choose(rounds, &round);
     struct tide_arena *arena;
     enum tide_err err;

@@ -1,5 +1,5 @@
 /* The calls between the node that rebalances quotas and the leaders of the shards. */
-#include "quota_private.h"
+#include "quota_state_private.h"
 
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
@@ -151,20 +151,19 @@ enum tide_err tide_ingester_quotas_update(struct tide_ingester *ingester,
 
 uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shard)
 {
-    const struct replicas *replicas = ingester->replicas;
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
 
-    return replicas == NULL ? 1 : replicas->cluster.leader(replicas->cluster.context, shard);
+    return ingester->replicas == NULL ? 1 : cluster->leader(cluster->context, shard);
 }
 
 enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node,
                                 const struct tide_quotas *request, struct tide_arena *arena,
                                 struct tide_quotas *answer)
 {
-    const struct replicas *replicas = ingester->replicas;
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
     struct tide_diag diag = {{0}};
 
-    if (replicas != NULL)
-        return replicas->cluster.quotas(replicas->cluster.context, node, false, request, arena,
-                                        answer, &diag);
+    if (ingester->replicas != NULL)
+        return cluster->quotas(cluster->context, node, false, request, arena, answer, &diag);
     return tide_ingester_quotas_update(ingester, request, arena, answer, &diag);
 }

@@ -1,5 +1,5 @@
 /* Copies blocks that this node lacks from other nodes. */
-#include "repair_private.h"
+#include "repair_state_private.h"
 
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
@@ -31,7 +31,7 @@ static enum tide_err fetch_from_peer(void *context, const char *name, const char
                                      struct tide_diag *diag)
 {
     const struct peer *peer = context;
-    const struct tide_ingester_cluster *cluster = &peer->repair->ingester->replicas->cluster;
+    const struct tide_ingester_cluster *cluster = &peer->repair->ingester->cluster;
 
     return cluster->fetch(cluster->context, peer->node, peer->shard, name, path,
                           &peer->repair->stop, diag);
@@ -89,8 +89,7 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
         const struct tide_cluster_node *node = &map->nodes[at];
         enum tide_err err;
 
-        if (node->id == repair->ingester->replicas->cluster.node ||
-            node->state == TIDE_NODE_REMOVED ||
+        if (node->id == repair->ingester->cluster.node || node->state == TIDE_NODE_REMOVED ||
             (tide_cluster_shard_replica_on(&map->shards[shard], node->id) != NULL) != (i < count))
             continue;
         if (tide_clock_mono_ms() < repair->silent_ms[at]) {

@@ -1,6 +1,6 @@
 /* Compares the catalog of each shard with the blocks on this node's disk, and lists what needs
  * repair. */
-#include "repair_private.h"
+#include "repair_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -162,7 +162,7 @@ static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
 
 static bool is_checked(const struct tide_shard *shard)
 {
-    return atomic_load(&shard->copying_ms) != 0;
+    return atomic_load(&shard->repair_part->copying_ms) != 0;
 }
 
 /* Publishes for the reports how much of the shard's blocks is missing on this node. */
@@ -186,12 +186,13 @@ static void report_missing_blocks(struct repair *repair, uint32_t id, bool compa
         bytes += repairs->list[i].bytes;
         lost += repairs->list[i].lost;
     }
-    atomic_store_explicit(&shard->missing_bytes, bytes, memory_order_relaxed);
-    atomic_store_explicit(&shard->lost_blocks, lost, memory_order_relaxed);
-    before = atomic_exchange_explicit(&shard->missing_blocks, count, memory_order_relaxed);
-    atomic_store(&shard->unreachable_ms, unreachable_ms);
+    atomic_store_explicit(&shard->repair_part->missing_bytes, bytes, memory_order_relaxed);
+    atomic_store_explicit(&shard->repair_part->lost_blocks, lost, memory_order_relaxed);
+    before =
+        atomic_exchange_explicit(&shard->repair_part->missing_blocks, count, memory_order_relaxed);
+    atomic_store(&shard->repair_part->unreachable_ms, unreachable_ms);
     if (compared || is_checked(shard))
-        atomic_store(&shard->copying_ms, copying_ms);
+        atomic_store(&shard->repair_part->copying_ms, copying_ms);
     tide__shard_changed(shard);
     tide__shard_release(shard);
     if ((before == 0) != (count == 0))
@@ -347,16 +348,15 @@ bool tide__repair_holds(const struct repair *repair, uint32_t id)
 
     if (shard != NULL)
         tide__shard_release(shard);
-    return shard != NULL ||
-           (id < repair->map->shard_count &&
-            tide_cluster_shard_replica_on(&repair->map->shards[id],
-                                          repair->ingester->replicas->cluster.node) != NULL);
+    return shard != NULL || (id < repair->map->shard_count &&
+                             tide_cluster_shard_replica_on(&repair->map->shards[id],
+                                                           repair->ingester->cluster.node) != NULL);
 }
 
 bool tide__repair_stays(const struct repair *repair, uint32_t id)
 {
-    const struct tide_cluster_replica *replica = tide_cluster_shard_replica_on(
-        &repair->map->shards[id], repair->ingester->replicas->cluster.node);
+    const struct tide_cluster_replica *replica =
+        tide_cluster_shard_replica_on(&repair->map->shards[id], repair->ingester->cluster.node);
 
     return replica != NULL && replica->state != TIDE_REPLICA_LEAVING;
 }

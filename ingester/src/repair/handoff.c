@@ -1,6 +1,6 @@
 /* Hands off the blocks of shards that have moved away: they stay until all new replicas have them.
  * Also reports to other nodes which blocks this one has. */
-#include "repair_private.h"
+#include "repair_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
@@ -75,7 +75,7 @@ struct verdict {
 /* Requests the status of count blocks from all replicas of the shard. */
 static void ask(const struct repair *repair, uint32_t id, struct verdict *v, size_t count)
 {
-    const struct tide_ingester_cluster *cluster = &repair->ingester->replicas->cluster;
+    const struct tide_ingester_cluster *cluster = &repair->ingester->cluster;
     const struct tide_cluster_shard *shard = &repair->map->shards[id];
     uint32_t asked = 0;
 

@@ -1,7 +1,7 @@
 /* Deletes the local blocks after the cluster has migrated to another object store: those that are
  * in that store, and those that their shard has marked or abandoned. Any other file may be the only
  * copy of its data, such as one from a salvaged disk. It stays, and is reported. */
-#include "repair_private.h"
+#include "repair_state_private.h"
 
 #include "tide/base/log.h"
 #include "tide/base/mem.h"

@@ -1,10 +1,8 @@
-/* The state of repair/, and what its files call of each other. */
+/* The state of repair/, and what its files call of each other. No other folder includes this. */
 #ifndef TIDE_INGESTER_REPAIR_REPAIR_STATE_PRIVATE_H
 #define TIDE_INGESTER_REPAIR_REPAIR_STATE_PRIVATE_H
 
-#include "blocks/blocks_private.h"
-
-struct Cluster__ShardReport;
+#include "repair_private.h"
 
 /* A block that should be on this node, but is missing or corrupted. */
 struct repair_task {
@@ -80,18 +78,15 @@ struct repair {
     int64_t next_log_ms;    /* No other failure of copying is logged before this time. */
 };
 
-/* ---- worker.c ---- */
-
-/* Starts repairing and scrubbing the blocks on the disk of this node. Does nothing if it keeps
- * none. */
-TIDE_CHECK_RESULT enum tide_err tide__repair_start(struct tide_ingester *ingester);
-void tide__repair_stop(struct tide_ingester *ingester);
-/* Returns whether the blocks of this node's shards belong on its disk. */
-bool tide__repair_has_blocks(const struct tide_ingester *ingester);
-/* Adds to the report which blocks of a shard this node lacks. */
-void tide__repair_report_shard(const struct tide_shard *shard, struct Cluster__ShardReport *out);
-/* Adds what other nodes need of this one to the report. */
-void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
+/* What this folder keeps for each replica. */
+struct repair_part {
+    /* How much is missing on this node, and how much of that no node has. Relaxed. */
+    _Atomic uint64_t missing_blocks, missing_bytes, lost_blocks;
+    /* The monotonic times from which on missing blocks make the replica incomplete: those that can
+     * be copied, and those that are unreachable. INT64_MAX: there are none. copying_ms is 0 until
+     * the first comparison. */
+    _Atomic int64_t copying_ms, unreachable_ms;
+};
 
 /* ---- find_missing_blocks.c ---- */
 

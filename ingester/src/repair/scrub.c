@@ -1,6 +1,6 @@
 /* The scrubber verifies the blocks on this node's disk in a cycle, so that corruption is found
  * while other nodes still have intact copies. */
-#include "repair_private.h"
+#include "repair_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"

@@ -1,5 +1,5 @@
 /* The repair worker: follows the cluster map, and runs comparisons, copies, scrubs and handoffs. */
-#include "repair_private.h"
+#include "repair_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -272,9 +272,10 @@ static void collect(void *context, struct tide_buf *out)
 
         if (shard == NULL)
             continue;
-        values[0] += atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
-        values[1] += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
-        values[2] += atomic_load_explicit(&shard->lost_blocks, memory_order_relaxed);
+        values[0] +=
+            atomic_load_explicit(&shard->repair_part->missing_blocks, memory_order_relaxed);
+        values[1] += atomic_load_explicit(&shard->repair_part->missing_bytes, memory_order_relaxed);
+        values[2] += atomic_load_explicit(&shard->repair_part->lost_blocks, memory_order_relaxed);
         tide__shard_release(shard);
     }
     for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
@@ -289,22 +290,28 @@ bool tide__repair_has_blocks(const struct tide_ingester *ingester)
            atomic_load_explicit(&ingester->repair->here, memory_order_relaxed);
 }
 
+uint64_t tide__repair_missing_bytes(const struct tide_shard *shard)
+{
+    return atomic_load_explicit(&shard->repair_part->missing_bytes, memory_order_relaxed);
+}
+
 void tide__repair_report_shard(const struct tide_shard *shard, Cluster__ShardReport *out)
 {
     const struct repair *repair = shard->ingester->repair;
-    const int64_t now_ms = tide_clock_mono_ms(), copying_ms = atomic_load(&shard->copying_ms);
+    const int64_t now_ms = tide_clock_mono_ms(),
+                  copying_ms = atomic_load(&shard->repair_part->copying_ms);
 
     if (repair == NULL || atomic_load_explicit(&repair->paused, memory_order_relaxed))
         return;
     out->blocks_under_replicated =
-        atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
+        atomic_load_explicit(&shard->repair_part->missing_blocks, memory_order_relaxed);
     out->blocks_under_replicated_bytes =
-        atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
+        atomic_load_explicit(&shard->repair_part->missing_bytes, memory_order_relaxed);
     if (copying_ms == 0)
         out->blocks = CLUSTER__SHARD_REPORT__BLOCKS__UNCHECKED;
     else if (now_ms >= copying_ms)
         out->blocks = CLUSTER__SHARD_REPORT__BLOCKS__COPYING;
-    else if (now_ms >= atomic_load(&shard->unreachable_ms))
+    else if (now_ms >= atomic_load(&shard->repair_part->unreachable_ms))
         out->blocks = CLUSTER__SHARD_REPORT__BLOCKS__UNREACHABLE;
 }
 
@@ -319,18 +326,20 @@ void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *
     out->blocks_moved_bytes = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed);
 }
 
+const size_t tide__repair_part_bytes = sizeof(struct repair_part);
+
 enum tide_err tide__repair_start(struct tide_ingester *ingester)
 {
     struct repair *repair;
     enum tide_err err;
 
-    if (ingester->replicas == NULL || ingester->replicas->cluster.own_blocks == NULL)
+    if (ingester->replicas == NULL || ingester->cluster.own_blocks == NULL)
         return TIDE_OK;
     repair = tide_mem_new(sizeof(*repair));
     if (repair == NULL)
         return TIDE_ERR_NO_MEMORY;
     repair->ingester = ingester;
-    repair->folder = ingester->replicas->cluster.own_blocks;
+    repair->folder = ingester->cluster.own_blocks;
     atomic_init(&repair->needed, true);
     snprintf(repair->copy_path, sizeof(repair->copy_path), "%s/copied-block", ingester->data_dir);
     repair->mover = (struct tide_mover){.signals = &ingester->options.signals,

@@ -3,7 +3,7 @@
  * A fetched file gets a temporary name and is read at once. This checks the file and builds the
  * state in it. Only then is the log notified that the fetch has succeeded. When the log has
  * recorded the checkpoint, the shard uses that state. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
@@ -23,15 +23,16 @@ void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t i
     struct replicas *replicas = shard->ingester->replicas;
 
     pthread_mutex_lock(&replicas->fetch_lock);
-    shard->fetch = (struct fetch){.ticket = ticket, .from = from, .index = index};
-    if (manifest.len > 0 && manifest.len <= sizeof(shard->fetch.manifest)) {
-        memcpy(shard->fetch.manifest, manifest.ptr, manifest.len);
-        shard->fetch.manifest_bytes = manifest.len;
+    shard->replica_part->fetch = (struct fetch){.ticket = ticket, .from = from, .index = index};
+    if (manifest.len > 0 && manifest.len <= sizeof(shard->replica_part->fetch.manifest)) {
+        memcpy(shard->replica_part->fetch.manifest, manifest.ptr, manifest.len);
+        shard->replica_part->fetch.manifest_bytes = manifest.len;
     }
-    replicas->fetches_wanted += !shard->fetch_wanted;
-    shard->fetch_wanted = true;
+    replicas->fetches_wanted += !shard->replica_part->fetch_wanted;
+    shard->replica_part->fetch_wanted = true;
     /* The new request replaces the fetch that is under way. */
-    atomic_store_explicit(&shard->fetch_stop, shard->fetch_runs, memory_order_relaxed);
+    atomic_store_explicit(&shard->replica_part->fetch_stop, shard->replica_part->fetch_runs,
+                          memory_order_relaxed);
     pthread_mutex_unlock(&replicas->fetch_lock);
     tide_worker_wake(replicas->fetchers);
 }
@@ -41,10 +42,10 @@ void tide__shard_fetch_cancel(struct tide_shard *shard)
     struct replicas *replicas = shard->ingester->replicas;
 
     pthread_mutex_lock(&replicas->fetch_lock);
-    TIDE_ASSERT(replicas->fetches_wanted > 0 || !shard->fetch_wanted);
-    replicas->fetches_wanted -= shard->fetch_wanted;
-    shard->fetch_wanted = false;
-    atomic_store_explicit(&shard->fetch_stop, true, memory_order_relaxed);
+    TIDE_ASSERT(replicas->fetches_wanted > 0 || !shard->replica_part->fetch_wanted);
+    replicas->fetches_wanted -= shard->replica_part->fetch_wanted;
+    shard->replica_part->fetch_wanted = false;
+    atomic_store_explicit(&shard->replica_part->fetch_stop, true, memory_order_relaxed);
     pthread_mutex_unlock(&replicas->fetch_lock);
 }
 
@@ -83,7 +84,7 @@ static enum tide_err check_disk_space(const struct tide_ingester *ingester, uint
 static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fetch,
                                 struct tide_diag *diag)
 {
-    const struct tide_ingester_cluster *cluster = &shard->ingester->replicas->cluster;
+    const struct tide_ingester_cluster *cluster = &shard->ingester->cluster;
     struct shard_state *state = NULL;
     Store__Manifest manifest = STORE__MANIFEST__INIT;
     char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
@@ -98,7 +99,7 @@ static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fe
     tide__checkpoint_name(fetch->index, name);
     tide__fetched_path(shard, fetch->index, path, sizeof(path));
     err = cluster->fetch(cluster->context, TIDE_RAFT_NODE_OF(fetch->from), shard->id, name, path,
-                         &shard->fetch_stop, diag);
+                         &shard->replica_part->fetch_stop, diag);
     if (err == TIDE_OK)
         err = tide__checkpoint_read(shard, fetch->index, &manifest, path, &state, diag);
     if (err != TIDE_OK) {
@@ -120,7 +121,8 @@ static void fetch_one(struct tide_shard *shard, const struct fetch *fetch)
              "shard=%u node=%u index=%llu error=%s", shard->id, TIDE_RAFT_NODE_OF(fetch->from),
              (unsigned long long)fetch->index,
              diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-    if (err != TIDE_OK && !atomic_load_explicit(&shard->fetch_stop, memory_order_relaxed))
+    if (err != TIDE_OK &&
+        !atomic_load_explicit(&shard->replica_part->fetch_stop, memory_order_relaxed))
         tide_worker_sleep(replicas->fetchers, FAILED_PAUSE_MS);
     tide_raft_fetched(shard->group, fetch->ticket, err);
 }
@@ -136,12 +138,12 @@ static struct tide_shard *wish_take_locked(struct tide_ingester *ingester, struc
 
         if (shard == NULL)
             continue;
-        if (shard->fetch_wanted && !shard->fetch_runs) {
-            shard->fetch_wanted = false;
+        if (shard->replica_part->fetch_wanted && !shard->replica_part->fetch_runs) {
+            shard->replica_part->fetch_wanted = false;
             (*wanted)--;
-            shard->fetch_runs = true;
-            atomic_store_explicit(&shard->fetch_stop, false, memory_order_relaxed);
-            *out = shard->fetch;
+            shard->replica_part->fetch_runs = true;
+            atomic_store_explicit(&shard->replica_part->fetch_stop, false, memory_order_relaxed);
+            *out = shard->replica_part->fetch;
             return shard;
         }
         tide__shard_release(shard);
@@ -164,8 +166,8 @@ int64_t tide__fetch_turn(void *context)
         return LOOK_AGAIN_MS;
     fetch_one(shard, &fetch);
     pthread_mutex_lock(&replicas->fetch_lock);
-    TIDE_ASSERT(shard->fetch_runs);
-    shard->fetch_runs = false;
+    TIDE_ASSERT(shard->replica_part->fetch_runs);
+    shard->replica_part->fetch_runs = false;
     pthread_mutex_unlock(&replicas->fetch_lock);
     tide__shard_release(shard);
     return 0;

@@ -1,15 +1,16 @@
 /* Watches the clocks of the nodes of a cluster, from which leaders take the time of their shards.
  */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/clock.h"
 
 /* Larger differences between two readings of a clock mean that it was set. */
 #define SET_MS 500
 
-bool tide__clocks_were_set(struct replicas *replicas)
+bool tide__clocks_were_set(struct tide_ingester *ingester)
 {
-    const struct tide_ingester_cluster *cluster = &replicas->cluster;
+    struct replicas *replicas = ingester->replicas;
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
     const struct tide_cluster_map *map = replicas->map;
     bool were_set = false;
 
@@ -28,7 +29,7 @@ bool tide__clocks_were_set(struct replicas *replicas)
 
 void tide__clock_learn(struct tide_shard *shard, const struct tide_raft_members *members)
 {
-    const struct tide_ingester_cluster *cluster = &shard->ingester->replicas->cluster;
+    const struct tide_ingester_cluster *cluster = &shard->ingester->cluster;
     int64_t clocks_ms[TIDE_RAFT_MEMBERS_MAX], most_ms;
     size_t count = 0, all = 0;
 

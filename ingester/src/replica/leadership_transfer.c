@@ -1,6 +1,6 @@
 /* Transfers leadership before this node stops, so that writers wait for one message instead of an
  * election. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"

@@ -4,7 +4,7 @@
  * log has. Every step can be repeated after a crash: the log knows a replica before it takes part
  * in anything, its files are deleted before the log forgets it, and only then another replica may
  * take its place. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -202,7 +202,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     char dir[4096];
     enum tide_err err;
 
-    TIDE_ASSERT(TIDE_RAFT_NODE_OF(replica) == ingester->replicas->cluster.node);
+    TIDE_ASSERT(TIDE_RAFT_NODE_OF(replica) == ingester->cluster.node);
     TIDE_ASSERT(!slot->open && slot->dying == NULL);
     /* An empty voter could vote for a leader that lacks entries which this replica has
      * acknowledged. The reports make the cluster replace it. */
@@ -247,7 +247,8 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     }
     slot->open = true;
     tide__shard_register(shard);
-    tide_worker_wake(ingester->splitter); /* The replica may have applied a split already. */
+    tide_worker_wake(
+        ingester->replicas->splits.splitter); /* The replica may have applied a split already. */
     tide_worker_wake(ingester->replicas->splits.proposer);
     tide_log(TIDE_LOG_INFO, "ingester", "opened a replica", "shard=%u replica=%u index=%llu", id,
              (uint32_t)replica, (unsigned long long)stats.applied_index);
@@ -314,7 +315,7 @@ static void files_clear(struct tide_shard *shard)
 static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
                                      struct slot *slot, struct tide_diag *diag)
 {
-    const struct tide_ingester_cluster *cluster = &ingester->replicas->cluster;
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
     enum tide_err err = dying_take(ingester, id, replica, slot, diag);
     struct tide_shard *shard = slot->dying;
     struct tide_raft_group_stats stats;
@@ -453,13 +454,6 @@ static int64_t open_or_destroy(void *context)
 
 /* ---- Life ---- */
 
-static bool is_known_leader(const struct tide_shard *shard)
-{
-    const struct tide_ingester_cluster *cluster = &shard->ingester->replicas->cluster;
-
-    return cluster->leader(cluster->context, shard->id) == cluster->node;
-}
-
 enum tide_err tide__replicas_new(struct tide_ingester *ingester,
                                  const struct tide_ingester_cluster *cluster,
                                  struct tide_diag *diag)
@@ -468,8 +462,7 @@ enum tide_err tide__replicas_new(struct tide_ingester *ingester,
 
     if (replicas == NULL)
         return TIDE_ERR_NO_MEMORY;
-    replicas->cluster = *cluster;
-    ingester->is_known_leader = is_known_leader;
+    ingester->cluster = *cluster;
     pthread_mutex_init(&replicas->lock, NULL);
     pthread_mutex_init(&replicas->fetch_lock, NULL);
     ingester->replicas = replicas;

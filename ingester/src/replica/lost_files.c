@@ -1,6 +1,6 @@
 /* Keeps the files of replicas that are damaged, or whose log conflicts with that of their leader.
  * See docs/format/raft-log.md, "Replaced logs". */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/log.h"
 

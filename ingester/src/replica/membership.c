@@ -4,7 +4,7 @@
  * Members come before others go: a replica is added as a learner, promoted once it has nearly all
  * of the log, and only then another is removed. So a group never has fewer voters than the map
  * wants, unless the map itself wants fewer. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/knobs.h"
 

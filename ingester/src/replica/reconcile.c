@@ -1,7 +1,7 @@
 /* The reconciler follows the cluster map. It notes which replicas the map wants on this node, and
  * changes the members of the groups that this node leads until they match the map, one at a time.
  */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
@@ -75,9 +75,9 @@ static void pending_set_locked(struct tide_ingester *ingester, const struct tide
         const uint32_t parent = map->shards[i].split.parent;
 
         slot->is_pending = is_pending(map, i);
-        slot->awaits_split = slot->is_pending && map->shards[i].attach_routing == 0 &&
-                             tide_cluster_shard_replica_on(
-                                 &map->shards[parent], ingester->replicas->cluster.node) != NULL;
+        slot->awaits_split =
+            slot->is_pending && map->shards[i].attach_routing == 0 &&
+            tide_cluster_shard_replica_on(&map->shards[parent], ingester->cluster.node) != NULL;
         if (slot->is_pending)
             children[parent] = (uint16_t)i;
         ingester->pending_children[i] = children[i];
@@ -134,13 +134,13 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     atomic_store(&ingester->complete_count, map->shard_count - map->is_splitting);
     pending_set_locked(ingester, map);
     for (uint32_t i = 0; i < map->shard_count; i++)
-        slot_set(&replicas->slots[i], &map->shards[i], replicas->cluster.node,
+        slot_set(&replicas->slots[i], &map->shards[i], ingester->cluster.node,
                  stale ? UINT32_MAX : map->next_replica);
     replicas->stale = stale;
     replicas->map_version = map->version;
     pthread_mutex_unlock(&replicas->lock);
     tide_worker_wake(replicas->openers);
-    tide_worker_wake(ingester->splitter);
+    tide_worker_wake(ingester->replicas->splits.splitter);
     tide_worker_wake(replicas->splits.proposer);
     return err;
 }
@@ -219,7 +219,7 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
      */
     if (leads && tide__shard_settings_differ(shard))
         atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
-    replicas->cluster.led(replicas->cluster.context, shard->id, term, leads);
+    shard->ingester->cluster.led(shard->ingester->cluster.context, shard->id, term, leads);
     if (leads) {
         tide__history_note_change(shard);
         tide_worker_wake(replicas->reconciler);
@@ -309,7 +309,7 @@ static bool lead_all(struct tide_ingester *ingester)
         transfers += transfer->start_ms != 0 && now_ms - transfer->start_ms < TRANSFER_TIME_MS;
     }
     /* The leaders of quiescent groups use these clocks, too. */
-    if (tide__clocks_were_set(replicas))
+    if (tide__clocks_were_set(ingester))
         replicas->dirty.all_ms = 0;
     tide__dirty_begin(&replicas->dirty);
     for (uint32_t i = 0; i < replicas->map->shard_count; i++) {

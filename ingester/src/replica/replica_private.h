@@ -3,7 +3,9 @@
 #ifndef TIDE_INGESTER_REPLICA_PRIVATE_H
 #define TIDE_INGESTER_REPLICA_PRIVATE_H
 
-#include "replica_state_private.h"
+#include "shard/shard_private.h"
+
+struct Cluster__ShardReport;
 
 /* ---- standalone_open.c ---- */
 
@@ -27,5 +29,30 @@ void tide__replicas_stop(struct tide_ingester *ingester);
 void tide__replicas_free(struct tide_ingester *ingester);
 
 /* ---- reconcile.c ---- */
+
+/* Returns a copy of the map that this node follows, which the caller frees. Returns NULL if it is
+ * not newer than the given one (NULL: none), or if this node has followed a newer one before. */
+struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
+                                         const struct tide_cluster_map *than);
+
+/* ---- status.c. Only in a cluster. Threads: any, unless stated. ---- */
+
+/* The size of tide_shard.replica_part. */
+extern const size_t tide__replica_part_bytes;
+
+/* Returns the version of the map that this node follows; 0: there is none yet. */
+uint64_t tide__map_version(const struct tide_ingester *ingester);
+/* Returns whether that map is splitting a shard. */
+bool tide__map_is_splitting(const struct tide_ingester *ingester, uint32_t shard);
+/* Appends the cluster settings of that map. */
+void tide__map_settings_write(const struct tide_ingester *ingester, struct tide_buf *out);
+/* Returns the replica of a shard that the map has on this node although it can never be opened; 0:
+ * there is none. */
+uint64_t tide__lost_replica(const struct tide_ingester *ingester, uint32_t shard);
+/* Returns whether a shard may have changed since the last call, or other replicas are here now.
+ * Threads: one at a time. */
+bool tide__replicas_have_changed(struct tide_ingester *ingester);
+/* Adds to a report how far the replica is with a planned split. */
+void tide__replica_report_splits(const struct tide_shard *shard, struct Cluster__ShardReport *out);
 
 #endif

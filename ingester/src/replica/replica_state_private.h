@@ -1,8 +1,8 @@
-/* The state of replica/, and what its files call of each other. */
+/* The state of replica/, and what its files call of each other. No other folder includes this. */
 #ifndef TIDE_INGESTER_REPLICA_REPLICA_STATE_PRIVATE_H
 #define TIDE_INGESTER_REPLICA_REPLICA_STATE_PRIVATE_H
 
-#include "shard/shard_private.h"
+#include "replica_private.h"
 
 /* The replicas of one shard on this node, and those that the map wants here. */
 struct slot {
@@ -73,7 +73,8 @@ struct split_copies {
 };
 
 struct splits {
-    struct split_copies copies; /* For the splitter alone. */
+    struct tide_worker *splitter; /* Replaces retired states. */
+    struct split_copies copies;   /* For the splitter alone. */
     /* The planned split for which the splitter has copied what it can. Relaxed: a hint. */
     _Atomic uint64_t copied_plan;
 
@@ -94,8 +95,6 @@ struct splits {
 
 /* The part of an ingester that only members of a cluster have. */
 struct replicas {
-    struct tide_ingester_cluster cluster;
-
     pthread_mutex_t
         lock;   /* Level 0 in docs/design/locks.md. Guards the fields up to the blank line. */
     bool stale; /* The map is older than another one that this node has followed. */
@@ -124,6 +123,29 @@ struct replicas {
     struct tide_worker *openers;    /* Open and destroy replicas. */
     struct tide_worker *fetchers;   /* Fetch checkpoints of other replicas. */
     struct splits splits;
+};
+
+/* A checkpoint of another replica that this replica needs. */
+struct fetch {
+    uint64_t ticket;
+    uint64_t from; /* A replica. */
+    uint64_t index;
+    uint8_t manifest[TIDE__MANIFEST_BYTES_MAX];
+    size_t manifest_bytes; /* 0: it was too long. */
+};
+
+/* What this folder keeps for each replica. */
+struct replica_part {
+    /* Guarded by replicas.fetch_lock. */
+    struct fetch fetch;
+    bool fetch_wanted, fetch_runs;
+    /* The checkpoint that is being fetched is no longer needed. Relaxed. */
+    _Atomic bool fetch_stop;
+
+    /* For reports: the planned splits that this replica has prepared and failed to prepare, and the
+     * monotonic time before which no automatic split should begin. */
+    _Atomic uint64_t prepared_split, failed_split;
+    _Atomic int64_t split_after_ms;
 };
 
 /* ---- split_copies.c; for the splitter ---- */
@@ -165,10 +187,8 @@ struct membership_step tide__membership_step(const struct tide_cluster_map *map,
                                              const struct tide_raft_members *members, uint64_t own,
                                              uint64_t last_index);
 
-/* Returns a copy of the map that this node follows, which the caller frees. Returns NULL if it is
- * not newer than the given one (NULL: none), or if this node has followed a newer one before. */
-struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
-                                         const struct tide_cluster_map *than);
+/* ---- reconcile.c ---- */
+
 /* One iteration of the thread that follows the map. */
 int64_t tide__reconcile_turn(void *context);
 /* Implements tide_raft_app.leadership; context is the shard. */
@@ -180,7 +200,7 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
 void tide__clock_learn(struct tide_shard *shard, const struct tide_raft_members *members);
 /* Returns whether the clock of a node has been set, or is known or unknown since the last call. For
  * the reconciler. */
-bool tide__clocks_were_set(struct replicas *replicas);
+bool tide__clocks_were_set(struct tide_ingester *ingester);
 
 /* ---- checkpoint_fetch.c ---- */
 

@@ -6,7 +6,7 @@
  *
  * None of this is durable. The parent takes no checkpoint until a quorum of the new shard has its
  * first state on disk, so a replica that restarts applies the entry again. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
@@ -182,7 +182,7 @@ static bool advance(struct tide_shard *shard, uint32_t child, uint64_t position,
     if (err == TIDE_OK)
         err = copy_blocks(shard, state, &split, &diag);
     if (err == TIDE_OK && planned != 0) {
-        shard->prepared_split = planned;
+        shard->replica_part->prepared_split = planned;
     } else if (err == TIDE_OK) {
         tide__item_write(TIDE__ITEM_SPLIT_LINKS, &split, &item);
         err = tide__shard_propose_wait(shard, &item, NULL);
@@ -215,12 +215,12 @@ static void plan_change(struct tide_ingester *ingester, uint64_t planned, uint32
         splits->planned == 0 ? NULL : use_led(ingester, splits->planned_parent);
 
     if (shard != NULL) {
-        if (shard->prepared_split != splits->planned) {
+        if (shard->replica_part->prepared_split != splits->planned) {
             TIDE_CODE_PROBE("split: a plan ends before it is prepared");
-            shard->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
+            shard->replica_part->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
             /* The control leader may have begun again before it has heard of that. */
             if (parent == shard->id)
-                shard->failed_split = planned;
+                shard->replica_part->failed_split = planned;
         }
         tide__shard_changed(shard);
         tide__shard_release(shard);
@@ -242,12 +242,13 @@ static int64_t prepare(struct tide_ingester *ingester, uint32_t child, struct ti
     if (shard == NULL)
         return TIDE_WORKER_IDLE;
     /* The other replicas have begun to copy their heads at the same time. */
-    if (shard->prepared_split != splits->planned && shard->failed_split != splits->planned &&
+    if (shard->replica_part->prepared_split != splits->planned &&
+        shard->replica_part->failed_split != splits->planned &&
         atomic_load_explicit(&splits->copied_plan, memory_order_relaxed) == splits->planned)
         ok = advance(shard, child, split.position, splits->planned);
     if (!ok && ++splits->failures >= FAILURES_MAX) {
-        shard->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
-        shard->failed_split = splits->planned;
+        shard->replica_part->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
+        shard->replica_part->failed_split = splits->planned;
     }
     tide__shard_changed(shard);
     tide__shard_release(shard);
@@ -256,14 +257,15 @@ static int64_t prepare(struct tide_ingester *ingester, uint32_t child, struct ti
 
 /* Returns whether the parent may drop the keys of a child: that waits for them, or exists already.
  */
-static bool takes_over(struct replicas *replicas, uint32_t child)
+static bool takes_over(const struct tide_ingester *ingester, uint32_t child)
 {
+    struct replicas *replicas = ingester->replicas;
     bool is_pending;
 
     pthread_mutex_lock(&replicas->lock);
     is_pending = replicas->slots[child].is_pending;
     pthread_mutex_unlock(&replicas->lock);
-    return is_pending || replicas->cluster.leader(replicas->cluster.context, child) != 0;
+    return is_pending || ingester->cluster.leader(ingester->cluster.context, child) != 0;
 }
 
 /* Proposes the split that follows a routing, if this node leads the parent and that is its next
@@ -281,7 +283,7 @@ static int64_t propose(struct tide_ingester *ingester, const struct tide_routing
     state = tide__shard_state(shard);
     if (tide__state_last_child(state) < child) {
         const bool is_due = state->routing_epoch == tide_routing_epoch(before, split.parent) &&
-                            takes_over(ingester->replicas, child);
+                            takes_over(ingester, child);
 
         wait_ms = !is_due || advance(shard, child, split.position, 0) ? POLL_MS : RETRY_MS;
     }
@@ -514,24 +516,32 @@ static int64_t split_turn(void *context)
 
 /* ---- Life ---- */
 
+static void wake_splitter(struct tide_ingester *ingester)
+{
+    tide_worker_wake(ingester->replicas->splits.splitter);
+}
+
 enum tide_err tide__splits_start(struct tide_ingester *ingester)
 {
     const enum tide_err err =
         tide_worker_new(propose_turn, ingester, 1, &ingester->replicas->splits.proposer);
 
-    return err == TIDE_OK ? tide_worker_new(split_turn, ingester, 1, &ingester->splitter) : err;
+    ingester->listeners.state_retired = wake_splitter;
+    return err == TIDE_OK
+               ? tide_worker_new(split_turn, ingester, 1, &ingester->replicas->splits.splitter)
+               : err;
 }
 
 void tide__splits_stop(struct tide_ingester *ingester)
 {
     tide_worker_stop(ingester->replicas->splits.proposer);
-    tide_worker_stop(ingester->splitter);
+    tide_worker_stop(ingester->replicas->splits.splitter);
     tide__split_copies_clear(&ingester->replicas->splits.copies);
 }
 
 void tide__splits_free(struct tide_ingester *ingester)
 {
     tide_worker_free(ingester->replicas->splits.proposer);
-    tide_worker_free(ingester->splitter);
+    tide_worker_free(ingester->replicas->splits.splitter);
     tide_mem_free(ingester->replicas->splits.copied);
 }

@@ -3,7 +3,7 @@
  *
  * Each replica does this on its own, and nothing depends on it: the split copies any head that has
  * no usable copies, with the same result. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
@@ -48,7 +48,7 @@ static enum tide_err copy_half(struct split_copies *copies, struct tide_shard *s
     const struct tide_shard_range range = tide__split_range(copies->state, copies->position, upper);
     struct applier_use use = {.shard = shard,
                               .state = copies->state,
-                              .worker = shard->ingester->splitter,
+                              .worker = shard->ingester->replicas->splits.splitter,
                               .needs_freeze = true};
     char path[4096];
     const struct tide_copy_request request = {

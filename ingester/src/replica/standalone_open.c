@@ -1,5 +1,5 @@
 /* Opens the shards of a process without a cluster. */
-#include "replica_private.h"
+#include "replica_state_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"

@@ -5,7 +5,7 @@
  * Throttled pushes go to their shards in batches. Each batch is followed by a pause that is a
  * multiple of its duration. So backfills get the same share of an idle machine and of a busy one.
  */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -75,7 +75,7 @@ static bool is_backfill(const struct tide_ingester *ingester, struct write *writ
 
 bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write)
 {
-    struct throttle *throttle = ingester->throttle;
+    struct throttle *throttle = ingester->service->throttle;
     const int64_t now_ms = tide_clock_mono_ms();
     const int64_t backfill_ms = atomic_load_explicit(&ingester->backfill_ms, memory_order_relaxed);
     struct held *held;
@@ -159,7 +159,7 @@ static struct held *take(struct throttle *throttle, int64_t now_ns)
 static int64_t turn(void *context)
 {
     struct throttle *throttle = context;
-    const struct replicas *replicas = throttle->ingester->replicas;
+    const struct tide_ingester_cluster *cluster = &throttle->ingester->cluster;
     struct held *batch;
     bool more;
 
@@ -178,8 +178,8 @@ static int64_t turn(void *context)
         }
         tide_raft_flush(throttle->ingester->node);
         /* Some may have been rejected at once. */
-        if (replicas != NULL && replicas->cluster.answered != NULL)
-            replicas->cluster.answered(replicas->cluster.context);
+        if (cluster->answered != NULL)
+            cluster->answered(cluster->context);
     }
     return more ? POLL_MS : TIDE_WORKER_IDLE;
 }
@@ -190,7 +190,7 @@ enum tide_err tide__throttle_start(struct tide_ingester *ingester)
 
     if (throttle == NULL)
         return TIDE_ERR_NO_MEMORY;
-    ingester->throttle = throttle;
+    ingester->service->throttle = throttle;
     throttle->ingester = ingester;
     throttle->end = &throttle->first;
     pthread_mutex_init(&throttle->lock, NULL);
@@ -199,7 +199,7 @@ enum tide_err tide__throttle_start(struct tide_ingester *ingester)
 
 void tide__throttle_stop(struct tide_ingester *ingester)
 {
-    struct throttle *throttle = ingester->throttle;
+    struct throttle *throttle = ingester->service->throttle;
 
     if (throttle == NULL)
         return;
@@ -212,7 +212,7 @@ void tide__throttle_stop(struct tide_ingester *ingester)
 
 void tide__throttle_free(struct tide_ingester *ingester)
 {
-    struct throttle *throttle = ingester->throttle;
+    struct throttle *throttle = ingester->service->throttle;
 
     if (throttle == NULL)
         return;

@@ -1,6 +1,6 @@
 /* Admission control for bulk signals, such as logs. They may come at many times the rate of
  * samples, so they are rejected well before memory, the Raft log's queue or the disk run out. */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/knobs.h"
 #include "tide/base/metrics.h"
@@ -53,12 +53,13 @@ static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal
 static bool has_disk_space(const struct tide_ingester *ingester, enum tide_signal_id signal)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    const uint64_t size = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
+    const uint64_t size =
+        atomic_load_explicit(&ingester->service->disk.bytes, memory_order_relaxed);
     const uint64_t margin =
         size / DISK_DIVISOR < DISK_MARGIN_MAX ? size / DISK_DIVISOR : DISK_MARGIN_MAX;
 
     return size == 0 || /* Not known yet. */
-           atomic_load_explicit(&ingester->disk.free_bytes, memory_order_relaxed) >=
+           atomic_load_explicit(&ingester->service->disk.free_bytes, memory_order_relaxed) >=
                (options->bulk[signal].disk_free_bytes_min > 0
                     ? options->bulk[signal].disk_free_bytes_min
                     : options->disk_free_bytes_min + margin);
@@ -74,10 +75,11 @@ static bool take_queue_room(struct tide_shard *shard, enum tide_signal_id signal
     tide_raft_group_stats(shard->group, &stats);
     if (stats.queue_bytes >=
         tide_knobs.bulk_queue_bytes_max +
-            atomic_load_explicit(&shard->bulk_credits[signal], memory_order_relaxed))
+            atomic_load_explicit(&shard->service_part->bulk_credits[signal], memory_order_relaxed))
         return false;
     for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
-        uint64_t credit = atomic_load_explicit(&shard->bulk_credits[id], memory_order_relaxed);
+        uint64_t credit =
+            atomic_load_explicit(&shard->service_part->bulk_credits[id], memory_order_relaxed);
 
         if (id == signal)
             credit -= credit < bytes ? credit : bytes;
@@ -85,7 +87,7 @@ static bool take_queue_room(struct tide_shard *shard, enum tide_signal_id signal
             credit = credit + bytes < tide_knobs.bulk_queue_bytes_max
                          ? credit + bytes
                          : tide_knobs.bulk_queue_bytes_max;
-        atomic_store_explicit(&shard->bulk_credits[id], credit, memory_order_relaxed);
+        atomic_store_explicit(&shard->service_part->bulk_credits[id], credit, memory_order_relaxed);
     }
     return true;
 }

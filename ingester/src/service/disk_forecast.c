@@ -3,7 +3,7 @@
  * How fast blocks grow follows from the list of blocks: from the size of those of the last
  * block range, and from how long retention keeps them. So compactions, a restart and a wrong clock
  * change nothing. How everything else on the disk grows follows from what was seen. */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -191,7 +191,7 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
             continue;
         state = tide__shard_state(shard);
         tide__state_read(state, add_growth, &sum);
-        sum.total.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
+        sum.total.missing += tide__repair_missing_bytes(shard);
         tide__state_unref(state);
         tide__shard_release(shard);
     }
@@ -226,7 +226,7 @@ int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
 
 void tide__disk_forecast_update(struct tide_ingester *ingester)
 {
-    struct disk *disk = &ingester->disk;
+    struct disk *disk = &ingester->service->disk;
     uint64_t size, free_bytes, used, taken;
     struct blocks_growth blocks;
     int64_t in_ms, full_ms;

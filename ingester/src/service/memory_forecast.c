@@ -1,5 +1,5 @@
 /* Predicts when memory will be full, for a process without an object store. */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
@@ -52,9 +52,10 @@ static int64_t full_in_ms(struct tide_ingester *ingester, uint64_t room_bytes)
 {
     struct tide_growth growth = {.ends_in_ms = longest_retention(ingester)};
 
-    if (tide_forecast_due(&ingester->fill, tide_clock_mono_ms()))
-        tide_forecast_observe(&ingester->fill, tide_clock_mono_ms(), heads_bytes(ingester));
-    growth.bytes_per_ms = tide_forecast_growth(&ingester->fill);
+    if (tide_forecast_due(&ingester->service->memory.heads, tide_clock_mono_ms()))
+        tide_forecast_observe(&ingester->service->memory.heads, tide_clock_mono_ms(),
+                              heads_bytes(ingester));
+    growth.bytes_per_ms = tide_forecast_growth(&ingester->service->memory.heads);
     if (growth.ends_in_ms > 0)
         growth.ending_per_ms = growth.bytes_per_ms;
     return tide_growth_fills_in_ms(&growth, room_bytes);
@@ -68,11 +69,11 @@ void tide__memory_forecast_update(struct tide_ingester *ingester)
     if (options->memory == NULL)
         return;
     if (options->objects != NULL && tide_objects_is_configured(options->objects))
-        ingester->fill = (struct tide_forecast){0};
+        ingester->service->memory.heads = (struct tide_forecast){0};
     else
         in_ms = full_in_ms(ingester, tide__memory(ingester).write_room_bytes);
     if (in_ms < FORESEEN_MS)
         full_ms = tide_clock_wall_ms() + in_ms;
-    atomic_store_explicit(&ingester->full_ms, full_ms, memory_order_relaxed);
+    atomic_store_explicit(&ingester->service->memory.full_ms, full_ms, memory_order_relaxed);
     tide_metric_set(&full_time, full_ms / 1000);
 }

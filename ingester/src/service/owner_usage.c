@@ -144,7 +144,7 @@ bool tide_ingester_coordinates_owners(struct tide_ingester *ingester)
         return true;
     for (uint32_t shard = 0; node == 0 && shard < ingester->shard_count; shard++)
         node = tide__quotas_leader(ingester, shard);
-    return node != 0 && node == ingester->replicas->cluster.node;
+    return node != 0 && node == ingester->cluster.node;
 }
 
 struct round_shard {

@@ -1,8 +1,7 @@
 /* Reports on replicas, and serves requests of other nodes about them. */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/hash.h"
 #include "tide/base/memory_budget.h"
 #include "tide/fragments/fragments.h"
 
@@ -17,7 +16,7 @@ static bool has_room_to_split(const struct tide_ingester *ingester, uint64_t mem
                               uint64_t file_bytes)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    const struct disk *disk = &ingester->disk;
+    const struct disk *disk = &ingester->service->disk;
 
     return tide__memory(ingester).write_room_bytes / 2 >= memory_bytes &&
            (atomic_load_explicit(&disk->bytes, memory_order_relaxed) == 0 ||
@@ -60,7 +59,7 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
 static void add_catalog_positions(struct tide_shard *shard, struct shard_state *state,
                                   Cluster__ShardReport *out)
 {
-    struct catalog_positions *known = &shard->catalog_positions;
+    struct catalog_positions *known = &shard->service_part->catalog_positions;
     const uint32_t epoch = state->routing_epoch;
 
     if (known->epoch != epoch || known->count != out->block_count ||
@@ -85,21 +84,21 @@ static void add_load(struct tide_shard *shard, Cluster__ShardReport *out)
 {
     struct shard_state *state = tide__shard_state(shard);
 
-    if (shard->load_epoch != state->routing_epoch) {
-        shard->load = (struct load_history){.count = 0};
-        shard->load_epoch = state->routing_epoch;
+    if (shard->service_part->load_epoch != state->routing_epoch) {
+        shard->service_part->load = (struct load_history){.count = 0};
+        shard->service_part->load_epoch = state->routing_epoch;
     }
     /* Followers measure too, so that a change of leaders loses nothing. The series in the report
      * may be from before a split, which only makes the peak too high for some minutes. */
-    tide__load_history_observe(&shard->load, tide_clock_mono_ms(),
+    tide__load_history_observe(&shard->service_part->load, tide_clock_mono_ms(),
                                atomic_load_explicit(&shard->written_bytes, memory_order_relaxed),
                                out->series);
     if (out->leads) {
         out->split_position = tide__split_position(state, SPLIT_BY_BYTES);
         out->series_split_position = tide__split_position(state, SPLIT_BY_SERIES);
-        out->write_bytes_per_second = tide__load_history_write_rate(&shard->load);
-        out->write_rate_measured = measured(&shard->load);
-        out->peak_series = tide__load_history_peak_series(&shard->load);
+        out->write_bytes_per_second = tide__load_history_write_rate(&shard->service_part->load);
+        out->write_rate_measured = measured(&shard->service_part->load);
+        out->peak_series = tide__load_history_peak_series(&shard->service_part->load);
         add_catalog_positions(shard, state, out);
     }
     tide__state_unref(state);
@@ -110,9 +109,7 @@ static void add_splits(struct tide_shard *shard, Cluster__ShardReport *out)
     struct shard_state *state = tide__shard_state(shard);
 
     out->routing_epoch = tide__state_last_child(state);
-    out->prepared_split = shard->prepared_split;
-    out->failed_split = shard->failed_split;
-    out->split_backoff = tide_clock_mono_ms() < shard->split_after_ms;
+    tide__replica_report_splits(shard, out);
     tide__state_unref(state);
 }
 
@@ -129,12 +126,8 @@ static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_
         arena);
     if (report == NULL)
         return NULL;
-    if (stats.leads) {
-        report->previous_store_mark = atomic_load(&shard->migration.counted);
-        report->blocks_left = atomic_load(&shard->migration.blocks_left);
-        report->bytes_left = atomic_load(&shard->migration.bytes_left);
-        report->store_done = atomic_load(&shard->migration.done) == report->previous_store_mark;
-    }
+    if (stats.leads)
+        tide__migration_report_shard(shard, report);
     tide__repair_report_shard(shard, report);
     add_sizes(shard, report);
     add_splits(shard, report);
@@ -143,44 +136,14 @@ static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_
 
 /* Reports a replica that is damaged or has lost its log, so that the cluster replaces it. Sets *out
  * to NULL if the shard has none here. */
-static enum tide_err report_lost(struct replicas *replicas, uint32_t shard,
+static enum tide_err report_lost(const struct tide_ingester *ingester, uint32_t shard,
                                  struct tide_arena *arena, Cluster__ShardReport **out)
 {
     const struct tide_raft_group_stats stats = {.lost = true};
-    uint64_t replica;
+    const uint64_t replica = tide__lost_replica(ingester, shard);
 
-    pthread_mutex_lock(&replicas->lock);
-    replica = tide__slot_lost(&replicas->slots[shard]);
-    pthread_mutex_unlock(&replicas->lock);
     *out = replica == 0 ? NULL : tide_report_shard(shard, replica, &stats, NULL, arena);
     return replica != 0 && *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
-/* Returns whether a shard may have changed since the last call, or other replicas are here now. */
-static bool any_changed(struct tide_ingester *ingester)
-{
-    struct replicas *replicas = ingester->replicas;
-    const uint64_t before = replicas->reported;
-    bool any = false;
-
-    tide__dirty_begin(&replicas->report_dirty);
-    pthread_mutex_lock(&replicas->lock);
-    pthread_rwlock_rdlock(&ingester->shards_lock);
-    replicas->reported = ingester->shards_version;
-    for (uint32_t i = 0; i < atomic_load(&ingester->shard_count); i++) {
-        uint64_t lost;
-
-        if (ingester->shards[i] != NULL) {
-            any = tide__dirty_check(&replicas->report_dirty, ingester, i) || any;
-            continue;
-        }
-        lost = tide__slot_lost(&replicas->slots[i]);
-        replicas->reported =
-            tide_hash64((struct tide_slice){(const uint8_t *)&lost, 8}, replicas->reported);
-    }
-    pthread_rwlock_unlock(&ingester->shards_lock);
-    pthread_mutex_unlock(&replicas->lock);
-    return any || replicas->reported != before;
 }
 
 /* Returns what a report says about a failure. */
@@ -192,7 +155,6 @@ static char *failure_text(enum tide_err err)
 enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_arena *arena,
                                    Cluster__Report *out)
 {
-    struct replicas *replicas = ingester->replicas;
     const enum tide_raft_fault fault = tide_raft_node_fault(ingester->node);
     uint32_t shard_count = atomic_load(&ingester->shard_count);
 
@@ -200,30 +162,29 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     /* A stuck thread may hold the lock of a shard, and its replicas do not know who leads. */
     if (tide_raft_fault_blocks_loop(fault))
         out->number = out->shards_unchanged_since = shard_count = 0;
-    if (out->number != 0 && any_changed(ingester))
+    if (out->number != 0 && tide__replicas_have_changed(ingester))
         out->shards_unchanged_since = 0;
     if (out->shards_unchanged_since == 0)
         out->shards = tide_arena_new_array(arena, shard_count, sizeof(Cluster__ShardReport *));
     if (out->shards_unchanged_since == 0 && out->shards == NULL)
         return TIDE_ERR_NO_MEMORY;
-    out->node = replicas->cluster.node;
+    out->node = ingester->cluster.node;
     out->memory_bytes = tide_memory_budget_stats().pinned_bytes;
     out->write_failure = failure_text(tide_raft_node_health(ingester->node));
-    out->disk_bytes = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
+    out->disk_bytes = atomic_load_explicit(&ingester->service->disk.bytes, memory_order_relaxed);
     out->disk_reserve_bytes = ingester->options.disk_free_bytes_min;
-    out->disk_free_bytes = atomic_load_explicit(&ingester->disk.free_bytes, memory_order_relaxed);
+    out->disk_free_bytes =
+        atomic_load_explicit(&ingester->service->disk.free_bytes, memory_order_relaxed);
     out->disk_full_ms =
-        (uint64_t)atomic_load_explicit(&ingester->disk.full_ms, memory_order_relaxed);
-    pthread_mutex_lock(&replicas->lock);
-    out->map_version = replicas->map_version;
-    pthread_mutex_unlock(&replicas->lock);
+        (uint64_t)atomic_load_explicit(&ingester->service->disk.full_ms, memory_order_relaxed);
+    out->map_version = tide__map_version(ingester);
     for (uint32_t i = 0; out->shards_unchanged_since == 0 && i < shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
         Cluster__ShardReport *report;
         enum tide_err err = TIDE_OK;
 
         if (shard == NULL) {
-            err = report_lost(replicas, i, arena, &report);
+            err = report_lost(ingester, i, arena, &report);
         } else {
             report = report_shard(shard, arena);
             if (report != NULL && out->number != 0)
@@ -238,14 +199,14 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     }
     out->store_failure = failure_text(
         (enum tide_err)atomic_load_explicit(&ingester->store_err, memory_order_relaxed));
-    out->copy_failure = failure_text(
-        (enum tide_err)atomic_load_explicit(&ingester->copy_err, memory_order_relaxed));
+    out->copy_failure = failure_text(tide__migration_error(ingester));
     out->blocks_missing =
         atomic_load_explicit(&ingester->blocks_missing, memory_order_relaxed) +
         atomic_load_explicit(&ingester->cold_blocks_missing, memory_order_relaxed);
     out->samples_deleted = atomic_load_explicit(&ingester->samples_deleted, memory_order_relaxed);
     tide__repair_report(ingester, out);
-    out->memory_full_ms = (uint64_t)atomic_load_explicit(&ingester->full_ms, memory_order_relaxed);
+    out->memory_full_ms =
+        (uint64_t)atomic_load_explicit(&ingester->service->memory.full_ms, memory_order_relaxed);
     return TIDE_OK;
 }
 

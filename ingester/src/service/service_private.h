@@ -5,6 +5,17 @@
 #include "quota/quota_private.h"
 #include "repair/repair_private.h"
 
+#include "tide/base/forecast.h"
+
+/* ---- service_state.c ---- */
+
+/* The size of tide_shard.service_part. */
+extern const size_t tide__service_part_bytes;
+/* Creates the state of this folder, before a shard is opened. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__service_new(struct tide_ingester *ingester);
+/* Frees it, if there is one. The Raft node must be closed, which completes all pushes. */
+void tide__service_free(struct tide_ingester *ingester);
+
 /* ---- write.c ---- */
 
 /* A push on its way into the Raft log. */
@@ -53,7 +64,7 @@ TIDE_CHECK_RESULT enum tide_err tide__admit_bulk(struct tide_shard *shard,
 TIDE_CHECK_RESULT enum tide_err tide__throttle_start(struct tide_ingester *ingester);
 /* Releases all pushes. No further ones may come. */
 void tide__throttle_stop(struct tide_ingester *ingester);
-/* Comes after the Raft node was closed, which completes all pushes. */
+/* For tide__service_free(). */
 void tide__throttle_free(struct tide_ingester *ingester);
 /* Takes over a backfill if it has to wait for queries. Returns false if it need not. Threads: any.
  */
@@ -100,7 +111,8 @@ struct blocks_growth {
 };
 
 /* Adds the blocks of one shard. The sizes in settings are for all shards together, of which
- * `shards` are initial ones. tenant_sizes is that of the ingester. hot_ms is tide_tiering.after_ms.
+ * `shards` are initial ones. tenant_sizes is from tide__tenant_sizes_copy(). hot_ms is
+ * tide_tiering.after_ms.
  */
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              const struct tide_shard_range *range, uint32_t shards,

@@ -2,7 +2,7 @@
  * is written. Once an hour, each replica takes a checkpoint without the entries from before the
  * previous round, and then the files of the log are replaced. This does not depend on deletions, so
  * it needs no state that a restart, a split or a copied checkpoint could lose. */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/knobs.h"
@@ -39,33 +39,34 @@ static bool purge_shard(struct tide_shard *shard, bool may_wait)
 
 void tide__wal_purge_turn(struct tide_ingester *ingester)
 {
+    struct wal_purge *purge = &ingester->service->purge;
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (ingester->purge_ms == 0) {
-        ingester->purge_ms = now_ms + tide_knobs.wal_purge_interval_ms;
+    if (purge->due_ms == 0) {
+        purge->due_ms = now_ms + tide_knobs.wal_purge_interval_ms;
         tide_metric_add(&purges, 0);
     }
-    if (now_ms < ingester->purge_ms)
+    if (now_ms < purge->due_ms)
         return;
-    for (; ingester->purge_shard < ingester->shard_count; ingester->purge_shard++) {
+    for (; purge->shard < ingester->shard_count; purge->shard++) {
         struct tide_shard *shard;
         bool is_purged;
 
         if (tide_clock_mono_ms() - now_ms > TURN_MS)
             return;
-        shard = tide__shard_use(ingester, ingester->purge_shard);
+        shard = tide__shard_use(ingester, purge->shard);
         if (shard == NULL)
             continue;
-        if (ingester->purge_busy_ms == 0)
-            ingester->purge_busy_ms = now_ms;
-        is_purged = purge_shard(shard, now_ms - ingester->purge_busy_ms < VACUUM_WAIT_MS);
+        if (purge->busy_ms == 0)
+            purge->busy_ms = now_ms;
+        is_purged = purge_shard(shard, now_ms - purge->busy_ms < VACUUM_WAIT_MS);
         tide__shard_release(shard);
         if (!is_purged)
             return;
-        ingester->purge_busy_ms = 0;
+        purge->busy_ms = 0;
     }
     tide_raft_purge(ingester->node);
-    ingester->purge_shard = 0;
-    ingester->purge_ms = now_ms + tide_knobs.wal_purge_interval_ms;
+    purge->shard = 0;
+    purge->due_ms = now_ms + tide_knobs.wal_purge_interval_ms;
     tide_metric_add(&purges, 1);
 }

@@ -1,5 +1,5 @@
 /* The way of a push into the Raft log of its shard. */
-#include "service_private.h"
+#include "service_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
@@ -107,8 +107,8 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
         return err;
     tide_metric_add(&refused_pushes, 1);
     now_ms = tide_clock_mono_ms();
-    if (now_ms >= atomic_load_explicit(&ingester->next_log_ms, memory_order_relaxed)) {
-        atomic_store_explicit(&ingester->next_log_ms, now_ms + LOG_INTERVAL_MS,
+    if (now_ms >= atomic_load_explicit(&ingester->service->next_log_ms, memory_order_relaxed)) {
+        atomic_store_explicit(&ingester->service->next_log_ms, now_ms + LOG_INTERVAL_MS,
                               memory_order_relaxed);
         tide_log(TIDE_LOG_WARN, "ingester", "rejected an invalid push from another process",
                  "shard=%u bytes=%zu error=%s", write->shard, write->bytes.len, diag.text);
@@ -125,13 +125,14 @@ static enum tide_err check_initialized(struct tide_shard *shard)
     bool is_initialized;
 
     if (shard->ingester->replicas == NULL || !tide__shard_proposes(shard) ||
-        atomic_load_explicit(&shard->is_initialized, memory_order_relaxed))
+        atomic_load_explicit(&shard->service_part->is_initialized, memory_order_relaxed))
         return TIDE_OK;
     state = tide__shard_state(shard);
     is_initialized = tide__state_summary(state).has_settings &&
                      atomic_load_explicit(&state->now_ms, memory_order_relaxed) != INT64_MIN;
     tide__state_unref(state);
-    atomic_store_explicit(&shard->is_initialized, is_initialized, memory_order_relaxed);
+    atomic_store_explicit(&shard->service_part->is_initialized, is_initialized,
+                          memory_order_relaxed);
     return is_initialized ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
 }
 

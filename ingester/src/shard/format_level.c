@@ -7,9 +7,9 @@
 
 #include <stdio.h>
 
-static enum tide_err format_write(const struct tide_ingester *ingester, struct tide_diag *diag)
+static enum tide_err format_write(const struct tide_ingester *ingester,
+                                  const struct tide_format_state *format, struct tide_diag *diag)
 {
-    const struct tide_format_state *format = &ingester->format;
     char lines[200];
 
     snprintf(lines, sizeof(lines), "level %u\nnext %u\nwaited-ms %lld\nprogram %s\n", format->level,
@@ -17,56 +17,60 @@ static enum tide_err format_write(const struct tide_ingester *ingester, struct t
     return tide__text_write(ingester->data_dir, "format", lines, diag);
 }
 
-static void log_raised(const struct tide_ingester *ingester)
+static void log_raised(const struct tide_format_state *format)
 {
     tide_log(TIDE_LOG_INFO, "ingester",
              "raised the format level; older versions cannot open this data directory", "level=%u",
-             ingester->format.level);
+             format->level);
 }
 
 /* Raises a level that this program cannot write. The file is on disk before the log is opened, so
  * an older program refuses the directory instead of meeting data that it cannot read. */
-static enum tide_err raise_to_writable(struct tide_ingester *ingester, struct tide_diag *diag)
+static enum tide_err raise_to_writable(const struct tide_ingester *ingester,
+                                       struct tide_format_state *format, struct tide_diag *diag)
 {
     enum tide_err err;
 
-    ingester->format = (struct tide_format_state){.level = TIDE_FORMAT_WRITABLE_MIN};
-    err = format_write(ingester, diag);
+    *format = (struct tide_format_state){.level = TIDE_FORMAT_WRITABLE_MIN};
+    err = format_write(ingester, format, diag);
     if (err == TIDE_OK)
-        log_raised(ingester);
+        log_raised(format);
     return err;
 }
 
-enum tide_err tide__format_open(struct tide_ingester *ingester, struct tide_diag *diag)
+enum tide_err tide__format_open(const struct tide_ingester *ingester, struct format_progress *out,
+                                struct tide_diag *diag)
 {
-    enum tide_err err = tide__format_read(ingester->data_dir, &ingester->format, diag);
+    struct tide_format_state *format = &out->state;
+    enum tide_err err = tide__format_read(ingester->data_dir, format, diag);
 
     if (err == TIDE_END)
-        err = format_write(ingester, diag);
-    else if (err == TIDE_OK && ingester->format.level < TIDE_FORMAT_WRITABLE_MIN)
-        err = raise_to_writable(ingester, diag);
+        err = format_write(ingester, format, diag);
+    else if (err == TIDE_OK && format->level < TIDE_FORMAT_WRITABLE_MIN)
+        err = raise_to_writable(ingester, format, diag);
     if (err == TIDE_OK)
-        tide_format_set(ingester->format.level);
-    ingester->format_ms = tide_clock_mono_ms();
+        tide_format_set(format->level);
+    out->counted_ms = tide_clock_mono_ms();
     return err;
 }
 
-void tide__format_keep(struct tide_ingester *ingester)
+void tide__format_keep(const struct tide_ingester *ingester, struct format_progress *progress)
 {
-    const struct tide_format_state before = ingester->format;
+    struct tide_format_state *format = &progress->state;
+    const struct tide_format_state before = *format;
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
 
-    if (!tide_format_step(&ingester->format, tide_format_supported(), now_ms - ingester->format_ms,
+    if (!tide_format_step(format, tide_format_supported(), now_ms - progress->counted_ms,
                           ingester->options.format_upgrade_delay_ms))
         return;
-    if (format_write(ingester, &diag) != TIDE_OK) {
-        ingester->format = before; /* The wait continues until the new level can be saved. */
+    if (format_write(ingester, format, &diag) != TIDE_OK) {
+        *format = before; /* The wait continues until the new level can be saved. */
         return;
     }
-    ingester->format_ms = now_ms;
-    if (ingester->format.level == before.level)
+    progress->counted_ms = now_ms;
+    if (format->level == before.level)
         return;
-    tide_format_set(ingester->format.level);
-    log_raised(ingester);
+    tide_format_set(format->level);
+    log_raised(format);
 }

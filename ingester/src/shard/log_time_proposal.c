@@ -25,13 +25,12 @@ int64_t tide__clock_now(const struct tide_shard *shard)
     return offset_ms == INT64_MIN ? INT64_MIN : offset_ms + tide_clock_mono_ms();
 }
 
-void tide__clock_watch(struct tide_ingester *ingester)
+void tide__clock_watch(int64_t *last_offset_ms)
 {
     const int64_t offset_ms = tide_clock_wall_ms() - tide_clock_mono_ms();
-    const int64_t jump_ms =
-        ingester->wall_offset_ms == 0 ? 0 : offset_ms - ingester->wall_offset_ms;
+    const int64_t jump_ms = *last_offset_ms == 0 ? 0 : offset_ms - *last_offset_ms;
 
-    ingester->wall_offset_ms = offset_ms;
+    *last_offset_ms = offset_ms;
     if (jump_ms > JUMP_MS)
         tide_log(TIDE_LOG_WARN, "ingester", "the system clock jumped forward",
                  "seconds=%lld next=the retention uses it after an hour",

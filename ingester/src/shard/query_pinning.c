@@ -103,9 +103,11 @@ static bool is_confirmed(const struct tide_shard *shard, const struct tide_query
 static bool shard_is_stuck(const struct tide_shard *shard)
 {
     const enum tide_raft_fault fault = tide_raft_node_fault(shard->ingester->node);
+    const struct tide_ingester_cluster *cluster = &shard->ingester->cluster;
 
+    /* The view of the cluster is up to date even if a loop thread is stuck. */
     return (tide_raft_fault_blocks_loop(fault) || fault == TIDE_RAFT_FAULT_DISK_STALLED) &&
-           !shard->ingester->is_known_leader(shard);
+           cluster->leader(cluster->context, shard->id) != cluster->node;
 }
 
 /* Returns whether a shard needs a proof and may get one. Otherwise its result is final. */

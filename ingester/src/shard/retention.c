@@ -145,8 +145,8 @@ static void expire_blocks(struct tide_shard *shard, const Store__Expire *cut)
 void tide__retention_blocks(struct tide_shard *shard)
 {
     expire_blocks(shard, NULL);
-    if (tide__shard_proposes(shard))
-        tide_worker_wake(shard->ingester->size_worker);
+    if (tide__shard_proposes(shard) && shard->ingester->listeners.retention_applied != NULL)
+        shard->ingester->listeners.retention_applied(shard->ingester);
 }
 
 uint64_t tide__retention_total_size(const struct shard_state *state, enum tide_signal_id signal,

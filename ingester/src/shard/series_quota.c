@@ -481,8 +481,8 @@ enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
             err = settle_tenant(shard, head->tenant, before);
     state->quotas.listed = true;
     pthread_rwlock_unlock(&state->lock);
-    if (shard->ingester->limits_changed != NULL)
-        shard->ingester->limits_changed(shard->ingester, shard->id);
+    if (shard->ingester->listeners.limits_changed != NULL)
+        shard->ingester->listeners.limits_changed(shard->ingester, shard->id);
     return err;
 }
 

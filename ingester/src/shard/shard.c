@@ -25,6 +25,16 @@ static void set_first_range(struct tide_shard *shard)
     }
 }
 
+/* Returns zeroed memory, or NULL for 0 bytes. Sets *err if there is no memory. */
+static void *part_new(size_t bytes, enum tide_err *err)
+{
+    void *part = bytes == 0 ? NULL : tide_mem_new(bytes);
+
+    if (bytes > 0 && part == NULL)
+        *err = TIDE_ERR_NO_MEMORY;
+    return part;
+}
+
 enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struct tide_shard **out)
 {
     struct tide_shard *shard = tide_mem_new(sizeof(*shard));
@@ -41,6 +51,10 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     pthread_mutex_init(&shard->freeze_lock, NULL);
     pthread_mutex_init(&shard->files_lock, NULL);
     err = tide__state_new(ingester, &shard->state);
+    shard->replica_part = part_new(ingester->part_sizes.replica, &err);
+    shard->blocks_part = part_new(ingester->part_sizes.blocks, &err);
+    shard->repair_part = part_new(ingester->part_sizes.repair, &err);
+    shard->service_part = part_new(ingester->part_sizes.service, &err);
     if (err == TIDE_OK)
         set_first_range(shard);
     for (size_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
@@ -68,6 +82,10 @@ void tide__shard_free(struct tide_shard *shard)
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (shard->appliers[i] != NULL)
             shard->ingester->options.signals.of[i]->lifecycle->applier_free(shard->appliers[i]);
+    tide_mem_free(shard->replica_part);
+    tide_mem_free(shard->blocks_part);
+    tide_mem_free(shard->repair_part);
+    tide_mem_free(shard->service_part);
     tide_mem_free(shard);
 }
 

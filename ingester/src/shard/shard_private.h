@@ -8,13 +8,11 @@
 
 #include "catalog_private.h"
 #include "kv_private.h"
-#include "load_history_private.h"
 #include "log_time_private.h"
 #include "owner_tables_private.h"
 #include "quota_table_private.h"
 #include "state_readers_private.h"
 
-#include "tide/base/forecast.h"
 #include "tide/base/format.h"
 #include "tide/base/map.h"
 #include "tide/base/worker.h"
@@ -187,48 +185,6 @@ static inline uint32_t tide__state_last_child(const struct shard_state *state)
 /* A manifest takes 16 bytes; newer programs may write more into it. */
 #define TIDE__MANIFEST_BYTES_MAX 128u
 
-/* A checkpoint of another replica that this replica needs. */
-struct fetch {
-    uint64_t ticket;
-    uint64_t from; /* A replica. */
-    uint64_t index;
-    uint8_t manifest[TIDE__MANIFEST_BYTES_MAX];
-    size_t manifest_bytes; /* 0: it was too long. */
-};
-
-/* The last change in the number of a shard's old samples. */
-struct flush_wait {
-    uint64_t samples;   /* Their number when it last changed considerably. */
-    int64_t changed_ms; /* Monotonic time of that change. */
-};
-
-/* The last considerable change in the size of a shard's log. Times are monotonic. */
-struct log_growth {
-    uint64_t bytes;
-    int64_t changed_ms;
-    int64_t again_ms;   /* Being idle causes no checkpoint before this. */
-    int64_t waiting_ms; /* Since when a checkpoint waits for memory; 0: none does. */
-};
-
-/* What the leader remembers about the flushes of one signal in a shard. */
-struct flush_timing {
-    int64_t flushed_ms; /* tide_clock_mono_ms() of the last flush by this node; 0: never. */
-    struct flush_wait wait;
-};
-
-/* The blocks of a tenant with a size limit, in all shards. */
-struct tenant_size {
-    struct tide_map_node node;
-    uint64_t bytes[TIDE_SIGNALS];
-};
-
-/* Where to split a shard by its blocks, and the catalog for which that was calculated. */
-struct catalog_positions {
-    uint32_t epoch;
-    uint64_t count, bytes;
-    uint64_t by_stored_bytes, by_blocks;
-};
-
 /* One replica of a shard, on this node. */
 struct tide_shard {
     struct tide_ingester *ingester;
@@ -238,57 +194,21 @@ struct tide_shard {
 
     /* The settings of the options must be written into the log again. Relaxed. */
     _Atomic bool settings_failed;
-    /* A push has found settings and a time in the log. Relaxed. */
-    _Atomic bool is_initialized;
     _Atomic bool leads;     /* Relaxed: a hint, since the log decides. */
     _Atomic uint32_t needs; /* First byte of the log item of a newer program before which the shard
                                has stopped; 0: it has not. Relaxed. */
-    /* The checkpoint that is being fetched is no longer needed. Relaxed. */
-    _Atomic bool fetch_stop;
-    _Atomic uint64_t term; /* The term when the leader last changed. Relaxed. */
+    _Atomic uint64_t term;  /* The term when the leader last changed. Relaxed. */
     /* The replica has applied all that was acknowledged before this time of tide_clock_mono_ns().
      */
     _Atomic int64_t confirmed_ns;
-    /* Its list of blocks has changed since the repair worker last looked. Relaxed, like the next
-     * three, which say how much is missing on this node and how much of that no node has. */
+    /* Its list of blocks has changed since the repair worker last looked. Relaxed. */
     _Atomic bool blocks_changed;
-    _Atomic uint64_t missing_blocks, missing_bytes, lost_blocks;
-    /* The monotonic times from which on missing blocks make the replica incomplete: those that can
-     * be copied, and those that are unreachable. INT64_MAX: there are none. copying_ms is 0 until
-     * the first comparison. */
-    _Atomic int64_t copying_ms, unreachable_ms;
     /* In a cluster: the time that the clocks of most replicas have reached, minus
      * tide_clock_mono_ms(). INT64_MIN: too few clocks are known. Relaxed. */
     _Atomic int64_t clock_offset_ms;
-    /* For each bulk signal: how many more bytes the others have proposed lately. Relaxed. */
-    _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
 
     _Atomic uint64_t written_bytes;      /* Of the pushes applied in this process. Relaxed. */
     _Atomic uint64_t decompressed_bytes; /* Of those applied since the last checkpoint. Relaxed. */
-
-    /* For numbered reports alone. */
-    struct catalog_positions catalog_positions;
-    struct load_history load;
-    uint32_t load_epoch; /* The routing epoch in which the load was measured. */
-
-    /* For reports: the planned splits that this replica has prepared and failed to prepare, and the
-     * monotonic time before which no automatic split should begin. */
-    _Atomic uint64_t prepared_split, failed_split;
-    _Atomic int64_t split_after_ms;
-
-    /* While the object store is being changed, for reports. Marks are those of the previous store.
-     */
-    struct {
-        _Atomic uint64_t counted; /* The mark for which the next two fields were counted. */
-        _Atomic uint64_t blocks_left, bytes_left;
-        _Atomic uint64_t
-            done; /* The ownership marker of the last store that is no longer needed. */
-    } migration;
-
-    /* The next two are guarded by the lock of the flusher. */
-    struct flush_timing flushes[TIDE_SIGNALS];
-    int64_t sealed_ms; /* Time of the log when tide__seal_is_abandoned() first saw the seal; 0:
-                          there was none. */
 
     /* For the background worker alone. */
     int64_t clock_told_ms; /* tide_clock_mono_ms() when the time was last written into the log; 0:
@@ -307,8 +227,6 @@ struct tide_shard {
     void *appliers[TIDE_SIGNALS];
     uint64_t client_index; /* Index of the push that is applied; 0: no client waits for it. */
 
-    struct log_growth growth; /* Guarded by the ingester's lock. */
-
     pthread_mutex_t freeze_lock; /* Level 1. Held while heads are frozen: each has one snapshot. */
 
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
@@ -326,9 +244,12 @@ struct tide_shard {
     uint64_t digest_index; /* Index of the last digest; 0: none. */
     struct tide_hash128 digest;
 
-    /* Guarded by replicas.fetch_lock. */
-    struct fetch fetch;
-    bool fetch_wanted, fetch_runs;
+    /* What the folders above keep for each replica. Only they see these structs, which begin as all
+     * zeros and are freed with the shard. */
+    struct replica_part *replica_part;
+    struct blocks_part *blocks_part;
+    struct repair_part *repair_part;
+    struct service_part *service_part;
 };
 
 /* The sequence numbers of the shards' changes; see dirty_shards.c. */
@@ -353,13 +274,6 @@ struct readers {
     _Atomic uint64_t counts[2]; /* For the epochs with even and odd numbers. */
 };
 
-struct disk {
-    struct tide_forecast others; /* All but the blocks of this node. For the background worker. */
-
-    _Atomic uint64_t bytes, free_bytes; /* Relaxed, like the next one. */
-    _Atomic int64_t full_ms; /* Wall clock time when writes will be rejected; 0: not foreseeable. */
-};
-
 /* The settings of the configuration as of one reload. They never change. Reference-counted. */
 struct desired_settings {
     atomic_uint_fast32_t refs;
@@ -369,99 +283,102 @@ struct desired_settings {
     struct tide_arena *arena;               /* Holds the lists of the options. */
 };
 
+/* The sizes of the last fields of struct tide_shard. With 0, the field stays NULL. */
+struct part_sizes {
+    size_t replica, blocks, repair, service;
+};
+
+/* What appliers tell the folders above. These are set before a shard is opened, and may be NULL. */
+struct shard_listeners {
+    /* The limits on series of a shard have changed. */
+    void (*limits_changed)(struct tide_ingester *ingester, uint32_t shard);
+    /* A shard that this node leads has applied its retention to its blocks. */
+    void (*retention_applied)(struct tide_ingester *ingester);
+    /* A split has retired the state of a shard. */
+    void (*state_retired)(struct tide_ingester *ingester);
+};
+
 struct tide_ingester {
-    pthread_mutex_t
-        settings_lock; /* Level 5; nothing is taken under it. Guards the next pointer. */
-    struct desired_settings *desired;
+    /* ---- These are set while the ingester opens, and then stay. ---- */
+
     struct tide_ingester_options options; /* As at the start. `desired` has what may be reloaded. */
+    struct tide_ingester_cluster cluster; /* A copy of the option. All zeros without a cluster. */
     char *data_dir;
     uint64_t identity_seed;
-    struct tide_raft_node *node;
-    /* Only in a cluster: returns whether other nodes take this one for the leader of a shard. That
-     * is up to date even if a loop thread is stuck. Takes the lock of the cluster view. */
-    bool (*is_known_leader)(const struct tide_shard *shard);
-    struct tide_push_sink sink;
-    void *contexts[TIDE_SIGNALS];         /* From tide_lifecycle_ops.open. */
-    struct signal_worker *signal_workers; /* A list. */
-    struct tide_catalog catalog;
-    struct flusher *flusher;               /* NULL: everything stays in memory. */
-    struct history_workers *history;       /* NULL without an object store. */
-    _Atomic uint32_t background_proposals; /* See tide__shard_propose_background(). */
-    /* For each shard: it rises with each change that its manifests should get. */
-    _Atomic uint32_t history_versions[TIDE_SHARDS_MAX];
-    /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
-    _Atomic bool is_fenced[TIERS][TIDE_SHARDS_MAX];
-    pthread_mutex_t ownership_locks[TIERS]; /* Level 0. Held while a store is checked or claimed. */
     bool is_attached; /* Without a cluster: the data directory began on an existing store. */
-    struct readers readers;
-    struct autovacuum *autovacuum;
-    struct tide_worker *_Atomic size_worker; /* See size_retention.c. NULL: not started. */
-    int64_t size_round_ms; /* For that worker: no round begins before this monotonic time. */
-    struct tide_map
-        tenant_sizes; /* Of struct tenant_size, from that worker. Under settings_lock. */
+    struct tide_raft_node *node;
+    struct tide_push_sink sink;
+    struct tide_catalog catalog;
+    void *contexts[TIDE_SIGNALS]; /* From tide_lifecycle_ops.open. */
+    struct part_sizes part_sizes;
+    struct shard_listeners listeners;
 
-    /* Guards the fields up to the blank line. No lock is taken while it is held. */
-    pthread_mutex_t weigh_lock;
-    int64_t weigh_ms; /* tide_clock_mono_ms() until which weighed_tenants is valid. */
-    struct tide_map weighed_tenants; /* See memory_admission.c. */
+    /* ---- The state of each folder above, which only that folder sees. ---- */
 
-    struct throttle *throttle; /* Pushes of old samples that wait for queries. */
-    /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
-    _Atomic int64_t backfill_ms;
-    struct migration *migration;
-    /* Level 0. Held by readers from putting blocks into the store until they are published.
-     * object_store_migration.c takes it briefly, to wait for them. */
-    pthread_rwlock_t publish_lock;
+    struct replicas *replicas; /* NULL: no cluster. */
+    struct quota_state *quota;
+    struct history_workers *history; /* NULL without an object store. */
+    struct blocks_state *blocks;
     struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
+    struct service_state *service;
+    struct maintenance *maintenance; /* The state of the next worker, which ingester.c has. */
+    struct tide_worker *background;
 
-    /* For reports. Relaxed: statistics. */
-    _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
-    _Atomic uint32_t copy_err;  /* Why blocks cannot be copied from the previous store. */
-    /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
-    _Atomic uint64_t blocks_missing, cold_blocks_missing;
-    _Atomic uint64_t samples_deleted; /* By retention, in shards that this node leads. */
+    /* ---- The routing of keys to shards ---- */
 
-    pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers and their version. */
-    struct tide_shard **shards;   /* NULL: not here. */
-    uint64_t shards_version;      /* Rises when a shard is added or taken away. */
     /* In a cluster 0 until the first map, and then it may rise. It includes a shard that is being
      * split off. The next two are set before it. */
     _Atomic uint32_t shard_count;
     uint32_t initial_count;
     struct tide_split_table *splits; /* Without a cluster, only those of an attached store. */
     _Atomic uint32_t complete_count; /* shard_count without a shard that is being split off. */
-    struct tide_worker *splitter;    /* Replaces retired states. NULL without a cluster. */
-    _Atomic uint32_t local_count;    /* The shards that are here. Relaxed: a hint. */
     /* For each shard: the first of its children that is not durable yet; 0: all are. */
     _Atomic uint16_t pending_children[TIDE_SHARDS_MAX];
-    struct changes changes;
-    struct replicas *replicas;   /* NULL: no cluster. */
-    _Atomic int64_t next_log_ms; /* No other rejected push is logged before this time, by
-                                    tide_clock_mono_ms(). Relaxed. */
 
+    /* ---- The state of this folder ---- */
+
+    pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers and their version. */
+    struct tide_shard **shards;   /* NULL: not here. */
+    uint64_t shards_version;      /* Rises when a shard is added or taken away. */
+    _Atomic uint32_t local_count; /* The shards that are here. Relaxed: a hint. */
     pthread_mutex_t drained_lock; /* Level 2. Guards nothing: it is for waiting. */
     pthread_cond_t drained;       /* The last user of a shard has released it. */
+    struct changes changes;
+    struct readers readers;
+    struct signal_worker *signal_workers; /* A list. */
 
-    pthread_mutex_t lock;            /* Level 0: held while a checkpoint is taken. */
-    struct tide_worker *background;  /* Checkpoints that are due, and the time. */
-    struct tide_format_state format; /* Worker only. */
-    uint32_t settings_level; /* Worker only: the format level when settings were last written. */
-    struct dirty_tracker clock_dirty;      /* Worker only: for the time and the settings. */
-    struct dirty_tracker checkpoint_dirty; /* Worker only. */
-    int64_t format_ms;      /* tide_clock_mono_ms() up to which the wait in format is counted. */
-    int64_t wall_offset_ms; /* Worker only: the wall clock minus the monotonic one. 0: not known. */
-    struct tide_forecast fill; /* Worker only: of memory. */
-    _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
-    struct disk disk;
-    int64_t purge_ms;      /* Worker only: when wal_purge.c is due, monotonic. 0: not set yet. */
-    int64_t purge_busy_ms; /* Worker only: since when it waits for a vacuum. 0: it does not. */
-    uint32_t purge_shard;  /* Worker only: its next shard. */
+    pthread_mutex_t settings_lock; /* Level 5; nothing is taken under it. Guards the pointer. */
+    struct desired_settings *desired;
 
-    struct quota_demand *quota_demand;
-    struct quota_rounds *quota_rounds;
-    struct tide_worker *quota_worker;
-    /* Called by the applier when the limits on series of a shard have changed. May be NULL. */
-    void (*limits_changed)(struct tide_ingester *ingester, uint32_t shard);
+    _Atomic uint32_t background_proposals; /* See tide__shard_propose_background(). */
+    /* For each shard: it rises with each change that its manifests should get. */
+    _Atomic uint32_t history_versions[TIDE_SHARDS_MAX];
+    /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
+    _Atomic int64_t backfill_ms;
+    /* Retention has deleted so many in shards that this node leads. Relaxed: a statistic. */
+    _Atomic uint64_t samples_deleted;
+
+    /* ---- Locks that keep the work of several folders apart ---- */
+
+    pthread_mutex_t lock; /* Level 0: held while a checkpoint is taken. */
+    /* Level 0. Held by readers from putting blocks into the store until they are published.
+     * object_store_migration.c takes it briefly, to wait for them. */
+    pthread_rwlock_t publish_lock;
+
+    /* ---- What history/ shares with other folders ---- */
+
+    /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
+    _Atomic bool is_fenced[TIERS][TIDE_SHARDS_MAX];
+    pthread_mutex_t ownership_locks[TIERS]; /* Level 0. Held while a store is checked or claimed. */
+    /* For reports. Relaxed: statistics. */
+    _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
+    /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
+    _Atomic uint64_t blocks_missing, cold_blocks_missing;
+
+    /* Guards the fields up to the blank line. No lock is taken while it is held. */
+    pthread_mutex_t weigh_lock;
+    int64_t weigh_ms; /* tide_clock_mono_ms() until which weighed_tenants is valid. */
+    struct tide_map weighed_tenants; /* See memory_admission.c. */
 };
 
 /* Returns whether this node writes items of its own into the log of the shard. In a cluster only
@@ -526,12 +443,19 @@ TIDE_CHECK_RESULT enum tide_err tide__map_version_write(const struct tide_ingest
 
 /* ---- format_level.c: the format level of a store of one process ---- */
 
+/* The level of the store, and its wait for the next one. */
+struct format_progress {
+    struct tide_format_state state;
+    int64_t counted_ms; /* tide_clock_mono_ms() up to which that wait is counted. */
+};
+
 /* Puts the level of the store in force. Errors with diag: TIDE_ERR_NEWER, this program does not
  * read it; TIDE_ERR_CORRUPT, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__format_open(struct tide_ingester *ingester,
+TIDE_CHECK_RESULT enum tide_err tide__format_open(const struct tide_ingester *ingester,
+                                                  struct format_progress *out,
                                                   struct tide_diag *diag);
 /* Begins the next level when it is time. The background thread. */
-void tide__format_keep(struct tide_ingester *ingester);
+void tide__format_keep(const struct tide_ingester *ingester, struct format_progress *progress);
 
 /* ---- registry.c ---- */
 
@@ -786,8 +710,9 @@ void tide__clock_propose(struct tide_shard *shard, int64_t passed_ms);
  * back or if `now` is set, else once a minute. Returns false if that was not possible yet because
  * the time is not known. For the background worker. */
 bool tide__clock_propose_due(struct tide_shard *shard, bool now);
-/* Logs jumps of this machine's clock. For the background worker. */
-void tide__clock_watch(struct tide_ingester *ingester);
+/* Logs jumps of this machine's clock. *last_offset_ms, which begins as 0, remembers the wall clock
+ * minus the monotonic one. */
+void tide__clock_watch(int64_t *last_offset_ms);
 
 /* ---- retention.c ---- */
 

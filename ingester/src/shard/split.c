@@ -247,7 +247,8 @@ enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *sp
     state->split_position = split->position;
     state->split_links = split->links;
     state->routing_epoch = TIDE__EPOCH_RETIRED;
-    tide_worker_wake(shard->ingester->splitter);
+    if (shard->ingester->listeners.state_retired != NULL)
+        shard->ingester->listeners.state_retired(shard->ingester);
     return TIDE_OK;
 }
 

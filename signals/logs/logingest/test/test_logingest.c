@@ -6,7 +6,9 @@
 
 #include <cmocka.h>
 
+#include "blocks/blocks_state_private.h"
 #include "logingest_private.h"
+#include "service/service_state_private.h"
 #include "support_blocks.h"
 #include "support_dir.h"
 #include "support_memory.h"
@@ -464,7 +466,7 @@ static void test_logingest__takes_only_its_share(void **state)
     store.options.bulk[TIDE_SIGNAL_LOGS] =
         (struct tide_bulk_options){.disk_free_bytes_min = UINT64_MAX};
     reopen();
-    while (atomic_load(&store.ingester->disk.free_bytes) == 0)
+    while (atomic_load(&store.ingester->service->disk.free_bytes) == 0)
         tide_clock_sleep_ms(5);
     assert_int_equal(push_as("a", store.now_ms, 1), TIDE_ERR_DISK_FULL);
 }

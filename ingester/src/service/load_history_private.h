@@ -6,8 +6,8 @@
  * ignores both, as long as they take less than half of these intervals.
  *
  * The code is pure, and the caller passes the time. One thread at a time. */
-#ifndef TIDE_INGESTER_SHARD_LOAD_HISTORY_PRIVATE_H
-#define TIDE_INGESTER_SHARD_LOAD_HISTORY_PRIVATE_H
+#ifndef TIDE_INGESTER_SERVICE_LOAD_HISTORY_PRIVATE_H
+#define TIDE_INGESTER_SERVICE_LOAD_HISTORY_PRIVATE_H
 
 #include <stdint.h>
 

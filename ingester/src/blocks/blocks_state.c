@@ -1,0 +1,32 @@
+#include "blocks_state_private.h"
+
+#include "tide/base/mem.h"
+
+const size_t tide__blocks_part_bytes = sizeof(struct blocks_part);
+
+static void wake_size_retention(struct tide_ingester *ingester)
+{
+    tide_worker_wake(ingester->blocks->sizes.worker);
+}
+
+enum tide_err tide__blocks_new(struct tide_ingester *ingester)
+{
+    ingester->blocks = tide_mem_new(sizeof(*ingester->blocks));
+    if (ingester->blocks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&ingester->blocks->sizes.lock, NULL);
+    ingester->listeners.retention_applied = wake_size_retention;
+    return TIDE_OK;
+}
+
+void tide__blocks_free(struct tide_ingester *ingester)
+{
+    struct blocks_state *blocks = ingester->blocks;
+
+    if (blocks == NULL)
+        return;
+    tide_worker_free(blocks->sizes.worker);
+    tide_map_clear(&blocks->sizes.tenant_sizes, tide_mem_free);
+    pthread_mutex_destroy(&blocks->sizes.lock);
+    tide_mem_free(blocks);
+}
