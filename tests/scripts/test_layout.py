@@ -121,6 +121,24 @@ class Layout(unittest.TestCase):
             ],
         )
 
+    def test_only_its_own_folder_sees_the_state_of_a_folder_of_the_ingester(self):
+        uses = [
+            (pathlib.PurePath(name).parent.name, pathlib.PurePath(header).name.removesuffix("_state_private.h"), name)
+            for name in files("ingester/src/*")
+            for header in includes(name)
+            if header.endswith("_state_private.h")
+        ]
+        self.assertEqual([name for folder, owner, name in uses if folder != owner], [])
+        self.assertLessEqual({"replica", "quota", "blocks", "repair", "service"}, {owner for _, owner, _ in uses})
+
+    def test_only_the_folder_shard_takes_the_lock_of_a_state(self):
+        """The others would have to name the field `lock` in a call for a read-write lock. The flusher has one, too."""
+        taking = r"pthread_rwlock_\w+\(\s*&(?![\w>-]*flusher->lock\b)[^,;]*(?:->|\.)lock\)"
+        names = [name for name in files("ingester/src/*") if re.search(taking, read(name))]
+        allowed = ("ingester/src/shard/", "ingester/src/history/", "ingester/src/service/memory_admission.c")
+        self.assertEqual([name for name in names if not name.startswith(allowed)], [])
+        self.assertIn("ingester/src/shard/state_readers.c", names)
+
     def test_only_the_table_lists_promql_functions(self):
         """Code that treats several functions alike asks for a column of the table, which no new row can omit."""
         table = read("signals/metrics/promql/include/tide/promql/function_table.h")
