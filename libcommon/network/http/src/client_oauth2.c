@@ -12,8 +12,7 @@
 #include "tide/base/integer.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
-#include "tide/base/number.h"
-#include "tide/codec/json_reader.h"
+#include "tide/http/oauth2.h"
 
 #include <pthread.h>
 
@@ -99,31 +98,6 @@ static bool write_request(struct tide__token_lookup *lookup)
     return true;
 }
 
-/* Returns a member that is a string of printable ASCII, or else an empty text. */
-static struct tide_slice plain_member(const struct tide_json_value *object, const char *name)
-{
-    const struct tide_json_value *value = tide_json_member(object, tide_slice_str(name));
-
-    if (!tide_json_is(value, TIDE_JSON_STRING))
-        return TIDE_SLICE("");
-    for (size_t i = 0; i < value->as.text.len; i++)
-        if (value->as.text.ptr[i] < ' ' || value->as.text.ptr[i] > '~')
-            return TIDE_SLICE("");
-    return value->as.text;
-}
-
-static int64_t lifetime_ms_of(const struct tide_json_value *object)
-{
-    const struct tide_json_value *value = tide_json_member(object, TIDE_SLICE("expires_in"));
-    int64_t seconds = 0;
-
-    if (tide_json_is(value, TIDE_JSON_INTEGER))
-        seconds = value->as.integer;
-    else if (!tide_number_parse_i64(plain_member(object, "expires_in"), &seconds))
-        seconds = 0; /* Some endpoints send a string, and some nothing. */
-    return 1000 * (seconds <= 0 ? LIFETIME_S_MAX : tide_min_i64(seconds, LIFETIME_S_MAX));
-}
-
 /* What a request has brought: a token, or a failure. */
 struct outcome {
     struct tide_buf token;
@@ -136,8 +110,7 @@ static void read_response(const struct tide__token_lookup *lookup,
 {
     const bool is_success = response->status / 100 == 2;
     const struct tide_slice body = is_success ? tide_buf_view(&lookup->body) : response->error_body;
-    const struct tide_json_value *object = NULL;
-    struct tide_json_reader *reader;
+    struct tide_oauth2_response read;
     struct tide_slice code;
 
     if (response->err != TIDE_OK) {
@@ -145,21 +118,21 @@ static void read_response(const struct tide__token_lookup *lookup,
                       response->why[0] != '\0' ? response->why : tide_err_text(response->err));
         return;
     }
-    reader = tide_json_reader_new();
-    if (reader == NULL || tide_json_read(reader, body, &object, NULL) != TIDE_OK)
-        object = NULL;
+    tide_oauth2_response_read(body, &read);
     if (is_success)
-        tide_buf_slice(&out->token, plain_member(object, "access_token"));
-    out->lifetime_ms = lifetime_ms_of(object);
+        tide_buf_slice(&out->token, tide_buf_view(&read.token));
+    out->lifetime_ms =
+        1000 *
+        (read.lifetime_s <= 0 ? LIFETIME_S_MAX : tide_min_i64(read.lifetime_s, LIFETIME_S_MAX));
     /* Only the code of an error is quoted, because the rest might repeat the request. */
-    code = tide_slice_cut_utf8(plain_member(object, "error"), QUOTED_BYTES_MAX);
+    code = tide_slice_cut_utf8(tide_buf_view(&read.error), QUOTED_BYTES_MAX);
     if (out->token.len == 0)
         tide_diag_set(&out->failure, "HTTP status %d%s%.*s", response->status,
                       code.len > 0 ? ": "
                       : is_success ? " without access_token"
                                    : "",
                       TIDE_SLICE_ARGS(code));
-    tide_json_reader_free(reader);
+    tide_oauth2_response_deinit(&read);
 }
 
 /* ---- The cache ---- */

@@ -9,7 +9,7 @@
 #include "tide/base/file.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
-#include "tide/base/number.h"
+#include "tide/http/oauth2.h"
 
 #include <jansson.h>
 #include <openssl/err.h>
@@ -26,26 +26,22 @@ static enum tide_err call(struct tide__fetch *fetch, const char *method,
                           struct tide__credentials **out, struct tide_diag *diag)
 {
     enum tide_err err = tide__fetch_call(fetch, method, diag);
-    json_t *json, *expires;
+    struct tide_oauth2_response response;
     const char *token;
     int64_t left_s;
 
     if (err != TIDE_OK)
         return err;
-    json = json_loads((const char *)fetch->response.ptr, JSON_REJECT_DUPLICATES, NULL);
-    token = json_string_value(json_object_get(json, "access_token"));
-    expires = json_object_get(json, "expires_in");
-    /* Azure's machines send the number as a string. */
-    if (!json_is_string(expires) ||
-        !tide_number_parse_i64(tide_slice_str(json_string_value(expires)), &left_s))
-        left_s = json_integer_value(expires);
-    left_s = tide_min_i64(left_s, TIDE__KEYS_LIFETIME_MS_MAX / 1000);
+    tide_oauth2_response_read(tide_slice_str((const char *)fetch->response.ptr), &response);
+    tide_buf_byte(&response.token, '\0');
+    token = response.token.failed ? NULL : (const char *)response.token.ptr;
+    left_s = tide_min_i64(response.lifetime_s, TIDE__KEYS_LIFETIME_MS_MAX / 1000);
     if (tide__token_is_plain(token) && left_s > 0)
         err = tide__credentials_new("", token, NULL, tide_clock_mono_ms() + left_s * 1000, out);
     else
         err = tide_diag_err(diag, TIDE_ERR_IO, "%s: the response has no valid token",
                             tide_log_url((const char *)fetch->url.ptr));
-    json_decref(json);
+    tide_oauth2_response_deinit(&response);
     return err;
 }
 
