@@ -333,8 +333,6 @@ void tide__response_finish(struct response *response);
 void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
                           void (*write)(const struct tide_querier *querier,
                                         struct tide_json *json));
-/* Writes {"a":"b",…}. */
-void tide__json_labels(struct tide_json *json, struct tide_labels labels);
 
 /* ---- prometheus/query.c ---- */
 
@@ -344,6 +342,12 @@ TIDE_CHECK_RESULT enum tide_err tide__promql_run(struct call *call,
                                                  struct tide_engine_params *params,
                                                  struct tide_engine_result **out,
                                                  struct tide_diag *diag);
+/* Serves a request from the result of a fixed instant query, at the time in its parameter `time`.
+ * `respond` sends the response, or returns an error that it has explained in call->diag. */
+void tide__serve_fixed_query(struct tide_querier *querier, struct tide_http_exchange *x,
+                             const char *query,
+                             enum tide_err (*respond)(struct call *call,
+                                                      const struct tide_engine_result *result));
 /* Writes the fields resultType and result, with the first series_count series. */
 void tide__write_result(struct response *response, const struct tide_engine_result *result,
                         size_t series_count);

@@ -210,13 +210,3 @@ void tide__respond_object(struct tide_querier *querier, struct tide_http_exchang
     tide__response_end(&response, NULL, 0, NULL, 0);
     tide__call_finish(&call);
 }
-
-void tide__json_labels(struct tide_json *json, struct tide_labels labels)
-{
-    tide_json_object_begin(json);
-    for (size_t i = 0; i < labels.count; i++) {
-        tide_json_key(json, labels.pairs[i].name);
-        tide_json_string(json, labels.pairs[i].value);
-    }
-    tide_json_object_end(json);
-}

@@ -1,5 +1,7 @@
 /* A list of series has the order of tide_labels_cmp(), and each series once. */
 #include <setjmp.h>
+
+#include "tide/labels/json.h"
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -92,7 +94,7 @@ static void test_series_list__sorts_like_labels(void **state)
     tide_json_array_begin(&plain);
     for (size_t i = 0; i < SERIES; i++)
         if (i == 0 || compare(&sets[i - 1], &sets[i]) != 0) {
-            tide__json_labels(&plain, sets[i]);
+            tide_json_labels(&plain, sets[i]);
             distinct++;
         }
     assert_true(distinct < SERIES);

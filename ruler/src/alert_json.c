@@ -4,6 +4,7 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/rfc3339.h"
+#include "tide/labels/json.h"
 
 #include <stdio.h>
 
@@ -13,16 +14,6 @@ void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns)
 
     /* 0 is shown as Go's zero time. */
     tide_json_field_str(json, key, ns > 0 ? tide_rfc3339_format(ns, text) : "0001-01-01T00:00:00Z");
-}
-
-static void field_labels(struct tide_json *json, const char *key, struct tide_labels labels)
-{
-    tide_json_field_object(json, key);
-    for (size_t i = 0; i < labels.count; i++) {
-        tide_json_key(json, labels.pairs[i].name);
-        tide_json_string(json, labels.pairs[i].value);
-    }
-    tide_json_object_end(json);
 }
 
 struct tide_slice tide__tenant_label_value(const struct tide_ruler_settings *settings,
@@ -101,8 +92,8 @@ static void write_alert(const struct tide_ruler_settings *settings, const struct
 
     write_link(settings, rule->expr, &link);
     tide_json_object_begin(&json);
-    field_labels(&json, "labels", labels);
-    field_labels(&json, "annotations", alert->annotations);
+    tide_json_field_labels(&json, "labels", labels);
+    tide_json_field_labels(&json, "annotations", alert->annotations);
     tide__json_field_time(&json, "startsAt", alert->fired_ns);
     tide__json_field_time(&json, "endsAt",
                           alert->resolved_ns != 0 ? alert->resolved_ns : alert->valid_ns);

@@ -8,6 +8,7 @@
 #include "tide/codec/json_reader.h"
 #include "tide/formats/write_request.h"
 #include "tide/labels/builder.h"
+#include "tide/labels/json.h"
 #include "tide/labels/policy.h"
 #include "tide/promql/parse.h"
 #include "tide/tenant/tenant.h"
@@ -53,16 +54,6 @@ static void end_warning(struct writer *w)
     end_item(w, SCRAPER__SECTION__WARNINGS);
 }
 
-static void write_labels(struct tide_json *json, const char *key, struct tide_labels labels)
-{
-    tide_json_field_object(json, key);
-    for (size_t i = 0; i < labels.count; i++) {
-        tide_json_key(json, labels.pairs[i].name);
-        tide_json_string(json, labels.pairs[i].value);
-    }
-    tide_json_object_end(json);
-}
-
 /* ---- Targets ---- */
 
 static void begin_target(struct writer *w, const struct tide__job *job,
@@ -71,7 +62,7 @@ static void begin_target(struct writer *w, const struct tide__job *job,
     tide_buf_slice(&w->key, job->name);
     tide_buf_byte(&w->key, 0);
     tide_json_object_begin(&w->json);
-    write_labels(&w->json, "discoveredLabels", discovered);
+    tide_json_field_labels(&w->json, "discoveredLabels", discovered);
     tide_json_field_string(&w->json, "scrapePool", job->name);
 }
 
@@ -97,7 +88,7 @@ static void write_active(struct writer *w, const struct tide__target *t, struct 
     w->out->failed |= tide_labels_unpack(&packed, w->arena, &discovered) != TIDE_OK;
     begin_target(w, t->job, discovered);
     tide_buf_slice(&w->key, t->node.key);
-    write_labels(json, "labels", labels);
+    tide_json_field_labels(json, "labels", labels);
     tide_json_field_str(json, "scrapeUrl", tide__target_url(t));
     tide_json_field_str(json, "globalUrl", tide__target_url(t));
     tide_json_field_str(json, "lastError", t->last_error != NULL ? t->last_error : refusal.text);
@@ -142,7 +133,7 @@ static void write_metadata(struct writer *w, const struct tide__target *t,
         if (w->value.len > 0)
             tide_buf_byte(&w->value, ',');
         tide_json_object_begin(&json);
-        write_labels(&json, "target", labels);
+        tide_json_field_labels(&json, "target", labels);
         if (w->metric.len == 0)
             tide_json_field_string(&json, "metric", item.metadata.metric);
         tide_json_field_str(&json, "type", tide_metric_kind_text(item.metadata.kind));
@@ -324,7 +315,8 @@ static void write_steps(struct writer *w, const struct tide__job *job)
         tide_buf_printf(&w->key, "%08zx", i);
         tide_json_object_begin(&w->json);
         write_rule(&w->json, &job->relabel_rules[i]);
-        write_labels(&w->json, "output", err == TIDE_OK ? labels : (struct tide_labels){0});
+        tide_json_field_labels(&w->json, "output",
+                               err == TIDE_OK ? labels : (struct tide_labels){0});
         tide_json_field_bool(&w->json, "keep", err == TIDE_OK);
         tide_json_object_end(&w->json);
         end_item(w, SCRAPER__SECTION__RELABEL_STEPS);

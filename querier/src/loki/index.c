@@ -2,6 +2,8 @@
  * statistics and volumes under index/. */
 #include "loki_private.h"
 
+#include "tide/labels/json.h"
+
 /* More names than a stream has labels. */
 #define TARGET_LABELS_MAX 256
 
@@ -165,7 +167,7 @@ enum tide_err tide__loki_series(struct call *call)
         tide__response_begin(&response, call);
         tide_json_array_begin(&response.json);
         for (size_t i = 0; i < list.count; i++) {
-            tide__json_labels(&response.json, ((const struct tide_labels *)list.items)[i]);
+            tide_json_labels(&response.json, ((const struct tide_labels *)list.items)[i]);
             tide__response_flush(&response);
         }
         tide_json_array_end(&response.json);
@@ -306,7 +308,7 @@ static void write_volumes(const struct list *list, const struct loki_request *re
     for (size_t i = 0; i < list->count && i < request->params.limit; i++) {
         tide_json_object_begin(json);
         tide_json_key_str(json, "metric");
-        tide__json_labels(json, volumes[i].labels);
+        tide_json_labels(json, volumes[i].labels);
         if (request->volume.has_steps) {
             write_steps(json, &volumes[i], &request->params);
         } else {

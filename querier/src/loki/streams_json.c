@@ -2,6 +2,7 @@
 #include "loki_private.h"
 
 #include "tide/base/number.h"
+#include "tide/labels/json.h"
 
 #define FLAG "categorize-labels"
 
@@ -70,7 +71,7 @@ static void write_category(struct tide_json *json, const char *key, struct tide_
     if (labels.count == 0)
         return;
     tide_json_key_str(json, key);
-    tide__json_labels(json, labels);
+    tide_json_labels(json, labels);
 }
 
 static void write_entry(struct tide_json *json, const struct tide_logs_hit *hit,
@@ -108,7 +109,7 @@ void tide__streams_write(const struct streams *streams, const char *key, struct 
 
         tide_json_object_begin(json);
         tide_json_key_str(json, "stream");
-        tide__json_labels(json, stream);
+        tide_json_labels(json, stream);
         tide_json_field_array(json, "values");
         for (; i < count && compare_streams(entries[i].stream, stream) == 0; i++) {
             write_entry(json, entries[i].hit, streams->is_categorized);

@@ -5,7 +5,6 @@
  * names all settings that are needed, and is also right if only the cluster label is wrong. */
 #include "querier_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/model/ha_pairs.h"
 
 #include <stdio.h>
@@ -102,21 +101,5 @@ static enum tide_err respond(struct call *call, const struct tide_engine_result 
 
 void tide__handle_ha_pairs(void *context, struct tide_http_exchange *x)
 {
-    struct tide_engine_params params = {.expr = TIDE_SLICE(QUERY), .instant = true};
-    struct tide_engine_result *result = NULL;
-    struct call call;
-    enum tide_err err;
-
-    if (tide__query_begin(&call, context, x) != TIDE_OK)
-        return;
-    err = tide__param_time(&call, "time", false, tide_clock_wall_ms(), &params.start_ms);
-    params.end_ms = params.start_ms;
-    if (err == TIDE_OK)
-        err = tide__promql_run(&call, &params, &result, &call.diag);
-    if (err == TIDE_OK)
-        err = respond(&call, result);
-    if (err != TIDE_OK)
-        tide__call_fail(&call, err);
-    tide_engine_result_free(result);
-    tide__call_finish(&call);
+    tide__serve_fixed_query(context, x, QUERY, respond);
 }

@@ -1,6 +1,8 @@
 /* The calls for metadata, exemplars, and the canonical text of a query. */
 #include "querier_private.h"
 
+#include "tide/labels/json.h"
+
 /* ---- metadata ---- */
 
 static bool take_metadata(void *context, const union tide_source_response *response)
@@ -115,7 +117,7 @@ static void write_exemplar(struct tide_json *json, const struct tide_exemplar *e
 {
     tide_json_object_begin(json);
     tide_json_key_str(json, "labels");
-    tide__json_labels(json, exemplar->labels);
+    tide_json_labels(json, exemplar->labels);
     tide_json_key_str(json, "value");
     tide_json_value(json, tide_value(exemplar->bits));
     tide_json_key_str(json, "timestamp");
@@ -141,7 +143,7 @@ static void write_exemplars(struct list *list)
 
         tide_json_object_begin(json);
         tide_json_key_str(json, "seriesLabels");
-        tide__json_labels(json, series);
+        tide_json_labels(json, series);
         tide_json_field_array(json, "exemplars");
         for (; i < list->count && tide_labels_eq(items[i].series, series); i++)
             write_exemplar(json, &items[i].exemplar);

@@ -4,6 +4,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
 #include "tide/base/text.h"
+#include "tide/labels/json.h"
 
 TIDE_HISTOGRAM_SECONDS(instant_seconds, "tide_querier_query_duration_seconds", "kind=\"instant\"",
                        "Duration of query evaluation, excluding sending the response.");
@@ -62,7 +63,7 @@ static void write_series(struct response *response, const struct tide_result_ser
 
     tide_json_object_begin(json);
     tide_json_key_str(json, "metric");
-    tide__json_labels(json, series->labels);
+    tide_json_labels(json, series->labels);
     write_points(response, series, matrix, false);
     if (series->histograms != NULL)
         write_points(response, series, matrix, true);
@@ -166,6 +167,31 @@ enum tide_err tide__promql_run(struct call *call, struct tide_engine_params *par
                                 call->querier->options.source, &call->limits, out, diag);
     } while (tide__call_retry(call, &err, diag));
     return err;
+}
+
+void tide__serve_fixed_query(struct tide_querier *querier, struct tide_http_exchange *x,
+                             const char *query,
+                             enum tide_err (*respond)(struct call *call,
+                                                      const struct tide_engine_result *result))
+{
+    struct tide_engine_params params = {.expr = tide_slice_str(query), .instant = true};
+    struct tide_engine_result *result = NULL;
+    struct call call;
+    enum tide_err err;
+
+    if (tide__query_begin(&call, querier, x) != TIDE_OK)
+        return;
+    err = tide__param_time(&call, "time", false, tide_clock_wall_ms(), &params.start_ms);
+    params.end_ms = params.start_ms;
+    params.lookback_ms = call.bounds.lookback_ms;
+    if (err == TIDE_OK)
+        err = tide__promql_run(&call, &params, &result, &call.diag);
+    if (err == TIDE_OK)
+        err = respond(&call, result);
+    if (err != TIDE_OK)
+        tide__call_fail(&call, err);
+    tide_engine_result_free(result);
+    tide__call_finish(&call);
 }
 
 static void evaluate(struct call *call, struct run *run)

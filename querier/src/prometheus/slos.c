@@ -2,8 +2,6 @@
  * process can respond, also for objectives whose rules another program evaluates. */
 #include "querier_private.h"
 
-#include "tide/base/clock.h"
-
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -189,30 +187,8 @@ static void write_slos(struct call *call, const struct tide_result_series **seri
 
 /* ---- The call ---- */
 
-static enum tide_err ask(struct call *call, struct tide_engine_result **out)
-{
-    const struct tide_querier_options *options = &call->querier->options;
-    struct tide_engine_params params = {.expr = TIDE_SLICE(QUERY),
-                                        .tenant = call->tenant,
-                                        .instant = true,
-                                        .lookback_ms = call->bounds.lookback_ms,
-                                        .threads_max = tide__share_threads(call->querier)};
-    enum tide_err err =
-        tide__param_time(call, "time", false, tide_clock_wall_ms(), &params.start_ms);
-
-    if (err != TIDE_OK)
-        return err;
-    params.end_ms = params.start_ms;
-    do {
-        call->diag.text[0] = '\0';
-        err = tide_engine_query(options->engine, &params, options->source, &call->limits, out,
-                                &call->diag);
-    } while (tide__call_retry(call, &err, &call->diag));
-    return err;
-}
-
 /* Sorts the series and responds. */
-static enum tide_err response(struct call *call, const struct tide_engine_result *result)
+static enum tide_err respond(struct call *call, const struct tide_engine_result *result)
 {
     const size_t item_bytes = sizeof(struct tide_result_series *);
     const struct tide_result_series **series =
@@ -233,17 +209,5 @@ static enum tide_err response(struct call *call, const struct tide_engine_result
 
 void tide__handle_slos(void *context, struct tide_http_exchange *x)
 {
-    struct tide_engine_result *result = NULL;
-    struct call call;
-    enum tide_err err;
-
-    if (tide__query_begin(&call, context, x) != TIDE_OK)
-        return;
-    err = ask(&call, &result);
-    if (err == TIDE_OK)
-        err = response(&call, result);
-    if (err != TIDE_OK)
-        tide__call_fail(&call, err);
-    tide_engine_result_free(result);
-    tide__call_finish(&call);
+    tide__serve_fixed_query(context, x, QUERY, respond);
 }
