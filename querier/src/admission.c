@@ -2,6 +2,7 @@
  * that it asks for, or because the tenant's configuration blocks its text. */
 #include "querier_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/number.h"
 #include "tide/logengine/engine.h"
 #include "tide/logql/parse.h"
@@ -127,11 +128,6 @@ enum tide_err tide__logql_admit(struct call *call, const struct tide_logs_params
 
 /* ---- PromQL ---- */
 
-static int64_t longer(int64_t a_ms, int64_t b_ms)
-{
-    return a_ms > b_ms ? a_ms : b_ms;
-}
-
 /* Returns the longest range of samples that one step of the query reads, without the lookback. */
 static int64_t window_of(const struct tide_expr *expr)
 {
@@ -141,7 +137,7 @@ static int64_t window_of(const struct tide_expr *expr)
     if (expr->kind == TIDE_EXPR_MATRIX)
         return expr->u.matrix.range_ms;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        window_ms = longer(window_ms, window_of(child));
+        window_ms = tide_max_i64(window_ms, window_of(child));
     if (expr->kind == TIDE_EXPR_SUBQUERY &&
         __builtin_add_overflow(window_ms, expr->u.subquery.range_ms, &window_ms))
         window_ms = INT64_MAX;
@@ -182,7 +178,7 @@ enum tide_err tide__query_admit(struct call *call, const struct tide_engine_para
     /* The engine finds the same errors of the query, and explains them. */
     if (tide_promql_parse_within(params->expr, &call->limits, arena, &query, NULL) == TIDE_OK) {
         if (tide_promql_resolve(&query, &times, NULL) == TIDE_OK)
-            err = tide__range_check(call, longer(span_ms, window_of(query.root)));
+            err = tide__range_check(call, tide_max_i64(span_ms, window_of(query.root)));
         /* If logs are turned off, no client may reach the parser of LogQL. */
         if (err == TIDE_OK && call->querier->options.logs != NULL)
             err = check_logql(call, query.root, false);

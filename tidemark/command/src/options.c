@@ -1,6 +1,7 @@
 #include "tide/command/options.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/integer.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/base/units.h"
@@ -15,11 +16,6 @@
 #define HELP_COLUMNS 100u
 
 static const char *word_to_complete;
-
-static size_t least(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
 
 /* Reads a number with a unit behind it. */
 static bool parse_size(const char *text, double max, double *out)
@@ -208,10 +204,10 @@ size_t tide_options_typos(struct tide_slice given, struct tide_slice name)
             if (i == 0 || k == 0)
                 continue;
             row[k] = above[k - 1] + (given.ptr[i - 1] != name.ptr[k - 1]);
-            row[k] = least(row[k], least(above[k], row[k - 1]) + 1);
+            row[k] = tide_min_u64(row[k], tide_min_u64(above[k], row[k - 1]) + 1);
             if (i > 1 && k > 1 && given.ptr[i - 1] == name.ptr[k - 2] &&
                 given.ptr[i - 2] == name.ptr[k - 1])
-                row[k] = least(row[k], two_above[k - 2] + 1);
+                row[k] = tide_min_u64(row[k], two_above[k - 2] + 1);
         }
     }
     typos = rows[given.len % 3][name.len];

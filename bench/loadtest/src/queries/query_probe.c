@@ -1,5 +1,6 @@
 #include "tide/loadtest/query_probe.h"
 
+#include "tide/promql/functions.h"
 #include "tide/promql/parse.h"
 
 #include <math.h>
@@ -36,7 +37,7 @@ static void remove_conditions(struct tide_expr *expr, struct tide_loadtest_query
     if (expr->kind == TIDE_EXPR_BINARY && tide_binary_op_is_comparison(expr->u.binary.op))
         expr->u.binary.return_bool = true;
     if (expr->kind == TIDE_EXPR_CALL &&
-        (expr->u.call.fn == TIDE_FN_ABSENT || expr->u.call.fn == TIDE_FN_ABSENT_OVER_TIME))
+        tide_fn_properties(expr->u.call.fn)->series == TIDE_SERIES_ABSENT)
         probe->tests_absence = true;
     for (size_t i = 0; tide_expr_child(expr, i) != NULL; i++)
         remove_conditions(tide_expr_child(expr, i), probe);

@@ -5,6 +5,8 @@
  * Series are spread over the shards by a hash, so those of one shard are a fair sample. */
 #include "ingest_private.h"
 
+#include "tide/base/compare.h"
+
 /* The newest series of an owner are searched among so many references. That takes some tens of
  * microseconds, and is done for each push that a limit rejects. */
 #define SEARCHED_REFS_MAX 16384u
@@ -63,11 +65,6 @@ static void keep_top_metric(struct sample *sample)
     sample->count = best_count;
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
-}
-
 static size_t count_values(const struct sample *sample, struct tide_slice name)
 {
     struct tide_slice values[2 * TIDE__GROWTH_SERIES_MAX];
@@ -75,7 +72,7 @@ static size_t count_values(const struct sample *sample, struct tide_slice name)
 
     for (size_t i = 0; i < sample->count; i++)
         values[i] = tide_labels_get(sample->series[i], name);
-    tide_sort(values, sample->count, sizeof(values[0]), by_text);
+    tide_sort(values, sample->count, sizeof(values[0]), tide_compare_slices);
     for (size_t i = 1; i < sample->count; i++)
         distinct += !tide_slice_eq(values[i - 1], values[i]);
     return distinct;
