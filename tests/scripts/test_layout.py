@@ -23,6 +23,15 @@ def read(name):
     return (ROOT / name).read_text(encoding="utf-8")
 
 
+def shipped(*patterns):
+    """Returns the files that are part of the program. The libraries in bench/ are, but not the benchmarks of one."""
+    return [name for name in files(*patterns) if not re.search(r"^(tests|bench/micro)/|/(test|fuzz|bench)/", name)]
+
+
+def section_of(page, heading):
+    return read(page).split("\n## %s\n" % heading)[1].split("\n## ")[0]
+
+
 def includes(name):
     return re.findall(r'(?m)^#include ["<]([^">]+)', read(name))
 
@@ -47,7 +56,7 @@ class Layout(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        section = read("ARCHITECTURE.md").split("\n## Layout\n")[1].split("\n## ")[0]
+        section = section_of("ARCHITECTURE.md", "All libraries")
         cls.folders = re.findall(r"(?m)^\| \[([\w/]+)\]", section)  # From the top down.
         cls.headers = {name.split("/include/")[1]: name.split("/include/")[0] for name in files("*/include/*.h")}
 
@@ -55,12 +64,28 @@ class Layout(unittest.TestCase):
         self.assertEqual(set(self.headers.values()) - set(self.folders), set())
         self.assertEqual([folder for folder in self.folders if not (ROOT / folder).is_dir()], [])
 
+    def test_the_map_is_short_and_has_every_library(self):
+        parts = re.findall(r"(?m)^\| \[(\w+)\]", section_of("ARCHITECTURE.md", "Map"))
+        self.assertCountEqual(parts, {folder.split("/")[0] for folder in self.folders})
+        self.assertLessEqual(len(parts), 15)
+
+    def test_the_groups_of_libcommon_are_as_its_readme_says(self):
+        rows = re.findall(r"(?m)^\| `(\w+)/` \|[^|]*\|([^|]*)\|([^|]*)\|$", read("libcommon/README.md"))
+        listed = ["libcommon/" + path for _, libraries, _ in rows for path in re.findall(r"\]\((.*?)\)", libraries)]
+        self.assertCountEqual(listed, [folder for folder in self.folders if folder.startswith("libcommon/")])
+        for group, libraries, uses in rows:
+            with self.subTest(group=group):
+                self.assertEqual(set(re.findall(r"\]\((\w+)/", libraries)), {group})
+                headers = [header for name in shipped("libcommon/%s/*.[ch]" % group) for header in includes(name)]
+                used = {self.headers.get(header, "") for header in headers}
+                groups = {folder.split("/")[1] for folder in used if folder.startswith("libcommon/")}
+                self.assertCountEqual(re.findall(r"\w+", uses), groups - {group})
+
     def test_a_library_includes_only_those_below_it(self):
         upward, checked = [], 0
-        for name in files("*.c", "*.h", "*.cc"):
+        for name in shipped("*.c", "*.h", "*.cc", ":!packaging"):
             folder = max((folder for folder in self.folders if name.startswith(folder + "/")), key=len, default=None)
-            if folder is None or name[len(folder) :].startswith(("/test/", "/fuzz/", "/bench/")):
-                continue
+            self.assertIsNotNone(folder, name + " is in no library")
             checked += 1
             above = self.folders[: self.folders.index(folder)]
             upward += [
@@ -100,15 +125,18 @@ class Layout(unittest.TestCase):
         self.assertEqual(naming, ["libcommon/clustering/raft/src/group/libraft.c"])
 
     def test_threads_come_from_a_parallel_loop_or_a_worker(self):
-        """The README of libcommon/foundation/base says why the others are exempt. Load generators are, too."""
-        starting = [
-            name
-            for name in files("*.c", "*.h", "*.cc")
-            if not re.search(r"(^|/)(tests?|fuzz|bench)/", name) and "pthread_create(" in read(name)
-        ]
+        """The README of libcommon/foundation/base says why the others are exempt."""
+        starting = [name for name in shipped("*.c", "*.h", "*.cc") if "pthread_create(" in read(name)]
         self.assertCountEqual(
             starting,
             [
+                "bench/loadtest/src/queries/query_load.c",
+                "bench/loadtest/src/run/flush.c",
+                "bench/loadtest/src/run/progress.c",
+                "bench/loadtest/src/store/freshness_probe.c",
+                "bench/loadtest/src/store/processes.c",
+                "bench/loadtest/src/writes/push_sender.c",
+                "bench/loadtest/src/writes/sender.c",
                 "libcommon/foundation/base/src/thread.c",
                 "libcommon/foundation/base/src/worker.c",
                 "libcommon/network/http/src/event_loop.c",
@@ -143,7 +171,7 @@ class Layout(unittest.TestCase):
         """Code that treats several functions alike asks for a column of the table, which no new row can omit."""
         table = read("signals/metrics/promql/include/tide/promql/function_table.h")
         ids = set(re.findall(r"(?m)^    X\((\w+),", table))
-        sources = [name for name in files("*.c", "*.h") if not re.search(r"(^|/)(tests?|bench|fuzz)/", name)]
+        sources = shipped("*.c", "*.h")
         named = {name: sorted(ids.intersection(re.findall(r"\bTIDE_FN_(\w+)", read(name)))) for name in sources}
         self.assertGreater(len(ids), 80)
         self.assertIn(["LOGQL"], named.values())
@@ -152,7 +180,7 @@ class Layout(unittest.TestCase):
     def test_the_program_reads_each_knob_and_sets_none(self):
         table = read("libcommon/foundation/base/include/tide/base/knob_table.h")
         rows = set(re.findall(r"(?m)^    X\((\w+),", table))
-        sources = [name for name in files("*.c", "*.h") if not re.search(r"(^|/)(tests?|bench|fuzz)/", name)]
+        sources = shipped("*.c", "*.h")
         code = {name: re.sub(r"(?s)/\*.*?\*/", "", read(name)) for name in sources if "tide_knobs" in read(name)}
         used = {row for text in code.values() for row in re.findall(r"\btide_knobs\.(\w+)", text)}
         self.assertGreater(len(rows), 200)
