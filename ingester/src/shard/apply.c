@@ -193,25 +193,14 @@ static void shard_recovery_item(void *context, struct tide_buf *item)
     tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
 }
 
-/* Implements tide_raft_app.uses_reserve. Retention, compaction and tiering relieve a full disk, and
- * their blocks are deleted only after a manifest. The log is cut only after a vacuum. */
+/* Implements tide_raft_app.uses_reserve. */
 static bool shard_uses_reserve(struct tide_slice item)
 {
-    switch (item.len == 0 ? 0 : item.ptr[0]) {
-    case TIDE__ITEM_CLOCK:
-    case TIDE__ITEM_SETTINGS:
-    case TIDE__ITEM_SETTINGS_TOTAL:
-    case TIDE__ITEM_EXPIRE:
-    case TIDE__ITEM_UPLOAD:
-    case TIDE__ITEM_REPLACE:
-    case TIDE__ITEM_MOVE:
-    case TIDE__ITEM_LAST_MANIFEST:
-    case TIDE__ITEM_EDIT:
-    case TIDE__ITEM_VACUUM:
-        return true;
-    default:
-        return false;
-    }
+#define COLUMN(name, byte, message, uses_reserve) [byte] = (uses_reserve),
+    static const bool of_kind[UINT8_MAX + 1] = {TIDE__COMMANDS(COLUMN)};
+#undef COLUMN
+
+    return item.len > 0 && of_kind[item.ptr[0]];
 }
 
 struct tide_raft_app tide__shard_app(struct tide_shard *shard)

@@ -183,7 +183,10 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index)
     tide__history_note_change(shard);
 }
 
-static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uint8_t kind,
+/* The switch below has no default, so the compiler names each command that lacks a case. */
+#pragma GCC diagnostic error "-Wswitch"
+
+static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, enum command_kind kind,
                                    const void *message, enum tide_err *outcome)
 {
     switch (kind) {
@@ -208,7 +211,6 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_REPLACE:
         return tide__apply_replace(shard, message, outcome);
     case TIDE__ITEM_CLOCK:
-    case TIDE__ITEM_NEXT:
         return apply_clock(shard, message);
     case TIDE__ITEM_SPLIT:
     case TIDE__ITEM_SPLIT_LINKS:
@@ -229,15 +231,21 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
         return tide__apply_edit(shard, message, outcome);
     case TIDE__ITEM_PUT:
         return tide__apply_put(shard, index, message, outcome);
-    default:
-        return tide__apply_deletion(shard, kind, message, outcome);
+    case TIDE__ITEM_DELETE:
+    case TIDE__ITEM_DELETE_PART:
+    case TIDE__ITEM_DELETE_ATTACHMENTS:
+    case TIDE__ITEM_DELETE_BLOCKS:
+    case TIDE__ITEM_DELETE_IDS:
+        return tide__apply_deletion(shard, (uint8_t)kind, message, outcome);
     }
+    return TIDE_ERR_CORRUPT;
 }
 
 enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index, struct tide_slice item,
                                enum tide_err *outcome)
 {
-    const ProtobufCMessageDescriptor *type = tide__item_type(item.ptr[0]);
+    const uint8_t kind = item.ptr[0] == TIDE__ITEM_NEXT ? TIDE__ITEM_CLOCK : item.ptr[0];
+    const ProtobufCMessageDescriptor *type = tide__item_type(kind);
     struct tide_arena *arena = tide_arena_new(0);
     const void *message = NULL;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_ERR_CORRUPT;
@@ -246,7 +254,7 @@ enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index, struct 
         message =
             tide_proto_read(type, (struct tide_slice){item.ptr + 1, item.len - 1}, arena, &err);
     if (message != NULL)
-        err = apply_message(shard, index, item.ptr[0], message, outcome);
+        err = apply_message(shard, index, (enum command_kind)kind, message, outcome);
     tide_arena_free(arena);
     return err;
 }

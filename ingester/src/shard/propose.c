@@ -29,52 +29,13 @@ void tide__item_write(uint8_t kind, const void *message, struct tide_buf *out)
 const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
 {
     switch (kind) {
-    case TIDE__ITEM_EXPIRE:
-        return &store__expire__descriptor;
-    case TIDE__ITEM_SETTINGS:
-    case TIDE__ITEM_SETTINGS_TOTAL:
-        return &store__settings__descriptor;
-    case TIDE__ITEM_QUOTAS:
-        return &store__quotas__descriptor;
-    case TIDE__ITEM_OWNERS:
-        return &store__owner_changes__descriptor;
-    case TIDE__ITEM_DIGEST:
-        return &store__digest__descriptor;
-    case TIDE__ITEM_SEAL:
-        return &store__seal__descriptor;
-    case TIDE__ITEM_PUBLISH:
-    case TIDE__ITEM_PUBLISH_ACTIVE:
-        return &store__publish__descriptor;
-    case TIDE__ITEM_VACUUM:
-        return &store__vacuum__descriptor;
-    case TIDE__ITEM_REPLACE:
-        return &store__replace__descriptor;
-    case TIDE__ITEM_CLOCK:
+#define TYPE(name, byte, message, uses_reserve)                                                    \
+    case byte:                                                                                     \
+        return &message##__descriptor;
+        TIDE__COMMANDS(TYPE)
+#undef TYPE
     case TIDE__ITEM_NEXT:
         return &store__clock__descriptor;
-    case TIDE__ITEM_DELETE:
-    case TIDE__ITEM_DELETE_PART:
-    case TIDE__ITEM_DELETE_ATTACHMENTS:
-    case TIDE__ITEM_DELETE_BLOCKS:
-    case TIDE__ITEM_DELETE_IDS:
-        return &store__deletion__descriptor;
-    case TIDE__ITEM_SPLIT:
-    case TIDE__ITEM_SPLIT_LINKS:
-        return &store__split__descriptor;
-    case TIDE__ITEM_FORGET:
-        return &store__forget__descriptor;
-    case TIDE__ITEM_MOVE:
-        return &store__move__descriptor;
-    case TIDE__ITEM_RECOVERY:
-        return &store__recovery__descriptor;
-    case TIDE__ITEM_LAST_MANIFEST:
-        return &history__last_manifest__descriptor;
-    case TIDE__ITEM_UPLOAD:
-        return &history__upload__descriptor;
-    case TIDE__ITEM_EDIT:
-        return &history__edit__descriptor;
-    case TIDE__ITEM_PUT:
-        return &store__put__descriptor;
     default:
         return NULL;
     }

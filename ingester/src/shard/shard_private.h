@@ -7,6 +7,7 @@
 #define TIDE_INGESTER_SHARD_SHARD_PRIVATE_H
 
 #include "catalog_private.h"
+#include "command_table_private.h"
 #include "kv_private.h"
 #include "log_time_private.h"
 #include "owner_tables_private.h"
@@ -649,43 +650,6 @@ TIDE_CHECK_RESULT enum tide_err tide__push_decompress(struct tide_shard *shard,
                                                       struct tide_slice item, struct tide_buf *out);
 
 /* ---- apply_commands.c ---- */
-
-/* The first bytes of items that are not pushes: those begin with their kind. A message of
- * proto/store.proto follows. */
-#define TIDE__ITEM_FIRST 0x80u              /* Never in the log, like 0x8c. */
-#define TIDE__ITEM_DIGEST 0x81u             /* Digest */
-#define TIDE__ITEM_SEAL 0x82u               /* Seal */
-#define TIDE__ITEM_PUBLISH 0x83u            /* Publish */
-#define TIDE__ITEM_REPLACE 0x84u            /* Replace */
-#define TIDE__ITEM_DELETE 0x85u             /* Deletion: in memory and in blocks, exemplars too */
-#define TIDE__ITEM_CLOCK 0x86u              /* Clock */
-#define TIDE__ITEM_DELETE_PART 0x87u        /* Deletion: in memory, of some series */
-#define TIDE__ITEM_NO_NEW_SERIES 0x88u      /* a push, of which new series are left out */
-#define TIDE__ITEM_DELETE_ATTACHMENTS 0x89u /* Deletion: of exemplars alone */
-#define TIDE__ITEM_DELETE_BLOCKS 0x8au      /* Deletion: in blocks alone */
-#define TIDE__ITEM_PUT 0x8bu                /* Put */
-#define TIDE__ITEM_QUOTAS 0x8du             /* Quotas */
-#define TIDE__ITEM_SETTINGS 0x8eu           /* Settings */
-#define TIDE__ITEM_SPLIT 0x8fu              /* Split */
-#define TIDE__ITEM_PUBLISH_ACTIVE 0x90u     /* Publish, with active_since_ms */
-#define TIDE__ITEM_SETTINGS_TOTAL 0x91u     /* Settings, with size_factor */
-#define TIDE__ITEM_EXPIRE 0x92u             /* Expire */
-#define TIDE__ITEM_DELETE_IDS 0x93u         /* Deletion: like DELETE, with item_ids */
-#define TIDE__ITEM_SPLIT_LINKS 0x94u        /* Split, with links */
-#define TIDE__ITEM_FORGET 0x95u             /* Forget */
-#define TIDE__ITEM_RECOVERY 0x96u           /* Recovery */
-#define TIDE__ITEM_MOVE 0x97u               /* Move */
-#define TIDE__ITEM_LAST_MANIFEST 0x98u      /* history.LastManifest */
-#define TIDE__ITEM_EDIT 0x99u               /* history.Edit */
-#define TIDE__ITEM_UPLOAD 0x9au             /* history.Upload */
-#define TIDE__ITEM_COMPRESSED 0x9bu         /* a compressed push */
-#define TIDE__ITEM_VACUUM 0x9cu             /* Vacuum */
-#define TIDE__ITEM_OWNERS 0x9du             /* OwnerChanges */
-/* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_OWNERS
-/* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
- * which tests/cluster/test_rolling.py looks for. */
-#define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
 
 /* Applies an item that is not a push. *outcome: the result for its proposer. Errors:
  * TIDE_ERR_CORRUPT, nothing has changed; TIDE_ERR_NO_MEMORY. */
