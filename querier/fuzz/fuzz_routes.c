@@ -128,6 +128,7 @@ static void check_route(const struct tide_http_route *route, struct tide_slice s
     char method[16] = "";
     struct tide_buf url = {0}, body = {0};
     struct tide_http_client_request request = {.method = method,
+                                               .is_from_user = true,
                                                .timeout_ms = is_endless ? 20 : 60000,
                                                .into = &body,
                                                .into_bytes_max = 256 << 20};

@@ -219,6 +219,7 @@ static enum tide_err send_request(struct tide_client *client, const char *method
                                                .header_count = sizeof(headers) / sizeof(headers[0]),
                                                .body = body,
                                                .config = &client->config,
+                                               .is_from_user = true,
                                                .timeout_ms = options->timeout_ms,
                                                .connect_timeout_ms = CONNECT_TIMEOUT_MS,
                                                .idle_timeout_ms = IDLE_TIMEOUT_MS,

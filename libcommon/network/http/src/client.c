@@ -372,6 +372,10 @@ static enum tide__step prepare(struct tide__attempt *a,
     for (size_t i = request->header_count; i-- > 0;)
         if (request->headers[i] != NULL && request->headers[i][0] != '\0')
             add_header(a, request->headers[i]);
+    /* Monitors, discovery and redirects choose URLs, which may lead to this machine. Unlike with
+     * `Via`, servers do not take this header for a reason to stop compressing. */
+    if (!request->is_from_user)
+        add_header(a, "X-Forwarded-By: tidemark");
     set_url(a, url, config->tls.server_name);
     if (!a->is_anonymous)
         set_credentials(a, config);

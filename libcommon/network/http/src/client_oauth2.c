@@ -61,9 +61,7 @@ static struct tide_slice escaped(struct tide_slice text, struct tide_arena *aren
 /* Sets lookup->request. Returns false if there is no memory. */
 static bool write_request(struct tide__token_lookup *lookup)
 {
-    /* The author of a monitor chooses the URL. `Via` says that the request is made for somebody
-     * else, so the admin API of this machine does not take it for that of a local administrator. */
-    static const char *const headers[] = {"Accept: application/json", "Via: 1.1 tidemark"};
+    static const char *const headers[] = {"Accept: application/json"};
     const struct tide_oauth2_config *oauth2 = lookup->oauth2;
     const struct tide_slice id = escaped(oauth2->http.username.text, lookup->arena);
     const struct tide_slice secret = escaped(oauth2->http.password.text, lookup->arena);

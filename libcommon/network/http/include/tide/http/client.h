@@ -22,6 +22,9 @@ struct tide_http_client_request {
     struct tide_slice body;                       /* For POST, and for an upload. */
     const struct tide_http_client_config *config; /* NULL: a zeroed one. */
     bool is_upload; /* A PUT or POST whose body has no default Content-Type. */
+    /* The user who runs this program has chosen the URL. All other requests have a header for which
+     * the admin API of Tidemark does not take them for those of a local administrator. */
+    bool is_from_user;
 
     /* Limits of one attempt, with its redirects and its request for an OAuth2 token. 0: none,
      * except that connecting takes at most 300 s. A timeout closes the connection. */
