@@ -21,7 +21,7 @@ bool tide__read_queue_add(struct tide__read_queue *queue, struct tide__read_task
 {
     const struct tide_slice key = {(const uint8_t *)&task->lane, sizeof(task->lane)};
 
-    return tide_fair_queue_push(&queue->tasks, &task->queued, key,
+    return tide_fair_queue_push(&queue->tasks, &task->queued, key, TIDE_FAIR_NO_OWNER,
                                 TIDE__READ_TASKS_MAX - queue->tasks.count);
 }
 

@@ -1,20 +1,32 @@
 #include "tide/base/fair_queue.h"
 
+#include "tide/base/fair_share.h"
+
 static struct tide_fair_item *item_of(struct tide_list_node *node)
 {
     return TIDE_CONTAINER_OF(node, struct tide_fair_item, round);
 }
 
 bool tide_fair_queue_push(struct tide_fair_queue *queue, struct tide_fair_item *item,
-                          struct tide_slice key, size_t key_max)
+                          struct tide_slice key, uint64_t owner, size_t key_max)
 {
-    struct tide_fair_item *first = item_of(queue->round.first);
+    struct tide_fair_item *first = NULL;
+    size_t key_count = 0;
 
-    while (first != NULL && !tide_slice_eq(first->key, key))
-        first = item_of(first->round.next);
-    if ((first == NULL ? 0 : first->count) >= key_max)
+    for (struct tide_fair_item *other = item_of(queue->round.first); other != NULL;
+         other = item_of(other->round.next)) {
+        if (!tide_slice_eq(other->key, key))
+            continue;
+        key_count += other->count;
+        if (other->owner == owner)
+            first = other;
+    }
+    if (key_count >= key_max)
         return false;
-    *item = (struct tide_fair_item){.key = key, .last = item, .count = 1};
+    if (owner != TIDE_FAIR_NO_OWNER && first != NULL &&
+        !tide_fair_share_allows(first->count + 1, key_count + 1, key_max))
+        return false;
+    *item = (struct tide_fair_item){.key = key, .owner = owner, .last = item, .count = 1};
     if (first == NULL) {
         tide_list_push_back(&queue->round, &item->round);
     } else {
@@ -26,7 +38,7 @@ bool tide_fair_queue_push(struct tide_fair_queue *queue, struct tide_fair_item *
     return true;
 }
 
-/* Removes the first item of a key. Its successor, if any, enters the round before `place`. */
+/* Removes the first item of an owner. Its successor, if any, enters the round before `place`. */
 static void remove_first(struct tide_fair_queue *queue, struct tide_fair_item *first,
                          struct tide_list_node *place)
 {
@@ -41,6 +53,21 @@ static void remove_first(struct tide_fair_queue *queue, struct tide_fair_item *f
     queue->count--;
 }
 
+/* Moves all owners of a key to the end of the round, and keeps their order. */
+static void move_key_to_back(struct tide_fair_queue *queue, struct tide_slice key)
+{
+    const struct tide_list_node *last = queue->round.last;
+    struct tide_list_node *node = queue->round.first;
+
+    while (node != NULL) {
+        struct tide_list_node *next = node == last ? NULL : node->next;
+
+        if (tide_slice_eq(item_of(node)->key, key))
+            tide_list_move_to_back(&queue->round, node);
+        node = next;
+    }
+}
+
 struct tide_fair_item *tide_fair_queue_pop(struct tide_fair_queue *queue,
                                            tide_fair_queue_test is_ready, void *context)
 {
@@ -48,8 +75,10 @@ struct tide_fair_item *tide_fair_queue_pop(struct tide_fair_queue *queue,
 
     while (first != NULL && is_ready != NULL && !is_ready(context, first))
         first = item_of(first->round.next);
-    if (first != NULL)
-        remove_first(queue, first, NULL);
+    if (first == NULL)
+        return NULL;
+    remove_first(queue, first, NULL);
+    move_key_to_back(queue, first->key);
     return first;
 }
 

@@ -13,7 +13,8 @@ static struct tide_fair_item items[512];
 
 static void push(struct tide_fair_queue *queue, const char *key, int n)
 {
-    assert_true(tide_fair_queue_push(queue, &items[n], tide_slice_str(key), SIZE_MAX));
+    assert_true(
+        tide_fair_queue_push(queue, &items[n], tide_slice_str(key), TIDE_FAIR_NO_OWNER, SIZE_MAX));
 }
 
 static void pop(struct tide_fair_queue *queue, int n)
@@ -99,9 +100,10 @@ static void test_fair_queue__agrees_with_a_model(void **state)
             assert_ptr_equal(tide_fair_queue_pop(&queue, has_other_key, &name),
                              expected >= 0 ? &items[expected] : NULL);
         } else if (model.count[key] == KEY_MAX) {
-            assert_false(tide_fair_queue_push(&queue, &items[n], name, KEY_MAX));
+            assert_false(
+                tide_fair_queue_push(&queue, &items[n], name, TIDE_FAIR_NO_OWNER, KEY_MAX));
         } else {
-            assert_true(tide_fair_queue_push(&queue, &items[n], name, KEY_MAX));
+            assert_true(tide_fair_queue_push(&queue, &items[n], name, TIDE_FAIR_NO_OWNER, KEY_MAX));
             if (model.count[key] == 0)
                 model.round[model.round_count++] = key;
             model.waiting[key][model.count[key]++] = n;
@@ -137,7 +139,7 @@ static void test_fair_queue__removes_any_item(void **state)
     assert_ptr_equal(take(&queue, 0), &items[0]); /* The first of its key. */
     freed[0] = 'x';
     assert_ptr_equal(take(&queue, 2), &items[2]); /* The last. */
-    assert_true(tide_fair_queue_push(&queue, &items[3], TIDE_SLICE("a"), 2));
+    assert_true(tide_fair_queue_push(&queue, &items[3], TIDE_SLICE("a"), TIDE_FAIR_NO_OWNER, 2));
     assert_ptr_equal(take(&queue, 10), &items[10]); /* The only one. */
     assert_null(take(&queue, 10));
     pop(&queue, 1);
@@ -147,12 +149,43 @@ static void test_fair_queue__removes_any_item(void **state)
     assert_int_equal(queue.count, 0);
 }
 
+static void test_fair_queue__owners_take_turns_and_gain_their_key_nothing(void **state)
+{
+    static const uint64_t owners[] = {1, 1, 1, 2, 3};
+    static const int order[] = {0, 10, 3, 11, 4, 12, 1, 2};
+    struct tide_fair_queue queue = {0};
+
+    (void)state;
+    for (int i = 0; i < 5; i++)
+        assert_true(tide_fair_queue_push(&queue, &items[i], TIDE_SLICE("a"), owners[i], SIZE_MAX));
+    for (int i = 10; i < 13; i++)
+        push(&queue, "b", i);
+    for (size_t i = 0; i < sizeof(order) / sizeof(order[0]); i++)
+        pop(&queue, order[i]);
+}
+
+static void test_fair_queue__an_owner_leaves_places_to_the_others(void **state)
+{
+    struct tide_fair_queue queue = {0};
+
+    (void)state;
+    for (uint64_t owner = 1; owner <= 4; owner++) {
+        static const size_t counts[] = {0, 12, 15, 16, 16};
+
+        while (tide_fair_queue_push(&queue, &items[queue.count], TIDE_SLICE("a"), owner, 16))
+            continue;
+        assert_int_equal(queue.count, counts[owner]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_fair_queue__serves_keys_round_robin),
         cmocka_unit_test(test_fair_queue__agrees_with_a_model),
         cmocka_unit_test(test_fair_queue__removes_any_item),
+        cmocka_unit_test(test_fair_queue__owners_take_turns_and_gain_their_key_nothing),
+        cmocka_unit_test(test_fair_queue__an_owner_leaves_places_to_the_others),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

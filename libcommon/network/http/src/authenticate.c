@@ -117,7 +117,7 @@ bool tide__http_log_in(struct tide_http_exchange *x)
 
     x->state = TIDE__HTTP_LOGGING_IN; /* No other thread has the exchange yet. */
     pthread_mutex_lock(&logins->lock);
-    fits = tide__http_queue_push(&logins->queue, address_of(x), x);
+    fits = tide__http_queue_push(&logins->queue, address_of(x), TIDE_FAIR_NO_OWNER, x);
     pthread_mutex_unlock(&logins->lock);
     if (fits)
         tide_worker_wake(logins->worker);

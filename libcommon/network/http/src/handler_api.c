@@ -6,7 +6,9 @@
 #include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/http/identity.h"
 #include "tide/tenant/tenant.h"
 
@@ -168,6 +170,18 @@ struct tide_slice tide__http_billed_tenant(const struct tide_http_exchange *x)
 
     (void)tide_tenant_next(&rest, &first);
     return first;
+}
+
+uint64_t tide__http_billed_owner(const struct tide_http_exchange *x)
+{
+    struct tide_slice tenants = tide_buf_view(&x->restricted_tenants);
+    uint64_t hash;
+
+    if (tenants.len == 0)
+        return TIDE_FAIR_NO_OWNER;
+    /* The users behind a proxy have one name, and differ only in their policies. */
+    hash = tide_hash64(tide_slice_split(&tenants, '|'), tide_hash64(tide_http_user(x), 0));
+    return hash != TIDE_FAIR_NO_OWNER ? hash : hash + 1;
 }
 
 const struct tide_identity *tide_http_identity(const struct tide_http_exchange *x)

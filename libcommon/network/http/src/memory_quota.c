@@ -1,9 +1,7 @@
 #include "memory_quota_private.h"
 
+#include "tide/base/fair_share.h"
 #include "tide/base/hash.h"
-
-/* Explained at struct tide__http_quota. */
-#define FREE_MULTIPLE 3
 
 uint32_t tide__http_quota_bucket(struct tide_slice name)
 {
@@ -39,7 +37,7 @@ bool tide__http_reservation_grow(struct tide__http_reservation *reservation, siz
         atomic_fetch_add_explicit(&quota->held[reservation->bucket], more, memory_order_relaxed) +
         more;
     if (all <= quota->bytes_max &&
-        (all == bytes || mine <= (quota->bytes_max - all) * FREE_MULTIPLE) &&
+        (all == bytes || tide_fair_share_allows(mine, all, quota->bytes_max)) &&
         budget_grow(reservation, bytes)) {
         reservation->bytes = bytes;
         return true;

@@ -10,8 +10,7 @@
 /* Holders whose names have the same hash share one bucket, and thus one limit. */
 #define TIDE__HTTP_QUOTA_BUCKETS 1024u
 
-/* A holder may have at most three times as much as is still free afterwards. So a single one gets
- * three quarters, two get three sevenths each, and another one always finds some memory. */
+/* Each holder may have what tide_fair_share_allows(), so another one always finds some memory. */
 struct tide__http_quota {
     uint64_t bytes_max;
     /* Reserves the same memory from the budget of the process. NULL: only bytes_max counts. */

@@ -192,6 +192,7 @@ struct tide__http_pool {
     struct tide__http_queue queue;
     uint16_t running[TIDE__HTTP_QUOTA_BUCKETS]; /* Number of threads that work for each tenant,
                                                   indexed by hash. */
+    uint16_t owner_running[TIDE__HTTP_QUOTA_BUCKETS]; /* The same for each restricted user. */
     bool stopping;
 
     uint32_t working; /* Threads that are working. May exceed work_max after stalled ones have
@@ -341,8 +342,9 @@ void tide__http_params_unread(struct tide_http_exchange *x);
 /* ---- worker_pool.c ---- */
 
 /* Adds an exchange. The key is borrowed while it waits. Returns false if the queue is full, or if
- * this key already has three quarters of it. The empty key has no limit of its own. */
-bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key,
+ * this key already has three quarters of it, or the owner its fair share of those. The empty key
+ * has no limit of its own. */
+bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key, uint64_t owner,
                            struct tide_http_exchange *x);
 /* Returns the exchange of an item of a queue; NULL for NULL. */
 static inline struct tide_http_exchange *tide__http_exchange_of(struct tide_fair_item *item)
@@ -377,6 +379,9 @@ void tide__http_exchange_free(struct tide_http_exchange *x);
 /* Returns the tenant whose memory quota and threads the request counts against: the first of
  * several, so that other combinations of tenants gain nothing. */
 struct tide_slice tide__http_billed_tenant(const struct tide_http_exchange *x);
+/* Returns the owner that the request counts against within that tenant: a hash for each restricted
+ * user, and TIDE_FAIR_NO_OWNER for all others. */
+uint64_t tide__http_billed_owner(const struct tide_http_exchange *x);
 /* Marks the client as disconnected, calls the function set by tide_http_on_disconnect(), and wakes
  * a blocked writer. Takes the lock. */
 void tide__http_exchange_disconnected(struct tide_http_exchange *x);

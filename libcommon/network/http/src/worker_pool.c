@@ -2,6 +2,7 @@
 #include "server_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/fair_share.h"
 #include "tide/base/mem.h"
 
 /* Maximum number of threads per pool that may wait for slow clients and be replaced. Further ones
@@ -16,13 +17,13 @@
  * lock. */
 #define INSPECT_BYTES_MAX 65536u
 
-bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key,
+bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key, uint64_t owner,
                            struct tide_http_exchange *x)
 {
     const uint32_t key_max = key.len > 0 ? queue->max - queue->max / 4 : queue->max;
 
     return queue->items.count < queue->max &&
-           tide_fair_queue_push(&queue->items, &x->queued, key, key_max);
+           tide_fair_queue_push(&queue->items, &x->queued, key, owner, key_max);
 }
 
 static enum tide_err parse_params(struct tide_http_exchange *x)
@@ -84,14 +85,22 @@ static void run(struct tide_http_exchange *x)
 static _Thread_local struct tide_http_slot {
     struct tide__http_pool *pool; /* NULL if the thread does not belong to a pool. */
     /* Guarded by the pool's lock. */
-    uint16_t *running; /* Number of running requests of its tenant. */
-    bool stalled;      /* It is replaced while it waits for its client. */
-    bool released;     /* It is replaced until its request ends. */
+    uint16_t *running;       /* Number of running requests of its tenant. */
+    uint16_t *owner_running; /* The same for its owner. NULL: it has none. */
+    bool stalled;            /* It is replaced while it waits for its client. */
+    bool released;           /* It is replaced until its request ends. */
 } self;
 
 static uint16_t *running_of(struct tide__http_pool *pool, struct tide_slice tenant)
 {
     return &pool->running[tide__http_quota_bucket(tenant)];
+}
+
+/* Returns NULL for requests without an owner. */
+static uint16_t *owner_running_of(struct tide__http_pool *pool, uint64_t owner)
+{
+    return owner == TIDE_FAIR_NO_OWNER ? NULL
+                                       : &pool->owner_running[owner % TIDE__HTTP_QUOTA_BUCKETS];
 }
 
 /* Returns how many requests of the tenant may run at a time. */
@@ -108,22 +117,34 @@ static uint32_t threads_of(const struct tide__http_pool *pool, struct tide_slice
 static bool may_run(void *context, struct tide_fair_item *item)
 {
     struct tide__http_pool *pool = context;
-    const struct tide_slice tenant = item->key;
-    const uint16_t running = *running_of(pool, tenant);
+    const uint32_t running = *running_of(pool, item->key);
+    const uint16_t *owner_running = owner_running_of(pool, item->owner);
+    uint32_t threads;
 
-    return running == 0 || (pool->working < pool->work_max && running < threads_of(pool, tenant));
+    if (running == 0)
+        return true;
+    if (pool->working >= pool->work_max)
+        return false;
+    threads = threads_of(pool, item->key);
+    if (owner_running == NULL || *owner_running == 0)
+        return running < threads;
+    /* Any query may turn out to be slow, so an owner leaves threads of its tenant to the others. */
+    return tide_fair_share_allows(*owner_running + 1u, running + 1, threads);
 }
 
-static void begin_locked(struct tide__http_pool *pool, uint16_t *running)
+static void begin_locked(struct tide_http_slot *slot)
 {
-    self.running = running;
-    ++*running;
-    pool->working++;
+    ++*slot->running;
+    if (slot->owner_running != NULL)
+        ++*slot->owner_running;
+    slot->pool->working++;
 }
 
 static void end_locked(struct tide_http_slot *slot)
 {
     --*slot->running;
+    if (slot->owner_running != NULL)
+        --*slot->owner_running;
     slot->pool->working--;
 }
 
@@ -141,8 +162,11 @@ static struct tide_http_exchange *next_locked(struct tide__http_pool *pool)
 
     while ((x = pop_locked(pool)) == NULL && !pool->stopping)
         pthread_cond_wait(&pool->arrived, &pool->lock);
-    if (x != NULL)
-        begin_locked(pool, running_of(pool, x->queued.key));
+    if (x == NULL)
+        return NULL;
+    self.running = running_of(pool, x->queued.key);
+    self.owner_running = owner_running_of(pool, x->queued.owner);
+    begin_locked(&self);
     return x;
 }
 
@@ -227,7 +251,7 @@ void tide__http_pool_resume(void)
     pthread_mutex_lock(&pool->lock);
     self.stalled = false;
     pool->stalled--;
-    begin_locked(pool, self.running);
+    begin_locked(&self);
     pthread_mutex_unlock(&pool->lock);
 }
 
@@ -275,10 +299,11 @@ enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenan
 bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchange *x)
 {
     const struct tide_slice tenant = tide__http_billed_tenant(x);
+    const uint64_t owner = tide__http_billed_owner(x);
     bool fits;
 
     pthread_mutex_lock(&pool->lock);
-    fits = tide__http_queue_push(&pool->queue, tenant, x);
+    fits = tide__http_queue_push(&pool->queue, tenant, owner, x);
     /* If no thread can be created, the request waits for an existing one. */
     if (fits && pool->working < pool->work_max + OVERFLOW_THREADS_MAX && may_run(pool, &x->queued))
         (void)has_thread_locked(pool);

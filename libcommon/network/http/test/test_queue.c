@@ -17,7 +17,7 @@ static struct tide_http_exchange exchanges[16];
 static void push(struct tide__http_queue *queue, const char *key, int n)
 {
     assert_true(tide__http_queue_push(queue, (struct tide_slice){(const uint8_t *)key, strlen(key)},
-                                      &exchanges[n]));
+                                      TIDE_FAIR_NO_OWNER, &exchanges[n]));
 }
 
 static void pop(struct tide__http_queue *queue, int n)
@@ -34,10 +34,11 @@ static void test_queue__one_key_leaves_room_for_others(void **state)
     queue = (struct tide__http_queue){.max = WAITING};
     for (int i = 0; i < 6; i++)
         push(&queue, "greedy", i);
-    assert_false(tide__http_queue_push(&queue, greedy, &exchanges[6]));
+    assert_false(tide__http_queue_push(&queue, greedy, TIDE_FAIR_NO_OWNER, &exchanges[6]));
     push(&queue, "other", 7);
     push(&queue, "third", 8);
-    assert_false(tide__http_queue_push(&queue, TIDE_SLICE("fourth"), &exchanges[9]));
+    assert_false(
+        tide__http_queue_push(&queue, TIDE_SLICE("fourth"), TIDE_FAIR_NO_OWNER, &exchanges[9]));
     pop(&queue, 0);
     push(&queue, "greedy", 6);
 
@@ -45,7 +46,8 @@ static void test_queue__one_key_leaves_room_for_others(void **state)
     queue = (struct tide__http_queue){.max = WAITING};
     for (int i = 0; i < WAITING; i++)
         push(&queue, "", i);
-    assert_false(tide__http_queue_push(&queue, TIDE_SLICE(""), &exchanges[WAITING]));
+    assert_false(
+        tide__http_queue_push(&queue, TIDE_SLICE(""), TIDE_FAIR_NO_OWNER, &exchanges[WAITING]));
     for (int i = 0; i < WAITING; i++)
         pop(&queue, i);
 }

@@ -55,10 +55,59 @@ static void test_worker_pool__adds_no_more_threads_than_fit(void **state)
     assert_false(replaced[1]);
 }
 
+static sem_t begun, may_end;
+
+static void wait_for_test(void *context, struct tide_http_exchange *x)
+{
+    (void)context, (void)x;
+    sem_post(&begun);
+    sem_wait(&may_end);
+}
+
+static void test_worker_pool__a_restricted_user_leaves_a_thread_to_the_others(void **state)
+{
+    static struct tide__http_pool pool;
+    static struct tide_http_exchange all[7];
+    const struct tide__http_route route = {.route = {.handler = wait_for_test}};
+    struct tide_http_exchange *other = &all[6];
+    bool is_running = false;
+
+    (void)state;
+    assert_int_equal(sem_init(&begun, 0, 0), 0);
+    assert_int_equal(sem_init(&may_end, 0, 0), 0);
+    assert_int_equal(tide__http_pool_start(&pool, 4, 100, NULL), TIDE_OK);
+    for (size_t i = 0; i < 7; i++) {
+        all[i].route = &route;
+        all[i].id = 1 + i;
+        all[i].tenant = TIDE_SLICE("t");
+        tide_buf_str(&all[i].restricted_tenants, &all[i] == other ? "t{a=\"2\"}" : "t{a=\"1\"}");
+    }
+    for (size_t i = 0; i < 6; i++)
+        assert_true(tide__http_pool_push(&pool, &all[i]));
+    for (size_t i = 0; i < 3; i++)
+        sem_wait(&begun);
+    assert_true(tide__http_pool_push(&pool, other));
+    sem_wait(&begun);
+    pthread_mutex_lock(&pool.lock);
+    for (uint32_t i = 0; i < pool.thread_count; i++)
+        is_running |= pool.threads[i].taken == other->id;
+    pthread_mutex_unlock(&pool.lock);
+
+    for (size_t i = 0; i < 7; i++)
+        sem_post(&may_end);
+    for (size_t i = 4; i < 7; i++)
+        sem_wait(&begun);
+    tide__http_pool_stop(&pool);
+    for (size_t i = 0; i < 7; i++)
+        tide_buf_deinit(&all[i].restricted_tenants);
+    assert_true(is_running);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_worker_pool__adds_no_more_threads_than_fit),
+        cmocka_unit_test(test_worker_pool__a_restricted_user_leaves_a_thread_to_the_others),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
