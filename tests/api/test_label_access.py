@@ -48,6 +48,11 @@ class Policies(unittest.TestCase):
         reply = TEAMS(self.tide, headers)
         return "".join(reply.json()["data"]) if reply.status == 200 else reply.status
 
+    def test_statistics_are_not_limited_by_the_series_of_a_query(self):
+        self.start(config="query: {max_fetched_series_per_query: 1}")
+        reply = get("/api/v1/status/tsdb")(self.tide, bearer("ann"))
+        self.assertEqual((reply.status, reply.json()["data"]["headStats"]["numSeries"]), (200, 2))
+
     def test_mistakes_in_the_file_show_nothing(self):
         config = os.path.join(self.dir, "tidemark.yaml")
         write_json(config, {"http": {"web_config_file": self.path}})

@@ -257,6 +257,9 @@ void tide__handle_tsdb(void *context, struct tide_http_exchange *x)
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
+    /* The series of a restricted user are selected only to be counted. For other users the index
+     * has the counts, and this limit does not apply either. That on memory does. */
+    call.limits.series_max = 0;
     err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK && limit == 0 && tide_http_param(x, "limit", &text) && text.len > 0)
         err = tide_diag_err(&call.diag, TIDE_ERR_INVALID, "limit must be a positive number");
