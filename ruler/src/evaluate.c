@@ -91,9 +91,17 @@ void tide__rule_group_state_deinit(struct tide__group_state *state)
 
 static enum tide_err fail_quota(const struct evaluation *e)
 {
+    const struct tide__quota *quota = e->env->quota;
+    const unsigned long long mib = quota->bytes_max >> 20;
+
+    if (quota->tenant != NULL)
+        return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
+                             "the alerts and results of the namespace %.*s take more than its "
+                             "share of the tenant's %llu MiB",
+                             TIDE_SLICE_ARGS(quota->node.key), mib);
     return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
                          "the alerts and results of the tenant's rules take more than %llu MiB",
-                         (unsigned long long)(e->env->quota->bytes_max >> 20));
+                         mib);
 }
 
 /* Counts memory for the rule's results, if the tenant then has at most `percent` of its quota. */

@@ -68,13 +68,13 @@ static bool is_refusal(enum tide_err err)
 static enum tide_err check_groups(const struct tide_ruler *ruler,
                                   const struct tide__managed_names *names,
                                   const struct tide__managed_groups *stored,
-                                  struct tide_slice groups, struct tide_diag *diag)
+                                  struct tide_ruler_namespace *wanted, struct tide_diag *diag)
 {
-    struct tide_reader r = tide_reader(groups);
+    struct tide_reader r = tide_reader(wanted->groups);
     struct tide_slice name, text;
     uint64_t total_bytes = 0;
 
-    while (next_group(&r, &name, &text)) {
+    for (wanted->error_group = 0; next_group(&r, &name, &text); wanted->error_group++) {
         const Ruler__Managed *same = find_stored(stored, text);
         uint64_t bytes = same != NULL ? same->memory_bytes : 0;
         const enum tide_err err =
@@ -125,7 +125,7 @@ static enum tide_err set_namespace(struct tide_ruler *ruler, struct tide_slice t
     const struct tide__managed_groups stored = groups_in(all, wanted->name);
     struct tide_slice kept = wanted->groups;
     struct tide_diag why = {""};
-    enum tide_err err = check_groups(ruler, &names, &stored, wanted->groups, &why);
+    enum tide_err err = check_groups(ruler, &names, &stored, wanted, &why);
 
     if (err == TIDE_OK)
         err = put_new(ruler, &names, &stored, wanted->groups, &why);

@@ -6,7 +6,6 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/base/text.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
@@ -30,32 +29,27 @@ void tide__runs_free(struct tide__run **runs, size_t count)
     tide_mem_free(runs);
 }
 
-/* Returns the bucket of a group's owner, from 1 to 255, or 0 if it has none. */
-static uint8_t owner_bucket_of(const struct tide__group *group)
+/* Returns the bucket of an owner, from 1 to 255, or 0 for none. */
+static uint8_t owner_bucket_of(struct tide_slice tenant, struct tide_slice owner)
 {
-    const struct tide_slice prefix = TIDE_SLICE(TIDE_RULER_OPERATOR_PREFIX);
-    struct tide_slice rest;
-
-    if (!group->is_managed || !tide_slice_starts(group->file, prefix))
-        return 0;
-    rest = tide_slice_from(group->file, prefix.len);
-    return (uint8_t)(1 + tide_hash64(tide_slice_split(&rest, '/'), tide_hash64(group->tenant, 0)) %
-                             255);
+    return owner.len == 0 ? 0 : (uint8_t)(1 + tide_hash64(owner, tide_hash64(tenant, 0)) % 255);
 }
 
 /* Makes a run, whose state is loaded when it is due for the first time. */
 static enum tide_err run_new(struct tide_ruler *ruler, const struct tide__group *group,
                              struct tide__run **out)
 {
+    const struct tide_slice owner =
+        group->is_managed ? tide__managed_owner(group->file) : TIDE_SLICE("");
     struct tide__run *run = tide_mem_new(sizeof(*run));
 
     *out = run;
     if (run == NULL)
         return TIDE_ERR_NO_MEMORY;
     run->bucket = tide__rule_queue_bucket(group->tenant);
-    run->owner_bucket = owner_bucket_of(group);
+    run->owner_bucket = owner_bucket_of(group->tenant, owner);
     if (group->is_managed) {
-        run->quota = tide__quota_ref(&ruler->quotas, group->tenant,
+        run->quota = tide__quota_ref(&ruler->quotas, group->tenant, owner,
                                      ruler->options.tenant_memory_bytes_max, &ruler->budget);
         if (run->quota == NULL)
             return TIDE_ERR_NO_MEMORY;

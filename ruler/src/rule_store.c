@@ -3,8 +3,10 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/fair_share.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/http/identity.h"
 #include "tide/proto/proto.h"
 
@@ -166,25 +168,62 @@ enum tide_err tide__managed_list(struct tide_ruler *ruler, const struct tide__ma
 
 /* ---- Changes ---- */
 
+struct tide_slice tide__managed_owner(struct tide_slice file)
+{
+    const struct tide_slice prefix = TIDE_SLICE(TIDE_RULER_OPERATOR_PREFIX);
+
+    if (!tide_slice_starts(file, prefix))
+        return TIDE_SLICE("");
+    file = tide_slice_from(file, prefix.len);
+    return tide_slice_split(&file, '/');
+}
+
+/* What some groups take of the limits of their tenant. */
+struct group_totals {
+    uint64_t count, bytes, memory_bytes;
+};
+
+static void add_group(struct group_totals *totals, const Ruler__Managed *group)
+{
+    totals->count++;
+    totals->bytes += group->text.len;
+    totals->memory_bytes += group->memory_bytes;
+}
+
+static bool is_within_share(const struct group_totals *own, const struct group_totals *all)
+{
+    return tide_fair_share_allows(own->count, all->count, GROUPS_MAX) &&
+           tide_fair_share_allows(own->bytes, all->bytes, TENANT_BYTES_MAX) &&
+           tide_fair_share_allows(own->memory_bytes, all->memory_bytes, TENANT_MEMORY_BYTES_MAX);
+}
+
 /* Checks that there is room for a group in place of one with the same name. */
 static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *group,
                                 struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
     const struct tide_slice tenant = tide_proto_slice(group->tenant);
+    const struct tide_slice owner = tide__managed_owner(tide_proto_slice(group->file));
     struct tide__managed_groups others;
-    uint64_t bytes = group->text.len, memory_bytes = group->memory_bytes;
-    size_t count = 1, evaluated;
+    struct group_totals all = {0}, own = {0};
+    bool grows = true; /* An owner that others have left too little may still shrink a group. */
+    size_t evaluated;
     enum tide_err err =
         arena == NULL ? TIDE_ERR_NO_MEMORY
                       : list_groups(ruler->options.rules_kv, &tenant, NULL, arena, &others, diag);
 
+    add_group(&all, group);
+    add_group(&own, group);
     for (size_t i = 0; err == TIDE_OK && i < others.count; i++) {
-        if (compare_groups(&others.list[i], &group) == 0)
+        const Ruler__Managed *other = others.list[i];
+
+        if (compare_groups(&other, &group) == 0) {
+            grows = group->text.len > other->text.len || group->memory_bytes > other->memory_bytes;
             continue;
-        count++;
-        bytes += others.list[i]->text.len;
-        memory_bytes += others.list[i]->memory_bytes;
+        }
+        add_group(&all, other);
+        if (tide_slice_eq(tide__managed_owner(tide_proto_slice(other->file)), owner))
+            add_group(&own, other);
     }
     tide_arena_free(arena);
     if (err != TIDE_OK)
@@ -192,14 +231,19 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
     tide__ruler_read_begin(ruler);
     evaluated = ruler->set.group_count;
     tide__ruler_read_end(ruler);
-    if (count > GROUPS_MAX || bytes > TENANT_BYTES_MAX || evaluated > ALL_GROUPS_MAX)
+    if (all.count > GROUPS_MAX || all.bytes > TENANT_BYTES_MAX || evaluated > ALL_GROUPS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "too many rule groups: a tenant may have %u, with %llu MiB in total",
                              GROUPS_MAX, (unsigned long long)(TENANT_BYTES_MAX >> 20));
-    if (memory_bytes > TENANT_MEMORY_BYTES_MAX)
+    if (all.memory_bytes > TENANT_MEMORY_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "too many rules: a tenant's rules may use %llu MiB of memory",
                              (unsigned long long)(TENANT_MEMORY_BYTES_MAX >> 20));
+    if (owner.len > 0 && grows && !is_within_share(&own, &all))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "too many rules: the namespace %.*s has its share of the tenant's "
+                             "room for rules",
+                             TIDE_SLICE_ARGS(owner));
     return TIDE_OK;
 }
 

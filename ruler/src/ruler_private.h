@@ -397,6 +397,9 @@ struct tide__managed_names {
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
                                                   const struct tide__managed_names *names,
                                                   struct tide_slice text, struct tide_diag *diag);
+/* Returns the owner of the managed groups in a namespace, borrowed from it. Empty: they have none.
+ */
+struct tide_slice tide__managed_owner(struct tide_slice file);
 /* Checks a group as tide__managed_put() does, except for the limits of its tenant. Gets the memory
  * that it would count towards them. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_check(const struct tide_ruler *ruler,

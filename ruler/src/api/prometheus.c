@@ -156,7 +156,7 @@ static enum tide_err stream(struct request *r)
     enum tide_err err;
 
     pthread_mutex_lock(&ruler->lock);
-    quota = tide__quota_ref(&ruler->api_quotas, r->tenant, 0, &ruler->api_budget);
+    quota = tide__quota_ref(&ruler->api_quotas, r->tenant, TIDE_SLICE(""), 0, &ruler->api_budget);
     pthread_mutex_unlock(&ruler->lock);
     if (quota == NULL)
         return TIDE_ERR_NO_MEMORY;

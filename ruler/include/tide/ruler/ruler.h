@@ -149,7 +149,7 @@ bool tide_ruler_respond(struct tide_ruler *ruler, const struct tide_cluster_requ
                         struct tide_buf *out);
 
 /* The groups of a PrometheusRule are in the namespace PREFIX + OWNER/NAME, where OWNER is its
- * namespace in Kubernetes. The owners of a tenant share its threads fairly. */
+ * namespace in Kubernetes. The owners of a tenant share its threads and memory fairly. */
 #define TIDE_RULER_OPERATOR_PREFIX "prometheusRule/"
 
 /* The managed groups that one namespace shall have. */
@@ -160,6 +160,7 @@ struct tide_ruler_namespace {
     /* Set if the groups are refused. If one is invalid, the namespace is left empty. If they exceed
      * the limits of the tenant, it keeps those that were stored. */
     struct tide_diag error;
+    size_t error_group; /* If `error` begins with a line and a column: the index of their group. */
 };
 /* Makes namespaces of PromQL groups of a tenant equal to a list, and waits until that is stored.
  * prefix  Unless it is empty, the namespaces that begin with it and are not listed are removed.
