@@ -36,8 +36,12 @@ struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
                                        .traceparent = tide_http_header(x, "traceparent")};
 }
 
-void tide__request_begin(struct tide__request *request)
+void tide__request_begin(struct tide__request *request, enum tide_rate rate)
 {
+    request->meter.usage = request->distributor->options.usage;
+    request->meter.limits = request->distributor->options.tenant_limits;
+    request->meter.tenant = request->tenant;
+    request->meter.rate = rate;
     request->started_ns = tide_clock_mono_ns();
     if (!request->caller.is_self) /* Storing these spans would make more of them. */
         tide_trace_begin_request(&request->span, request->caller.traceparent);

@@ -4,6 +4,7 @@
 #define TIDE_DISTRIBUTOR_REQUEST_PRIVATE_H
 
 #include "inflight_limits_private.h"
+#include "owner_meter_private.h"
 #include "sender_stats_private.h"
 #include "tide/base/metrics.h"
 #include "tide/distributor/distributor.h"
@@ -62,6 +63,7 @@ struct tide__request {
     struct tide_slice tenant;
 
     int64_t started_ns;
+    struct tide__owner_meter meter;
     bool has_failed, is_rate_limited; /* See tide__sent. */
     struct tide_trace_span span;
     struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
@@ -71,8 +73,8 @@ struct tide__request {
     int64_t due_ms; /* It is resumed at this time at the earliest (tide_clock_mono_ms()). */
 };
 
-/* Starts the clock and the span of a request. */
-void tide__request_begin(struct tide__request *request);
+/* Starts the clock and the span of a request, and prepares its meter for a rate. */
+void tide__request_begin(struct tide__request *request, enum tide_rate rate);
 /* Checks that the tenant may be written to and that writes are accepted, and takes room for a body
  * of `bytes`. Errors with diag: TIDE_ERR_UNAVAILABLE, those of tide_tenant_writable() and of
  * options.admit. */

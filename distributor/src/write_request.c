@@ -154,6 +154,25 @@ static void report_pushes(const struct write_request *request)
     }
 }
 
+/* Only what is stored uses up the rate. Otherwise the refused flood of one owner would take it from
+ * the others. A scrape was charged as a whole before it was queued, and gets the rest back. */
+static void charge(struct write_request *request, uint64_t stored, int status)
+{
+    struct tide__owner_meter *meter = &request->base.meter;
+    const struct tide__write_outcome *outcome = &request->outcome;
+    uint64_t rejected = outcome->samples_dropped + outcome->histograms_dropped;
+
+    if (request->body.scraped == NULL) {
+        tide__owner_meter_end(meter, stored, status < 500);
+        return;
+    }
+    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++)
+        rejected += outcome->client_errors.rejected[i];
+    if (rejected > 0 && !request->body.is_exempt)
+        tide_usage_refund(meter->usage, meter->tenant, meter->rate, rejected);
+    tide__owner_meter_end(meter, 0, true); /* The scraper repeats no record that was refused. */
+}
+
 /* Responds and ends the request. */
 static void respond(struct write_request *request, int status, const char *text)
 {
@@ -186,11 +205,7 @@ static void respond(struct write_request *request, int status, const char *text)
     tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
     tide_metric_add(&samples_dropped, (int64_t)(sent.relabeled + outcome->samples_superseded));
     tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
-    /* Only what is stored uses up the rate. Otherwise the refused flood of one owner, or the second
-     * replica of an HA pair, would take it from the others. */
-    if (request->body.scraped == NULL)
-        tide_usage_add(request->base.distributor->options.usage, request->body.tenant,
-                       TIDE_RATE_SAMPLES, stored);
+    charge(request, stored, status);
     tide__request_end(&request->base, &sent);
     if (status < 300)
         send_token(request);
@@ -277,28 +292,37 @@ static enum tide_err grow_inflight(struct write_request *request)
     return tide__request_grow(&request->base, bytes, &request->outcome.diag);
 }
 
-/* Rejects the request if its tenant has sent too many samples lately. */
-static enum tide_err check_rate(struct write_request *request)
+/* Makes the sender wait, because its tenant has sent too many samples lately. */
+static enum tide_err throttle(struct write_request *request)
 {
-    const struct tide_distributor_options *options = &request->base.distributor->options;
-    const struct tide_slice tenant = request->body.tenant;
-    const struct tide_tenant_limits limits = tide_limits_get(options->tenant_limits, tenant);
-    const int64_t now_ms = request->base.started_ns / 1000000;
+    const struct tide__owner_meter *meter = &request->base.meter;
     enum tide_err err;
 
-    if (tide_usage_admit(options->usage, tenant, TIDE_RATE_SAMPLES, &limits,
-                         request->body.bytes.len, now_ms))
-        return TIDE_OK;
+    request->outcome.diag.text[0] = '\0'; /* A bad series is not why. */
     tide_metric_add(&throttled_rate, 1);
     request->base.is_rate_limited = true;
     /* 503, not 429: Prometheus would drop the samples. */
     err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
-                        "this tenant sends more than %u samples a second (ingestion_rate): send "
+                        "this tenant sends more than %llu samples a second (ingestion_rate): send "
                         "again later",
-                        limits.samples_per_s_max);
-    tide_usage_reject(options->usage, tenant, "ingestion_rate", 1, request->outcome.diag.text,
-                      now_ms);
+                        (unsigned long long)meter->per_s_max);
+    tide_usage_reject(meter->usage, meter->tenant, "ingestion_rate", 1, request->outcome.diag.text,
+                      request->base.started_ns / 1000000);
     return err;
+}
+
+/* Applies the rate limit as far as that is possible before the body is read. */
+static enum tide_err check_rate(struct write_request *request)
+{
+    struct tide__owner_meter *meter = &request->base.meter;
+    const struct tide_tenant_limits limits = tide_limits_get(meter->limits, meter->tenant);
+    const bool may_go_on =
+        tide__owner_meter_begin(meter, &limits, limits.samples_per_s_max, request->body.bytes.len,
+                                request->base.started_ns / 1000000);
+
+    /* An import has no shares: it is slowed down, and loses nothing. */
+    return may_go_on && (meter->has_tokens || !request->body.is_exempt) ? TIDE_OK
+                                                                        : throttle(request);
 }
 
 static void push_done(void *context, const struct tide_push_result *result);
@@ -471,6 +495,7 @@ static void run(struct write_request *request)
     *staged = (struct tide__staged){0};
     if (request->body.scraped != NULL)
         reset_scraped(request->body.scraped);
+    tide__owner_meter_restart(&request->base.meter);
     request->body.routing = tide__request_routing(&request->base);
     err = tide__stage(distributor->stagers, &request->body, &request->outcome, staged);
     tide_memory_work_for(outer_consumer);
@@ -479,6 +504,8 @@ static void run(struct write_request *request)
     tide__staged_free(&before);
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
+    if (err == TIDE_OK && tide__owner_meter_must_wait(&request->base.meter))
+        err = throttle(request);
     if (err == TIDE_OK)
         err = grow_inflight(request);
     if (err != TIDE_OK) {
@@ -557,6 +584,12 @@ static void report_reject(const struct write_request *request, const struct tide
         tide_shard_set_add(&write->failed, push->shard);
 }
 
+/* Returns whether a sample is refused for good because there is no room for its series. */
+static bool has_no_room(const struct write_request *request, enum tide_err why)
+{
+    return tide__client_error_of(why) == TIDE__CLIENT_ERROR_LIMIT && status_of(request, why) < 500;
+}
+
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
                           const struct tide_push_result *result)
 {
@@ -571,6 +604,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
             continue; /* It is stored, as any write is, beside what blocks have for its time. */
         if (request->body.scraped != NULL)
             report_reject(request, push, reject);
+        tide__owner_meter_reject(&request->base.meter, push->items[reject->index],
+                                 has_no_room(request, reject->why));
         refused++;
         histograms_refused += reject->index >= push->sample_count;
         request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
@@ -918,7 +953,8 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
                                            .tenant = body->tenant};
     request->body = *body;
     request->first_refused = UINT32_MAX;
-    tide__request_begin(&request->base);
+    request->body.meter = body->is_exempt ? NULL : &request->base.meter;
+    tide__request_begin(&request->base, TIDE_RATE_SAMPLES);
     pthread_mutex_init(&request->lock, NULL);
     tide_metric_add(&received_bytes, (int64_t)body->bytes.len);
 

@@ -177,9 +177,10 @@ static void test_scraped__has_its_own_kind_of_push(void **state)
     assert_int_equal(w.kind, TIDE_PUSH_SCRAPED);
 }
 
-static enum tide_err admit(uint64_t sample_count, double smaller_per_s)
+static enum tide_err admit(const char *owner, uint64_t sample_count, double smaller_per_s)
 {
-    const struct tide_scrape_demand demand = {sample_count, 1, smaller_per_s};
+    const struct tide_scrape_demand demand = {sample_count, 1, smaller_per_s,
+                                              tide_slice_str(owner)};
 
     return w.sink.admit(w.sink.context, TIDE_SLICE("t"), &demand, &(struct tide_diag){""});
 }
@@ -190,11 +191,27 @@ static void test_scraped__the_rate_limit_spares_small_targets_and_backlogs(void 
 
     (void)state;
     assert_int_equal(tide_limits_set(w.options.tenant_limits, &table), TIDE_OK);
-    assert_int_equal(admit(1000000, 11), TIDE_OK);
-    assert_int_equal(admit(1000000, 11), TIDE_ERR_LIMIT);
-    assert_int_equal(admit(5, 10), TIDE_OK);
+    assert_int_equal(admit("", 1000000, 11), TIDE_OK);
+    assert_int_equal(admit("", 1000000, 11), TIDE_ERR_LIMIT);
+    assert_int_equal(admit("", 5, 10), TIDE_OK);
     write_body(0, false);
     assert_int_equal(w.write.rejects.len, 0);
+}
+
+static void test_scraped__small_targets_do_not_protect_an_owner_above_its_share(void **state)
+{
+    const struct tide_limits_table table = {.others.samples_per_s_max = 10};
+    unsigned admitted = 0;
+
+    (void)state;
+    assert_int_equal(tide_limits_set(w.options.tenant_limits, &table), TIDE_OK);
+    assert_int_equal(admit("first", 1000000, 1), TIDE_OK);
+    /* The demands exceed the limit together, also if a minute ends in between. */
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(admit("calm", 2, 4), TIDE_OK);
+        admitted += admit("many", 100, 9.9) == TIDE_OK;
+    }
+    assert_in_range(admitted, 1, 20);
 }
 
 int main(void)
@@ -207,6 +224,7 @@ int main(void)
         TEST(test_scraped__an_exempt_push_that_waits_for_a_flush_pauses_no_shard),
         TEST(test_scraped__has_its_own_kind_of_push),
         TEST(test_scraped__the_rate_limit_spares_small_targets_and_backlogs),
+        TEST(test_scraped__small_targets_do_not_protect_an_owner_above_its_share),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

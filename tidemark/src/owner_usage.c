@@ -7,11 +7,13 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/search.h"
 #include "tide/base/worker.h"
 #include "tide/ingester/owner_usage.h"
 #include "tide/ingester/shard_service.h"
 #include "tide/labels/policy.h"
 #include "tide/signal/owners.h"
+#include "tide/tenant/owner_shares.h"
 
 #define ROUND_MS 10000
 /* An incomplete round is repeated so many times after a shorter pause. */
@@ -211,8 +213,52 @@ void process_owners_stop(struct process *process)
 
 /* ---- The API ---- */
 
-static void show_owner(const struct tide_owner_usage *owner, bool is_restricted,
-                       struct tide_json *json)
+/* What the owners of a tenant were refused in each process, sorted by their names. */
+struct refusals {
+    struct tide_owner_refusals *list;
+    size_t count;
+};
+
+static int by_owner(const void *a, const void *b)
+{
+    const struct tide_owner_refusals *x = a, *y = b;
+
+    return tide_slice_cmp(x->owner, y->owner);
+}
+
+static void show_refusals(const struct refusals *all, struct tide_slice owner,
+                          struct tide_json *json)
+{
+    static const char *const names[TIDE_REFUSED_KINDS] = {[TIDE_RATE_SAMPLES] = "samples",
+                                                          [TIDE_RATE_LOG_BYTES] = "lines",
+                                                          [TIDE_RATE_TRACE_BYTES] = "spans",
+                                                          [TIDE_REFUSED_NEW_SERIES] =
+                                                              "samplesOfNewSeries"};
+    struct tide_owner_refusals sum = {.last_ms = INT64_MIN};
+    size_t at = 0, end = all->count;
+
+    if (tide_slice_eq(owner, TIDE_SLICE(TIDE_OWNER_MISSING)))
+        owner = TIDE_SLICE("");
+    TIDE_SEARCH(at, end, middle, tide_slice_cmp(all->list[middle].owner, owner) < 0);
+    for (; at < all->count && tide_slice_eq(all->list[at].owner, owner); at++) {
+        for (size_t kind = 0; kind < TIDE_REFUSED_KINDS; kind++)
+            sum.counts[kind] += all->list[at].counts[kind];
+        if (all->list[at].last_ms > sum.last_ms)
+            sum.last_ms = all->list[at].last_ms;
+    }
+    if (sum.last_ms == INT64_MIN)
+        return;
+    tide_json_field_object(json, "refused");
+    for (size_t kind = 0; kind < TIDE_REFUSED_KINDS; kind++)
+        tide_json_field_u64(json, names[kind], sum.counts[kind]);
+    tide_json_field_number(json, "lastTime",
+                           (double)(tide_clock_wall_ms() - (tide_clock_mono_ms() - sum.last_ms)) /
+                               1000);
+    tide_json_object_end(json);
+}
+
+static void show_owner(const struct tide_owner_usage *owner, const struct refusals *refusals,
+                       bool is_restricted, struct tide_json *json)
 {
     tide_json_object_begin(json);
     tide_json_field_string(json, "name", owner->name);
@@ -230,6 +276,7 @@ static void show_owner(const struct tide_owner_usage *owner, bool is_restricted,
         tide_json_field_u64(json, tide_signal_name(signal),
                             is_restricted ? 0 : owner->stored_bytes[signal]);
     tide_json_object_end(json);
+    show_refusals(refusals, owner->name, json);
     if (owner->growth.series > 0) {
         tide_json_field_object(json, "fastestGrowing");
         tide_json_field_string(json, "metric", owner->growth.metric);
@@ -249,8 +296,9 @@ static bool is_visible(const struct tide_policy *policy, struct tide_label owner
     return tide_policy_allows_all_with(policy, owner);
 }
 
-static void show_tenant(const struct tide_tenant_owners *of, struct tide_slice only,
-                        const struct tide_policy *policy, struct tide_json *json)
+static void show_tenant(const struct tide_tenant_owners *of, const struct refusals *refusals,
+                        struct tide_slice only, const struct tide_policy *policy,
+                        struct tide_json *json)
 {
     tide_json_object_begin(json);
     tide_json_field_string(json, "label", of->label);
@@ -262,7 +310,7 @@ static void show_tenant(const struct tide_tenant_owners *of, struct tide_slice o
     for (size_t i = 0; i < of->count; i++)
         if ((only.len == 0 || tide_slice_eq(of->owners[i].name, only)) &&
             is_visible(policy, (struct tide_label){of->label, of->owners[i].name}))
-            show_owner(&of->owners[i], policy->restricts, json);
+            show_owner(&of->owners[i], refusals, policy->restricts, json);
     tide_json_array_end(json);
     tide_json_object_end(json);
 }
@@ -271,18 +319,26 @@ enum tide_err process_owners_show(const struct process *process, struct tide_sli
                                   struct tide_slice only, struct tide_json *json,
                                   struct tide_diag *diag)
 {
-    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_arena *arena = tide_arena_new(0), *refusals_arena = tide_arena_new(0);
     struct tide_tenant_owners owners;
+    struct refusals refusals = {.count = 0};
     struct tide_policy policy = {.restricts = true};
-    enum tide_err err =
-        arena == NULL ? TIDE_ERR_NO_MEMORY : tide_policy_init(&policy, tenant, diag);
+    enum tide_err err = arena == NULL || refusals_arena == NULL
+                            ? TIDE_ERR_NO_MEMORY
+                            : tide_policy_init(&policy, tenant, diag);
 
     if (err == TIDE_OK)
         err = tide_owner_usage_get(&process->owners->client, tide_policy_tenant_name(tenant), only,
                                    arena, &owners, diag);
-    if (err == TIDE_OK)
-        show_tenant(&owners, only, &policy, json);
+    if (err == TIDE_OK && owners.count > 0)
+        err = process_owner_refusals(process, tide_policy_tenant_name(tenant), refusals_arena,
+                                     &refusals.list, &refusals.count, diag);
+    if (err == TIDE_OK) {
+        tide_sort(refusals.list, refusals.count, sizeof(*refusals.list), by_owner);
+        show_tenant(&owners, &refusals, only, &policy, json);
+    }
     tide_policy_deinit(&policy);
+    tide_arena_free(refusals_arena);
     tide_arena_free(arena);
     return err;
 }

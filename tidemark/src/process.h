@@ -176,6 +176,14 @@ void process_usage_stop(struct process *process);
 TIDE_CHECK_RESULT enum tide_err process_limits_show(const struct process *process,
                                                     struct tide_slice tenant,
                                                     struct tide_json *json, struct tide_diag *diag);
+struct tide_owner_refusals;
+/* Gets what the owners of a tenant were refused, in arena. An owner occurs
+ * once for each process. Errors: those of tide_shard_call_leader(). */
+TIDE_CHECK_RESULT enum tide_err process_owner_refusals(const struct process *process,
+                                                       struct tide_slice tenant,
+                                                       struct tide_arena *arena,
+                                                       struct tide_owner_refusals **out,
+                                                       size_t *count, struct tide_diag *diag);
 
 /* ---- owner_usage.c ---- */
 

@@ -1,6 +1,7 @@
 /* Counts how much of their limits tenants use. In a cluster, each process reports that to the
  * leader of the first available shard every second. It learns how much other processes receive from
- * the same tenants, and thus its share of their ingestion rate limits. */
+ * the same tenants, and thus its share of their ingestion rate limits. For a tenant at its limit,
+ * it learns the same about each owner. */
 #include "process.h"
 
 #include "tide/base/clock.h"
@@ -9,6 +10,7 @@
 #include "tide/base/worker.h"
 #include "tide/proto/proto.h"
 #include "tide/shardrpc/client.h"
+#include "tide/tenant/owner_shares.h"
 
 #include "shard.pb-c.h"
 
@@ -73,6 +75,71 @@ static void gather(void *context, const struct tide_tenant_usage *of)
     g->list[g->count++] = out;
 }
 
+/* The messages about the owners of one tenant. */
+struct owner_messages {
+    struct gathered *g;
+    struct tide_buf demands, refusals; /* Pointers to them. */
+};
+
+static void gather_demand(void *context, enum tide_rate rate, struct tide_owner_minute items,
+                          uint64_t amount)
+{
+    struct owner_messages *messages = context;
+    Shard__OwnerDemand *out = tide_arena_alloc(messages->g->arena, sizeof(*out));
+
+    messages->g->failed |= out == NULL;
+    if (out == NULL)
+        return;
+    shard__owner_demand__init(out);
+    out->rate = rate;
+    out->minute = items.minute;
+    out->owner = items.owner;
+    out->amount = amount;
+    tide_buf_add(&messages->demands, &out, sizeof(Shard__OwnerDemand *));
+}
+
+static void gather_owner_refusals(void *context, const struct tide_owner_refusals *refusals)
+{
+    struct owner_messages *messages = context;
+    struct gathered *g = messages->g;
+    Shard__OwnerRefusals *out = tide_arena_alloc(g->arena, sizeof(*out));
+    uint64_t *counts = tide_arena_alloc(g->arena, sizeof(refusals->counts));
+    const struct tide_slice owner = tide_arena_copy(g->arena, refusals->owner);
+
+    g->failed |= out == NULL || counts == NULL || owner.ptr == NULL;
+    if (g->failed)
+        return;
+    shard__owner_refusals__init(out);
+    out->owner = tide_proto_bytes(owner);
+    out->counts = memcpy(counts, refusals->counts, sizeof(refusals->counts));
+    out->n_counts = TIDE_REFUSED_KINDS;
+    out->age_ms = g->now_ms > refusals->last_ms ? (uint64_t)(g->now_ms - refusals->last_ms) : 0;
+    tide_buf_add(&messages->refusals, &out, sizeof(Shard__OwnerRefusals *));
+}
+
+/* Moves a list of pointers into the arena, and returns it. */
+static void *take_list(struct gathered *g, struct tide_buf *list, size_t *count)
+{
+    void *copy = list->len == 0 ? NULL : tide_arena_alloc(g->arena, list->len);
+
+    g->failed |= list->failed || (copy == NULL && list->len > 0);
+    *count = copy == NULL ? 0 : list->len / sizeof(void *);
+    if (copy != NULL)
+        memcpy(copy, list->ptr, list->len);
+    tide_buf_deinit(list);
+    return copy;
+}
+
+static void gather_owners(struct tide_usage *usage, struct gathered *g, Shard__Usage *out)
+{
+    struct owner_messages messages = {.g = g};
+    const struct tide_owner_report_sink sink = {&messages, gather_demand, gather_owner_refusals};
+
+    tide_usage_report_owners(usage, tide_proto_slice(out->tenant), g->now_ms, &sink);
+    out->owner_demands = take_list(g, &messages.demands, &out->n_owner_demands);
+    out->owner_refusals = take_list(g, &messages.refusals, &out->n_owner_refusals);
+}
+
 static int by_tenant(const void *a, const void *b)
 {
     const Shard__Usage *const *x = a, *const *y = b;
@@ -89,6 +156,8 @@ static enum tide_err gather_all(const struct process *process, struct tide_slice
     if (out->list == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide_usage_list(process->tenant_usage, tenant, out->now_ms, gather, out);
+    for (size_t i = 0; i < out->count && !out->failed; i++)
+        gather_owners(process->tenant_usage, out, out->list[i]);
     tide_sort(out->list, out->count, sizeof(Shard__Usage *), by_tenant);
     return out->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
@@ -123,6 +192,19 @@ static double share_of(uint64_t here, uint64_t everywhere)
     return part < SHARE_MIN ? SHARE_MIN : part;
 }
 
+static void take_demands(struct tide_usage *usage, struct tide_slice tenant,
+                         const Shard__Usage *others)
+{
+    for (size_t i = 0; i < others->n_owner_demands; i++) {
+        const Shard__OwnerDemand *demand = others->owner_demands[i];
+
+        if (demand->rate < TIDE_RATES)
+            tide_usage_demand_elsewhere(usage, tenant, (enum tide_rate)demand->rate,
+                                        (struct tide_owner_minute){demand->owner, demand->minute},
+                                        demand->amount);
+    }
+}
+
 /* Sets the part of each limit that this process may use: that of the bytes which it receives. */
 static void share(const struct process *process, const struct gathered *own,
                   const Shard__Response *all)
@@ -139,6 +221,7 @@ static void share(const struct process *process, const struct gathered *own,
         tide_usage_share_set(
             process->tenant_usage, tenant, TIDE_RATE_TRACE_BYTES,
             share_of(here->trace_body_bytes_per_s, everywhere->trace_body_bytes_per_s));
+        take_demands(process->tenant_usage, tenant, everywhere);
     }
 }
 
@@ -277,6 +360,31 @@ static enum tide_err usage_of(const struct process *process, struct tide_slice t
     if (err == TIDE_OK && own.count == 1)
         *out = *own.list[0];
     return err;
+}
+
+enum tide_err process_owner_refusals(const struct process *process, struct tide_slice tenant,
+                                     struct tide_arena *arena, struct tide_owner_refusals **out,
+                                     size_t *count, struct tide_diag *diag)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    Shard__Usage usage;
+    const enum tide_err err = usage_of(process, tenant, arena, &usage, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = tide_arena_new_array(arena, usage.n_owner_refusals + 1, sizeof(**out));
+    if (*out == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (*count = 0; *count < usage.n_owner_refusals; ++*count) {
+        const Shard__OwnerRefusals *from = usage.owner_refusals[*count];
+        struct tide_owner_refusals *to = &(*out)[*count];
+
+        to->owner = tide_proto_slice(from->owner);
+        to->last_ms = now_ms - (int64_t)from->age_ms;
+        for (size_t kind = 0; kind < TIDE_REFUSED_KINDS && kind < from->n_counts; kind++)
+            to->counts[kind] = from->counts[kind];
+    }
+    return TIDE_OK;
 }
 
 static void show_refusals(const Shard__Usage *usage, const char *limit, struct tide_json *json)

@@ -127,3 +127,12 @@ enum tide__client_error tide__bulk_check_time(struct tide__bulk_batch *batch, in
     }
     return TIDE__CLIENT_ERROR_COUNT;
 }
+
+bool tide__bulk_is_within_share(struct tide__bulk_batch *batch, struct tide_slice owner,
+                                int64_t time_ns, size_t bytes)
+{
+    const struct tide__metered_item item = {
+        .index = TIDE__NO_ITEM, .count = 1, .amount = bytes, .time_ms = time_ns / TIDE_NS_PER_MS};
+
+    return tide__owner_meter_admit(batch->rules.meter, owner, &item, &batch->rejection);
+}

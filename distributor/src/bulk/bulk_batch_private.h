@@ -8,6 +8,7 @@
 #define TIDE_DISTRIBUTOR_BULK_BATCH_PRIVATE_H
 
 #include "client_errors_private.h"
+#include "owner_meter_private.h"
 #include "tide/codec/json_reader.h"
 #include "tide/codec/protobuf.h"
 #include "tide/distributor/distributor.h"
@@ -24,7 +25,8 @@ struct tide__bulk_rules {
     struct tide_write_limits limits; /* Those on labels and on the decompressed size. */
     size_t record_bytes_max;
     int64_t now_ns;
-    int64_t min_ns, max_ns; /* The timestamps that are accepted. min_ns is not negative. */
+    int64_t min_ns, max_ns;          /* The timestamps that are accepted. min_ns is not negative. */
+    struct tide__owner_meter *meter; /* NULL: the owners of the records do not matter. */
 };
 
 /* What has become of the records of a request. */
@@ -95,6 +97,16 @@ bool tide__bulk_has_wrong_unit(const struct tide__bulk_batch *batch, int64_t tim
  * TIDE__CLIENT_ERROR_COUNT if it is accepted. retention_key names the setting. */
 enum tide__client_error tide__bulk_check_time(struct tide__bulk_batch *batch, int64_t time_ns,
                                               const char *retention_key);
+
+/* Returns whether the next record has to pass tide__bulk_is_within_share(). */
+static inline bool tide__bulk_needs_owner(const struct tide__bulk_batch *batch)
+{
+    return batch->rules.meter != NULL && batch->rules.meter->needed != TIDE_OWNERS_OF_NONE;
+}
+/* Counts a record that is otherwise accepted for its owner. Returns false, with the reason in
+ * batch->rejection, if the owner is above its share of the rate. */
+bool tide__bulk_is_within_share(struct tide__bulk_batch *batch, struct tide_slice owner,
+                                int64_t time_ns, size_t bytes);
 
 /* ---- Protobuf ---- */
 

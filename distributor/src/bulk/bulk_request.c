@@ -76,6 +76,17 @@ static struct tide__sent outcome_of(const struct bulk_request *request, int stat
     return sent;
 }
 
+/* Returns what the request uses of its rate: the bytes of the records that are new in their shards.
+ * Shards only count these, so all records are taken to have the same size. */
+static uint64_t stored_bytes(const struct tide__bulk_outcome *outcome, uint64_t stored_count)
+{
+    const uint64_t bytes = outcome->bytes + outcome->label_bytes;
+
+    return stored_count >= outcome->accepted
+               ? bytes
+               : (uint64_t)((double)bytes * (double)stored_count / (double)outcome->accepted);
+}
+
 /* Responds and frees the request. */
 static void respond(struct bulk_request *request, int status, const char *text)
 {
@@ -97,6 +108,8 @@ static void respond(struct bulk_request *request, int status, const char *text)
     }
     tide_metric_observe(signal->duration,
                         (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
+    tide__owner_meter_end(&request->base.meter, stored_bytes(outcome, sent.stored),
+                          !sent.has_failed);
     tide__request_end(&request->base, &sent);
     for (size_t i = 0; i < request->push_count; i++)
         tide_buf_deinit(&request->pushes[i].bytes);
@@ -362,6 +375,7 @@ static enum tide_err stage(struct bulk_request *request, const struct tide__bulk
 
     if (batch == NULL)
         return TIDE_ERR_NO_MEMORY;
+    tide__owner_meter_restart(&request->base.meter);
     tide__bulk_batch_begin(batch, rules, &request->outcome, &request->diag);
     if (body->encoding != TIDE_ENCODING_IDENTITY || bytes.len > bytes_max) {
         tide__bulk_fail(batch, tide_write_decompress(body->encoding, bytes, bytes_max,
@@ -396,6 +410,7 @@ static enum tide_err decode(struct bulk_request *request, const struct tide__bul
     uint64_t held = body->bytes.len;
     enum tide_err err;
 
+    rules.meter = &request->base.meter;
     /* Only an attempt shows how large a compressed request is. */
     if (bytes_max > LARGE_REQUEST_BYTES)
         rules.limits.decoded_bytes_max = LARGE_REQUEST_BYTES;
@@ -476,24 +491,20 @@ static enum tide_err reroute(struct bulk_request *request, struct tide_routing r
 
 /* ---- Admission ---- */
 
-/* Returns TIDE_ERR_LIMIT if the tenant has sent too many bytes lately. */
-static enum tide_err check_rate(struct bulk_request *request,
-                                const struct tide_tenant_limits *limits)
+/* Returns TIDE_ERR_LIMIT, for a sender that has to wait because its tenant has sent too many bytes
+ * lately. */
+static enum tide_err throttle(struct bulk_request *request)
 {
     const struct tide__bulk_signal *signal = request->signal;
-    struct tide_usage *usage = request->base.distributor->options.usage;
-    const int64_t now_ms = request->base.started_ns / 1000000;
+    const struct tide__owner_meter *meter = &request->base.meter;
 
-    if (tide_usage_admit(usage, request->base.tenant, signal->rate, limits, request->body_bytes,
-                         now_ms))
-        return TIDE_OK;
     tide_metric_add(signal->throttled_rate, 1);
     request->base.is_rate_limited = true;
     tide_diag_set(&request->diag,
                   "this tenant sends more than %llu bytes of %s a second (%s): send again later",
-                  (unsigned long long)signal->limits(limits).bytes_per_s_max, signal->name,
-                  signal->rate_key);
-    tide_usage_reject(usage, request->base.tenant, signal->rate_key, 1, request->diag.text, now_ms);
+                  (unsigned long long)meter->per_s_max, signal->name, signal->rate_key);
+    tide_usage_reject(meter->usage, meter->tenant, signal->rate_key, 1, request->diag.text,
+                      request->base.started_ns / 1000000);
     return TIDE_ERR_LIMIT;
 }
 
@@ -521,18 +532,23 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
     request->protocol = body->protocol;
     request->body_bytes = body->bytes.len;
     request->routing = tide__request_routing(&request->base);
-    tide__request_begin(&request->base);
+    tide__request_begin(&request->base, signal->rate);
 
     if (err != TIDE_OK)
         request->diag = *diag;
     if (err == TIDE_OK)
         err = tide__request_admit(&request->base, body->bytes.len, &request->diag);
-    if (err == TIDE_OK)
-        err = check_rate(request, &limits);
+    if (err == TIDE_OK &&
+        !tide__owner_meter_begin(&request->base.meter, &limits,
+                                 signal->limits(&limits).bytes_per_s_max, request->body_bytes,
+                                 request->base.started_ns / 1000000))
+        err = throttle(request);
     if (err == TIDE_OK)
         err = tide_tenant_routing_init(request->routing, body->tenant, &shards);
     if (err == TIDE_OK)
         err = decode(request, body, &shards, &limits);
+    if (err == TIDE_OK && tide__owner_meter_must_wait(&request->base.meter))
+        err = throttle(request);
     tide_tenant_routing_deinit(&shards);
     if (err != TIDE_OK) {
         respond_error(request,
@@ -541,7 +557,5 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
                       err);
         return;
     }
-    tide_usage_add(distributor->options.usage, body->tenant, signal->rate,
-                   request->outcome.bytes + request->outcome.label_bytes);
     send_round(request);
 }

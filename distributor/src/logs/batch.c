@@ -12,6 +12,7 @@
 #include "tide/base/search.h"
 #include "tide/base/text.h"
 #include "tide/base/utf8.h"
+#include "tide/signal/owners.h"
 
 #include <stdlib.h>
 
@@ -22,6 +23,7 @@ struct tide__logs_stream {
     struct tide_map_node node; /* The key is the packed labels. */
     struct tide_labels labels;
     struct tide_slice level; /* From a label; empty if it has none. */
+    struct tide_slice owner; /* Only if the meter needs it. */
     struct tide_hash128 identity;
     uint32_t key;
     struct tide__logs_event *first, *last;
@@ -232,6 +234,15 @@ static void check_labels(const struct tide_write_limits *limits, struct tide_lab
     }
 }
 
+static struct tide_slice owner_of(struct tide_labels labels, struct tide_slice label)
+{
+    struct tide_owner_search search = {.is_final = false};
+
+    for (size_t i = 0; i < labels.count; i++)
+        tide_owner_search_add(&search, label, labels.pairs[i].name, labels.pairs[i].value);
+    return search.value;
+}
+
 /* Adds a stream. Returns NULL if the request has failed. */
 static struct tide__logs_stream *add_stream(struct tide__logs_batch *batch,
                                             struct tide_slice packed)
@@ -253,6 +264,8 @@ static struct tide__logs_stream *add_stream(struct tide__logs_batch *batch,
     stream->identity = tide_labels_identity(rules->tenant, stream->labels, rules->identity_seed);
     stream->key = (uint32_t)(stream->identity.hi >> 32);
     stream->level = tide__logs_level_of_pairs(stream->labels);
+    if (tide__bulk_needs_owner(&batch->base))
+        stream->owner = owner_of(stream->labels, tide__owner_meter_label(rules->meter));
     return stream;
 }
 
@@ -381,6 +394,11 @@ static enum tide__client_error check_entry(struct tide__logs_batch *batch, int64
         batch->base.outcome->over_stream_limit++;
         return TIDE__CLIENT_ERROR_LIMIT;
     }
+    if (batch->stream->first == NULL) /* The rate counts the labels once in a request. */
+        bytes += batch->stream->node.key.len;
+    if (tide__bulk_needs_owner(&batch->base) &&
+        !tide__bulk_is_within_share(&batch->base, batch->stream->owner, time_ns, bytes))
+        return TIDE__CLIENT_ERROR_LIMIT;
     return TIDE__CLIENT_ERROR_COUNT;
 }
 

@@ -13,8 +13,10 @@ struct tide__otlp_stage {
     /* Samples whose cache lines have been prefetched. */
     struct tide_otlp_sample waiting[TIDE__LOOKUPS_MAX];
     unsigned waiting_count;
-    uint32_t last_refused; /* Index of a data point. */
-    bool skips_info;       /* The target_info of this resource says nothing, or is invalid. */
+    uint32_t last_refused;    /* Index of a data point. */
+    uint32_t last_over_share; /* That of the last one whose owner was above its share. */
+    bool skips_info;          /* The target_info of this resource says nothing, or is invalid. */
+    int64_t first_delta_ms;   /* The time of the first delta of the request. 0: none yet. */
 };
 
 static const struct tide_otlp_options defaults;
@@ -33,7 +35,8 @@ static enum tide_err prepare(struct tide__stager *s)
     s->otlp->s = s;
     s->otlp->waiting_count = 0;
     s->otlp->skips_info = false;
-    s->otlp->last_refused = UINT32_MAX;
+    s->otlp->first_delta_ms = 0;
+    s->otlp->last_refused = s->otlp->last_over_share = UINT32_MAX;
     return s->otlp_reader != NULL ? TIDE_OK
                                   : tide_otlp_reader_new(options, &s->limits, &s->otlp_reader);
 }
@@ -107,7 +110,8 @@ static enum tide_err count_dropped(struct tide__write_outcome *outcome,
                                    const struct tide_otlp_sample *sample, enum tide_err err)
 {
     if (sample->point == UINT32_MAX)
-        outcome->samples_received += err == TIDE_OK || err == TIDE_END; /* See take_sample(). */
+        outcome->samples_received +=
+            err == TIDE_OK || err == TIDE_END || err == TIDE_ERR_LIMIT; /* See take_sample(). */
     if (err == TIDE_END && sample->histogram != NULL)
         outcome->histograms_dropped++;
     else if (err == TIDE_END)
@@ -122,6 +126,8 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
                                 uint32_t *ref, struct tide_diag *diag)
 {
     struct tide__stager *s = otlp->s;
+    struct tide__metered_item item = {
+        .index = sample->point, .count = 1, .amount = 1, .time_ms = sample->ts_ms};
     struct tide_hash128 identity;
     struct tide_labels labels;
     enum tide_err err = tide_otlp_labels(otlp->s->otlp_reader, &sample->series, &labels, diag);
@@ -129,7 +135,14 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
     if (err != TIDE_OK)
         return err;
     identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
-    err = tide__stager_add_series(s, sample->series.key, identity, labels, shard, ref, diag);
+    /* A shard recognizes a retry only if it gets all deltas of a series or none. So they all count
+     * for one minute. */
+    if (sample->is_delta) {
+        if (otlp->first_delta_ms == 0)
+            otlp->first_delta_ms = sample->ts_ms;
+        item.time_ms = otlp->first_delta_ms;
+    }
+    err = tide__stager_add_series(s, sample->series.key, identity, labels, &item, shard, ref, diag);
     return count_dropped(s->outcome, sample, err);
 }
 
@@ -144,8 +157,7 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
 
     if (!tide__time_is_ordinary(sample->ts_ms) && rejects_time(otlp, sample))
         return TIDE_END;
-    if (!sample->is_delta &&
-        tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
+    if (!sample->is_delta && tide__stager_find(s, sample->series.key, true, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
     if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused) {
         s->outcome->client_errors.rejected[TIDE__CLIENT_ERROR_LABELS_INVALID] +=
@@ -156,6 +168,12 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
     otlp->skips_info = sample->point == UINT32_MAX && err != TIDE_OK;
     if (err == TIDE_ERR_TOO_LARGE)
         s->outcome->diag = diag;
+    if (err == TIDE_ERR_LIMIT) {
+        s->outcome->points_refused +=
+            sample->point != UINT32_MAX && sample->point != otlp->last_over_share;
+        otlp->last_over_share = sample->point;
+        return TIDE_END;
+    }
     if (err != TIDE_ERR_INVALID)
         return err;
     refuse_labels(otlp, sample, &diag);

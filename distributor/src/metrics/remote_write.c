@@ -32,19 +32,38 @@ static void note_repairs(struct tide__stager *s, const struct tide_write_item *i
     tide_buf_deinit(&text);
 }
 
+/* histogram_ms is the time of one of its histograms, if it has no samples. */
+static struct tide__metered_item metered(const struct tide_write_item *item, int64_t histogram_ms)
+{
+    const uint32_t count = (uint32_t)(item->sample_count + item->histogram_count);
+    struct tide__metered_item out = {.index = item->index,
+                                     .count = count,
+                                     .amount = count,
+                                     .time_ms = histogram_ms,
+                                     .spans_minutes = item->histogram_count > 1};
+
+    if (item->sample_count > 0) {
+        const int64_t last_ms = item->samples[item->sample_count - 1].ts_ms;
+
+        out.time_ms = item->samples[0].ts_ms;
+        out.spans_minutes |= last_ms / TIDE_MINUTE_MS - out.time_ms / TIDE_MINUTE_MS > 1;
+    }
+    return out;
+}
+
 /* Finds the shard and the reference of a series. A series that the cache does not know gets a new
  * reference, and its labels are checked and staged. key is the hash of its labels as they stand on
  * the wire, if they stand in one run. Returns TIDE_END if relabeling drops the series. Errors:
- * TIDE_ERR_INVALID, its labels are bad. */
+ * TIDE_ERR_INVALID, its labels are bad; TIDE_ERR_LIMIT, as for tide__stager_add_series(). */
 static enum tide_err locate(struct tide__stager *s, const struct tide_write_item *item,
-                            struct tide_hash128 key, uint32_t *shard, uint32_t *ref,
-                            struct tide_diag *diag)
+                            struct tide_hash128 key, int64_t histogram_ms, uint32_t *shard,
+                            uint32_t *ref, struct tide_diag *diag)
 {
     const bool on_wire = item->wire_labels.len > 0;
     /* A series with exemplars alone is always sent with its labels. The shard may have it only in
      * blocks, and no rejected sample would say that the reference is lost. */
-    const bool may_ask =
-        !s->body->with_labels && (item->sample_count > 0 || item->histogram_count > 0);
+    const bool may_ask = item->sample_count > 0 || item->histogram_count > 0;
+    struct tide__metered_item for_meter;
     struct tide_hash128 identity;
     struct tide_labels labels;
     enum tide_err err;
@@ -62,7 +81,8 @@ static enum tide_err locate(struct tide__stager *s, const struct tide_write_item
         if (tide__stager_find(s, key, may_ask, shard, ref))
             return tide__stager_known(*ref);
     }
-    return tide__stager_add_series(s, key, identity, labels, shard, ref, diag);
+    for_meter = metered(item, histogram_ms);
+    return tide__stager_add_series(s, key, identity, labels, &for_meter, shard, ref, diag);
 }
 
 /* Returns whether the response reports bad labels. In version 1.0 it does so only if they cost a
@@ -227,7 +247,8 @@ static enum tide_err stage_points(struct tide__stager *s, const struct tide_writ
 {
     struct tide__shard_stage *stage;
     uint32_t shard, ref;
-    enum tide_err err = locate(s, item, key, &shard, &ref, labels_diag(s, item));
+    const int64_t histogram_ms = histogram->index != SIZE_MAX ? histogram->ts_ms : INT64_MAX;
+    enum tide_err err = locate(s, item, key, histogram_ms, &shard, &ref, labels_diag(s, item));
 
     if (err != TIDE_OK)
         return err;
@@ -286,7 +307,7 @@ static enum tide_err stage_series(struct tide__stager *s, const struct tide_writ
         if (err == TIDE_OK)
             err = stage_histograms(s, item, &histogram, NULL, 0);
     }
-    if (err == TIDE_OK)
+    if (err == TIDE_OK || err == TIDE_ERR_LIMIT)
         return TIDE_OK;
     if (err == TIDE_END) {
         count_dropped(s->outcome, item);
@@ -367,9 +388,9 @@ static bool stage_known(struct tide__stager *s, const struct tide__lookup *looku
     struct tide__shard_stage *stage;
     uint32_t shard, ref;
 
-    if (s->body->with_labels || s->rules.replica_label.len > 0 ||
-        !tide__time_is_ordinary(series->sample.ts_ms) ||
-        !tide__stager_cached(s, lookup->key, &shard, &ref))
+    if (!s->trusts_cache || !tide__time_is_ordinary(series->sample.ts_ms) ||
+        !tide__ref_cache_get(s->options.cache, lookup->key, &shard, &ref) ||
+        shard >= s->shard_count)
         return false;
     s->outcome->samples_received++;
     if (ref == TIDE__REF_DROPPED) {

@@ -3,6 +3,7 @@
 #include "write_request_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 
 static enum tide_err admit(void *context, struct tide_slice tenant,
                            const struct tide_scrape_demand *demand, struct tide_diag *diag)
@@ -12,17 +13,27 @@ static enum tide_err admit(void *context, struct tide_slice tenant,
     const struct tide_tenant_limits limits =
         tide_limits_get(distributor->options.tenant_limits, tenant);
     const int64_t now_ms = tide_clock_mono_ms();
-    const bool has_tokens =
-        tide_usage_admit(usage, tenant, TIDE_RATE_SAMPLES, &limits, demand->bytes, now_ms);
+    const int64_t minute = tide_clock_wall_ms() / TIDE_MINUTE_MS;
+    struct tide_owner_demand own = {.items = {tide_hash64(demand->owner, 0), minute}};
+    const bool is_admitted =
+        tide_usage_admit(usage, tenant, TIDE_RATE_SAMPLES, &limits, demand->bytes, now_ms) ||
+        demand->smaller_per_s <=
+            tide_usage_share_per_s(usage, tenant, TIDE_RATE_SAMPLES, own.items);
 
-    if (has_tokens || demand->smaller_per_s <= limits.samples_per_s_max) {
+    *(is_admitted ? &own.stored : &own.refused) = demand->sample_count;
+    tide_usage_add_demands(usage, tenant, TIDE_RATE_SAMPLES, &own, 1, minute, now_ms);
+    if (is_admitted) {
         tide_usage_add(usage, tenant, TIDE_RATE_SAMPLES, demand->sample_count);
         return TIDE_OK;
     }
     tide_diag_set(diag,
                   "the tenant sends more than %u samples a second (limits.ingestion_rate), and "
-                  "this target is one of the largest",
-                  limits.samples_per_s_max);
+                  "this target is one of the largest%s",
+                  limits.samples_per_s_max,
+                  demand->owner.len > 0 ? " of a namespace above its share" : "");
+    if (demand->owner.len > 0)
+        tide_usage_reject_owner(usage, tenant, demand->owner, TIDE_RATE_SAMPLES,
+                                demand->sample_count, now_ms);
     tide_usage_reject(usage, tenant, "ingestion_rate", 1, diag->text, now_ms);
     return TIDE_ERR_LIMIT;
 }

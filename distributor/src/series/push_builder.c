@@ -316,11 +316,48 @@ bool tide__stager_is_lost(const struct tide__stager *s, uint32_t shard, uint32_t
                    tide_compare_u64) != NULL;
 }
 
-bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
+static bool find_known(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref)
 {
     return (ask_cache && tide__stager_cached(s, key, shard, ref)) ||
            (s->added != NULL && tide__ref_cache_get(s->added, added_key(s, key), shard, ref));
+}
+
+static bool needs_owner(const struct tide__stager *s)
+{
+    return s->body->meter != NULL && s->body->meter->needed != TIDE_OWNERS_OF_NONE;
+}
+
+static void choose_lookups(struct tide__stager *s)
+{
+    s->reads_labels = s->body->with_labels || needs_owner(s);
+    s->trusts_cache =
+        !s->reads_labels && s->rules.replica_label.len == 0 && s->body->lost_ref_count == 0;
+}
+
+bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
+                       uint32_t *shard, uint32_t *ref)
+{
+    return !s->reads_labels ? find_known(s, key, ask_cache, shard, ref)
+                            : !needs_owner(s) && find_known(s, key, false, shard, ref);
+}
+
+/* Passes a series to the meter. Returns false, and counts its samples, if they are refused. */
+static bool is_admitted(struct tide__stager *s, struct tide_labels labels,
+                        const struct tide__metered_item *item)
+{
+    struct tide__owner_meter *meter = s->body->meter;
+    const struct tide_slice label = meter != NULL ? tide__owner_meter_label(meter) : TIDE_SLICE("");
+
+    if (label.len == 0 ||
+        tide__owner_meter_admit(meter, tide_labels_get(labels, label), item, &s->outcome->diag)) {
+        choose_lookups(s);
+        return true;
+    }
+    s->outcome->series_refused++;
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_LIMIT] += item->count;
+    tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_LIMIT, item->count);
+    return false;
 }
 
 /* Finds a series of deltas by its identity, and gives the same answer for the whole request.
@@ -341,8 +378,10 @@ static bool delta_series_find(struct tide__stager *s, struct tide_hash128 identi
 
 enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash128 key,
                                       struct tide_hash128 identity, struct tide_labels labels,
-                                      uint32_t *shard, uint32_t *ref, struct tide_diag *diag)
+                                      const struct tide__metered_item *item, uint32_t *shard,
+                                      uint32_t *ref, struct tide_diag *diag)
 {
+    const bool may_be_known = needs_owner(s);
     struct tide__shard_stage *stage;
     size_t before;
 
@@ -360,6 +399,12 @@ enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash12
             return err;
         identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
     }
+    if (!is_admitted(s, labels, item))
+        return TIDE_ERR_LIMIT;
+    /* Only a rejected sample would show that a cached reference is lost. */
+    if (may_be_known && !s->adds_deltas &&
+        find_known(s, key, !s->body->with_labels && item->count > 0, shard, ref))
+        return tide__stager_known(*ref);
     if (s->adds_deltas) {
         if (delta_series_find(s, identity, shard, ref))
             return TIDE_OK;
@@ -548,6 +593,7 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
     s->adds_deltas = false;
     s->lookup_count = 0;
     rules_begin(s);
+    choose_lookups(s);
     limits_begin(s);
     err = body_open(s, body, &outcome->diag);
     if (err == TIDE_OK)

@@ -52,6 +52,12 @@ struct tide__stager {
     struct tide_write_limits limits;
     size_t staged_bytes; /* Labels, histograms, exemplars and metadata. */
     uint32_t tenant_hash;
+    /* The next series has to be read and passed to tide__stager_add_series(), even if the cache
+     * knows it: because the body is sent with labels, or because its meter needs the owner. */
+    bool reads_labels;
+    /* What the cache says about the next series is enough to stage it. This is one flag, because it
+     * is tested for each sample. */
+    bool trusts_cache;
     bool adds_deltas; /* The samples that are added now are deltas. */
     /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
      * relabeling rules, and so does key_salt. */
@@ -100,7 +106,7 @@ static inline enum tide_err tide__stager_known(uint32_t ref)
 }
 
 /* Gets the shard and the reference of a series that the cache knows, or that this request has added
- * before. Returns false if there is none.
+ * before. Returns false if there is none, or if the meter needs the owner of the series.
  * ask_cache  Whether to look into the cache. */
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref);
@@ -108,13 +114,15 @@ bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bo
  * without asking that: their series are found here, by identity. Applies the tenant's
  * relabeling rules first. Sets the shard, and the reference for its samples. labels must have been
  * checked. Returns TIDE_END if a rule drops the series; the cache will know that. Errors:
- * TIDE_ERR_INVALID, the rules make labels that cannot be stored, as diag says; TIDE_ERR_NO_MEMORY.
+ * TIDE_ERR_INVALID, the rules make labels that cannot be stored, as diag says; TIDE_ERR_LIMIT, the
+ * owner of the series is above its share, and the item has been counted as refused;
+ * TIDE_ERR_NO_MEMORY.
  */
-TIDE_CHECK_RESULT enum tide_err tide__stager_add_series(struct tide__stager *s,
-                                                        struct tide_hash128 key,
-                                                        struct tide_hash128 identity,
-                                                        struct tide_labels labels, uint32_t *shard,
-                                                        uint32_t *ref, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+tide__stager_add_series(struct tide__stager *s, struct tide_hash128 key,
+                        struct tide_hash128 identity, struct tide_labels labels,
+                        const struct tide__metered_item *item, uint32_t *shard, uint32_t *ref,
+                        struct tide_diag *diag);
 /* Adds this key to the cache once the push is stored. */
 void tide__stager_stored(struct tide__shard_stage *stage, struct tide_hash128 key, uint32_t ref);
 /* Rejects the request if it has grown too large. Call it after each addition, so that a request

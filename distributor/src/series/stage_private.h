@@ -5,6 +5,7 @@
 #define TIDE_DISTRIBUTOR_SERIES_STAGE_PRIVATE_H
 
 #include "client_errors_private.h"
+#include "owner_meter_private.h"
 #include "ref_cache_private.h"
 #include "tide/formats/scraped_write.h"
 #include "tide/formats/write_request.h"
@@ -68,6 +69,7 @@ struct tide__write_body {
      * because a shard ends the exemption when another write brings the labels. */
     bool is_exempt;
     struct tide_scraped_write *scraped; /* NULL: the body is not from the scraper. */
+    struct tide__owner_meter *meter;    /* NULL: the owners of its series do not matter. */
 };
 
 /* Tells the scraper that a sample of this series is not stored. Does nothing for other senders. */

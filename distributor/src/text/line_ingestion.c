@@ -97,7 +97,7 @@ static void add_request_labels(const struct tide__lines_params *head, struct tid
 }
 
 /* Finds the shard and the reference of a series. Returns TIDE_END if it is not stored: relabeling
- * drops it, or its labels are bad, which has been counted. */
+ * drops it, or its labels are bad or its owner is above its share, which has been counted. */
 static enum tide_err locate(struct tide__lines *lines, const struct tide__line_sample *sample,
                             uint32_t *shard, uint32_t *ref)
 {
@@ -108,7 +108,7 @@ static enum tide_err locate(struct tide__lines *lines, const struct tide__line_s
     size_t count;
     enum tide_err err;
 
-    if (tide__stager_find(s, sample->key, !s->body->with_labels, shard, ref)) {
+    if (tide__stager_find(s, sample->key, true, shard, ref)) {
         s->outcome->samples_dropped += tide__stager_known(*ref) == TIDE_END;
         return tide__stager_known(*ref);
     }
@@ -122,8 +122,12 @@ static enum tide_err locate(struct tide__lines *lines, const struct tide__line_s
         const struct tide_labels labels = {pairs, count};
         const struct tide_hash128 identity =
             tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
+        const struct tide__metered_item item = {
+            .index = sample->line, .count = 1, .amount = 1, .time_ms = sample->ts_ms};
 
-        err = tide__stager_add_series(s, sample->key, identity, labels, shard, ref, &diag);
+        err = tide__stager_add_series(s, sample->key, identity, labels, &item, shard, ref, &diag);
+        if (err == TIDE_ERR_LIMIT)
+            return TIDE_END;
         s->outcome->samples_dropped += err == TIDE_END;
         why = diag.text;
     }

@@ -2,6 +2,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/units.h"
+#include "tide/signal/owners.h"
 
 struct entry {
     struct entry *next;
@@ -48,6 +49,7 @@ void tide__traces_batch_clear(struct tide__traces_batch *batch)
     batch->problem.len = 0;
     batch->shards = NULL;
     batch->last = NULL;
+    batch->owned = NULL;
     tide_traces_builder_reset(batch->builder);
 }
 
@@ -138,6 +140,24 @@ static enum tide__client_error check_span(struct tide__traces_batch *batch,
     return TIDE__CLIENT_ERROR_LIMIT;
 }
 
+static struct tide_slice owner_of(struct tide__traces_batch *batch,
+                                  const struct tide_span_resource *resource)
+{
+    const struct tide_slice label = tide__owner_meter_label(batch->base.rules.meter);
+    struct tide_reader attributes = tide_reader(resource->attributes);
+    struct tide_owner_search search = {.is_final = false};
+    struct tide_attribute attribute;
+
+    if (resource == batch->owned)
+        return batch->owner;
+    while (!search.is_final && tide_attribute_next(&attributes, &attribute))
+        if (attribute.value.type == TIDE_ATTRIBUTE_STRING)
+            tide_owner_search_add(&search, label, attribute.key, attribute.value.bytes);
+    batch->owned = resource;
+    batch->owner = search.value;
+    return search.value;
+}
+
 static void reject_span(struct tide__traces_batch *batch, const struct tide_span *span,
                         enum tide__client_error kind)
 {
@@ -206,6 +226,10 @@ void tide__traces_span(struct tide__traces_batch *batch, struct tide_trace_id tr
     if (batch->base.err != TIDE_OK)
         return;
     error = check_span(batch, trace_id, span);
+    if (error == TIDE__CLIENT_ERROR_COUNT && tide__bulk_needs_owner(&batch->base) &&
+        !tide__bulk_is_within_share(&batch->base, owner_of(batch, span->resource), span->start_ns,
+                                    tide_span_bytes(span) + shared_bytes(span, batch->last)))
+        error = TIDE__CLIENT_ERROR_LIMIT;
     if (error == TIDE__CLIENT_ERROR_COUNT)
         accept_span(batch, trace_id, span);
     else

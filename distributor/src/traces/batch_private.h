@@ -30,6 +30,8 @@ struct tide__traces_batch {
     struct tide__traces_shard
         *shards;                  /* Like those of the routing, in the arena. NULL: no span yet. */
     const struct tide_span *last; /* The span that was accepted last, or NULL. */
+    const struct tide_span_resource *owned; /* The last one whose owner was needed, or NULL. */
+    struct tide_slice owner;                /* Its owner. */
     struct tide_traces_builder *builder;
     struct tide_traces_encoder *encoder;
 };

@@ -142,6 +142,118 @@ static enum tide_err add_refusals(const struct process_report *process_report,
     return TIDE_OK;
 }
 
+static int compare_demands(const void *a, const void *b)
+{
+    const Shard__OwnerDemand *x = a, *y = b;
+
+    if (x->rate != y->rate)
+        return x->rate < y->rate ? -1 : 1;
+    if (x->minute != y->minute)
+        return x->minute < y->minute ? -1 : 1;
+    return (x->owner > y->owner) - (x->owner < y->owner);
+}
+
+/* Gives `out` one demand for each owner, rate and minute, with the sum of those in a list. */
+static enum tide_err merge_demands(Shard__OwnerDemand *list, size_t count, struct tide_arena *arena,
+                                   Shard__Usage *out)
+{
+    Shard__OwnerDemand *sum = NULL;
+
+    out->owner_demands = tide_arena_new_array(arena, count + 1, sizeof(Shard__OwnerDemand *));
+    if (out->owner_demands == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide_sort(list, count, sizeof(*list), compare_demands);
+    for (size_t i = 0; i < count; i++) {
+        if (sum == NULL || compare_demands(sum, &list[i]) != 0) {
+            sum = tide_arena_alloc(arena, sizeof(*sum));
+            if (sum == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            shard__owner_demand__init(sum);
+            sum->rate = list[i].rate;
+            sum->minute = list[i].minute;
+            sum->owner = list[i].owner;
+            out->owner_demands[out->n_owner_demands++] = sum;
+        }
+        sum->amount += list[i].amount;
+    }
+    return TIDE_OK;
+}
+
+/* Adds up the demands that the owners of a tenant have in all processes but one. */
+static enum tide_err sum_up_demands(const struct tide__usage_totals *usages, uint64_t process,
+                                    struct tide_arena *arena, Shard__Usage *out)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide_buf list = {0};
+    enum tide_err err;
+
+    for (uint32_t i = 0; i < usages->count; i++) {
+        const struct process_report *report = &usages->list[i];
+        const Shard__Usage *usage = find(report, tide_proto_slice(out->tenant));
+
+        if (usage == NULL || report->process == process || now_ms - report->at_ms >= VALID_MS)
+            continue;
+        for (size_t k = 0; k < usage->n_owner_demands; k++)
+            tide_buf_add(&list, usage->owner_demands[k], sizeof(Shard__OwnerDemand));
+    }
+    err = tide_buf_ok(&list);
+    if (err == TIDE_OK && list.len > 0)
+        err = merge_demands((Shard__OwnerDemand *)(void *)list.ptr,
+                            list.len / sizeof(Shard__OwnerDemand), arena, out);
+    tide_buf_deinit(&list);
+    return err;
+}
+
+/* Returns a copy whose age includes that of its report, or NULL if there is no memory. */
+static Shard__OwnerRefusals *copy_owner_refusals(const struct process_report *report,
+                                                 const Shard__OwnerRefusals *from,
+                                                 struct tide_arena *arena)
+{
+    Shard__OwnerRefusals *to = tide_arena_alloc(arena, sizeof(*to));
+
+    if (to == NULL)
+        return NULL;
+    shard__owner_refusals__init(to);
+    to->owner = tide_proto_bytes(tide_arena_copy(arena, tide_proto_slice(from->owner)));
+    to->counts = tide_arena_new_array(arena, from->n_counts + 1, sizeof(*to->counts));
+    if (to->owner.data == NULL || to->counts == NULL)
+        return NULL;
+    to->n_counts = from->n_counts;
+    tide_copy(to->counts, from->counts, from->n_counts * sizeof(*to->counts));
+    to->age_ms = from->age_ms + (uint64_t)(tide_clock_mono_ms() - report->at_ms);
+    return to;
+}
+
+/* Lists what each process has refused the owners of a tenant. */
+static enum tide_err list_owner_refusals(const struct tide__usage_totals *usages,
+                                         struct tide_arena *arena, Shard__Usage *out)
+{
+    const struct tide_slice tenant = tide_proto_slice(out->tenant);
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < usages->count; i++) {
+        const Shard__Usage *usage = find(&usages->list[i], tenant);
+
+        count += usage != NULL ? usage->n_owner_refusals : 0;
+    }
+    out->owner_refusals = tide_arena_new_array(arena, count + 1, sizeof(Shard__OwnerRefusals *));
+    if (out->owner_refusals == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; i < usages->count; i++) {
+        const Shard__Usage *usage = find(&usages->list[i], tenant);
+
+        for (size_t k = 0; usage != NULL && k < usage->n_owner_refusals; k++) {
+            Shard__OwnerRefusals *copy =
+                copy_owner_refusals(&usages->list[i], usage->owner_refusals[k], arena);
+
+            if (copy == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            out->owner_refusals[out->n_owner_refusals++] = copy;
+        }
+    }
+    return TIDE_OK;
+}
+
 /* Adds up what all processes have reported about a tenant. The name of out is borrowed. */
 static enum tide_err sum_up(const struct tide__usage_totals *usages, struct tide_arena *arena,
                             Shard__Usage *out)
@@ -194,6 +306,10 @@ enum tide_err tide__handle_usage(struct request_call *call)
         sum->tenant = request->usage[i]->tenant;
         response->usage[response->n_usage++] = sum;
         err = sum_up(usages, call->arena, sum);
+        if (err == TIDE_OK && request->process == 0)
+            err = list_owner_refusals(usages, call->arena, sum);
+        else if (err == TIDE_OK && request->usage[i]->n_owner_demands > 0)
+            err = sum_up_demands(usages, request->process, call->arena, sum);
     }
     pthread_mutex_unlock(&usages->lock);
     return err;

@@ -155,11 +155,9 @@ static bool is_same_name(struct tide_slice a, struct tide_slice b)
     return true;
 }
 
-void tide_owner_search_add(struct tide_owner_search *search, const struct tide_owners *owners,
+void tide_owner_search_add(struct tide_owner_search *search, struct tide_slice label,
                            struct tide_slice name, struct tide_slice value)
 {
-    const struct tide_slice label = owners->rules.label;
-
     if (search->is_final || value.len == 0)
         return;
     if (is_same_name(name, label))

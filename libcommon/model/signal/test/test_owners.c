@@ -66,8 +66,9 @@ static bool finds(const char *label, const char *first, const char *second, cons
     const struct tide_owners owners = {.rules.label = tide_slice_str(label)};
     struct tide_owner_search search = {.is_final = false};
 
-    tide_owner_search_add(&search, &owners, tide_slice_str(first), TIDE_SLICE("first"));
-    tide_owner_search_add(&search, &owners, tide_slice_str(second), TIDE_SLICE("second"));
+    tide_owner_search_add(&search, owners.rules.label, tide_slice_str(first), TIDE_SLICE("first"));
+    tide_owner_search_add(&search, owners.rules.label, tide_slice_str(second),
+                          TIDE_SLICE("second"));
     return tide_slice_eq(search.value, tide_slice_str(expected));
 }
 

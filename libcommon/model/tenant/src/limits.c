@@ -3,6 +3,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/regex.h"
 #include "tide/base/search.h"
+#include "tide/tenant/owner_shares.h"
 
 #include <pthread.h>
 
@@ -198,6 +199,16 @@ struct tide_slice tide_limits_dimensions(struct tide_limits *limits, struct tide
                                                       : found->dimensions);
     pthread_rwlock_unlock(&limits->lock);
     return dimensions;
+}
+
+void tide_limits_owner_label(struct tide_limits *limits, struct tide_slice tenant,
+                             struct tide_buf *out)
+{
+    if (limits == NULL)
+        return;
+    pthread_rwlock_rdlock(&limits->lock);
+    tide_buf_slice(out, tide_limits_attribution(&limits->content.table, tenant).label);
+    pthread_rwlock_unlock(&limits->lock);
 }
 
 static const struct tide_blocked_queries *blocked_of(const struct tide_limits *limits,

@@ -1,43 +1,15 @@
-#include "tide/tenant/usage.h"
+#include "usage_private.h"
 
-#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
-#include <pthread.h>
 #include <stdio.h>
 
 /* Other tenants are not counted, and not kept to their rate, until one has been idle for long. */
 #define TENANTS_MAX 100000u
 #define SILENT_MS 600000
-/* Over about this time rates are averages. */
-#define AVERAGE_MS 30000.0
 /* If no burst is configured, it is the rate limit for this time. */
 #define BURST_S 10
-
-/* A token bucket, with the averages of its rate. */
-struct bucket {
-    int64_t seen_ms; /* The averages and `left` are those of this time. */
-    double per_s, bytes_per_s;
-    double left;  /* So much the tenant may still send now. Below 0 if it has sent more. */
-    double share; /* The fraction of the limit that this process may use. */
-};
-
-struct entry {
-    struct tide_map_node node; /* The key is the tenant. */
-    int64_t seen_ms;
-    struct bucket buckets[TIDE_RATES];
-    bool is_listed; /* It has one of the slots for tide_usage_list(). */
-    uint32_t refusal_count;
-    struct tide_rejections *refusals; /* NULL: none yet. */
-};
-
-struct tide_usage {
-    pthread_mutex_t lock; /* Guards what follows; taken alone. */
-    struct tide_map tenants;
-    uint32_t listed_count;
-    int64_t swept_ms;
-};
 
 enum tide_err tide_usage_new(struct tide_usage **out)
 {
@@ -50,8 +22,12 @@ enum tide_err tide_usage_new(struct tide_usage **out)
     return TIDE_OK;
 }
 
-static void entry_free(struct entry *entry)
+static void entry_free(struct tide_usage *usage, struct tide__tenant_entry *entry)
 {
+    for (int i = 0; i < TIDE_RATES; i++)
+        tide__bucket_forget_shares(&entry->buckets[i]);
+    usage->refused_owner_count -= entry->refused_owners.count;
+    tide_map_clear(&entry->refused_owners, tide_mem_free);
     tide_mem_free(entry->refusals);
     tide_mem_free(entry);
 }
@@ -59,11 +35,11 @@ static void entry_free(struct entry *entry)
 /* Forgets the tenants that were idle since before_ms. */
 static void sweep(struct tide_usage *usage, int64_t before_ms)
 {
-    TIDE_MAP_EACH (struct entry, entry, &usage->tenants)
+    TIDE_MAP_EACH (struct tide__tenant_entry, entry, &usage->tenants)
         if (entry->seen_ms < before_ms) {
             tide_map_remove(&usage->tenants, &entry->node);
             usage->listed_count -= entry->is_listed;
-            entry_free(entry);
+            entry_free(usage, entry);
         }
 }
 
@@ -77,7 +53,8 @@ void tide_usage_free(struct tide_usage *usage)
 }
 
 /* Gives a tenant a slot for tide_usage_list(), if one is free. */
-static struct entry *take_slot(struct tide_usage *usage, struct entry *entry)
+static struct tide__tenant_entry *take_slot(struct tide_usage *usage,
+                                            struct tide__tenant_entry *entry)
 {
     if (!entry->is_listed && usage->listed_count < TIDE_USAGE_LISTED_MAX) {
         entry->is_listed = true;
@@ -86,10 +63,10 @@ static struct entry *take_slot(struct tide_usage *usage, struct entry *entry)
     return entry;
 }
 
-/* Returns the entry of a tenant, or NULL if there is no memory or no slot. */
-static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms)
+struct tide__tenant_entry *tide__usage_entry(struct tide_usage *usage, struct tide_slice tenant,
+                                             int64_t now_ms)
 {
-    struct entry *entry = tide_map_get(&usage->tenants, tenant);
+    struct tide__tenant_entry *entry = tide_map_get(&usage->tenants, tenant);
 
     if (entry != NULL)
         return take_slot(usage, entry);
@@ -104,18 +81,20 @@ static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice ten
         return NULL;
     entry->seen_ms = now_ms;
     for (int i = 0; i < TIDE_RATES; i++) /* With a whole burst. */
-        entry->buckets[i] = (struct bucket){.seen_ms = now_ms, .left = INFINITY, .share = 1};
+        entry->buckets[i] = (struct tide__bucket){.seen_ms = now_ms, .left = INFINITY, .share = 1};
     return take_slot(usage, entry);
 }
 
 /* Returns the factor by which the averages have decayed. */
-static double decayed(const struct bucket *bucket, int64_t now_ms)
+static double decayed(const struct tide__bucket *bucket, int64_t now_ms)
 {
-    return now_ms <= bucket->seen_ms ? 1 : exp(-(double)(now_ms - bucket->seen_ms) / AVERAGE_MS);
+    return now_ms <= bucket->seen_ms ? 1
+                                     : exp(-(double)(now_ms - bucket->seen_ms) / TIDE__AVERAGE_MS);
 }
 
 /* Refills a bucket at `rate` up to `burst`, and counts the body of a request. */
-static void advance(struct bucket *bucket, double rate, double burst, size_t bytes, int64_t now_ms)
+static void advance(struct tide__bucket *bucket, double rate, double burst, size_t bytes,
+                    int64_t now_ms)
 {
     const double passed_s = (double)(now_ms - bucket->seen_ms) / 1000;
     const double fade = decayed(bucket, now_ms);
@@ -127,7 +106,7 @@ static void advance(struct bucket *bucket, double rate, double burst, size_t byt
     if (bucket->left > burst * bucket->share || rate == 0)
         bucket->left = rate == 0 ? INFINITY : burst * bucket->share;
     bucket->per_s *= fade;
-    bucket->bytes_per_s = bucket->bytes_per_s * fade + (double)bytes * 1000 / AVERAGE_MS;
+    bucket->bytes_per_s = bucket->bytes_per_s * fade + (double)bytes * 1000 / TIDE__AVERAGE_MS;
     if (now_ms > bucket->seen_ms)
         bucket->seen_ms = now_ms;
 }
@@ -141,15 +120,23 @@ bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant, enum t
         [TIDE_RATE_SAMPLES] = {limits->samples_per_s_max, limits->samples_burst_max},
         [TIDE_RATE_LOG_BYTES] = {limits->logs_bytes_per_s_max, limits->logs_burst_bytes_max},
         [TIDE_RATE_TRACE_BYTES] = {limits->traces_bytes_per_s_max, limits->traces_burst_bytes_max}};
-    struct entry *entry;
+    struct tide__tenant_entry *entry;
     bool admits = true;
 
     pthread_mutex_lock(&usage->lock);
-    entry = find_or_add(usage, tenant, now_ms);
+    entry = tide__usage_entry(usage, tenant, now_ms);
     if (entry != NULL) {
-        advance(&entry->buckets[rate], (double)max[rate].per_s, (double)max[rate].burst, bytes,
-                now_ms);
-        admits = entry->buckets[rate].left >= 1;
+        struct tide__bucket *bucket = &entry->buckets[rate];
+
+        advance(bucket, (double)max[rate].per_s, (double)max[rate].burst, bytes, now_ms);
+        admits = bucket->left >= 1;
+        bucket->per_s_max = max[rate].per_s;
+        if (!admits)
+            bucket->at_limit_until_ms = now_ms + TIDE__AT_LIMIT_MS;
+        else if (bucket->per_s_max == 0)
+            bucket->at_limit_until_ms = 0;
+        if (bucket->shares != NULL && now_ms >= bucket->at_limit_until_ms)
+            tide__bucket_forget_shares(bucket);
         if (now_ms > entry->seen_ms)
             entry->seen_ms = now_ms;
     }
@@ -160,19 +147,19 @@ bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant, enum t
 void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
                     uint64_t amount)
 {
-    struct entry *entry;
+    struct tide__tenant_entry *entry;
 
     pthread_mutex_lock(&usage->lock);
     entry = tide_map_get(&usage->tenants, tenant);
     if (entry != NULL) {
         entry->buckets[rate].left -= (double)amount;
-        entry->buckets[rate].per_s += (double)amount * 1000 / AVERAGE_MS;
+        entry->buckets[rate].per_s += (double)amount * 1000 / TIDE__AVERAGE_MS;
     }
     pthread_mutex_unlock(&usage->lock);
 }
 
 /* Returns the counter of rejections by this limit, or NULL if there is no memory. */
-static struct tide_rejections *refusals_of(struct entry *entry, const char *limit)
+static struct tide_rejections *refusals_of(struct tide__tenant_entry *entry, const char *limit)
 {
     if (entry->refusals == NULL)
         entry->refusals = tide_mem_array(TIDE_USAGE_LIMITS_MAX, sizeof(*entry->refusals));
@@ -188,11 +175,11 @@ static struct tide_rejections *refusals_of(struct entry *entry, const char *limi
 void tide_usage_reject(struct tide_usage *usage, struct tide_slice tenant, const char *limit,
                        uint64_t count, const char *text, int64_t now_ms)
 {
-    struct entry *entry;
+    struct tide__tenant_entry *entry;
     struct tide_rejections *refusals;
 
     pthread_mutex_lock(&usage->lock);
-    entry = find_or_add(usage, tenant, now_ms);
+    entry = tide__usage_entry(usage, tenant, now_ms);
     /* The texts of all tenants would take half a gigabyte. */
     refusals = entry == NULL || !entry->is_listed ? NULL : refusals_of(entry, limit);
     if (refusals != NULL) {
@@ -207,7 +194,7 @@ void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t
                      tide_usage_sink sink, void *context)
 {
     pthread_mutex_lock(&usage->lock);
-    TIDE_MAP_EACH (const struct entry, entry, &usage->tenants) {
+    TIDE_MAP_EACH (const struct tide__tenant_entry, entry, &usage->tenants) {
         struct tide_tenant_usage of = {.tenant = entry->node.key,
                                        .refusals = entry->refusals,
                                        .refusal_count = entry->refusal_count};
@@ -227,7 +214,7 @@ void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t
 void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
                           double share)
 {
-    struct entry *entry;
+    struct tide__tenant_entry *entry;
 
     pthread_mutex_lock(&usage->lock);
     entry = tide_map_get(&usage->tenants, tenant);

@@ -194,7 +194,7 @@ static struct tide_slice owner_value(const struct tide_owners *owners, struct ti
     for (size_t left = tide_get_count(&pairs, 2); left > 0; left--) {
         const struct tide_slice name = tide_get_bytes(&pairs);
 
-        tide_owner_search_add(&search, owners, name, tide_get_bytes(&pairs));
+        tide_owner_search_add(&search, owners->rules.label, name, tide_get_bytes(&pairs));
     }
     return search.value;
 }

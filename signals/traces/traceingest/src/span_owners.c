@@ -14,7 +14,8 @@ static enum tide_err find_owner(struct tide_owners *table,
 
     while (!search.is_final && tide_attribute_next(&attributes, &attribute))
         if (attribute.value.type == TIDE_ATTRIBUTE_STRING)
-            tide_owner_search_add(&search, table, attribute.key, attribute.value.bytes);
+            tide_owner_search_add(&search, table->rules.label, attribute.key,
+                                  attribute.value.bytes);
     return tide_owners_admit(table, search.value, out);
 }
 

@@ -107,7 +107,7 @@ struct tide_owner_search {
     struct tide_slice value; /* The result so far, borrowed from the pairs. */
     bool is_final;
 };
-void tide_owner_search_add(struct tide_owner_search *search, const struct tide_owners *owners,
+void tide_owner_search_add(struct tide_owner_search *search, struct tide_slice label,
                            struct tide_slice name, struct tide_slice value);
 
 #endif

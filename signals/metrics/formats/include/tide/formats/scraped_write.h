@@ -49,9 +49,11 @@ struct tide_scraped_write {
 struct tide_scrape_demand {
     uint64_t sample_count;
     size_t bytes;
-    /* The samples per second of all targets that are not larger than this one. If they are within
-     * the limit, the scrape is admitted whatever others have used of it. */
+    /* The samples per second of all targets of its owner that are not larger than this one. If they
+     * are within the owner's share of the limit, the scrape is admitted whatever others have used.
+     */
     double smaller_per_s;
+    struct tide_slice owner; /* Of its job. Empty: it has none. */
 };
 
 /* Threads: any. */
