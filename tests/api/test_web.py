@@ -6,7 +6,8 @@ from unittest import mock
 
 from alertmanager import RealAlertmanager
 from cluster import Cluster, own_loopback
-from targets import Scraper
+from label_access import USERS, log_in
+from targets import Scraper, write_json
 from tidemark import PROGRAM, Tidemark
 from web import WEB, run_in_browser, run_node
 
@@ -53,9 +54,12 @@ class Pages(unittest.TestCase):
 
     @own_loopback()
     def test_in_a_browser(self):
-        with tempfile.NamedTemporaryFile("w", suffix=".yml") as rules:
+        with tempfile.NamedTemporaryFile("w", suffix=".yml") as rules, tempfile.TemporaryDirectory() as folder:
             rules.write(RULES)
             rules.flush()
+            write_json(folder + "/web.yaml", {"users": USERS})
+            teams = Tidemark(config="limits: {cost_attribution_label: team, max_global_series_per_owner: 10}")
+            log_in(teams, folder + "/web.yaml")
             with (
                 RealAlertmanager() as manager,
                 Tidemark(config="limits: {max_global_series_per_user: 5000}") as alone,
@@ -71,12 +75,14 @@ class Pages(unittest.TestCase):
                 Tidemark() as dashboards,
                 Tidemark(config="metrics_only: true") as metrics_only,
                 Tidemark(config=SENDERS_CONFIG) as senders,
+                teams,
                 mock.patch.dict(os.environ, SENDERS_CONFIG=str(senders.config_path), TIDEMARK=os.path.abspath(PROGRAM)),
             ):
                 run_in_browser(
                     "pages.test.mjs",
                     "signals.test.mjs",
                     "senders.test.mjs",
+                    "teams.test.mjs",
                     "dashboards.test.mjs",
                     "report.test.mjs",
                     ALONE=alone,
@@ -87,6 +93,7 @@ class Pages(unittest.TestCase):
                     DISTRIBUTOR=cluster.nodes["d1"],
                     SIGNALS=signals,
                     SENDERS=senders,
+                    TEAMS=teams,
                     SERVER=dashboards,
                     METRICS_ONLY=metrics_only,
                 )

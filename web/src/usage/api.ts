@@ -121,6 +121,8 @@ export interface Owner {
   lines: number;
   spans: number;
   storedBytes: Record<"metrics" | "logs" | "traces", number>;
+  /** Only if something was refused. The first three were above its share of a rate limit. */
+  refused?: Record<"samples" | "lines" | "spans" | "samplesOfNewSeries" | "lastTime", number>;
   /** Only if a single owner was asked for. */
   fastestGrowing?: { metric: string; label: string };
 }

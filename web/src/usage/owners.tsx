@@ -62,10 +62,51 @@ const TOTALS: { title: string; of(owner: Owner): number; text(value: number): st
   { title: "samples", of: (one) => one.samples, text: countText },
   { title: "log lines", of: (one) => one.lines, text: countText },
   { title: "spans", of: (one) => one.spans, text: countText },
-  { title: "in blocks", of: bytesOf, text: bytesText },
+  { title: "share of blocks", of: bytesOf, text: bytesText },
 ];
 
 const sinceText = (since: number) => `since ${timeText(since).slice(0, 16)}`;
+
+const REFUSED = [
+  ["samplesOfNewSeries", "samples of new series"],
+  ["samples", "samples above its share of the rate"],
+  ["lines", "log lines above its share of the rate"],
+  ["spans", "spans above its share of the rate"],
+] as const;
+
+function refusedText(refused: NonNullable<Owner["refused"]>): string {
+  const parts = REFUSED.filter(([key]) => refused[key] > 0).map(([key, text]) => `${countText(refused[key])} ${text}`);
+  return `${parts.join(", ")}, last at ${timeText(refused.lastTime).slice(0, 16)}`;
+}
+
+/** Names the owners that have lost data within the last day, the latest first. */
+function Refusals({ label, owners }: { label: string; owners: Owner[] }) {
+  const latest = owners
+    .flatMap(({ name, refused }) => (refused && refused.lastTime > present() - DAY ? [{ name, refused }] : []))
+    .sort((a, b) => b.refused.lastTime - a.refused.lastTime);
+  if (latest.length === 0) return null;
+  return (
+    <p class="note">
+      Refused:{" "}
+      {latest.slice(0, ROWS).map(({ name, refused }, n) => (
+        <>
+          {n > 0 && "; "}
+          <OwnerLink label={label} name={name} /> ({refusedText(refused)})
+        </>
+      ))}
+      {latest.length > ROWS && ` and ${countText(latest.length - ROWS)} more`}.
+    </p>
+  );
+}
+
+/** Blocks do not know owners, so their size says nothing about how well the data of one compresses. */
+const BytesNote = ({ owners }: { owners: Owner[] }) =>
+  owners.some((one) => bytesOf(one) > 0) ? (
+    <p class="quiet">
+      The share of blocks is not measured. Their size is divided by the samples, the bytes of log lines and the spans
+      that each owner has written.
+    </p>
+  ) : null;
 
 export function Owners({ attribution: { label, since, owners } }: { attribution: Attribution }) {
   const rows = owners.map((one) => ({ ...one, now: one.activeSeries, before: one.activeSeriesDayAgo }));
@@ -104,7 +145,9 @@ export function Owners({ attribution: { label, since, owners } }: { attribution:
           {near.length > ROWS && ` and ${countText(near.length - ROWS)} more`}.
         </p>
       )}
+      <Refusals label={label} owners={owners} />
       <OwnerTable columns={columns} rows={rows} />
+      <BytesNote owners={owners} />
     </section>
   );
 }
@@ -167,6 +210,8 @@ export function OwnerFacts({ label, name }: { label: string; name: string }) {
           </Fact>
         ))}
       </dl>
+      <Refusals label={label} owners={[owner]} />
+      <BytesNote owners={[owner]} />
       <p>
         Counted {sinceText(data!.since)}.
         {fastest && (
