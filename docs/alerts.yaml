@@ -160,6 +160,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "The scrape targets of {{ $labels.instance }} may be outdated", runbook: "docs/reference/alerts.md#tidemarkdiscoveryfailing"}
+      - alert: TidemarkTargetsRefused
+        expr: tide_scraper_refused_targets > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The scraper {{ $labels.instance }} has no room for some targets", runbook: "docs/reference/alerts.md#tidemarktargetsrefused"}
       - alert: TidemarkScrapesDropped
         expr: increase(tide_scraper_dropped_samples_total[15m]) > 0
         labels: {severity: critical}

@@ -60,7 +60,7 @@ static void check_jobs(struct tide_json_reader *reader, struct tide_slice input,
 
     err = tide_json_read(reader, text, &root, NULL);
     TIDE_ASSERT(err == TIDE_OK);
-    err = tide_scrape_config_parse(text, &config, &diag);
+    err = tide_scrape_config_parse(text, (struct tide_scrape_restrictions){0}, &config, &diag);
     TIDE_ASSERT(err == TIDE_OK || diag.text[0] != '\0');
     if (err == TIDE_OK && is_strict) {
         assert_opens_no_file(root);

@@ -21,13 +21,6 @@
 TIDE_COUNTER(watch_failures, "tide_operator_watch_failures_total", "",
              "Failed attempts to list or watch the resources of the Prometheus Operator.");
 
-/* Returns a message of a parser without its line and column, which are those of a text that the
- * user never sees. */
-static const char *without_position(const struct tide_diag *diag)
-{
-    return diag->text + strspn(diag->text, "0123456789: ");
-}
-
 static void set_state(enum tide__kind kind, struct tide__object *object, enum tide__state state,
                       const char *reason)
 {
@@ -80,18 +73,24 @@ static enum tide_err select_object(struct tide__controller *c, enum tide__kind k
 /* Replaces the jobs of an object, unless their text is the same. The scraper then leaves them
  * alone. Errors: those of tide_scrape_config_parse(). */
 static enum tide_err set_jobs(struct tide__controller *c, struct tide__object *object,
-                              struct tide_slice text, struct tide_diag *diag)
+                              const struct tide__translation_input *input, struct tide_slice text,
+                              struct tide_diag *diag)
 {
     const struct tide_hash128 hash = tide_hash128(text, 0);
+    const struct tide_scrape_restrictions restrictions = {
+        .owner = object->namespace,
+        .interval_ms_min = tide__interval_ms_min(input->settings, input->kind)};
     struct tide_scrape_config *jobs = NULL;
     struct tide_diag why = {""};
     enum tide_err err;
 
     if (object->jobs != NULL && hash.hi == object->jobs_hash.hi && hash.lo == object->jobs_hash.lo)
         return TIDE_OK;
-    err = tide_scrape_config_parse(text, &jobs, &why);
-    if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "%s", without_position(&why));
+    err = tide_scrape_config_parse(text, restrictions, &jobs, &why);
+    if (err != TIDE_OK) {
+        tide__object_explain(input, 0, why.text, diag);
+        return err;
+    }
     tide_scrape_config_unref(object->jobs);
     object->jobs = jobs;
     object->jobs_hash = hash;
@@ -140,7 +139,7 @@ static enum tide_err translate(struct tide__controller *c, enum tide__kind kind,
     if (err == TIDE_OK)
         err = tide__object_translate(&input, &text, diag);
     if (err == TIDE_OK && kind != TIDE__PROMETHEUS_RULE)
-        err = set_jobs(c, object, tide_buf_view(&text), diag);
+        err = set_jobs(c, object, &input, tide_buf_view(&text), diag);
     else if (err == TIDE_OK)
         set_groups(object, &text);
     tide_buf_deinit(&text);
@@ -263,8 +262,23 @@ static struct tide_ruler_namespace *list_due(const struct tide_map *objects, boo
     return list;
 }
 
+/* Rejects an object whose groups the ruler has refused. */
+static void reject_groups(struct tide__controller *c, struct tide__object *object,
+                          const struct tide_ruler_namespace *verdict)
+{
+    struct tide__translation_input input = {.settings = c->options->settings->spec,
+                                            .kind = TIDE__PROMETHEUS_RULE};
+    struct tide_diag why = {""};
+
+    if (tide_json_read(c->reader, tide_buf_view(&object->json), &input.object, NULL) == TIDE_OK)
+        tide__object_explain(&input, verdict->error_group, verdict->error.text, &why);
+    else
+        why = verdict->error;
+    set_state(input.kind, object, TIDE__REJECTED, why.text);
+}
+
 /* Gives the objects that were due the ruler's verdict. After a failure, they stay due. */
-static void take_verdicts(struct tide_map *objects, bool is_full,
+static void take_verdicts(struct tide__controller *c, struct tide_map *objects, bool is_full,
                           const struct tide_ruler_namespace *list, const char *failure)
 {
     const enum tide__kind kind = TIDE__PROMETHEUS_RULE;
@@ -273,10 +287,10 @@ static void take_verdicts(struct tide_map *objects, bool is_full,
         if (!is_due(object, is_full))
             continue;
         if (failure == NULL) {
-            const bool is_rejected = list->error.text[0] != '\0';
-
-            set_state(kind, object, is_rejected ? TIDE__REJECTED : TIDE__ACCEPTED,
-                      without_position(&list->error));
+            if (list->error.text[0] != '\0')
+                reject_groups(c, object, list);
+            else
+                set_state(kind, object, TIDE__ACCEPTED, "");
             object->is_unstored = false;
         } else if (object->is_unstored) {
             set_state(kind, object, TIDE__PENDING, failure);
@@ -314,7 +328,7 @@ static enum tide_err store_rules(struct tide__controller *c)
                                         tide_slice_str(prefix), &why);
         tide_diag_set(&failure, "its groups cannot be stored yet: %s",
                       why.text[0] != '\0' ? why.text : tide_err_text(err));
-        take_verdicts(&rules->objects, is_full, list, err == TIDE_OK ? NULL : failure.text);
+        take_verdicts(c, &rules->objects, is_full, list, err == TIDE_OK ? NULL : failure.text);
     }
     if (err == TIDE_OK && is_full)
         c->full_due_ms = tide_clock_mono_ms() + RESYNC_MS;

@@ -80,3 +80,50 @@ bool tide__field_is_set(const struct tide_json_value *value, const char *path)
         return true;
     }
 }
+
+/* Long keys are cut to this length in a path, so that the reason after it is not. */
+#define SHOWN_KEY_BYTES_MAX 64u
+
+/* The parts of a value follow it in memory. */
+static bool contains(const struct tide_json_value *whole, const struct tide_json_value *value)
+{
+    return (uintptr_t)value >= (uintptr_t)whole &&
+           (uintptr_t)value < (uintptr_t)(whole + whole->span);
+}
+
+/* Returns the item or member of `parent` that contains a value, and appends its part of a path. */
+static const struct tide_json_value *step_towards(const struct tide_json_value *parent,
+                                                  const struct tide_json_value *value,
+                                                  struct tide_buf *out)
+{
+    size_t index = 0;
+
+    if (parent->type == TIDE_JSON_ARRAY) {
+        TIDE_JSON_EACH_ITEM (item, parent) {
+            if (contains(item, value)) {
+                tide_buf_printf(out, "[%zu]", index);
+                return item;
+            }
+            index++;
+        }
+        return NULL;
+    }
+    TIDE_JSON_EACH_KEY (key, parent) {
+        if (contains(key + 1, value)) {
+            tide_buf_str(out, out->len > 0 ? "." : "");
+            tide_buf_slice(out, tide_slice_cut_utf8(key->as.text, SHOWN_KEY_BYTES_MAX));
+            return key + 1;
+        }
+    }
+    return NULL;
+}
+
+bool tide__field_path(const struct tide_json_value *root, const struct tide_json_value *value,
+                      struct tide_buf *out)
+{
+    const struct tide_json_value *at = root;
+
+    while (at != NULL && at != value)
+        at = step_towards(at, value, out);
+    return at != NULL && at != root;
+}

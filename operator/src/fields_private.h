@@ -27,5 +27,9 @@ bool tide__field_has(const struct tide_json_value *value, const char *path, stru
 /* Returns whether there is a value at a path other than "", 0, [] and {}. The Operator does not
  * tell these from a field that is absent. */
 bool tide__field_is_set(const struct tide_json_value *value, const char *path);
+/* Appends the path from `root` to a value, such as "spec.endpoints[0].port". Returns false if the
+ * value is not below root. */
+bool tide__field_path(const struct tide_json_value *root, const struct tide_json_value *value,
+                      struct tide_buf *out);
 
 #endif

@@ -186,6 +186,7 @@ static void write_job(struct tide__translation *t, const char *name,
                       const struct tide_json_value *endpoint)
 {
     const bool has_fallback = tide__field_is_set(t->spec, "fallbackScrapeProtocol");
+    const size_t begin = t->text.len;
 
     tide_json_object_begin(&t->json);
     tide_json_field_str(&t->json, "job_name", name);
@@ -205,6 +206,7 @@ static void write_job(struct tide__translation *t, const char *name,
     tide__write_discovery(t);
     tide__write_relabeling(t, endpoint);
     tide_json_object_end(&t->json);
+    tide__note_origin(t, begin, endpoint);
 }
 
 static void write_endpoints(struct tide__translation *t, const char *name, const char *field)

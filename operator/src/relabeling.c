@@ -172,10 +172,13 @@ static void write_list(struct tide__translation *t, const struct tide_json_value
     const struct tide_json_value *rules = tide__field_list(from, path);
 
     TIDE_JSON_EACH_ITEM (rule, rules) {
+        const size_t begin = t->text.len;
+
         count_rule(t, tide__string_at(t, rule, "regex"));
         tide_json_object_begin(&t->json);
         tide__write_fields(t, rule, fields);
         tide_json_object_end(&t->json);
+        tide__note_origin(t, begin, rule);
     }
 }
 

@@ -168,16 +168,20 @@ static void write_rule(struct tide__translation *t, const struct tide_json_value
         {0}};
     static const struct tide__mapping unconfined[] = {
         {"expr", "expr", TIDE__COPY_EMPTY}, {"labels", "labels", TIDE__COPY}, {0}};
+    const struct tide_json_value *expr = tide__field(rule, "expr");
+    const size_t begin = t->text.len;
 
     tide_json_object_begin(&t->json);
     tide__write_fields(t, rule, fields);
     if (t->enforced_label[0] == '\0') {
         tide__write_fields(t, rule, unconfined);
     } else {
-        if (tide_json_is(tide__field(rule, "expr"), TIDE_JSON_INTEGER))
-            tide_json_field_i64(&t->json, "expr", tide__field_integer(rule, "expr"));
+        if (tide_json_is(expr, TIDE_JSON_INTEGER))
+            tide_json_field_i64(&t->json, "expr", expr->as.integer);
+        else if (expr == NULL || expr->type == TIDE_JSON_STRING)
+            write_confined_expr(t, tide__field_text(expr, ""));
         else
-            write_confined_expr(t, tide__field_text(rule, "expr"));
+            TIDE__REJECT(t, "expr must be a text");
         write_confined_labels(t, rule);
         if (tide__field_is_set(rule, "alert")) { /* Only alerts have templates. */
             reject_queries(t, rule, "labels");
@@ -185,6 +189,7 @@ static void write_rule(struct tide__translation *t, const struct tide_json_value
         }
     }
     tide_json_object_end(&t->json);
+    tide__note_origin(t, begin, rule);
 }
 
 /* partial_response_strategy is left out, as the Operator does for Prometheus. */
@@ -193,17 +198,19 @@ static void write_group(struct tide__translation *t, const struct tide_json_valu
     static const struct tide__mapping fields[] = {{"name", "name", TIDE__COPY},
                                                   {"limit", "limit", TIDE__COPY},
                                                   {"labels", "labels", TIDE__COPY},
+                                                  {"interval", "interval", TIDE__INTERVAL},
                                                   {0}};
     const struct tide_json_value *rules = tide__field_list(group, "rules");
     const char *name = tide__string_at(t, group, "name");
-    const char *interval = tide__string_at(t, group, "interval");
+    const char *interval = tide__string_at(t, t->in.settings, "evaluationInterval");
     size_t number = 1;
 
-    if (interval[0] == '\0')
-        interval = tide__string_at(t, t->in.settings, "evaluationInterval");
     tide_json_object_begin(&t->json);
     tide__write_fields(t, group, fields);
-    tide_json_field_str(&t->json, "interval", interval[0] != '\0' ? interval : INTERVAL_DEFAULT);
+    if (!tide__field_is_set(group, "interval")) {
+        tide_json_key_str(&t->json, "interval");
+        tide__write_interval(t, tide_slice_str(interval[0] != '\0' ? interval : INTERVAL_DEFAULT));
+    }
     if (tide__field_is_set(group, "query_offset"))
         tide__write_field(t, group, "query_offset", "query_offset");
     else

@@ -129,7 +129,7 @@ static void write_probe_list(struct tide__translation *t, const struct tide_json
 
 #define REFRESH_INTERVAL                                                                           \
     {                                                                                              \
-        "refreshInterval", "refresh_interval", TIDE__COPY                                          \
+        "refreshInterval", "refresh_interval", TIDE__INTERVAL                                      \
     }
 
 static void write_static(struct tide__translation *t, const struct tide_json_value *from)

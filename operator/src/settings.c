@@ -138,6 +138,8 @@ static const struct field spec_fields[] = {
     VALUE("enforcedLabelNameLengthLimit", NUMBER),
     VALUE("enforcedLabelValueLengthLimit", NUMBER),
     VALUE("enforcedKeepDroppedTargets", NUMBER),
+    VALUE("enforcedMinScrapeInterval", DURATION),
+    VALUE("enforcedMinEvaluationInterval", DURATION),
 
     NESTED("arbitraryFSAccessThroughSMs", RECORD,
            FIELDS(VALUE("deny", BOOLEAN), VALUE("exceptNamespaces", TEXTS))),

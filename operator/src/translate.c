@@ -1,6 +1,9 @@
 /* Decides what an object may do, and passes it to the translation for its kind. */
 #include "translation_private.h"
 
+#include "tide/base/number.h"
+#include "tide/base/text.h"
+
 static const char *enforced_label_of(struct tide__translation *t)
 {
     const struct tide_json_value *exclusions =
@@ -27,13 +30,16 @@ static bool may_read_files(const struct tide__translation *t)
            tide__field_has(access, "exceptNamespaces", tide_slice_str(t->namespace));
 }
 
-enum tide_err tide__object_translate(const struct tide__translation_input *input,
-                                     struct tide_buf *out, struct tide_diag *diag)
+/* search may be NULL. */
+static enum tide_err translate(const struct tide__translation_input *input,
+                               struct tide__origin_search *search, struct tide_buf *out,
+                               struct tide_diag *diag)
 {
     struct tide__translation t = {.in = *input,
                                   .spec = tide__field_map(input->object, "spec"),
                                   .arena = tide_arena_new(0),
-                                  .where = ""};
+                                  .where = "",
+                                  .search = search};
 
     if (t.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -54,4 +60,37 @@ enum tide_err tide__object_translate(const struct tide__translation_input *input
     if (out->failed || t.err == TIDE_ERR_NO_MEMORY)
         return TIDE_ERR_NO_MEMORY;
     return t.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, t.err, "%s", t.why.text);
+}
+
+enum tide_err tide__object_translate(const struct tide__translation_input *input,
+                                     struct tide_buf *out, struct tide_diag *diag)
+{
+    return translate(input, NULL, out, diag);
+}
+
+/* Errors are rare, so the object is translated again, instead of always noting all origins. */
+void tide__object_explain(const struct tide__translation_input *input, size_t text_index,
+                          const char *error, struct tide_diag *out)
+{
+    struct tide_slice reason = tide_slice_str(error);
+    const struct tide_slice line = tide_slice_split(&reason, ':');
+    const struct tide_slice column = tide_slice_split(&reason, ':');
+    struct tide__origin_search search = {.texts_before = text_index};
+    struct tide_buf text = {0}, path = {0};
+    int64_t number = 0;
+
+    if (!tide_slice_eq(line, TIDE_SLICE("1")) || !tide_number_parse_i64(column, &number)) {
+        tide_diag_set(out, "%s", error);
+        return;
+    }
+    search.column = (size_t)number;
+    if (translate(input, &search, &text, NULL) == TIDE_OK &&
+        tide__field_path(input->object, search.found, &path))
+        tide_diag_set(out, "%.*s:%.*s", TIDE_SLICE_ARGS(tide_buf_view(&path)),
+                      TIDE_SLICE_ARGS(reason));
+    else
+        tide_diag_set(out, "%.*s", TIDE_SLICE_ARGS(tide_slice_trim(reason)));
+    tide_buf_deinit(&search.origins);
+    tide_buf_deinit(&text);
+    tide_buf_deinit(&path);
 }

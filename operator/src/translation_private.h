@@ -47,7 +47,25 @@ TIDE_CHECK_RESULT enum tide_err tide__object_translate(const struct tide__transl
                                                        struct tide_buf *out,
                                                        struct tide_diag *diag);
 
+/* Rewords the error of a parser about the translation of an object, whose line and column are
+ * those of a text that the author never sees. The message gets the field of the object from which
+ * that place was written, if there is one.
+ *
+ * text_index  The group of a PrometheusRule that the error is about; otherwise 0. */
+void tide__object_explain(const struct tide__translation_input *input, size_t text_index,
+                          const char *error, struct tide_diag *out);
+/* Returns the least interval that the settings allow for the objects of a kind. 0: any. */
+int64_t tide__interval_ms_min(const struct tide_json_value *settings, enum tide__kind kind);
+
 /* ---- The rest is for the files of the translation. ---- */
+
+/* Finds the value of the object from which a place of its translation is written. */
+struct tide__origin_search {
+    size_t texts_before;     /* Counts down as texts are completed. */
+    size_t column;           /* In characters, from 1. Each text is one line. */
+    struct tide_buf origins; /* For writer.c: the parts of the current text, with their values. */
+    const struct tide_json_value *found; /* NULL: none. */
+};
 
 struct tide__translation {
     struct tide__translation_input in;
@@ -66,6 +84,7 @@ struct tide__translation {
     const char *where;     /* Comes before messages, such as "endpoints[0]: ". */
     enum tide_err err;     /* The first failure. */
     struct tide_diag why;
+    struct tide__origin_search *search; /* NULL: none, or it has ended. */
 };
 
 /* ---- writer.c ---- */
@@ -87,16 +106,25 @@ void tide__translation_count_regex(struct tide__translation *t, const struct tid
 /* Moves the text to the end of `out`, and begins a new one. */
 void tide__translation_take(struct tide__translation *t, struct tide_buf *out);
 
+/* Notes that the text from the offset `begin` to its present end stands for a value of the object.
+ */
+void tide__note_origin(struct tide__translation *t, size_t begin,
+                       const struct tide_json_value *value);
+
 /* Returns the text or the integer at a path as a string, or "". */
 const char *tide__string_at(struct tide__translation *t, const struct tide_json_value *value,
                             const char *path);
 /* Writes a value as it is. */
 void tide__write_value(struct tide__translation *t, const struct tide_json_value *value);
 
+/* Writes an interval, or the least one that the settings allow if that is longer. */
+void tide__write_interval(struct tide__translation *t, struct tide_slice text);
+
 enum tide__conversion {
     TIDE__COPY,
     TIDE__COPY_EMPTY, /* An empty text differs from none. */
-    TIDE__LOWER_CASE
+    TIDE__LOWER_CASE,
+    TIDE__INTERVAL /* It is raised to the least one that the settings allow. */
 };
 /* A field of an object, and the key that has the same meaning. A list ends with a zeroed one. */
 struct tide__mapping {

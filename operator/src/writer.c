@@ -2,6 +2,7 @@
 #include "translation_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/number.h"
 
 /* No field that is copied is nested deeper than a list of objects with lists. */
 #define COPY_DEPTH_MAX 4
@@ -46,11 +47,40 @@ void tide__translation_count_regex(struct tide__translation *t, const struct tid
         TIDE__REJECT(t, "its regular expressions are too large in total");
 }
 
+/* ---- Texts ---- */
+
+struct origin {
+    size_t begin, end; /* Offsets in the text. */
+    const struct tide_json_value *value;
+};
+
+void tide__note_origin(struct tide__translation *t, size_t begin,
+                       const struct tide_json_value *value)
+{
+    const struct origin origin = {begin, t->text.len, value};
+
+    if (t->search != NULL && t->search->texts_before == 0)
+        tide_buf_add(&t->search->origins, &origin, sizeof(origin));
+}
+
+/* Ends the search with the innermost value at an offset, which is the one that was noted first. */
+static void end_search(struct tide__translation *t, size_t offset)
+{
+    struct tide__origin_search *search = t->search;
+    const struct origin *origins = (const struct origin *)(void *)search->origins.ptr;
+
+    for (size_t i = 0; search->found == NULL && i < search->origins.len / sizeof(*origins); i++)
+        if (origins[i].begin <= offset && offset < origins[i].end)
+            search->found = origins[i].value;
+    t->search = NULL;
+}
+
 /* JSON allows the control characters from U+007F to U+009F in a string. YAML rejects them, or takes
  * U+0085 for the end of a line. So they are escaped here. */
 void tide__translation_take(struct tide__translation *t, struct tide_buf *out)
 {
     const struct tide_slice text = tide_buf_view(&t->text);
+    size_t columns = 0; /* The characters that have been appended. */
 
     TIDE_ASSERT(t->json.depth == 0);
     for (size_t i = 0; i < text.len; i++) {
@@ -58,11 +88,18 @@ void tide__translation_take(struct tide__translation *t, struct tide_buf *out)
 
         if (is_c1)
             i++; /* The second byte equals the code point. */
-        if (is_c1 || text.ptr[i] == 0x7f)
+        if (is_c1 || text.ptr[i] == 0x7f) {
             tide_buf_printf(out, "\\u%04x", text.ptr[i]);
-        else
+            columns += strlen("\\u0000");
+        } else {
             tide_buf_byte(out, text.ptr[i]);
+            columns += (text.ptr[i] & 0xc0) != 0x80; /* It does not continue a character. */
+        }
+        if (t->search != NULL && t->search->texts_before == 0 && columns >= t->search->column)
+            end_search(t, i);
     }
+    if (t->search != NULL && t->search->texts_before-- == 0)
+        t->search = NULL;
     out->failed |= t->text.failed;
     tide_buf_reset(&t->text);
     t->json = tide_json(&t->text);
@@ -84,6 +121,8 @@ const char *tide__string_at(struct tide__translation *t, const struct tide_json_
 static void write_nested(struct tide__translation *t, const struct tide_json_value *value,
                          unsigned depth)
 {
+    const size_t begin = t->text.len;
+
     if (depth > COPY_DEPTH_MAX) {
         TIDE__REJECT(t, "a value is nested too deeply");
         tide_json_null(&t->json);
@@ -120,6 +159,7 @@ static void write_nested(struct tide__translation *t, const struct tide_json_val
         tide_json_object_end(&t->json);
         break;
     }
+    tide__note_origin(t, begin, value);
 }
 
 void tide__write_value(struct tide__translation *t, const struct tide_json_value *value)
@@ -141,6 +181,40 @@ static void write_lower_case(struct tide__translation *t, struct tide_slice text
     tide_buf_deinit(&lower);
 }
 
+int64_t tide__interval_ms_min(const struct tide_json_value *settings, enum tide__kind kind)
+{
+    const char *field = kind == TIDE__PROMETHEUS_RULE ? "enforcedMinEvaluationInterval"
+                                                      : "enforcedMinScrapeInterval";
+    int64_t ms = 0;
+
+    return tide_duration_parse(tide__field_text(settings, field), &ms) ? ms : 0;
+}
+
+void tide__write_interval(struct tide__translation *t, struct tide_slice text)
+{
+    const int64_t ms_min = tide__interval_ms_min(t->in.settings, t->in.kind);
+    int64_t ms = 0;
+
+    if (tide_duration_parse(text, &ms) && ms < ms_min)
+        tide_json_str(&t->json, TIDE__FORMAT(t, "%lldms", (long long)ms_min));
+    else
+        tide_json_string(&t->json, text);
+}
+
+static void write_converted(struct tide__translation *t, const struct tide_json_value *value,
+                            enum tide__conversion conversion)
+{
+    const size_t begin = t->text.len;
+
+    if (value->type == TIDE_JSON_STRING && conversion == TIDE__LOWER_CASE)
+        write_lower_case(t, value->as.text);
+    else if (value->type == TIDE_JSON_STRING && conversion == TIDE__INTERVAL)
+        tide__write_interval(t, value->as.text);
+    else
+        tide__write_value(t, value);
+    tide__note_origin(t, begin, value);
+}
+
 void tide__write_fields(struct tide__translation *t, const struct tide_json_value *from,
                         const struct tide__mapping *mappings)
 {
@@ -151,10 +225,7 @@ void tide__write_fields(struct tide__translation *t, const struct tide_json_valu
             (mapping->conversion != TIDE__COPY_EMPTY && !tide__field_is_set(value, "")))
             continue;
         tide_json_key_str(&t->json, mapping->key);
-        if (mapping->conversion == TIDE__LOWER_CASE && value->type == TIDE_JSON_STRING)
-            write_lower_case(t, value->as.text);
-        else
-            tide__write_value(t, value);
+        write_converted(t, value, mapping->conversion);
     }
 }
 

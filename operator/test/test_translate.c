@@ -278,6 +278,15 @@ static void test_translate__is_whole_or_fails_without_memory(void **state)
     }
 }
 
+static void test_translate__discovery_has_the_least_interval_of_scrapes(void **state)
+{
+    (void)state;
+    expect("enforcedMinScrapeInterval: 10s", "ScrapeConfig",
+           "{'dnsSDConfigs':[{'refreshInterval':'1ms'}]}", TIDE_OK, "'refresh_interval':'10000ms'");
+    expect("enforcedMinScrapeInterval: 10s", "ScrapeConfig",
+           "{'dnsSDConfigs':[{'refreshInterval':'11s'}]}", TIDE_OK, "'refresh_interval':'11s'");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -291,6 +300,7 @@ int main(void)
         cmocka_unit_test(test_translate__settings_are_checked),
         cmocka_unit_test(test_translate__selectors_match_as_in_kubernetes),
         cmocka_unit_test(test_translate__is_whole_or_fails_without_memory),
+        cmocka_unit_test(test_translate__discovery_has_the_least_interval_of_scrapes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

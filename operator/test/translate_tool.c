@@ -20,7 +20,8 @@ int main(void)
         enum tide_err err = translate_case(tide_slice_str(line), &kind, &out, &diag);
 
         if (err == TIDE_OK)
-            err = tide_scrape_config_parse(tide_buf_view(&out), &config, &diag);
+            err = tide_scrape_config_parse(tide_buf_view(&out),
+                                           (struct tide_scrape_restrictions){0}, &config, &diag);
         if (err != TIDE_OK) {
             struct tide_json json = tide_json(&out);
 

@@ -554,13 +554,19 @@ enum tide_err tide_scrape_config_load(const char *path, bool store_external_labe
     return err;
 }
 
-enum tide_err tide_scrape_config_parse(struct tide_slice text, struct tide_scrape_config **out,
-                                       struct tide_diag *diag)
+enum tide_err tide_scrape_config_parse(struct tide_slice text,
+                                       struct tide_scrape_restrictions restrictions,
+                                       struct tide_scrape_config **out, struct tide_diag *diag)
 {
     struct file file = {.store_external_labels = false};
     struct tide_scrape_config *config = config_new(&file);
     enum tide_err err = config == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    if (err == TIDE_OK && restrictions.owner.len > 0) {
+        restrictions.owner = tide_arena_copy(config->arena, restrictions.owner);
+        err = restrictions.owner.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    file.defaults.job.restrictions = restrictions;
     if (err == TIDE_OK)
         err = read_text(text, NULL, true, &file, diag);
     if (err == TIDE_OK && file.includes.count > 0)

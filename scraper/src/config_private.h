@@ -36,6 +36,7 @@ struct tide__job {
     struct tide_scrape_config *config;
     uint64_t fingerprint; /* Of its YAML and of `global`. It is the same on all machines. */
     struct tide_slice name, scheme, path;
+    struct tide_scrape_restrictions restrictions;
     struct tide__param *params;
     size_t param_count;
     struct tide_sd_configs discovery;

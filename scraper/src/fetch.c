@@ -64,6 +64,7 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
     const int64_t now_ms = tide_clock_wall_ms(), interval_ms = t->settings.interval_ms;
     const int64_t tolerance_ms = tide_max_i64(interval_ms / TOLERANCE_PART, TOLERANCE_MS_MIN);
     const struct tide__pool *pool = tide_map_get(&s->pools, t->job->name);
+    const size_t target_count = pool != NULL ? pool->counts.active + pool->counts.refused : 0;
     const bool is_end = t->ended_ms != 0;
     struct tide__scrape *scrape = NULL;
     bool is_own;
@@ -102,11 +103,11 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
         return scrape;
     tide_list_push_back(&s->running, &scrape->running_node);
     tide_metric_observe(&delay, (double)(tide_clock_mono_ms() - t->due_ms) / 1000);
-    if (pool != NULL && t->job->targets_max > 0 && pool->counts.active > t->job->targets_max)
+    if (t->job->targets_max > 0 && target_count > t->job->targets_max)
         scrape->err =
             tide_diag_err(&scrape->diag, TIDE_ERR_LIMIT,
                           "target_limit exceeded: the job has %zu targets, and the limit is %u",
-                          pool->counts.active, t->job->targets_max);
+                          target_count, t->job->targets_max);
     return scrape;
 }
 
@@ -129,19 +130,51 @@ static void count_response(const struct tide__scrape *scrape, size_t old_bytes)
         atomic_fetch_sub(&scrape->scraper->body_bytes, old_bytes - bytes);
 }
 
-/* Drops the largest response that is still arriving, so that an endless one costs only its own
- * target. One within an equal share stays: the room is then taken by those that wait for a parser.
+static struct tide__scrape *receiving_scrape(struct tide_list_node *node)
+{
+    return TIDE_CONTAINER_OF(node, struct tide__scrape, node);
+}
+
+/* Returns the owner whose arriving responses take the most memory, and how many owners have some.
+ */
+static const struct tide__owner *largest_owner(struct tide_scraper *s, size_t *owner_count)
+{
+    const struct tide__owner *largest = NULL;
+
+    for (struct tide_list_node *node = s->receiving.first; node != NULL; node = node->next)
+        receiving_scrape(node)->target->owner->receiving_bytes = 0;
+    for (struct tide_list_node *node = s->receiving.first; node != NULL; node = node->next) {
+        const size_t bytes = tide__scrape_response_bytes(&receiving_scrape(node)->response);
+        struct tide__owner *owner = receiving_scrape(node)->target->owner;
+
+        *owner_count += owner->receiving_bytes == 0 && bytes > 0;
+        owner->receiving_bytes += bytes;
+        if (largest == NULL || owner->receiving_bytes > largest->receiving_bytes)
+            largest = owner;
+    }
+    return largest;
+}
+
+/* Drops the largest response that is still arriving of the owner that has the most, so that an
+ * endless one costs only its own target, and many large ones only their owner. It stays if both it
+ * and its owner are within an equal share: the room is then taken by those that wait for a parser.
  */
 static void evict_largest(struct tide_scraper *s, size_t total_max)
 {
-    size_t bytes_max = total_max / atomic_load(&s->scrape_count);
+    size_t owner_count = 0, bytes_max = 0;
+    const struct tide__owner *owner = largest_owner(s, &owner_count);
     struct tide__scrape *largest = NULL;
 
+    if (owner_count == 0)
+        return;
+    if (owner->receiving_bytes <= total_max / owner_count)
+        bytes_max = total_max / atomic_load(&s->scrape_count);
     for (struct tide_list_node *node = s->receiving.first; node != NULL; node = node->next) {
-        struct tide__scrape *scrape = TIDE_CONTAINER_OF(node, struct tide__scrape, node);
+        struct tide__scrape *scrape = receiving_scrape(node);
+        const size_t bytes = tide__scrape_response_bytes(&scrape->response);
 
-        if (tide__scrape_response_bytes(&scrape->response) > bytes_max) {
-            bytes_max = tide__scrape_response_bytes(&scrape->response);
+        if (scrape->target->owner == owner && bytes > bytes_max) {
+            bytes_max = bytes;
             largest = scrape;
         }
     }

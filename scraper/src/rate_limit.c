@@ -1,8 +1,9 @@
 /* Decides which scrapes the tenant's limit on samples per second refuses.
  *
- * One token bucket for all would refuse whichever scrapes follow a large one. So targets are sorted
- * into classes by their rates, in powers of two. If a target's class and all lower ones fit into
- * the limit together, it is not the cause of the excess, and needs no tokens. */
+ * One token bucket for all would refuse whichever scrapes follow a large one. So the targets of
+ * each owner are sorted into classes by their rates, in powers of two. If a target's class and all
+ * lower ones fit into the owner's share of the limit together, it is not the cause of the excess,
+ * and needs no tokens. */
 #include "scraper_private.h"
 
 #include "tide/base/assert.h"
@@ -19,13 +20,14 @@ static size_t class_of(uint64_t rate)
     return index;
 }
 
-void tide__target_rate_set_locked(struct tide_scraper *s, struct tide__target *t,
-                                  uint64_t sample_count)
+void tide__target_rate_set_locked(struct tide__target *t, uint64_t sample_count)
 {
-    TIDE_ASSERT(s->rates[class_of(t->rate)] >= t->rate);
-    s->rates[class_of(t->rate)] -= t->rate;
+    uint64_t *rates = t->owner->rates;
+
+    TIDE_ASSERT(rates[class_of(t->rate)] >= t->rate);
+    rates[class_of(t->rate)] -= t->rate;
     t->rate = sample_count == 0 ? 0 : sample_count * RATE_MS / (uint64_t)t->settings.interval_ms;
-    s->rates[class_of(t->rate)] += t->rate;
+    rates[class_of(t->rate)] += t->rate;
 }
 
 bool tide__scrape_is_admitted(const struct tide__scrape *scrape, uint64_t sample_count,
@@ -34,14 +36,15 @@ bool tide__scrape_is_admitted(const struct tide__scrape *scrape, uint64_t sample
     struct tide_scraper *s = scrape->scraper;
     struct tide__target *t = scrape->target;
     const struct tide_scraped_sink *sink = &s->options.sink;
-    struct tide_scrape_demand demand = {.sample_count = sample_count, .bytes = bytes};
+    struct tide_scrape_demand demand = {
+        .sample_count = sample_count, .bytes = bytes, .owner = t->owner->node.key};
     struct tide_diag why = {""};
     uint64_t smaller = 0;
 
     pthread_mutex_lock(&s->lock);
-    tide__target_rate_set_locked(s, t, sample_count);
+    tide__target_rate_set_locked(t, sample_count);
     for (size_t i = 0, own = class_of(t->rate); i <= own; i++)
-        smaller += s->rates[i];
+        smaller += t->owner->rates[i];
     /* The other scrapers are taken to have targets like these. */
     demand.smaller_per_s = (double)smaller * 1000 / RATE_MS * (double)(s->peers.count + 1);
     pthread_mutex_unlock(&s->lock);

@@ -250,7 +250,7 @@ static bool metadata_set_locked(struct tide_scraper *s, struct tide__target *t,
 void tide__target_reset_locked(struct tide_scraper *s, struct tide__target *t)
 {
     tide__scrape_state_deinit(&t->state);
-    tide__target_rate_set_locked(s, t, 0);
+    tide__target_rate_set_locked(t, 0);
     metadata_unref_locked(s, t->metadata);
     tide_mem_free(t->last_error);
     t->metadata = NULL;

@@ -30,6 +30,19 @@ struct tide__claim {
 struct tide__target_counts {
     size_t active, dropped;
     size_t invalid; /* These count as dropped, too. */
+    size_t refused; /* Their owner has no room for them. They are neither active nor dropped. */
+};
+
+/* What the targets of one owner use. Those of jobs without an owner have the one with an empty
+ * name. It exists while it has targets. */
+struct tide__owner {
+    struct tide_map_node node; /* By name. */
+    size_t receiving_bytes; /* Of its responses. For the fetcher, while it chooses one to evict. */
+
+    /* Guarded by the scraper's lock. */
+    size_t target_count;
+    size_t bytes;                       /* Of its targets and their findings. */
+    uint64_t rates[TIDE__RATE_CLASSES]; /* The sum of the targets' rates in each class. */
 };
 
 /* A job of the present configuration. */
@@ -49,7 +62,8 @@ struct tide__pool {
     struct tide_map findings;  /* struct tide__finding, by the id in the feed. */
     struct tide_list outdated; /* Findings from before it last started over. */
     struct tide__target_counts next_counts;
-    size_t discovered_bytes; /* Of all its findings. */
+    size_t discovered_bytes;  /* Of all its findings. */
+    size_t refused_bytes_min; /* What the smallest refused target would take. 0: there was none. */
 };
 
 /* The metadata of a response, which many targets share. */
@@ -67,7 +81,8 @@ struct tide__target {
                                   the name of the job, and the Unix socket. */
     struct tide_slice unix_socket; /* Empty: none. */
     struct tide__scrape_settings settings;
-    uint64_t hash; /* Of URL and labels. It decides the slots and the owner. */
+    uint64_t hash; /* Of URL and labels. It decides the slots and their scraper. */
+    struct tide__owner *owner;
 
     /* Guarded by the scraper's lock. */
     const struct tide__job *job;
@@ -144,15 +159,15 @@ struct tide_scraper {
 
     pthread_mutex_t lock; /* Guards the rest. */
     pthread_cond_t has_fetched;
-    struct tide_map pools, targets, metadata_sets, peers;
+    struct tide_map pools, targets, owners, metadata_sets, peers;
+    size_t owned_bytes;             /* The sum of the bytes of all owners that have a name. */
     struct tide__target **schedule; /* A heap by due_ms, with room for all targets. */
     size_t schedule_count, schedule_capacity;
     struct tide_list fetched; /* Scrapes that wait for a parser. */
     struct tide_list large;   /* The same for large responses, of which one is parsed at a time. */
     bool is_parsing_large;
-    struct tide_list running;           /* Scrapes whose samples are not queued yet. */
-    uint64_t rates[TIDE__RATE_CLASSES]; /* The sum of the targets' rates in each class. */
-    struct tide_list takeovers, holds;  /* See stale_markers.c. Oldest first. */
+    struct tide_list running;          /* Scrapes whose samples are not queued yet. */
+    struct tide_list takeovers, holds; /* See stale_markers.c. Oldest first. */
     size_t takeover_count, hold_count;
     int64_t reads_fail_ms; /* Monotonic clock: since then, takeovers fail. 0: they do not. */
     int64_t leave_ms;      /* It takes no slots from then on, by the wall clock. */
@@ -169,6 +184,21 @@ TIDE_CHECK_RESULT enum tide_err
 tide__pools_set(struct tide_scraper *s, struct tide_scrape_config *const *configs, size_t count);
 /* The target must not be in the schedule. */
 void tide__target_free_locked(struct tide_scraper *s, struct tide__target *t);
+
+/* ---- owners.c ---- */
+
+/* Returns whether the owner of a job may take so many more bytes for targets. */
+bool tide__owner_has_room_locked(const struct tide_scraper *s, const struct tide__job *job,
+                                 size_t bytes);
+/* Returns whether it may take them for what only the API needs. That ends earlier, so that it
+ * leaves room for targets. */
+bool tide__owner_has_spare_room_locked(const struct tide_scraper *s, const struct tide__job *job,
+                                       size_t bytes);
+/* Returns the owner of a job with one more target, or NULL if there is no memory. */
+struct tide__owner *tide__owner_ref_locked(struct tide_scraper *s, const struct tide__job *job);
+void tide__owner_unref_locked(struct tide_scraper *s, struct tide__owner *owner);
+void tide__owner_charge_locked(struct tide_scraper *s, struct tide__owner *owner, size_t bytes);
+void tide__owner_release_locked(struct tide_scraper *s, struct tide__owner *owner, size_t bytes);
 
 /* ---- fetch.c ---- */
 
@@ -194,8 +224,7 @@ void tide__target_reset_locked(struct tide_scraper *s, struct tide__target *t);
 bool tide__scrape_is_admitted(const struct tide__scrape *scrape, uint64_t sample_count,
                               size_t bytes);
 /* Sets how many samples a target has in each scrape. */
-void tide__target_rate_set_locked(struct tide_scraper *s, struct tide__target *t,
-                                  uint64_t sample_count);
+void tide__target_rate_set_locked(struct tide__target *t, uint64_t sample_count);
 
 /* ---- stale_markers.c ---- */
 

@@ -268,6 +268,13 @@ static void write_pool_locked(struct writer *w, const struct tide__pool *pool)
                         TIDE_SLICE_ARGS(job->name), pool->status.error.text);
         end_warning(w);
     }
+    if (pool->counts.refused > 0) {
+        tide_buf_printf(&w->key,
+                        "%zu targets of job \"%.*s\" are left out: their namespace has its share "
+                        "of the memory for targets",
+                        pool->counts.refused, TIDE_SLICE_ARGS(job->name));
+        end_warning(w);
+    }
     /* All scrapers have the same dropped targets, so only one lists them. */
     if (pool->counts.dropped > 0 && wants(w, SCRAPER__SECTION__DROPPED) &&
         tide__owns_locked(w->s, job, job->fingerprint, tide_clock_wall_ms()))

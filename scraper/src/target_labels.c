@@ -195,6 +195,8 @@ enum tide_err tide__target_relabel(const struct tide__job *job, struct tide_labe
               "it as its target_label";
     if (why != NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s", why);
+    if (out->settings.interval_ms < job->restrictions.interval_ms_min)
+        out->settings.interval_ms = job->restrictions.interval_ms_min;
     for (size_t i = 0; i < labels.count; i++)
         if (labels.pairs[i].name.len > 0 &&
             !tide_slice_starts(labels.pairs[i].name, TIDE_SLICE("__")))

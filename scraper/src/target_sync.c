@@ -12,12 +12,16 @@
  *
  * A pool starts over when its job changes, or after a lack of memory. Its findings are outdated
  * then, and it asks the feed for all label sets. The outdated findings keep their targets until
- * that is complete, so a target that the new job has, too, is not interrupted. */
+ * that is complete, so a target that the new job has, too, is not interrupted.
+ *
+ * A target whose owner has its share of the memory is refused: its finding has no target. The pool
+ * starts over as soon as there is room for one of these. */
 #include "scraper_private.h"
 #include "target_labels_private.h"
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
+#include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/base/text.h"
 #include "tide/discovery/feed.h"
@@ -33,6 +37,8 @@
 
 TIDE_GAUGE(target_count, "tide_scraper_targets", "",
            "Targets of all jobs, including those that other scrapers own.");
+TIDE_GAUGE(refused_targets, "tide_scraper_refused_targets", "",
+           "Targets that are left out, because their namespace has its share of the memory.");
 TIDE_GAUGE(failing_jobs, "tide_scraper_jobs_with_failing_discovery", "",
            "Jobs whose targets may be outdated, because their discovery fails.");
 
@@ -49,7 +55,8 @@ struct tide__finding {
     uint64_t id;
     size_t count; /* Of the equal label sets that the feed has. */
     bool is_outdated;
-    struct tide__target *target; /* NULL: the result of relabeling is invalid. */
+    bool is_refused;
+    struct tide__target *target; /* NULL: it is refused, or the result of relabeling is invalid. */
     /* Guarded by the scraper's lock. A target's findings are either all outdated, or none is. */
     struct tide_list_node in_target;
     size_t discovered_bytes;
@@ -82,10 +89,17 @@ struct tide_slice tide__target_discovered(const struct tide__target *t)
     return (struct tide_slice){finding->discovered, finding->discovered_bytes};
 }
 
+static size_t target_bytes(size_t key_bytes)
+{
+    return sizeof(struct tide__target) + key_bytes;
+}
+
 void tide__target_free_locked(struct tide_scraper *s, struct tide__target *t)
 {
     TIDE_ASSERT(tide__target_is_removed(t));
     tide__target_reset_locked(s, t);
+    tide__owner_release_locked(s, t->owner, target_bytes(t->node.key.len));
+    tide__owner_unref_locked(s, t->owner);
     tide_map_remove(&s->targets, &t->node);
     tide__job_unref(t->job);
     tide_mem_free(t);
@@ -114,28 +128,34 @@ static uint64_t write_key(const struct tide__job *job, const struct tide__target
     return hash;
 }
 
-/* Returns the target of a spec, which may be new. Returns NULL if there is no memory. */
-static struct tide__target *target_get_locked(struct tide_scraper *s, const struct tide__job *job,
-                                              const struct tide__target_spec *spec)
+/* Adds a target, which needs a finding before the lock is released. Returns NULL if there is no
+ * memory. */
+static struct tide__target *target_add_locked(struct tide_scraper *s, const struct tide__job *job,
+                                              const struct tide__target_spec *spec,
+                                              struct tide_slice key, uint64_t hash)
 {
-    struct tide_buf key = {0};
-    const uint64_t hash = write_key(job, spec, &key);
-    struct tide__target *t = key.failed ? NULL : tide_map_get(&s->targets, tide_buf_view(&key));
+    struct tide__owner *owner;
+    struct tide__target *t;
 
-    if (t == NULL && !key.failed &&
-        tide_mem_grow((void **)&s->schedule, &s->schedule_capacity, s->targets.count + 1,
-                      sizeof(void *)) == TIDE_OK) {
-        t = tide_map_add(&s->targets, tide_buf_view(&key), sizeof(*t));
-        if (t != NULL) {
-            t->settings = spec->settings;
-            t->unix_socket = tide_slice_from(t->node.key, key.len - spec->unix_socket.len);
-            t->hash = hash;
-            t->slot_ms = tide__slot_at(t, tide_clock_wall_ms());
-            t->was_foreign = s->options.view != NULL;
-            tide__target_schedule_locked(s, t);
-        }
+    if (tide_mem_grow((void **)&s->schedule, &s->schedule_capacity, s->targets.count + 1,
+                      sizeof(void *)) != TIDE_OK)
+        return NULL;
+    owner = tide__owner_ref_locked(s, job);
+    if (owner == NULL)
+        return NULL;
+    t = tide_map_add(&s->targets, key, sizeof(*t));
+    if (t == NULL) {
+        tide__owner_unref_locked(s, owner);
+        return NULL;
     }
-    tide_buf_deinit(&key);
+    tide__owner_charge_locked(s, owner, target_bytes(key.len));
+    t->owner = owner;
+    t->settings = spec->settings;
+    t->unix_socket = tide_slice_from(t->node.key, key.len - spec->unix_socket.len);
+    t->hash = hash;
+    t->slot_ms = tide__slot_at(t, tide_clock_wall_ms());
+    t->was_foreign = s->options.view != NULL;
+    tide__target_schedule_locked(s, t);
     return t;
 }
 
@@ -156,8 +176,6 @@ static struct tide__finding *finding_add(struct tide__pool *pool, uint64_t id,
     struct tide__finding *finding = NULL;
     struct tide_buf packed = {0};
 
-    if (pool->discovered_bytes >= DISCOVERED_BYTES_MAX)
-        discovered.count = 0;
     tide_labels_pack(discovered, &packed);
     if (!packed.failed)
         finding = tide_mem_new(sizeof(*finding) + packed.len);
@@ -177,12 +195,20 @@ static struct tide__finding *finding_add(struct tide__pool *pool, uint64_t id,
     return finding;
 }
 
-static void finding_free_locked(struct tide__pool *pool, struct tide__finding *finding)
+static size_t finding_bytes(const struct tide__finding *finding)
+{
+    return sizeof(*finding) + finding->discovered_bytes;
+}
+
+static void finding_free_locked(struct tide_scraper *s, struct tide__pool *pool,
+                                struct tide__finding *finding)
 {
     struct tide__target *t = finding->target;
 
-    if (t != NULL)
+    if (t != NULL) {
         tide_list_remove(&t->findings, &finding->in_target);
+        tide__owner_release_locked(s, t->owner, finding_bytes(finding));
+    }
     if (finding->is_outdated) {
         tide_list_remove(&pool->outdated, &finding->node.order);
     } else {
@@ -194,17 +220,65 @@ static void finding_free_locked(struct tide__pool *pool, struct tide__finding *f
     tide_mem_free(finding);
 }
 
-static void finding_attach_locked(struct tide__pool *pool, struct tide__finding *finding,
-                                  struct tide__target *t)
+static void finding_attach_locked(struct tide_scraper *s, struct tide__pool *pool,
+                                  struct tide__finding *finding, struct tide__target *t)
 {
     while (!tide__target_is_removed(t) && first_finding(t)->is_outdated)
-        finding_free_locked(pool, first_finding(t));
+        finding_free_locked(s, pool, first_finding(t));
     if (tide__target_is_removed(t))
         pool->next_counts.active++;
     finding->target = t;
+    tide__owner_charge_locked(s, t->owner, finding_bytes(finding));
     tide_list_push_back(&t->findings, &finding->in_target);
     target_set_job_locked(t, pool->job);
     t->ended_ms = 0;
+}
+
+/* Adds the finding of a target that would take `bytes`, for which its owner has no room. */
+static enum tide_err refuse(struct tide__pool *pool, uint64_t id, size_t bytes,
+                            struct tide__finding **out)
+{
+    *out = finding_add(pool, id, (struct tide_labels){0});
+    if (*out == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    (*out)->is_refused = true;
+    if (pool->refused_bytes_min == 0 || bytes < pool->refused_bytes_min)
+        pool->refused_bytes_min = bytes;
+    return TIDE_OK;
+}
+
+/* Returns whether the labels from before relabeling are kept for the API. */
+static bool keeps_discovered_locked(const struct tide_scraper *s, const struct tide__pool *pool,
+                                    struct tide_labels discovered)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < discovered.count; i++)
+        bytes += discovered.pairs[i].name.len + discovered.pairs[i].value.len;
+    return pool->discovered_bytes < DISCOVERED_BYTES_MAX &&
+           tide__owner_has_spare_room_locked(s, pool->job, bytes);
+}
+
+/* Adds the finding of a valid label set, and gives it the target with a key, which may be new. */
+static enum tide_err find_target_locked(struct tide_scraper *s, struct tide__pool *pool,
+                                        uint64_t id, const struct tide__target_spec *spec,
+                                        struct tide_slice key, uint64_t hash,
+                                        struct tide__finding **out)
+{
+    struct tide__target *t = tide_map_get(&s->targets, key);
+    struct tide_labels discovered = spec->discovered;
+
+    if (t == NULL && !tide__owner_has_room_locked(s, pool->job, target_bytes(key.len)))
+        return refuse(pool, id, target_bytes(key.len), out);
+    if (!keeps_discovered_locked(s, pool, discovered))
+        discovered.count = 0;
+    *out = finding_add(pool, id, discovered);
+    if (*out != NULL && t == NULL)
+        t = target_add_locked(s, pool->job, spec, key, hash);
+    if (*out == NULL || t == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    finding_attach_locked(s, pool, *out, t);
+    return TIDE_OK;
 }
 
 /* Relabels a label set that the pool has no finding for. *out stays NULL if it is dropped. */
@@ -214,7 +288,8 @@ static enum tide_err relabel(struct tide_scraper *s, struct tide__pool *pool,
 {
     struct tide__target_spec spec;
     struct tide_labels unused;
-    struct tide__target *t;
+    struct tide_buf key = {0};
+    uint64_t hash;
     enum tide_err err;
 
     if (pool->prefilter != NULL &&
@@ -223,17 +298,19 @@ static enum tide_err relabel(struct tide_scraper *s, struct tide__pool *pool,
     err = tide__target_relabel(pool->job, event->labels, arena, &spec, NULL);
     if (err == TIDE_END || err == TIDE_ERR_NO_MEMORY)
         return err == TIDE_END ? TIDE_OK : err;
-    *out = finding_add(pool, event->id, err == TIDE_OK ? spec.discovered : (struct tide_labels){0});
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    if (err != TIDE_OK)
-        return TIDE_OK;
-    pthread_mutex_lock(&s->lock);
-    t = target_get_locked(s, pool->job, &spec);
-    if (t != NULL)
-        finding_attach_locked(pool, *out, t);
-    pthread_mutex_unlock(&s->lock);
-    return t != NULL ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+    if (err != TIDE_OK) {
+        *out = finding_add(pool, event->id, (struct tide_labels){0});
+        return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    hash = write_key(pool->job, &spec, &key);
+    err = tide_buf_ok(&key);
+    if (err == TIDE_OK) {
+        pthread_mutex_lock(&s->lock);
+        err = find_target_locked(s, pool, event->id, &spec, tide_buf_view(&key), hash, out);
+        pthread_mutex_unlock(&s->lock);
+    }
+    tide_buf_deinit(&key);
+    return err;
 }
 
 static enum tide_err add_label_set(struct tide_scraper *s, struct tide__pool *pool,
@@ -244,10 +321,12 @@ static enum tide_err add_label_set(struct tide_scraper *s, struct tide__pool *po
 
     if (err != TIDE_OK)
         return err;
-    if (finding == NULL || finding->target == NULL)
+    if (finding != NULL && finding->is_refused) {
+        pool->next_counts.refused++;
+    } else if (finding == NULL || finding->target == NULL) {
         pool->next_counts.dropped++;
-    if (finding != NULL && finding->target == NULL)
-        pool->next_counts.invalid++;
+        pool->next_counts.invalid += finding != NULL;
+    }
     if (finding != NULL)
         finding->count++;
     return TIDE_OK;
@@ -257,16 +336,17 @@ static void remove_label_set(struct tide_scraper *s, struct tide__pool *pool, ui
 {
     struct tide__finding *finding = tide_map_get(&pool->findings, TIDE_MAP_KEY(id));
 
-    if (finding == NULL || finding->target == NULL) {
+    if (finding != NULL && finding->is_refused) {
+        pool->next_counts.refused--;
+    } else if (finding == NULL || finding->target == NULL) {
         TIDE_ASSERT(pool->next_counts.dropped > 0); /* The pool has seen it appear. */
         pool->next_counts.dropped--;
+        pool->next_counts.invalid -= finding != NULL;
     }
-    if (finding != NULL && finding->target == NULL)
-        pool->next_counts.invalid--;
     if (finding == NULL || --finding->count > 0)
         return;
     pthread_mutex_lock(&s->lock);
-    finding_free_locked(pool, finding);
+    finding_free_locked(s, pool, finding);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -279,14 +359,14 @@ static void start_over(struct tide__pool *pool)
     }
     pool->is_following = false;
     pool->next_counts = (struct tide__target_counts){0};
-    pool->discovered_bytes = 0;
+    pool->discovered_bytes = pool->refused_bytes_min = 0;
 }
 
-static void free_outdated_locked(struct tide__pool *pool)
+static void free_outdated_locked(struct tide_scraper *s, struct tide__pool *pool)
 {
     while (pool->outdated.first != NULL)
         finding_free_locked(
-            pool, TIDE_CONTAINER_OF(pool->outdated.first, struct tide__finding, node.order));
+            s, pool, TIDE_CONTAINER_OF(pool->outdated.first, struct tide__finding, node.order));
 }
 
 /* ---- Syncs ---- */
@@ -333,10 +413,16 @@ static enum tide_err on_event(void *context, const struct tide_target_event *eve
 static void publish(struct tide_scraper *s, struct tide__pool *pool,
                     const struct tide_discovery_status *status)
 {
+    if (pool->counts.refused == 0 && pool->next_counts.refused > 0)
+        tide_log(TIDE_LOG_WARN, "scraper",
+                 "a namespace has its share of the memory for targets; further ones are left out "
+                 "until there is room",
+                 "job=%.*s targets=%zu", TIDE_SLICE_ARGS(pool->job->name),
+                 pool->next_counts.refused);
     pthread_mutex_lock(&s->lock);
     /* After a reload, a provider that is new may still find the outdated targets. */
     if (!status->is_pending)
-        free_outdated_locked(pool);
+        free_outdated_locked(s, pool);
     update_claim(&pool->claim, !status->is_pending && status->error.text[0] == '\0');
     pool->status = *status;
     pool->counts = pool->next_counts;
@@ -411,31 +497,50 @@ static void leave_feed(struct tide_scraper *s, struct tide__pool *pool)
     tide_mem_free(feed);
 }
 
+/* Returns whether a pool has refused a target for which there is room now. */
+static bool has_got_room(struct tide_scraper *s, const struct tide__pool *pool)
+{
+    bool has_room;
+
+    if (pool->next_counts.refused == 0)
+        return false;
+    pthread_mutex_lock(&s->lock);
+    has_room = tide__owner_has_room_locked(s, pool->job, pool->refused_bytes_min);
+    pthread_mutex_unlock(&s->lock);
+    return has_room;
+}
+
 int64_t tide__sync_targets(void *scraper)
 {
     struct tide_scraper *s = scraper;
     const int64_t start_ms = tide_clock_mono_ms();
-    int64_t targets = 0, failing = 0, pause_ms;
+    int64_t targets = 0, refused = 0, failing = 0, pause_ms;
     bool ok = true;
 
     if (tide_worker_stopping(s->syncer))
         return TIDE_WORKER_IDLE;
     pthread_mutex_lock(&s->sync_lock);
-    TIDE_MAP_EACH (struct tide__pool, pool, &s->pools)
+    TIDE_MAP_EACH (struct tide__pool, pool, &s->pools) {
         if (pool->feed == NULL)
             ok &= join_feed(s, pool) == TIDE_OK;
+        else if (has_got_room(s, pool))
+            start_over(pool);
+    }
     TIDE_MAP_EACH (const struct tide__feed, feed, &s->feeds)
         ok &= sync_feed(s, feed) == TIDE_OK;
     TIDE_MAP_EACH (const struct tide__pool, pool, &s->pools) {
         targets += (int64_t)pool->counts.active;
+        refused += (int64_t)pool->counts.refused;
         failing += pool->status.error.text[0] != '\0';
     }
     pthread_mutex_unlock(&s->sync_lock);
     tide_metric_set(&target_count, targets);
+    tide_metric_set(&refused_targets, refused);
     tide_metric_set(&failing_jobs, failing);
     pause_ms = PAUSE_MS_MIN + PAUSE_FACTOR * (tide_clock_mono_ms() - start_ms);
     tide_worker_sleep(s->syncer, pause_ms < PAUSE_MS_MAX ? pause_ms : PAUSE_MS_MAX);
-    return ok ? TIDE_WORKER_IDLE : PAUSE_MS_MAX;
+    /* Other threads free the targets that have ended, and do not wake this one. */
+    return ok && refused == 0 ? TIDE_WORKER_IDLE : PAUSE_MS_MAX;
 }
 
 /* ---- Pools ---- */
@@ -478,7 +583,7 @@ static void remove_pool(struct tide_scraper *s, struct tide__pool *pool)
 {
     leave_feed(s, pool);
     pthread_mutex_lock(&s->lock);
-    free_outdated_locked(pool);
+    free_outdated_locked(s, pool);
     tide_map_remove(&s->pools, &pool->node);
     pthread_mutex_unlock(&s->lock);
     tide_map_clear(&pool->findings, NULL);

@@ -1,8 +1,10 @@
 """The resources of the Prometheus Operator, from a fake API server. tests/kubernetes/operator_cluster.py has a real
 one."""
+import http.server
 import pathlib
 import subprocess
 import tempfile
+import threading
 import time
 import unittest
 
@@ -184,6 +186,112 @@ class Operator(unittest.TestCase):
         added = 'sum_over_time(scrape_series_added{job="scrapeConfig/a/good"}[1h])'
         self.wait_for_scrape()
         eventually(lambda: self.assertEqual(store.now(added), {address: 1}))
+
+    def test_the_reason_names_the_field_with_a_wrong_value(self):
+        address, odd = self.server.address, {"targetLabel": "a", "replacement": "\u00e9\u0085\x7f" * 50}
+        second = {"groups": [{"name": "g", "rules": [ALWAYS]}, {"name": "h", "rules": [{**ALWAYS, "for": ["1m"]}]}]}
+        bad = [
+            ("ScrapeConfig", static(address, scrapeInterval=["1s"]), "spec.scrapeInterval: "),
+            ("ScrapeConfig", static(address, relabelings=[odd, {"separator": {}, "targetLabel": [1]}]), "ings[1]."),
+            ("ScrapeConfig", {"staticConfigs": [{"targets": [address, {"a": 1}]}]}, "staticConfigs[0].targets[1]: "),
+            ("ScrapeConfig", static(address, params={"k" * 2000: ["v"]}), "spec.params: "),
+            ("ServiceMonitor", {"endpoints": [{}, {"honorLabels": "maybe"}]}, "spec.endpoints[1].honorLabels: "),
+            ("PrometheusRule", second, "spec.groups[1].rules[0].for: "),
+        ]
+        for number, (kind, spec, _) in enumerate(bad):
+            self.api.put(kind, "a", "o%d" % number, spec=spec)
+        self.start()
+        for number, (_, _, reason) in enumerate(bad):
+            wait_for_state(self.store, "o%d" % number, "rejected", reason)
+
+    def test_intervals_are_raised_to_the_least_ones(self):
+        relabeled = [{"targetLabel": "__scrape_%s__" % name, "replacement": "1ms"} for name in ("interval", "timeout")]
+        specs = {"own": {"scrapeInterval": "1ms"}, "relabeled": {"relabelings": relabeled}, "default": {}}
+        for name, spec in (specs | {"long": {"scrapeInterval": "1h"}}).items():
+            self.api.put("ScrapeConfig", "a", name, spec=static(self.server.address, **spec))
+        groups = [{"name": "own", "interval": "2s"}, {"name": "default"}, {"name": "long", "interval": "1h"}]
+        self.api.put("PrometheusRule", "a", "r", spec={"groups": [{**one, "rules": [ALWAYS]} for one in groups]})
+        store = self.start(enforcedMinScrapeInterval="20s", enforcedMinEvaluationInterval="40s")
+
+        def intervals():
+            groups = store.get("/api/v1/rules").json()["data"]["groups"]
+            scrapes = {one["scrapePool"].split("/")[-1]: one["scrapeInterval"] for one in targets_of(store)}
+            return scrapes, {one["name"]: one["interval"] for one in groups}
+
+        expected = dict.fromkeys(specs, "20s") | {"long": "1h"}, {"own": 40, "default": 40, "long": 3600}
+        eventually(lambda: self.assertEqual(intervals(), expected))
+
+    def test_a_namespace_has_only_its_share_of_the_memory_for_targets_and_rules(self):
+        long_labels = [{"targetLabel": "l%d" % n, "replacement": "x" * 10000} for n in range(20)]
+
+        def wide(count):
+            targets = ["127.0.0.%d:1" % (1 + n) for n in range(count)]
+            return {"staticConfigs": [{"targets": targets}], "relabelings": long_labels, "scrapeInterval": "2s"}
+
+        def refused():
+            return store.metrics().get("tide_scraper_refused_targets")
+
+        # Targets may take 32 MiB, of which one namespace gets three quarters: about 125 of these.
+        store = self.start(args=["--set", "storage.memory_limit=512MiB"], enforcedTargetLimit=1)
+        self.api.put("ScrapeConfig", "guest", "first", spec=wide(200))
+        wait_until(lambda: 70 <= (refused() or 0) <= 80, refused)
+        before = refused()
+        self.api.put("ScrapeConfig", "guest", "second", spec=wide(10))
+        self.api.put("ScrapeConfig", "shop", "same", spec=wide(10))
+        wait_until(lambda: store.metrics()["tide_scraper_targets"] == 210 - before)
+        wait_until(lambda: refused() == before + 10, refused)
+        warnings = store.get("/api/v1/targets", scrapePool="scrapeConfig/guest/second").json()["warnings"]
+        self.assertIn('10 targets of job "scrapeConfig/guest/second" are left out', warnings[0])
+        self.api.delete("ScrapeConfig", "guest", "first")
+        wait_until(lambda: (refused(), store.metrics()["tide_scraper_targets"]) == (0, 20))
+
+        # Each of these objects takes 3.5 of the tenant's 16 MiB for the text of its rules.
+        rule = {**ALWAYS, "annotations": {"a": "x" * 50000}}
+        large = {"groups": [{"name": "g%d" % n, "interval": "1h", "rules": [rule] * 18} for n in range(4)]}
+        for name in "r1", "r2", "r3":
+            self.api.put("PrometheusRule", "guest", name, spec=large)
+            wait_for_state(store, name, "accepted")
+        self.api.put("PrometheusRule", "guest", "r4", spec=large)
+        wait_for_state(store, "r4", "rejected", "the namespace guest has its share")
+        self.api.put("PrometheusRule", "shop", "small", spec=rules(rule))
+        wait_for_state(store, "small", "accepted")
+
+    def test_a_monitor_is_no_local_administrator(self):
+        store = self.start()
+        own, path = "localhost:%d" % store.port, "api/v1/admin/blocks"
+        self.assertEqual(store.get("/" + path).status, 200)
+
+        class Redirect(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                self.send_response(302)
+                self.send_header("Location", "http://%s/%s" % (own, path))
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        redirect = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Redirect))
+        threading.Thread(target=redirect.serve_forever, daemon=True).start()
+        self.addCleanup(redirect.shutdown)
+        secret = {"name": "s", "key": "k"}
+        oauth2 = {"tokenUrl": "http://%s/-/reload" % own, "clientId": {"secret": secret}, "clientSecret": secret}
+        self.api.put("Secret", "a", "s", data={"k": "dg=="})
+        specs = {
+            "scrape": static(own, path),
+            "redirect": static("127.0.0.1:%d" % redirect.server_address[1]),
+            "proxy": static(own, path, proxyUrl="http://" + own),
+            "token": static(self.server.address, oauth2=oauth2),
+        }
+        for name, spec in specs.items():
+            self.api.put("ScrapeConfig", "a", name, spec=spec)
+        self.api.put("ScrapeConfig", "a", "found", spec={"httpSDConfigs": [{"url": "http://%s/%s" % (own, path)}]})
+
+        def check():
+            errors = [one["lastError"] for one in targets_of(store)]
+            errors += store.get("/api/v1/targets").json().get("warnings", [])
+            self.assertEqual(["403" in error for error in errors], [True] * 5, errors)
+
+        eventually(check)
 
     def test_the_namespace_is_enforced_on_series_and_rules(self):
         forge = [{"targetLabel": "namespace", "replacement": "forged"}]

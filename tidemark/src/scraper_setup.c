@@ -6,6 +6,8 @@
 
 #include <stdio.h>
 
+/* The targets of the Operator may take this part of the memory. A usual one has less than 1 KiB. */
+#define TARGET_MEMORY_PART 16
 #define CONFIG_BYTES sizeof(struct tide_scrape_config *)
 
 enum tide_err process_load_jobs(const struct tide_config *c, struct tide_scrape_config **out,
@@ -27,6 +29,7 @@ enum tide_err process_make_scraper(struct process *process)
         .tenant_of = tide_tenants_of,
         .sample_age_ms_max = c->scraper_sample_age_ms_max,
         .scrape_bytes_max = c->scraper_scrape_bytes_max,
+        .target_bytes_max = c->memory_bytes_max / TARGET_MEMORY_PART,
         .threads = c->query_threads < 2 ? 2 : c->query_threads,
         .buffer_bytes_max = c->scraper_buffer_bytes,
         .queue_dir = (c->roles & TIDE_CONFIG_ROLE_SCRAPER) != 0 ? process->scrape_queue_dir : NULL,

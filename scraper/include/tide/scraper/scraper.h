@@ -20,11 +20,18 @@ TIDE_CHECK_RESULT enum tide_err tide_scrape_config_load(const char *path,
                                                         bool store_external_labels,
                                                         struct tide_scrape_config **out,
                                                         struct tide_diag *diag);
-/* Reads the text of such a file. It cannot include others. Errors with diag, which has line and
- * column: TIDE_ERR_INVALID. Without: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_scrape_config_parse(struct tide_slice text,
-                                                         struct tide_scrape_config **out,
-                                                         struct tide_diag *diag);
+/* What applies to jobs whose author is not the operator of this process. */
+struct tide_scrape_restrictions {
+    /* The jobs of an owner get a fair share of the scraper's memory and of the tenant's rate.
+     * Empty: they have none. */
+    struct tide_slice owner;
+    int64_t interval_ms_min; /* Shorter intervals are raised to it, also those from relabeling. */
+};
+/* Reads the text of such a file. It cannot include others. The restrictions are copied. Errors with
+ * diag, which has line and column: TIDE_ERR_INVALID. Without: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide_scrape_config_parse(struct tide_slice text, struct tide_scrape_restrictions restrictions,
+                         struct tide_scrape_config **out, struct tide_diag *diag);
 /* Returns the configuration, which has one more reference. */
 struct tide_scrape_config *tide_scrape_config_ref(struct tide_scrape_config *config);
 void tide_scrape_config_unref(struct tide_scrape_config *config); /* NULL is allowed. */
@@ -46,7 +53,8 @@ struct tide_scraper_options {
     int64_t sample_age_ms_max; /* Samples whose own timestamp is older are dropped. 0: none are. */
     /* The limit for parsing one response. All that are not parsed yet may take a quarter of it. */
     size_t scrape_bytes_max;
-    uint32_t threads; /* They parse responses. At least 2. */
+    size_t target_bytes_max; /* The limit for the targets of all jobs that have an owner. */
+    uint32_t threads;        /* They parse responses. At least 2. */
     /* The limit for the queue. */
     size_t buffer_bytes_max;
     /* The folder for samples that have to wait. It is created when it is needed, and no other
