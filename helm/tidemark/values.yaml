@@ -49,6 +49,8 @@ backup:
   store: ""                  # such as s3://backups/tidemark; default: no backups
   interval: 1d
   keep: 30                   # 0 keeps all
+  keep_weekly: 0             # also the newest one of so many weeks
+  keep_monthly: 0
 
 # The name of a Secret with ca.crt, tls.crt and tls.key, as cert-manager makes them: mutual TLS between all processes.
 # The certificate must be for serverName. A running cluster goes through the modes allow and prefer first (docs/how-to/kubernetes.md).

@@ -37,7 +37,7 @@ struct flags {
     struct tide_repository_options repository;
     struct tide_client_options client;
     const char *tenant;
-    uint32_t keep; /* 0: all. */
+    struct tide_backup_keep keep;
     uint64_t verify_bytes;
     bool verifies_all;
 };
@@ -141,8 +141,11 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
         {"--url URL", TIDE_OPTION_TEXT, &flags->client.url,
          "A single process or a querier (default: http://localhost:9009)."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
-        {"--keep N", TIDE_OPTION_COUNT, &flags->keep,
+        {"--keep N", TIDE_OPTION_COUNT, &flags->keep.last,
          "Afterwards, delete all but the newest N backups of the same installation and tenant."},
+        {"--keep-weekly N", TIDE_OPTION_COUNT, &flags->keep.weekly,
+         "With --keep: also keep the newest backup of each of the last N weeks that have one."},
+        {"--keep-monthly N", TIDE_OPTION_COUNT, &flags->keep.monthly, "The same for months."},
         {"--verify-size SIZE", TIDE_OPTION_BYTES, &flags->verify_bytes,
          "Verify this much of the blocks that are already there, or a thirtieth if that is more "
          "(default: 64MiB)."},

@@ -1,8 +1,8 @@
 /* Deletes old backups, and the objects that only they need.
  *
- * No clock decides which backups stay: they are counted, in the order of their numbers. A backup
- * stops counting with its first deleted object, and its other objects go only after that. So after
- * a crash at any point, each backup that is listed is whole.
+ * No age decides which backups stay: they are counted, in the order of their numbers (keep.h). A
+ * backup stops counting with its first deleted object, and its other objects go only after that. So
+ * after a crash at any point, each backup that is listed is whole.
  *
  * A backup that is still running may rely on a block that no finished one needs. So no block is
  * deleted while it has its lock. It removes that only after it has written its manifests, and the
@@ -31,9 +31,9 @@ enum fate {
 struct prune {
     struct tide_repository *repository;
     const struct tide_prune_options *options;
-    enum fate *fates;    /* One for each object of the repository. */
-    int64_t locked_ms;   /* When the newest lock was taken. INT64_MIN: there is none. */
-    uint32_t kept_count; /* Backups of the same source that stay, so far. */
+    enum fate *fates;  /* One for each object of the repository. */
+    int64_t locked_ms; /* When the newest lock was taken. INT64_MIN: there is none. */
+    struct tide_backup_keeper keeper; /* Counts the backups of the same source. */
 };
 
 static void set_fate(const struct prune *prune, struct tide_slice name, enum fate fate)
@@ -98,6 +98,13 @@ static bool has_same_source(const struct prune *prune, const struct tide_backup_
                                                            tide_proto_slice(newest->tenant));
 }
 
+/* A backup that cannot be read has no time, and stays only as one of the newest. */
+static bool is_wanted(const struct prune *prune, const Backup__Backup *backup)
+{
+    return backup == NULL ? prune->keeper.left.last > 0
+                          : tide_backup_keeper_wants(&prune->keeper, backup->taken_ms);
+}
+
 /* Deletes or keeps an earlier backup. Sets *damaged to its entry if it stays, and cannot tell which
  * blocks it needs. Such a backup does not count as one of those to keep. */
 static enum tide_err visit(struct prune *prune, const struct tide_backup_entry *entry,
@@ -110,15 +117,15 @@ static enum tide_err visit(struct prune *prune, const struct tide_backup_entry *
 
     if (err != TIDE_OK && err != TIDE_ERR_CORRUPT)
         return tide_diag_err(diag, err, "%s", cause.text);
-    if (has_same_source(prune, entry, backup) && prune->kept_count >= prune->options->keep)
+    if (has_same_source(prune, entry, backup) && !is_wanted(prune, backup))
         return delete_backup(prune, entry, backup, diag);
     if (backup == NULL || backup->n_damaged_shards > 0) {
         *damaged = entry;
         return TIDE_OK;
     }
     /* An earlier backup may have the only copy of a block that this one lacks. */
-    if (backup->n_missing_blocks == 0)
-        prune->kept_count += has_same_source(prune, entry, backup);
+    if (backup->n_missing_blocks == 0 && has_same_source(prune, entry, backup))
+        tide_backup_keeper_count(&prune->keeper, backup->taken_ms);
     keep_backup(prune, entry, backup);
     return TIDE_OK;
 }
@@ -199,13 +206,15 @@ enum tide_err tide_repository_prune(struct tide_repository *repository,
                                     const struct tide_prune_options *options,
                                     struct tide_diag *diag)
 {
-    struct prune prune = {
-        .repository = repository, .options = options, .locked_ms = INT64_MIN, .kept_count = 1};
+    struct prune prune = {.repository = repository,
+                          .options = options,
+                          .locked_ms = INT64_MIN,
+                          .keeper.left = options->keep};
     const struct tide_backup_entry *newest;
     enum tide_err err =
         tide_objects_list(repository->objects, TIDE__LOCKS_PREFIX, note_lock, &prune, diag);
 
-    TIDE_ASSERT(options->keep > 0);
+    TIDE_ASSERT(options->keep.last > 0);
     if (err == TIDE_OK)
         err = tide_repository_list(repository, diag);
     if (err != TIDE_OK)
@@ -216,6 +225,7 @@ enum tide_err tide_repository_prune(struct tide_repository *repository,
     prune.fates = tide_mem_array(repository->count, sizeof(*prune.fates));
     if (prune.fates == NULL)
         return TIDE_ERR_NO_MEMORY;
+    tide_backup_keeper_count(&prune.keeper, options->backup->taken_ms);
     keep_backup(&prune, newest, options->backup);
     err = delete_backups(&prune, newest, diag);
     if (err == TIDE_OK)

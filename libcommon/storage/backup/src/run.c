@@ -186,7 +186,7 @@ enum tide_err tide_backup_run(const struct tide_backup_options *options, struct 
     out->title = tide_backup_title(&(struct tide_backup_entry){.id = prune.id}, out->manifest);
     report(options, out);
     /* An earlier backup may have the blocks that this one lacks. */
-    if (options->keep == 0 || out->skipped > 0)
+    if (options->keep.last == 0 || out->skipped > 0)
         return TIDE_OK;
     prune.backup = out->manifest;
     return tide_repository_prune(options->repository, &prune, diag);

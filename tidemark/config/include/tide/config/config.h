@@ -139,7 +139,7 @@ struct tide_config {
 
     struct tide_objects_options backup_store; /* Its url is NULL without a schedule. */
     int64_t backup_interval_ms;
-    uint64_t backup_bytes_per_s, backup_keep;
+    uint64_t backup_bytes_per_s, backup_keep, backup_keep_weekly, backup_keep_monthly;
 
     /* These are only meaningful if in_cluster is set. */
     struct tide_config_strings seeds;

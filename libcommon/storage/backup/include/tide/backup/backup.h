@@ -29,8 +29,8 @@ struct tide_backup_options {
     /* For a backup: the copies leave this much free on local disks, and are read at this rate at
      * most. 0: no limit. */
     uint64_t reserve_bytes, bytes_per_s;
-    uint32_t keep;            /* For tide_backup_run(): see tide_repository_prune(). 0: all stay. */
-    const _Atomic bool *stop; /* Set it to end a call with TIDE_ERR_CANCELED. May be NULL. */
+    struct tide_backup_keep keep; /* For tide_backup_run(): see tide_repository_prune(). */
+    const _Atomic bool *stop;     /* Set it to end a call with TIDE_ERR_CANCELED. May be NULL. */
     const struct tide_backup_selection *selection; /* For a restore. NULL: everything. */
 
     /* The callbacks may be NULL. They are never called by two threads at once. */

@@ -4,6 +4,7 @@
 #ifndef TIDE_BACKUP_REPOSITORY_H
 #define TIDE_BACKUP_REPOSITORY_H
 
+#include "tide/backup/keep.h"
 #include "tide/backup/timeline.h"
 #include "tide/manifest/manifest.h"
 
@@ -95,12 +96,12 @@ struct tide_prune_options {
     const struct Backup__Backup *backup; /* It was just written, and has this id. */
     struct tide_manifest_id id;
     const struct tide_timeline *timeline; /* Backups that it does not have are left alone. */
-    uint32_t keep;                        /* At least 1. */
+    struct tide_backup_keep keep;         /* keep.last is at least 1. */
     void *context;
     void (*deleting)(void *context, const char *title); /* Called before. May be NULL. */
 };
-/* Deletes all but the newest `keep` backups of the same installation and tenant as the new one, and
- * then the old objects that no backup needs. Errors with diag: TIDE_ERR_CORRUPT, a backup that
+/* Deletes the backups of the same installation and tenant as the new one that `keep` does not want,
+ * and then the old objects that no backup needs. Errors with diag: TIDE_ERR_CORRUPT, a backup that
  * stays is damaged, so no block was deleted; those of tide_backup_read(). */
 TIDE_CHECK_RESULT enum tide_err tide_repository_prune(struct tide_repository *repository,
                                                       const struct tide_prune_options *options,

@@ -1,0 +1,28 @@
+/* Which backups stay. The rules are those of `restic forget`: a backup stays if it is one of the
+ * newest, or the newest one of a week or month that is still wanted. Weeks and months without a
+ * backup do not count, so neither a pause nor a clock that is ahead deletes more. */
+#ifndef TIDE_BACKUP_KEEP_H
+#define TIDE_BACKUP_KEEP_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct tide_backup_keep {
+    uint32_t last;            /* So many of the newest backups. 0: all, whatever the others say. */
+    uint32_t weekly, monthly; /* So many weeks, from Monday on, and months. Both are in UTC. */
+};
+
+/* What is left of the rules while the backups are visited, the newest first. Set `left` to the
+ * rules, and zero the rest. */
+struct tide_backup_keeper {
+    struct tide_backup_keep left;
+    bool has_counted;
+    int64_t week, month; /* Of the backup that was counted last. */
+};
+
+/* Returns whether a backup of this time stays. Pure. */
+bool tide_backup_keeper_wants(const struct tide_backup_keeper *keeper, int64_t taken_ms);
+/* Counts a complete backup that stays. */
+void tide_backup_keeper_count(struct tide_backup_keeper *keeper, int64_t taken_ms);
+
+#endif
