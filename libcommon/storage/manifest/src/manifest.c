@@ -1,11 +1,14 @@
 #include "tide/manifest/manifest.h"
 
+#include "manifest_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/base/thread.h"
 #include "tide/cluster/settings.h"
 #include "tide/proto/proto.h"
@@ -45,6 +48,7 @@ bool tide_manifest_parse_name(const char *name, struct tide_manifest_object *out
         return false;
     out->is_snapshot = tide_slice_ends(tide_slice_str(name), TIDE_SLICE(".snapshot"));
     return out->shard < TIDE_SHARDS_MAX && out->id.number > 0 && out->id.number < NUMBER_MAX &&
+           tide_manifest_epoch(out->id) <= TIDE_WRITER_EPOCH_MAX &&
            strcmp(name, tide_manifest_name(out, again)) == 0;
 }
 
@@ -68,9 +72,10 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     struct tide_manifest_list *out = listing->out;
     struct tide_manifest_object object;
 
-    (void)size, (void)modified_ms;
+    (void)size;
     if (!tide_manifest_parse_name(name, &object))
         return true;
+    object.modified_ms = modified_ms;
     listing->err =
         tide_mem_grow((void **)&out->list, &out->capacity, out->count + 1, sizeof(object));
     if (listing->err == TIDE_OK)
@@ -99,6 +104,21 @@ enum tide_err tide_manifests_list(struct tide_objects *store, uint32_t shard,
     err = tide_objects_list(store, prefix, see_object, &listing, diag);
     tide_sort(out->list, out->count, sizeof(*out->list), by_shard_and_id);
     return err == TIDE_OK ? listing.err : err;
+}
+
+struct tide_manifest_list tide_manifests_of_shard(const struct tide_manifest_list *manifests,
+                                                  uint32_t shard)
+{
+    struct tide_manifest_list part = {.list = NULL};
+    size_t first = 0, high = manifests->count;
+
+    TIDE_SEARCH(first, high, mid, manifests->list[mid].shard < shard);
+    while (first + part.count < manifests->count &&
+           manifests->list[first + part.count].shard == shard)
+        part.count++;
+    if (part.count > 0)
+        part.list = &manifests->list[first];
+    return part;
 }
 
 const struct tide_manifest_object *
@@ -217,6 +237,18 @@ enum tide_err tide_manifest_description(const History__Manifest *snapshot, struc
 
 /* ---- One object ---- */
 
+enum tide_err tide__object_put(struct tide_objects *store, const char *name,
+                               struct tide_slice bytes, const char *temp_path,
+                               struct tide_diag *diag)
+{
+    enum tide_err err = tide_file_save(temp_path, bytes, diag);
+
+    if (err == TIDE_OK)
+        err = tide_objects_put(store, name, temp_path, diag);
+    (void)unlink(temp_path);
+    return err;
+}
+
 enum tide_err tide_manifest_put(struct tide_objects *store, const History__Manifest *manifest,
                                 const char *temp_path, uint64_t *bytes, struct tide_diag *diag)
 {
@@ -230,10 +262,8 @@ enum tide_err tide_manifest_put(struct tide_objects *store, const History__Manif
     tide_manifest_encode(manifest, &encoded);
     err = tide_buf_ok(&encoded);
     if (err == TIDE_OK)
-        err = tide_file_save(temp_path, tide_buf_view(&encoded), diag);
-    if (err == TIDE_OK)
-        err = tide_objects_put(store, tide_manifest_name(&object, name), temp_path, diag);
-    (void)unlink(temp_path);
+        err = tide__object_put(store, tide_manifest_name(&object, name), tide_buf_view(&encoded),
+                               temp_path, diag);
     *bytes = encoded.len;
     tide_buf_deinit(&encoded);
     return err;
@@ -297,6 +327,79 @@ enum tide_err tide_manifest_remove(struct tide_objects *store,
     char name[TIDE_MANIFEST_NAME_BYTES];
 
     return tide_objects_remove(store, tide_manifest_name(object, name), diag);
+}
+
+/* ---- Pointers ---- */
+
+static const char *pointer_name(uint32_t shard, char out[TIDE_MANIFEST_NAME_BYTES])
+{
+    snprintf(out, TIDE_MANIFEST_NAME_BYTES, TIDE_MANIFEST_POINTER_PREFIX "%" PRIu32, shard);
+    return out;
+}
+
+enum tide_err tide_manifest_pointer_put(struct tide_objects *store,
+                                        const struct tide_manifest_object *object,
+                                        const char *temp_path, struct tide_diag *diag)
+{
+    char name[TIDE_MANIFEST_NAME_BYTES], content[TIDE_MANIFEST_NAME_BYTES];
+
+    return tide__object_put(store, pointer_name(object->shard, name),
+                            tide_slice_str(tide_manifest_name(object, content)), temp_path, diag);
+}
+
+enum tide_err tide_manifest_pointer_get(struct tide_objects *store, uint32_t shard,
+                                        struct tide_manifest_object *out, struct tide_diag *diag)
+{
+    struct tide_diag why = {{0}};
+    struct tide_buf content = {0};
+    struct tide_blob blob;
+    char name[TIDE_MANIFEST_NAME_BYTES];
+    enum tide_err err = tide_objects_get(store, pointer_name(shard, name), &blob, &why);
+
+    if (err == TIDE_OK) {
+        if (blob.size > 0 && blob.size < TIDE_MANIFEST_NAME_BYTES)
+            err = blob.read(blob.context, 0, (size_t)blob.size, &content, &why);
+        tide_blob_close(&blob);
+    }
+    tide_buf_byte(&content, '\0');
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&content);
+    /* A read also finds nothing if the writer has replaced the pointer meanwhile. */
+    if (err == TIDE_ERR_NOT_FOUND ||
+        (err == TIDE_OK &&
+         (!tide_manifest_parse_name((const char *)content.ptr, out) || out->shard != shard)))
+        err = TIDE_END;
+    tide_buf_deinit(&content);
+    return err == TIDE_OK || err == TIDE_END ? err : tide_diag_err(diag, err, "%s", why.text);
+}
+
+enum tide_err tide_manifests_check_complete(struct tide_objects *store,
+                                            const struct tide_manifest_list *manifests,
+                                            uint32_t shard, struct tide_diag *diag)
+{
+    const struct tide_manifest_list own = tide_manifests_of_shard(manifests, shard);
+    const struct tide_manifest_object *newest = tide_manifests_last(&own);
+    struct tide_manifest_object named;
+    struct tide_diag why = {{0}};
+    struct tide_blob blob;
+    char name[TIDE_MANIFEST_NAME_BYTES];
+    enum tide_err err;
+
+    if (newest != NULL && tide_manifests_find_snapshot(&own, newest) == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a manifest before %s is missing",
+                             tide_manifest_name(newest, name));
+    err = tide_manifest_pointer_get(store, shard, &named, diag);
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    if (newest != NULL && tide_manifest_id_compare(named.id, newest->id) <= 0)
+        return TIDE_OK;
+    /* A running writer may have added it since the listing. */
+    err = tide_objects_get(store, tide_manifest_name(&named, name), &blob, &why);
+    if (err == TIDE_OK)
+        tide_blob_close(&blob);
+    if (err == TIDE_ERR_NOT_FOUND)
+        return tide_diag_err(diag, err, "%s is missing", name);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
 }
 
 /* ---- Chains ---- */

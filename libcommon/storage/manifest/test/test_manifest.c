@@ -47,9 +47,9 @@ static void test_manifest__any_one_damaged_byte_is_survived(void **state)
 
 static void test_manifest__a_chain_has_no_gaps_and_ignores_other_chains(void **state)
 {
-    struct tide_manifest_object list[] = {{0, {1, 5}, true},  {0, {2, 5}, false},
-                                          {0, {2, 6}, true},  {0, {3, 5}, false},
-                                          {0, {4, 6}, false}, {1, {5, 6}, false}};
+    struct tide_manifest_object list[] = {{0, {1, 5}, true, 0},  {0, {2, 5}, false, 0},
+                                          {0, {2, 6}, true, 0},  {0, {3, 5}, false, 0},
+                                          {0, {4, 6}, false, 0}, {1, {5, 6}, false, 0}};
     const struct tide_manifest_list manifests = {.list = list, .count = 6};
 
     (void)state;

@@ -28,6 +28,18 @@ static void mark_name(const struct tide_objects_owner *owner, char out[NAME_BYTE
     snprintf(out, NAME_BYTES, PREFIX "%016" PRIx64 "-%016" PRIx64, owner->identity, owner->mark);
 }
 
+bool tide_objects_parse_owner(const char *name, struct tide_objects_owner *out)
+{
+    struct tide_objects_owner owner;
+
+    /* NOLINTNEXTLINE(cert-err34-c): 16 hexadecimal digits cannot overflow. */
+    if (sscanf(name, PREFIX "%16" SCNx64 "-%16" SCNx64, &owner.identity, &owner.mark) != 2 ||
+        owner.mark == 0)
+        return false;
+    *out = owner;
+    return true;
+}
+
 static bool visit_marker(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
     struct marks *marks = context;

@@ -17,10 +17,27 @@ struct tide_manifest_id {
     uint64_t chain;
 };
 
+/* The number of a manifest begins with the epoch of its writer (writers.h). So all manifests of an
+ * epoch come after those of earlier ones, whenever they arrive. */
+#define TIDE_MANIFESTS_PER_EPOCH UINT64_C(1000000000000)
+#define TIDE_WRITER_EPOCH_MAX 999999u
+
+static inline uint32_t tide_manifest_epoch(struct tide_manifest_id id)
+{
+    return (uint32_t)(id.number / TIDE_MANIFESTS_PER_EPOCH);
+}
+
+/* Returns the lowest number that a manifest of an epoch may have. */
+static inline uint64_t tide_manifest_first_number(uint32_t epoch)
+{
+    return epoch * TIDE_MANIFESTS_PER_EPOCH + 1;
+}
+
 struct tide_manifest_object {
     uint32_t shard;
     struct tide_manifest_id id;
     bool is_snapshot;
+    int64_t modified_ms; /* Only in a list: when it was stored, by the store's clock. */
 };
 
 #define TIDE_MANIFEST_NAME_BYTES 96u
@@ -43,6 +60,15 @@ TIDE_CHECK_RESULT enum tide_err tide_manifests_list(struct tide_objects *store, 
                                                     struct tide_diag *diag);
 /* Orders manifests by number, and those with the same number by chain. Returns <0, 0 or >0. */
 int tide_manifest_id_compare(struct tide_manifest_id a, struct tide_manifest_id b);
+/* Returns the part of a list that is of one shard. It borrows from the list. */
+struct tide_manifest_list tide_manifests_of_shard(const struct tide_manifest_list *manifests,
+                                                  uint32_t shard);
+/* Returns the last manifest of a list, or NULL if it is empty. */
+static inline const struct tide_manifest_object *
+tide_manifests_last(const struct tide_manifest_list *manifests)
+{
+    return manifests->count == 0 ? NULL : &manifests->list[manifests->count - 1];
+}
 /* Returns the snapshot with which the chain of a listed manifest begins. Returns NULL if the list
  * lacks that, or a delta in between. */
 const struct tide_manifest_object *
@@ -78,6 +104,28 @@ TIDE_CHECK_RESULT enum tide_err tide_manifest_remove(struct tide_objects *store,
 TIDE_CHECK_RESULT enum tide_err tide_manifest_description(const struct History__Manifest *snapshot,
                                                           struct tide_arena *arena,
                                                           const struct History__Description **out);
+
+/* The loss of the last manifest of a chain would leave a valid chain. So its writer also stores its
+ * name in an object below this folder, the pointer of the shard. */
+#define TIDE_MANIFEST_POINTER_PREFIX "store/latest/"
+/* Makes the pointer name a manifest that has been stored. Errors: as tide_manifest_put(). */
+TIDE_CHECK_RESULT enum tide_err tide_manifest_pointer_put(struct tide_objects *store,
+                                                          const struct tide_manifest_object *object,
+                                                          const char *temp_path,
+                                                          struct tide_diag *diag);
+/* Gets the manifest that the pointer of a shard names. It may be older than the newest one. Returns
+ * TIDE_END if there is no pointer, or it is unreadable. Errors with diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide_manifest_pointer_get(struct tide_objects *store,
+                                                          uint32_t shard,
+                                                          struct tide_manifest_object *out,
+                                                          struct tide_diag *diag);
+/* Checks by their names that the store has all manifests that make up the newest state of a shard.
+ * `manifests` is a listing of that shard or of all. A shard without manifests and pointer passes.
+ * Errors with diag: TIDE_ERR_NOT_FOUND, one is missing;  those of the store. */
+TIDE_CHECK_RESULT enum tide_err
+tide_manifests_check_complete(struct tide_objects *store,
+                              const struct tide_manifest_list *manifests, uint32_t shard,
+                              struct tide_diag *diag);
 
 /* Receives a manifest, which is borrowed during the call. An error ends the reading. */
 typedef enum tide_err (*tide_manifest_sink)(void *context,

@@ -22,6 +22,8 @@ struct tide_objects_owner {
     uint64_t mark;     /* The remembered mark; 0 if the store has never been used. */
 };
 
+/* Returns whether a name is that of an owner's mark, and only then sets *out. */
+bool tide_objects_parse_owner(const char *name, struct tide_objects_owner *out);
 /* Sets *holds to whether the store has the object TIDE_OBJECTS_REPOSITORY. Errors with diag: those
  * of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_holds_backups(struct tide_objects *objects,
