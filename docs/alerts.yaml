@@ -142,7 +142,7 @@ groups:
       - alert: TidemarkShardsFenced
         expr: tide_ingester_fenced_shards > 0
         labels: {severity: critical}
-        annotations: {summary: "Another copy of this installation writes to the object store, so this one flushes nothing", runbook: "docs/reference/alerts.md#tidemarkshardsfenced"}
+        annotations: {summary: "This installation is not the writer of its object store, so it flushes nothing", runbook: "docs/reference/alerts.md#tidemarkshardsfenced"}
       - alert: TidemarkRetentionWillDelete
         expr: tide_ingester_retention_grace_samples > 0
         labels: {severity: critical}
@@ -170,10 +170,10 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The scraper {{ $labels.instance }} has dropped samples", runbook: "docs/reference/alerts.md#tidemarkscrapesdropped"}
       - alert: TidemarkBlocksLost
-        expr: tide_ingester_blocks_lost > 0
+        expr: tide_ingester_blocks_lost > 0 or tide_ingester_blocks_missing > 0
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "No ingester has an intact copy of some blocks", runbook: "docs/reference/alerts.md#tidemarkblockslost"}
+        annotations: {summary: "Blocks are missing from the object store, so queries that need them fail", runbook: "docs/reference/alerts.md#tidemarkblockslost"}
       - alert: TidemarkRuleEvaluationsFailing
         expr: rate(tide_ruler_rule_evaluation_failures_total[5m]) > 0
         for: 10m

@@ -577,6 +577,7 @@ OPERATIONS = {
             "cause within marks-tenant dry_run",
         ),
         Operation("/api/v1/admin/blocks/purge", "Delete marked blocks", data({"type": "object"}), "marks-tenant force"),
+        Operation("/api/v1/admin/handover", "Hand the object store over", data({"type": "object"})),
         Operation("/api/v1/admin/compact", "Flush and compact", None, "wait", status=204),
         Operation("/api/v1/admin/await_idle", "Wait for background work", None, "timeout", status=204),
         Operation("/api/v1/admin/tsdb/delete_series", "Delete samples", None, "match[]! start end dry_run", status=204),

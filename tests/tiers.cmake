@@ -173,6 +173,7 @@ set(tide_first_tests
     api/test_demo
     api/test_history
     api/test_scrape
+    api/test_store_repair
     api/test_web
     cluster/test_attach
     cluster/test_blocks_crash

@@ -66,7 +66,7 @@ def measure(bench, store, blocks, latency_ms, idle_s):
     link_into(store.folder / "bucket", store.nodes[0].data_dir + "/blocks")
 
     bucket, section = s3_bucket(store.folder, latency_ms)
-    config = json.dumps({"blocks": section, "retention": "30y", "self_scrape": {"interval": "0s"}})
+    config = json.dumps({"blocks": {**section, "take_over": 1}, "retention": "30y", "self_scrape": {"interval": "0s"}})
     with contextlib.closing(bucket), contextlib.closing(tidemark.Tidemark(config=config)) as new:
         bucket.launch().wait_for("/blocks?list-type=2&prefix=store")
         new.program, began = store.program, time.monotonic()

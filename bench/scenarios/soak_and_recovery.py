@@ -112,7 +112,7 @@ def run(bench, pods=Size(300, 2), periods=Size(40, 3), rounds_per_period=Size(36
                 record_totals(bench, store)
                 store.flush()
                 store.kill()
-            with bench.open(spec, settings={**BUCKET, **SIZES, "blocks.require_history": "true"}, env=env) as store:
+            with bench.open(spec, settings={**BUCKET, **SIZES, "blocks.take_over": "1"}, env=env) as store:
                 for end_s in range(load.times[-1] + 1, load.times[0], -soak.WINDOW_S):
                     load.check(bench, store, f"after the recovery, until {end_s}", end_s)
         bench.record("in all", "samples, lines and spans, each", len(load.times) * pods * soak.PER_POD)

@@ -269,6 +269,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     if (err == TIDE_OK)
         err = tide__data_dir_open(ingester, diag);
     if (err == TIDE_OK)
+        err = tide__writer_id_open(ingester, diag);
+    if (err == TIDE_OK)
         err = tide__signals_open(ingester);
     if (err == TIDE_OK && options->cluster != NULL) {
         raft_options.node = options->cluster->node;
@@ -424,24 +426,6 @@ uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester)
         if (shard == NULL)
             continue;
         count += tide__shard_has_stopped(shard);
-        tide__shard_release(shard);
-    }
-    return count;
-}
-
-uint32_t tide_ingester_attaching_shards(struct tide_ingester *ingester)
-{
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct tide_shard *shard = tide__shard_use(ingester, i);
-        struct shard_state *state;
-
-        if (shard == NULL)
-            continue;
-        state = tide__shard_state(shard);
-        count += atomic_load(&state->is_attaching);
-        tide__state_unref(state);
         tide__shard_release(shard);
     }
     return count;

@@ -234,6 +234,7 @@ void cluster_init(struct cluster *c, const struct tide_signal *signal)
         assert_non_null(mkdtemp(m->dir));
         m->self = (struct tide_ingester_cluster){.node = m->node,
                                                  .identity_seed = CLUSTER_SEED,
+                                                 .writer_id = 1,
                                                  .transport = {m, send_frame},
                                                  .context = m,
                                                  .fetch = fetch_file,

@@ -190,14 +190,14 @@ static struct tide_block_name new_marked_block(void)
 static void collect(void)
 {
     for (int i = 0; i < 2; i++) /* The first visit makes marks final, and the second deletes. */
-        assert_int_equal(tide__history_sync(store.ingester, 0, NULL), TIDE_OK);
+        assert_int_equal(tide__history_sync(store.ingester, TIER_HOT, 0, NULL), TIDE_OK);
 }
 
 static void purge(void)
 {
     struct undelete_result result;
 
-    assert_int_equal(tide__purge(store.ingester, 0, TIDE_SLICE(""), true, &result, NULL), TIDE_OK);
+    assert_int_equal(tide__purge(store.ingester, 0, TIDE_SLICE(""), &result, NULL), TIDE_OK);
     collect();
 }
 
@@ -362,13 +362,13 @@ static enum tide_err publish(const struct pending *pending)
 }
 
 /* Sweeps shard 0, and returns how many unreferenced objects it has. */
-static uint64_t sweep(bool is_established)
+static uint64_t sweep(bool is_writer)
 {
     static const _Atomic bool stop = false;
     struct sweep run = {.ingester = store.ingester, .tier = TIER_HOT};
 
     assert_int_equal(tide__sweep_begin(&run, &stop, NULL), TIDE_OK);
-    tide__sweep_shard(&run, 0, is_established);
+    tide__sweep_shard(&run, 0, is_writer);
     tide__sweep_end(&run);
     return run.unreferenced;
 }
@@ -437,14 +437,14 @@ static void learn_of_recovery(void)
 /* Logs a manifest of another copy: one that the shard adopts, or the own one after it. */
 static void learn_of_manifest(bool adopts)
 {
-    const struct last_manifest last = {.id = {adopts ? 100 : 200, 1}, .writer_age_ms = !adopts};
+    const struct last_manifest last = {.id = {adopts ? 100 : 200, 1},
+                                       .origin = adopts ? MANIFEST_RECOVERING : MANIFEST_WRITTEN};
     struct shard_state *state = store.ingester->shards[0]->state;
     History__Edit edit = HISTORY__EDIT__INIT;
-    History__LastManifest message;
-    History__ManifestId id;
+    struct last_manifest_message room;
 
-    tide__last_manifest_to_message(TIER_COLD, &last, &message, &id);
-    edit.adopted = &message;
+    tide__last_manifest_to_message(TIER_COLD, &last, &room);
+    edit.adopted = &room.message;
     pthread_rwlock_rdlock(&state->lock);
     edit.seen = state->blocks.last;
     pthread_rwlock_unlock(&state->lock);
@@ -452,7 +452,8 @@ static void learn_of_manifest(bool adopts)
         assert_int_equal(tide__history_propose(store.ingester, 0, TIDE__ITEM_EDIT, &edit), TIDE_OK);
     else
         assert_int_equal(
-            tide__history_propose(store.ingester, 0, TIDE__ITEM_LAST_MANIFEST, &message), TIDE_OK);
+            tide__history_propose(store.ingester, 0, TIDE__ITEM_LAST_MANIFEST, &room.message),
+            TIDE_OK);
 }
 
 static void test_gc__an_upload_that_another_copy_may_have_published_stays(void **state)

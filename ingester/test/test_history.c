@@ -51,33 +51,89 @@ static void test_gc__blocks_wait_for_the_queries_of_other_nodes(void **state)
 
 /* ---- Two copies of a shard ---- */
 
-static void test_conflict__of_two_running_copies_at_most_one_overrides(void **state)
+/* test_takeover_model.c has the ordinary stories. These are the cases that it cannot tell. */
+
+static struct writer_facts facts_of_writer(void)
 {
-    static const int64_t ages_ms[] = {1, 60000, 60001, TIDE__WRITER_AGE_MAX_MS};
-
-    (void)state;
-    for (size_t i = 0; i < 4; i++) {
-        for (size_t j = 0; j < 4; j++) {
-            const struct writer_conflict conflict = {.age_ms = ages_ms[i],
-                                                     .foreign_age_ms = ages_ms[j]};
-
-            assert_int_equal(tide__conflict_resolve(&conflict),
-                             i > j ? CONFLICT_OVERRIDE : CONFLICT_YIELD);
-        }
-    }
+    return (struct writer_facts){
+        .claim = {.id = 7, .record = {true, 2, 7}}, .own_epoch = 2, .manifest_epoch = 2};
 }
 
-static void test_conflict__a_process_that_starts_takes_over(void **state)
+static void test_fencing__a_shard_stops_with_any_other_one_of_its_node(void **state)
 {
-    struct writer_conflict conflict = {
-        .is_first = true, .age_ms = TIDE__WRITER_AGE_MAX_MS, .foreign_age_ms = 1};
+    struct writer_facts facts = facts_of_writer();
 
     (void)state;
-    assert_int_equal(tide__conflict_resolve(&conflict), CONFLICT_TAKE_OVER);
-    conflict.is_successor = true; /* It is the original, and was restarting when a clone came. */
-    assert_int_equal(tide__conflict_resolve(&conflict), CONFLICT_RECLAIM);
-    conflict.foreign_age_ms = TIDE__WRITER_AGE_MAX_MS; /* The other one may have deleted blocks. */
-    assert_int_equal(tide__conflict_resolve(&conflict), CONFLICT_TAKE_OVER);
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_WRITE);
+    facts.is_other_shard_fenced = true;
+    assert_int_equal(tide__writer_decide(&facts).role, WRITER_BEHIND);
+    assert_int_equal(tide__writer_decide(&facts).next_epoch, 3);
+}
+
+static void test_fencing__a_recovery_goes_on_only_in_the_own_epochs(void **state)
+{
+    struct writer_facts facts = facts_of_writer();
+
+    (void)state;
+    facts.origin = MANIFEST_RECOVERING;
+    facts.own_epoch = 1;
+    facts.is_store_ahead = true;
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_ADOPT);
+    assert_int_equal(tide__writer_decide(&facts).epoch, 2);
+    facts.claim.record.id = 8;
+    assert_int_equal(tide__writer_decide(&facts).role, WRITER_SUPERSEDED);
+}
+
+static void test_fencing__a_reader_becomes_the_writer_only_by_a_takeover(void **state)
+{
+    struct writer_facts facts = facts_of_writer();
+
+    (void)state;
+    facts.origin = MANIFEST_FOLLOWED;
+    facts.claim.take_over = 2; /* It was left in the configuration that the reader has copied. */
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_STOP);
+    facts.claim.take_over = 3;
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_DECLARE);
+    facts.claim.record.epoch = 3;
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_ADOPT);
+}
+
+static void test_fencing__of_two_takeovers_with_one_epoch_one_loses(void **state)
+{
+    struct writer_facts facts = facts_of_writer();
+
+    (void)state;
+    facts.claim.take_over = 3;
+    facts.claim.record = (struct tide_writer_record){true, 3, 8};
+    assert_int_equal(tide__writer_decide(&facts).role, WRITER_SUPERSEDED);
+}
+
+static void test_fencing__a_lost_record_is_stored_again_only_by_the_writer(void **state)
+{
+    struct writer_facts facts = facts_of_writer();
+
+    (void)state;
+    facts.claim.record = (struct tide_writer_record){.exists = false};
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_DECLARE);
+    facts.is_store_ahead = true;
+    assert_int_equal(tide__writer_decide(&facts).action, WRITER_STOP);
+}
+
+static void test_fencing__failed_manifests_do_not_hide_another_copy(void **state)
+{
+    struct tide_manifest_object objects[2] = {{.id = {5, 1}}, {.id = {6, 99}}};
+    struct tide_manifest_list manifests = {objects, 1, 0};
+    struct last_manifest known = {.id = objects[0].id};
+
+    (void)state;
+    for (uint64_t number = 6; number < 100; number++) {
+        known = tide__last_manifest_next(&manifests, &known, (struct tide_manifest_id){number, 2});
+        assert_false(tide__store_is_ahead(&manifests, &known));
+    }
+    manifests.count = 2;
+    assert_true(tide__store_is_ahead(&manifests, &known));
+    objects[1].id = (struct tide_manifest_id){97, 2}; /* One of its own has arrived late. */
+    assert_false(tide__store_is_ahead(&manifests, &known));
 }
 
 /* ---- Manifests ---- */
@@ -153,7 +209,7 @@ static void merge_deinit(struct merge *merge, struct history *own, struct histor
 static void test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones(void **state)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 4, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&own.live, "gone", 2, live);
@@ -190,7 +246,7 @@ static void transfer_marks(const struct catalog *from, struct catalog *to)
 static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 5000};
-    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 2, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
     struct catalog marked = {.count = 0};
     const struct catalog *merged = &merge.merged.live;
     Store__Tombstone message;
@@ -216,7 +272,7 @@ static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
     assert_int_equal(foreign.marked.ended.count, marked.ended.count);
     assert_int_equal(tide__merge(&merge), TIDE_OK);
     index = merged->tombstone_count == 0 ? 0 : merged->tombstones[0]->tombstone.index;
-    if (has_unlisted_block && fate != REVERTED) /* It must stay hidden. */
+    if (has_unlisted_block && fate == APPLIED) /* It must stay hidden. */
         assert_true(find(merged, "unlisted")->index < index);
     tide__catalog_deinit(&marked);
     merge_deinit(&merge, &own, &foreign);
@@ -226,14 +282,14 @@ static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
 static void test_merge__an_older_copy_does_not_repeat_a_deletion(void **state)
 {
     (void)state;
-    assert_int_equal(tombstone_after_merge(UNKNOWN, false), 5006);
+    assert_int_equal(tombstone_after_merge(UNKNOWN, false), 0);
     assert_int_equal(tombstone_after_merge(APPLIED, false), 0);
     assert_int_equal(tombstone_after_merge(REVERTED, false), 0);
     assert_int_equal(tombstone_after_merge(FORGOTTEN, false), 0);
     /* The other copy has not erased the data of a block that it does not list. */
     assert_int_equal(tombstone_after_merge(APPLIED, true), 6);
-    assert_int_equal(tombstone_after_merge(FORGOTTEN, true), 6);
-    assert_int_equal(tombstone_after_merge(UNKNOWN, true), 5006);
+    assert_int_equal(tombstone_after_merge(FORGOTTEN, true), 0);
+    assert_int_equal(tombstone_after_merge(UNKNOWN, true), 0);
     assert_int_equal(tombstone_after_merge(REVERTED, true), 0);
 }
 
@@ -290,7 +346,7 @@ static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_sur
 static void test_merge__a_block_that_both_copies_have_moved_is_listed_once(void **state)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 6, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&own.live, "cold-0000000000000001-block", 5, live);
@@ -304,7 +360,7 @@ static void test_merge__a_block_that_both_copies_have_moved_is_listed_once(void 
 static void test_merge__a_downsampled_block_stays_only_with_its_raw_block(void **state)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 2, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&own.live, "a-downsampled", 3, live);
@@ -316,6 +372,25 @@ static void test_merge__a_downsampled_block_stays_only_with_its_raw_block(void *
     assert_non_null(find(&merge.merged.marked, "a-downsampled"));
     assert_int_equal(find(&merge.merged.live, "b-downsampled")->index,
                      find(&merge.merged.live, "raw-b")->index);
+    merge_deinit(&merge, &own, &foreign);
+}
+
+static void test_merge__what_a_shorter_retention_has_marked_comes_back(void **state)
+{
+    struct history own = {.live.last = 2}, foreign = {.live.last = 20};
+    struct merge merge = {
+        .own = &own, .foreign = &foreign, .keeps_expired = true, .exists = exists};
+    Store__Tombstone message = STORE__TOMBSTONE__INIT;
+
+    (void)state;
+    message.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    put(&foreign.marked, "expired", 2, (struct mark){MARK_RESTORABLE, MARK_RETENTION, 0});
+    put(&foreign.marked, "erased", 2, (struct mark){MARK_RESTORABLE, MARK_ERASED, 0});
+    assert_int_equal(tide__tombstones_add(&foreign.marked, &message, 0, 6), TIDE_OK);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_non_null(find(&merge.merged.live, "expired"));
+    assert_non_null(find(&merge.merged.marked, "erased"));
+    assert_int_equal(merge.merged.live.tombstone_count, 1); /* What was deleted in it stays so. */
     merge_deinit(&merge, &own, &foreign);
 }
 
@@ -336,8 +411,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_gc__a_restorable_mark_waits_for_the_delay_unless_it_yields),
         cmocka_unit_test(test_gc__blocks_wait_for_the_queries_of_other_nodes),
-        cmocka_unit_test(test_conflict__of_two_running_copies_at_most_one_overrides),
-        cmocka_unit_test(test_conflict__a_process_that_starts_takes_over),
+        cmocka_unit_test(test_fencing__a_shard_stops_with_any_other_one_of_its_node),
+        cmocka_unit_test(test_fencing__a_recovery_goes_on_only_in_the_own_epochs),
+        cmocka_unit_test(test_fencing__a_reader_becomes_the_writer_only_by_a_takeover),
+        cmocka_unit_test(test_fencing__of_two_takeovers_with_one_epoch_one_loses),
+        cmocka_unit_test(test_fencing__a_lost_record_is_stored_again_only_by_the_writer),
+        cmocka_unit_test(test_fencing__failed_manifests_do_not_hide_another_copy),
         cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),
         cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
         cmocka_unit_test(test_merge__an_older_copy_does_not_repeat_a_deletion),
@@ -346,6 +425,7 @@ int main(void)
         cmocka_unit_test(test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives),
         cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),
+        cmocka_unit_test(test_merge__what_a_shorter_retention_has_marked_comes_back),
         cmocka_unit_test(test_merge__a_reader_waits_for_blocks_that_have_not_arrived),
     };
 

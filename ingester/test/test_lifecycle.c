@@ -21,7 +21,7 @@ static struct block_facts combination(unsigned number)
                                 .homes_have_it = number & 2u,
                                 .is_delay_over = number & 4u,
                                 .is_requested = number & 8u,
-                                .is_established = number & 16u,
+                                .is_writer = number & 16u,
                                 .is_in_manifests = number & 32u,
                                 .may_be_read = number & 64u,
                                 .is_only_cold_copy = number & 128u,
@@ -74,9 +74,9 @@ static void test_lifecycle__a_store_in_use_loses_exactly_what_is_released(void *
         if (facts.status == BLOCK_UNLISTED)
             is_released = facts.is_requested;
         if (facts.status == BLOCK_ABANDONED)
-            is_released = facts.is_established;
+            is_released = facts.is_writer;
         if (facts.status == BLOCK_FINAL)
-            is_released = facts.is_established && facts.is_in_manifests && !facts.may_be_read &&
+            is_released = facts.is_writer && facts.is_in_manifests && !facts.may_be_read &&
                           !facts.is_only_cold_copy;
         assert_int_equal(tide__block_decide(&facts), is_released ? BLOCK_DELETE : BLOCK_KEEP);
     }

@@ -138,6 +138,25 @@ class Serving(Case):
         self.assertNotIn("attaching", as_cold_store.whole_log())
         self.assertEqual(files(self.place), before)
 
+    def test_a_backup_becomes_the_live_store(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        write(tide, LATER_MS)
+        run("backup", tide, self.place)
+        before, blocks = files(self.place), set(block_paths(self.place))
+        earlier = ["--set", "blocks.backup=" + titles(self.place)[-1]]
+        self.assertIn("holds backups", history.store_command(self.place, "repair")[1])
+        self.assertEqual((history.store_command(self.place, "promote", *earlier)[0], files(self.place)), (3, before))
+        output = history.store_command(self.place, "promote", "--apply", *earlier)[1]
+        [epoch] = re.findall(r"blocks.take_over=(\d+)", output)
+        self.assertEqual(set(block_paths(self.place)), blocks)
+        live = self.start("blocks: {store: '%s', take_over: %s}\n" % (self.place, epoch))
+        self.assertEqual((counts(live), counts(live, LATER_MS)), (ALL, NONE))
+        write(live, OLD_MS, "b")
+        admin(live, "compact?wait=true")
+        run("backup", tide, self.place, code=1)
+
     def test_a_store_without_its_identity_is_not_used_for_backups(self):
         live, other = self.start("blocks: {store: '%s'}\n" % self.place), self.start()
         write(live, OLD_MS)
@@ -287,7 +306,7 @@ class Succession(Case):
         write(tide.start().wait_for("/-/ready"), LATER_MS)
         run("backup", tide, self.place)
         tide.stop()
-        self.check_earlier_backups_are_foreign(self.start(config.replace(cold, copy)))
+        self.check_earlier_backups_are_foreign(self.start(config.replace(cold, copy) + "blocks: {take_over: 1}\n"))
 
     def test_a_rolled_back_volume_keeps_the_backups_that_it_does_not_know(self):
         tide = self.start()

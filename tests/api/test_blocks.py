@@ -202,7 +202,7 @@ class Blocks(unittest.TestCase):
         store = os.path.join(self.tide.data_dir, "blocks")
         named = sorted(map(os.path.basename, self.tide.block_files()))
         hours_pass(store)
-        with Tidemark() as other:  # With an empty data directory it would attach.
+        with Tidemark() as other:  # With an empty data directory it would be refused.
             self.assertEqual(other.stop(), 0)
             shutil.rmtree(other.data_dir + "/blocks", ignore_errors=True)
             os.symlink(store, other.data_dir + "/blocks")

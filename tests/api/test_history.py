@@ -11,13 +11,14 @@ import backups
 import history
 import tiers
 from clocks import MINUTE, PASSED_TIME, Clock
-from history import command, manifests
+from history import command, manifests, store_command, take_over
 from moving import hours_pass
-from tidemark import Tidemark
+from tidemark import Tidemark, v1_series
 from tiers import ALL, COUNT, OLD_MS, admin, counts, flush, names, write
 from waiting import TIMEOUT_S, wait_until
 
 QUIET = "self_scrape: {interval: 0s}\n" + tiers.SETTINGS
+SUCCESSOR = "All data is in the object store. Take it over with blocks.take_over=%d.\n"
 
 
 def config(store, blocks="", shards=2):
@@ -41,6 +42,22 @@ class History(unittest.TestCase):
         tide = Tidemark(config=text or config(self.store), env=self.clock.env, **options)
         self.started.append(tide)
         return self.enterContext(tide).wait_for("/-/ready")
+
+    def refusal(self, text=None, **options):
+        """Returns the log of a process that must not start."""
+        with contextlib.closing(Tidemark(config=text or config(self.store), **options)) as tide:
+            self.assertEqual(tide.launch().process.wait(TIMEOUT_S), 1)
+            return tide.whole_log()
+
+    def restart(self, tide, args=()):
+        tide.stop()
+        tide.args = list(args)
+        return tide.start().wait_for("/-/ready")
+
+    def assert_fenced(self, tide, epoch):
+        reply = tide.request("POST", "/api/v1/admin/blocks/purge")
+        self.assertIn(b"blocks.take_over=%d " % epoch, reply.body)
+        wait_until(lambda: tide.metrics()["tide_ingester_fenced_shards"] > 0)
 
     def reload(self, tide, text):
         pathlib.Path(tide.config_path).write_text(text)
@@ -72,29 +89,77 @@ class History(unittest.TestCase):
         first = self.start()
         history.fill(first)
         first.kill()
-        second = self.start(config(self.store, shards=5))
+        second = self.start(config(self.store, shards=5), args=take_over())
         history.check(second)
         write(second, OLD_MS + 5000)
         admin(second, "compact?wait=true")
         second.kill()
         history.check(second.start().wait_for("/-/ready"))
         second.kill()
-        third = self.start()
+        third = self.start(args=take_over(2))
         history.check(third)
         self.assertEqual(counts(third, OLD_MS + 5000), ALL)
 
-    def test_a_required_history_is_not_replaced_by_a_new_installation(self):
+    def test_a_takeover_does_not_begin_a_new_installation(self):
         first = self.start()
         history.fill(first)
         first.kill()
         data_dir, unreadable = self.folder(), self.folder() + "/loop"
         os.symlink(unreadable, unreadable)
         for store, error in (self.folder(), "has no manifests"), (unreadable, "cannot attach"):
-            with contextlib.closing(Tidemark(data_dir, config(store, "require_history: true"))) as tide:
-                tide.launch()
-                self.assertEqual(tide.process.wait(TIMEOUT_S), 1)
-                self.assertIn(error, tide.whole_log())
-        history.check(self.start(config(self.store, "require_history: true"), data_dir=data_dir))
+            for key in "take_over: 1", "require_history: true":
+                self.assertIn(error, self.refusal(config(store, key), data_dir=data_dir))
+        history.check(self.start(config(self.store, "take_over: 1"), data_dir=data_dir))
+
+    def test_a_copied_configuration_is_refused_also_with_the_last_takeover_in_it(self):
+        first = self.start()
+        history.fill(first)
+        said = self.refusal()
+        for advice in "MAY STILL BE RUNNING", "blocks.read_only=true", "blocks.take_over=1 ":
+            self.assertIn(advice, said)
+        second = self.start(args=take_over())
+        second.wait_for_log("a writer that was active lately")
+        flush(second)
+        self.assertIn("blocks.take_over=2 ", self.refusal(args=take_over()))
+
+        write(first, OLD_MS, "b")
+        self.assertNotEqual(first.request("POST", "/api/v1/admin/backup").status, 200)
+        self.assert_fenced(first, 2)
+        second.stop()
+        before = files(self.store + "/store")
+        self.assert_fenced(self.restart(first), 2)
+        self.assertEqual((counts(first, tenant="b"), files(self.store + "/store")), (ALL, before))
+
+    def test_a_takeover_does_not_shorten_the_retention(self):
+        first = self.start(config(self.store) + "retention: 5y\n")
+        history.fill(first)
+        text = config(self.store, "take_over: 1") + "retention: %s\n"
+        second = self.enterContext(Tidemark(config=text % "10d"))
+        second.wait_for_log("keeps less than that of the store")
+        self.assertIn("metrics=5y", second.whole_log())
+        self.assertEqual(second.request("GET", "/-/ready").status, 503)
+        flush(first)  # It is still the writer.
+        self.reload(second, text % "5y")
+        history.check(second.wait_for("/-/ready"))
+
+    def test_a_handover_loses_nothing(self):
+        old = self.start()
+        history.fill(old)
+        write(old, OLD_MS, "b")
+        for _ in range(2):
+            self.assertEqual(command(old, "handover"), (0, SUCCESSOR % 2))
+        self.assertEqual(self.restart(old).write(v1_series({"__name__": "late"}, [(OLD_MS, 1.0)])).status, 503)
+        self.assertIn("it was handed over", store_command(self.store, "show")[1])
+        new = self.start(args=take_over(2))
+        history.check(new)
+        self.assertEqual(counts(new, tenant="b"), ALL)
+        self.assertNotIn("active lately", new.whole_log())
+
+        write(new, OLD_MS, "c")
+        self.assertEqual(command(new, "handover"), (0, SUCCESSOR % 4))
+        write(self.restart(old, take_over(4)), OLD_MS, "d")
+        flush(old)
+        self.assertEqual([counts(old, tenant=tenant) for tenant in "bcd"], [ALL] * 3)
 
     def test_the_cold_store_alone_gives_the_cold_blocks(self):
         text = "self_scrape: {interval: 0s}\nshards: 1\n" + tiers.config(self.store)
@@ -105,7 +170,7 @@ class History(unittest.TestCase):
         admin(first, "tsdb/delete_series?match[]=m{n='2'}")
         first.await_idle()
         first.kill()
-        second = self.start(text)
+        second = self.start(text, args=take_over())
         history.check(second, ((COUNT - 2, COUNT, COUNT), (0, 0, 0)))
         self.assertIn("signal=metrics", second.whole_log().partition("lost with the disks")[2])
 
@@ -123,26 +188,28 @@ class History(unittest.TestCase):
         damaged = shutil.copytree(self.store, self.folder() + "/store")
         for path in manifests(self.store):
             flip(path, 20)
-        history.check(self.start())
+        history.check(self.start(args=take_over()))
 
         flip(manifests(damaged)[-1], 20, -20)
         before = names(damaged)
-        with Tidemark(config=config(damaged) + "query: {timeout: 1s}\n") as tide:
+        with Tidemark(config=config(damaged) + "query: {timeout: 1s}\n", args=take_over()) as tide:
             tide.wait_for_log("the checksums of both halves are wrong")
             self.assertEqual(tide.request("GET", "/-/ready").status, 503)
             self.assertRaises(Exception, counts, tide)
         self.assertEqual(names(damaged), before)
 
-    def test_a_rolled_back_volume_adopts_the_newer_blocks(self):
+    def test_a_rolled_back_volume_waits_for_a_takeover_and_keeps_its_heads(self):
         tide = self.start()
         write(tide, OLD_MS + 5000)  # The copy has these in its heads.
         copy = self.copy_of(tide)
         history.fill(tide)
         admin(tide, "compact?wait=true")
         tide.kill()
+        before = files(self.store)
         older = self.start(data_dir=copy)
-        older.wait_for_log("adopted the blocks")
-        flush(older)
+        self.assert_fenced(older, 1)
+        self.assertEqual(files(self.store), before)
+        flush(self.restart(older, take_over()))
         history.check(older)
         self.assertEqual(counts(older, OLD_MS + 5000), ALL)
 
@@ -155,7 +222,8 @@ class History(unittest.TestCase):
         flush(tide)
         tide.kill()
         for data_dir in copy, None:  # Neither has seen the blocks of this tenant when the deletion comes.
-            with Tidemark(data_dir, config(shutil.copytree(self.store, self.folder() + "/store"))) as later:
+            store = shutil.copytree(self.store, self.folder() + "/store")
+            with Tidemark(data_dir, config(store), take_over()) as later:
                 admin(later, "tsdb/delete_series?match[]=m", "b")
                 flush(later)
                 self.assertEqual(counts(later, tenant="b"), (0, COUNT, COUNT))
@@ -182,7 +250,7 @@ class History(unittest.TestCase):
         self.assertEqual(counts(tide), (0, COUNT, COUNT))
         self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
         tide.kill()
-        older = self.start(text, data_dir=copy)
+        older = self.start(text, data_dir=copy, args=take_over())
         older.wait_for_log("adopted the blocks")
         self.assertEqual(counts(older), ALL)
 
@@ -191,12 +259,12 @@ class History(unittest.TestCase):
         write(original, OLD_MS)
         flush(original)
         original.stop()
-        replacement = self.start()
+        replacement = self.start(args=take_over())
         write(replacement, OLD_MS, "b")
         flush(replacement)
         admin(replacement, "tsdb/delete_series?match[]=m")
         replacement.kill()
-        flush(original.start())
+        flush(self.restart(original, take_over(2)))
         self.assertEqual((counts(original), counts(original, tenant="b")), ((0, COUNT, COUNT), ALL))
 
     def test_a_volume_from_before_the_first_manifest_keeps_the_order_of_deletions(self):
@@ -213,7 +281,7 @@ class History(unittest.TestCase):
         tiers.purge(tide)
         self.assertEqual(names(tide.data_dir + "/blocks"), set())
         tide.stop()
-        older = self.start(tiered, data_dir=copy)
+        older = self.start(tiered, data_dir=copy, args=take_over())
         older.wait_for_log("adopted the blocks")
         self.assertEqual((counts(older), counts(older, OLD_MS + 5000)), ((COUNT - 11, COUNT, COUNT), ALL))
 
@@ -221,16 +289,13 @@ class History(unittest.TestCase):
         original = self.start()
         history.fill(original)
         copy = self.copy_of(original)
-        # This gives the original its full age. Otherwise a stall of two seconds would make the clone the older writer.
-        admin(original, "blocks/purge?force=true")
         write(original, OLD_MS, "b")
         flush(original)
         before = names(self.store)
         clone = self.start(config(self.store, "deletion_delay: 0s"), data_dir=copy)
-        admin(clone, "tsdb/delete_series?match[]=m")
-        clone.request("POST", "/api/v1/admin/compact?wait=true")
-        self.pass_time_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
-        self.assertIn("is fenced", command(clone, "purge")[1])
+        for path in "tsdb/delete_series?match[]=m", "compact?wait=true":
+            self.assertIn(b"is fenced", clone.request("POST", "/api/v1/admin/" + path, headers=history.TENANT).body)
+        self.assert_fenced(clone, 1)
         until = self.clock.seconds + 120 * MINUTE
         self.pass_time_until(lambda: self.clock.seconds > until)
         self.assertEqual(clone.metrics()["tide_ingester_gc_deleted_objects_total"], 0)
@@ -240,26 +305,58 @@ class History(unittest.TestCase):
         flush(original)
         for tide in original, clone:
             tide.kill()
-        successor = self.start()
+        successor = self.start(args=take_over())
         history.check(successor)
         self.assertEqual([counts(successor, tenant=tenant) for tenant in "bc"], [ALL, ALL])
 
-    def test_a_clone_that_links_to_the_same_blocks_deletes_nothing(self):
-        data_dir = self.folder()
-        os.symlink(self.store, data_dir + "/blocks")
-        original = self.start(QUIET, data_dir=data_dir)
+    def test_a_clone_that_is_behind_in_one_shard_wins_no_other(self):
+        original = self.start()
         history.fill(original)
-        admin(original, "compact?wait=true")
+        flush(original)
+        original.await_idle()
+        original.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, original.process.pid, os.WSTOPPED | os.WNOWAIT)
+        copy = shutil.copytree(original.data_dir, self.folder() + "/data")
+        original.process.send_signal(signal.SIGCONT)
+        self.assertEqual(original.request("DELETE", "/config/v1/rules/n/g", headers=history.TENANT).status, 202)
+        original.await_idle()
+        before = manifests(self.store)
+        clone = self.start(data_dir=copy)
+        wait_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
+        self.assertEqual(manifests(self.store), before)
+
+    def test_the_original_takes_the_store_back_from_an_exact_clone(self):
+        original = self.start()
+        history.fill(original)
+        write(original, OLD_MS, "b")  # These stay in its heads.
         original.stop()
-        before = names(self.store)
-        copy = shutil.copytree(data_dir, self.folder() + "/data", symlinks=True)
-        clone = self.start(QUIET + "blocks: {deletion_delay: 0s}\n", data_dir=copy)
-        admin(clone, "tsdb/delete_series?match[]=m")
-        admin(clone, "compact?wait=true")
-        self.assertEqual(command(clone, "purge")[0], 0)
-        flush(clone)
-        self.assertLessEqual(before, names(self.store))
-        self.pass_time_until(lambda: before - names(self.store))
+        copy = shutil.copytree(original.data_dir, self.folder() + "/data")
+        clone = self.start(config(self.store) + "retention: 10d\n", data_dir=copy)
+        self.clock.pass_grace_period(clone)
+        clone.await_idle()
+        self.assertEqual(counts(clone)[0], 0)
+        self.assert_fenced(original.start().wait_for("/-/ready"), 1)
+        flush(self.restart(original, take_over()))
+        history.check(original)
+        self.assertEqual(counts(original, tenant="b"), ALL)
+        self.pass_time_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
+
+    def test_an_undelete_does_not_repeat_a_deletion_that_was_undone(self):
+        tide = self.start(config(self.store, shards=1))
+        for ms in OLD_MS, tiers.NOW_MS:
+            write(tide, ms)
+        admin(tide, "compact?wait=true")
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        copy = self.copy_of(tide)
+        self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
+        admin(tide, "tsdb/delete_series?match[]=m&start=%d" % (tiers.NOW_MS // 1000))
+        admin(tide, "compact?wait=true")
+        flush(tide)
+        tide.kill()
+        older = self.start(config(self.store, shards=1), data_dir=copy, args=take_over())
+        self.assertEqual(command(older, "undelete")[0], 0)
+        self.assertEqual((counts(older), counts(older, tiers.NOW_MS)[0]), (ALL, 0))
 
     def test_a_reader_follows_and_changes_nothing(self):
         writer = self.start()
@@ -278,6 +375,12 @@ class History(unittest.TestCase):
         self.pass_time_until(lambda: counts(reader, tenant="b") == ALL)
         self.assertEqual(writer.metrics()["tide_ingester_manifest_adoptions_total"], 0)
 
+        reader.stop()
+        pathlib.Path(reader.config_path).write_text(config(self.store))
+        self.assert_fenced(reader.start(), 1)
+        flush(self.restart(reader, take_over()))
+        history.check(reader)
+
     def test_a_wrong_retention_is_undone(self):
         tide = self.start()
         history.fill(tide)
@@ -289,7 +392,7 @@ class History(unittest.TestCase):
         code, said = command(tide, "undelete")
         self.assertEqual((code, "the retention would remove them again" in said), (3, True), said)
         tide.kill()
-        tide = self.start()  # The marks survive even the loss of the disk.
+        tide = self.start(args=take_over())  # The marks survive even the loss of the disk.
         self.assertRegex(command(tide, "undelete", "--dry-run")[1], "would undelete [1-9]")
         self.assertRegex(command(tide, "undelete", "--tenant", "b")[1], "undeleted 0 blocks")
         self.assertEqual(counts(tide)[0], 0)

@@ -13,6 +13,7 @@ import backups
 import object_store
 import tiers
 from clocks import MINUTE, PASSED_TIME, Clock
+from history import take_over
 from moving import hours_pass
 from noise import write_noise
 from tidemark import Tidemark, block_paths
@@ -97,7 +98,7 @@ class Tiering(unittest.TestCase):
         hours_pass(cold)
         backups.run("backup", tide, backup)
         with Tidemark(config=ONE_SHARD + tiers.SETTINGS) as restored:
-            self.reload(restored, tiers.config(cold))  # With this at its first start, it would attach.
+            self.reload(restored, tiers.config(cold))  # With this at its first start, it would be refused.
             backups.run("restore", restored, backup)
             restored.wait_for_log("belongs to another Tidemark")
             self.assertEqual((counts(restored), names(cold)), (ALL, before))
@@ -134,7 +135,7 @@ class Tiering(unittest.TestCase):
         self.assertEqual(names(tide.data_dir + "/blocks"), set())
         tide.stop()
         before = names(cold)
-        with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
+        with Tidemark(copy, ONE_SHARD + tiers.config(cold), take_over()) as old:
             purge(old)
             self.assertEqual(names(copy + "/blocks"), set())
             self.assertEqual([counts(old, tenant=tenant) for tenant in "ab"], [ALL] * 2)
@@ -166,7 +167,7 @@ class Tiering(unittest.TestCase):
 
         deletions = ("/loki/api/v1/delete", '{app="a"} |~ "l.ne"'), ("/api/v1/admin/traces/delete", "{}")
         os.rename(cold, cold + "-unmounted")
-        with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
+        with Tidemark(copy, ONE_SHARD + tiers.config(cold), take_over()) as old:
             self.assertNotIn(204, [delete(*deletion) for deletion in deletions])
             os.rename(cold + "-unmounted", cold)
             self.assertEqual([delete(*deletion) for deletion in deletions], [204, 204])
@@ -184,7 +185,7 @@ class Tiering(unittest.TestCase):
             "tsdb/delete_series?match[]=m&dry_run=true",
         ]
         os.rename(cold, cold + "-unmounted")
-        with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
+        with Tidemark(copy, ONE_SHARD + tiers.config(cold), take_over()) as old:
             self.assertEqual(list(filter(succeeds, paths)), [])
             os.rename(cold + "-unmounted", cold)
             self.assertEqual(list(filter(succeeds, paths)), paths)

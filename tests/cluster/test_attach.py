@@ -16,6 +16,8 @@ import object_store
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import collect_garbage
+from seed import SEED
+from steps import Load
 from tidemark import PROGRAM, Tidemark
 from tiers import ALL, OLD_MS, admin, counts, flush, names, write
 from waiting import TIMEOUT_S, eventually, wait_until
@@ -33,8 +35,8 @@ def nodes(cluster):
 
 
 def runbook_block(language):
-    """Returns the first example in a language under the heading "Attaching"."""
-    section = RUNBOOK.read_text(encoding="utf-8").partition("\n## Attaching\n")[2]
+    """Returns the first example in a language under the heading "Taking over"."""
+    section = RUNBOOK.read_text(encoding="utf-8").partition("\n## Taking over\n")[2]
     return re.search(r"```%s\n(.*?)```" % language, section, re.S)[1]
 
 
@@ -52,6 +54,17 @@ def keep_only_blocks(node):
     for path in pathlib.Path(node.data_dir).iterdir():
         if path.name != "blocks":
             shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+def take_over(node):
+    node.args += history.take_over()
+
+
+def repair_folder(node):
+    """Runs `tidemark store repair` with the arguments of the node."""
+    line = node.command()
+    line[line.index("run") : line.index("run") + 1] = ["store", "repair", "--apply"]
+    subprocess.run(line, check=True, capture_output=True, timeout=TIMEOUT_S)
 
 
 def newest_manifest(folder, shard):
@@ -138,7 +151,7 @@ class Attach(unittest.TestCase):
             node.kill()
         shared = names(store)
 
-        with Tidemark(config="self_scrape: {interval: 0s}\n" + more) as alone:
+        with Tidemark(config="self_scrape: {interval: 0s}\n" + more, args=history.take_over()) as alone:
             history.check(alone.wait_for("/-/ready"))
             write(alone, OLD_MS + 5000)
             alone.kill()
@@ -152,6 +165,23 @@ class Attach(unittest.TestCase):
             history.check(alone)
             self.assertEqual(counts(alone, OLD_MS + 5000), ALL)
 
+    def test_a_handover_under_load_and_a_reader_that_cannot_follow(self):
+        more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
+        with Cluster(distributors=1, queriers=1, shards=2, more=more) as old:
+            tiers.write(old.distributors[0], OLD_MS)
+            flush(old.queriers[0])
+            alone = more.replace(ONLY_LOAD_OF_TEST, "self_scrape: {interval: 0s}\n")
+            reader = self.enterContext(Tidemark(config=alone, args=["--set", "blocks.read_only=true"]))
+            reader.wait_for("/-/ready")
+            wait_until(lambda: old.cli("split", "0", "--wait", check=False)[0] == 0)
+            with Load(old, writers=1, series=50, samples_per_second=2000, seed=SEED) as load:
+                load.wait_for_progress()
+                self.assertIn("blocks.take_over=2.", history.command(old.queriers[0], "handover")[1])
+        reader.request("POST", "/api/v1/admin/await_idle?timeout=0.3")  # It looks at the store.
+        wait_until(lambda: b"cannot follow" in reader.request("GET", "/-/ready").body)
+        with Tidemark(config=alone, args=history.take_over(2)) as new:
+            self.assertGreater(load.check(new.wait_for("/-/ready")), 0)
+
     def test_the_folders_of_blocks_are_enough(self):
         with cluster_of(4, ONLY_LOAD_OF_TEST + tiers.SETTINGS, shards=2) as cluster:
             everyone = nodes(cluster)
@@ -163,20 +193,19 @@ class Attach(unittest.TestCase):
                 node.kill()
             for node in everyone:
                 keep_only_blocks(node)
-            merged, folders = self.folder(), [node.data_dir + "/blocks/store/manifests" for node in everyone]
-            for folder in filter(os.path.exists, folders):
-                shutil.copytree(folder, merged, dirs_exist_ok=True)
-            for folder in folders:
-                shutil.copytree(merged, folder, dirs_exist_ok=True)
-                shutil.rmtree(folder + "/1")
+                take_over(node)
+            # The seeds have lost the manifests of a shard that the fourth ingester has.
+            lost = min(os.listdir(everyone[3].data_dir + "/blocks/store/manifests"), key=lambda shard: shard != "1")
+            for node in everyone[:3]:
+                shutil.rmtree(node.data_dir + "/blocks/store/manifests/" + lost, ignore_errors=True)
             for node in everyone:
                 node.launch()
-            wait_until(lambda: any("it has no manifest of shard 1" in node.whole_log() for node in everyone))
+            wait_until(lambda: any("it has no manifest of shard" in node.whole_log() for node in everyone))
 
             for node in everyone:
                 node.kill()
-            for folder in folders:
-                shutil.copytree(merged, folder, dirs_exist_ok=True)
+            for node in everyone[:3]:
+                repair_folder(node)
             cluster.start()
             history.check(everyone[0])
             self.assertEqual(len(cluster.wait_settled()["shards"]), 3)
@@ -239,7 +268,9 @@ class Attach(unittest.TestCase):
 
             with self.subTest("a single process reads the links"):
                 copy = shutil.copytree(node.data_dir, self.folder() + "/data")
-                with Tidemark(config=ONLY_LOAD_OF_TEST + tiers.SETTINGS, data_dir=copy) as alone:
+                with Tidemark(
+                    config=ONLY_LOAD_OF_TEST + tiers.SETTINGS, data_dir=copy, args=history.take_over()
+                ) as alone:
                     alone.wait_for("/-/ready")
                     self.assertEqual([counts(alone, tenant=tenant) for tenant in tenants], [ALL] * len(tenants))
 
@@ -250,16 +281,13 @@ class Attach(unittest.TestCase):
                 self.assertIn("has the history of another installation", joining.whole_log())
 
             with self.subTest("the last shard is lost"):
-                last = pathlib.Path(node.data_dir, "blocks/store/manifests/1")
-                shutil.rmtree(last)
+                shutil.rmtree(node.data_dir + "/blocks/store/manifests/1")
+                take_over(node)
                 node.launch().wait_for_log("it has no manifest of shard 1")
                 node.kill()
-                last.mkdir()
-                (last / "lost").touch()
+                repair_folder(node)
                 cluster.start()
-                self.assertEqual(
-                    {counts(node, tenant=tenant) for tenant in tenants} & {ALL, (0, 0, 0)}, {ALL, (0, 0, 0)}
-                )
+                self.assertEqual([counts(node, tenant=tenant) for tenant in tenants], [ALL] * len(tenants))
 
     def test_recover_creates_lost_shards_again(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
@@ -320,17 +348,21 @@ class Attach(unittest.TestCase):
             shutil.copytree(snapshots + "/" + node.name, node.data_dir)
         cluster.start().wait_settled()
 
-    def test_volumes_from_a_snapshot_adopt_newer_blocks_but_not_a_split(self):
+    def test_volumes_from_a_snapshot_take_over_newer_blocks_but_not_a_split(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
         with cluster_of(3, more, shards=2) as cluster:
             everyone = nodes(cluster)
             with self.rolled_back(cluster):
                 history.fill(everyone[0])
+            wait_until(lambda: any("cluster set blocks.take_over=1 " in node.whole_log() for node in everyone))
+            cluster.cli("set", "blocks.take_over=1")
             eventually(lambda: history.check(everyone[0]))
             with self.rolled_back(cluster):
                 wait_until(lambda: cluster.cli("split", "0", "--wait", check=False)[0] == 0)
                 flush(everyone[0])
             wait_until(lambda: any(node.metrics()["tide_ingester_fenced_shards"] for node in everyone))
+            cluster.cli("set", "blocks.take_over=2")
+            wait_until(lambda: any("with empty data directories" in node.whole_log() for node in everyone))
             wait_until(lambda: cluster.cli("split", "1", check=False)[0] == 0)
             wait_until(lambda: any("has used the object store" in node.whole_log() for node in everyone))
             self.assertEqual(len(cluster.status()["shards"]), 2)

@@ -91,7 +91,7 @@ class Backups(unittest.TestCase):
 
         with Cluster(ingesters=1, distributors=1, queriers=1, replication=1, more=more) as cluster:
             (querier,) = cluster.queriers
-            self.assertEqual(cluster.cli("set", "blocks.read_only=false")[0], 0)
+            self.assertEqual(cluster.cli("set", "blocks.read_only=false", "blocks.take_over=1")[0], 0)
             wait_until(lambda: made(querier), querier.log)
             proxy.always["PUT"] = hold_blocks
             tiers.write(cluster.distributors[0], tiers.OLD_MS + 5000)

@@ -8,6 +8,7 @@ import json
 import os
 import subprocess
 import sys
+import shutil
 import tempfile
 import threading
 import time
@@ -29,7 +30,7 @@ from steps import START_MS, Load, Watcher, time_ms, value
 from targets import Targets, targets_of, write_json
 from tidemark import PROGRAM, Tidemark, v1_series
 from under_load import Retrying
-from waiting import answered, eventually, wait_until
+from waiting import TIMEOUT_S, answered, eventually, wait_until
 
 SERIES = 101  # Odd, so that the median is one of the values.
 RULES = {
@@ -212,9 +213,35 @@ class Manifests(WithPrevious):
                 load.wait_for_progress()
             tiers.flush(querier)
             cluster.compare_digests()
-        with Tidemark(config=more) as attached:
+            self.assertRegex(history.store_command(store, "show")[1], "writer: +[0-9a-f]{16}, .*\nepoch: +0\n")
+        self.assertEqual(history.store_command(store, "check")[0], 0)
+        with Tidemark(config=more, args=history.take_over()) as attached:
             self.assertEqual(tiers.counts(attached.wait_for("/-/ready")), history.EXPECTED[0])
             self.assertGreater(load.check(attached), 0)
+
+    def test_the_previous_release_cannot_harm_a_store_after_its_upgrade(self):
+        store, copy = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
+        config = tiers.SETTINGS + "format_upgrade_delay: 0s\nblocks: {store: '%s', deletion_delay: 0s}\n" % store
+        tide = self.enterContext(contextlib.closing(Tidemark(config=config)))
+        self.switch(tide, False)
+        history.fill(tide.start())
+        tide.stop()
+        shutil.copytree(tide.data_dir, copy, dirs_exist_ok=True)
+        self.switch(tide, True)
+        tide.start().wait_for_log("raised the format level")
+        tiers.flush(tide)
+        tide.stop()
+        before = tiers.names(store), history.manifests(store)
+
+        new, clone = (self.enterContext(contextlib.closing(Tidemark(each, config))) for each in (None, copy))
+        for old in new, clone:
+            self.switch(old, False)
+        self.assertEqual(new.launch().process.wait(TIMEOUT_S), 1)
+        clone.start()
+        for path in "tsdb/delete_series?match[]=m", "compact?wait=true", "blocks/purge?force=true":
+            self.assertGreaterEqual(clone.request("POST", "/api/v1/admin/" + path, headers=history.TENANT).status, 400)
+        self.assertEqual((tiers.names(store), history.manifests(store)), before)
+        history.check(tide.start())
 
 
 class PairWriter(threading.Thread):

@@ -21,6 +21,18 @@ def command(node, *words):
     return done.returncode, done.stdout + done.stderr
 
 
+def take_over(epoch=1):
+    """Returns the arguments with which a process takes its store over."""
+    return ["--set", "blocks.take_over=%d" % epoch]
+
+
+def store_command(store, *words, env=None):
+    """Runs `tidemark store` on a directory or bucket. Returns its exit code and its output."""
+    line = [PROGRAM, "store", *words, "--set", "blocks.store=%s" % store]
+    done = subprocess.run(line, capture_output=True, text=True, timeout=300, env=env)
+    return done.returncode, done.stdout + done.stderr
+
+
 def manifests(store):
     return sorted(pathlib.Path(store).glob("store/manifests/*/*"))
 

@@ -17,6 +17,11 @@ int config_reference_cli(int argc, char **argv);
 int cluster_cli(int argc, char **argv);
 /* tidemark block: inspects and verifies block files. */
 int block_cli(int argc, char **argv);
+/* tidemark store: shows, checks and repairs an object store. Returns 3 if it needs a change that
+ * was not made. */
+int store_cli(int argc, char **argv);
+/* tidemark handover: has a running Tidemark flush and release its object store. */
+int handover_cli(int argc, char **argv);
 /* tidemark lost-blocks: lists and forgets lost blocks. Returns 3 if it lists some. */
 int lost_blocks_cli(int argc, char **argv);
 /* tidemark unreferenced-blocks: lists and removes blocks that no shard lists. Returns 3 if it lists

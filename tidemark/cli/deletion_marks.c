@@ -19,13 +19,11 @@ static const char undelete_usage[] =
     "Brings back the blocks that the retention has removed within blocks.deletion_delay. Correct\n"
     "the retention first. Exits with 3 if some blocks do not come back.\n";
 
-static const char purge_usage[] =
-    "Usage: tidemark purge [options]\n"
-    "\n"
-    "Deletes the blocks that could still be undeleted, without "
-    "waiting for blocks.deletion_delay.\n"
-    "Their objects go within seconds, but outside the data directory only once their ingester has\n"
-    "run for an hour.\n";
+static const char purge_usage[] = "Usage: tidemark purge [options]\n"
+                                  "\n"
+                                  "Deletes the blocks that could still be undeleted, without "
+                                  "waiting for blocks.deletion_delay.\n"
+                                  "Their objects go within seconds.\n";
 
 #define URL_HELP "A single process or a querier (default: http://localhost:9009)."
 #define TENANT_HELP "Only the blocks of this tenant (default: all)."
@@ -124,8 +122,7 @@ int purge_cli(int argc, char **argv)
     bool force = false;
     const struct tide_option_row rows[] = {
         {"--force", TIDE_OPTION_FLAG, &force,
-         "Delete also in the first hour after a start. Never use it on a copy of a data directory "
-         "whose original uses the same store."},
+         "Only for ingesters of 0.3.0, which otherwise delete nothing in their first hour."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &tenant, TENANT_HELP},
         {"--url URL", TIDE_OPTION_TEXT, &client.url, URL_HELP},
         TIDE_CLIENT_LOGIN_OPTION(&client.login),

@@ -1,6 +1,7 @@
 #include "attach.h"
 
 #include "tide/base/log.h"
+#include "tide/base/rfc3339.h"
 #include "tide/cluster/settings.h"
 #include "tide/ingester/attach.h"
 #include "tide/ingester/data_dir.h"
@@ -40,10 +41,41 @@ static enum tide_err drop_backups(struct tide_objects **store, struct tide_diag 
     return err;
 }
 
+/* Returns the key by which the operator has said that the store has a history, or NULL. */
+static const char *key_expecting_history(const struct tide_config *config)
+{
+    if (config->blocks_read_only)
+        return "blocks.read_only";
+    if (config->blocks_take_over > 0)
+        return "blocks.take_over";
+    return config->blocks_require_history ? "blocks.require_history" : NULL;
+}
+
+/* A new installation may only read a store with a history, unless it is told to take it over. */
+static enum tide_err check_permitted(const struct tide_config *config,
+                                     const struct tide_writer_status *writer,
+                                     struct tide_diag *diag)
+{
+    char active[TIDE_RFC3339_TEXT_MAX];
+
+    if (config->blocks_read_only || config->blocks_take_over > writer->epoch)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_EXISTS,
+        "it has the history of another installation, which %s (last active at %s). Give this one "
+        "another store; or start it with --set blocks.read_only=true, to read only; or stop the "
+        "other one for good, and take over with --set blocks.take_over=%u "
+        "(docs/how-to/disaster-recovery.md)",
+        writer->may_be_running ? "MAY STILL BE RUNNING" : "seems to have stopped",
+        tide_rfc3339_write(writer->active_ms, 1000, 0, active), writer->epoch + 1);
+}
+
 static enum tide_err describe(const struct tide_config *config, struct tide_store_description *out,
                               struct tide_diag *diag)
 {
+    const char *expecting_key = key_expecting_history(config);
     struct tide_objects *hot = NULL, *cold = NULL;
+    struct tide_writer_status writer;
     struct tide_diag why = {{0}};
     struct tide_objects_options options = tide_config_store(config);
     const struct tide_slice shared_store =
@@ -65,23 +97,21 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     if (err == TIDE_OK)
         (void)!drop_backups(&cold, NULL);
     if (err == TIDE_OK)
-        err = tide_store_describe(hot, cold, config->blocks_backup, out, &why);
+        err = tide_store_describe(hot, cold, config->blocks_backup, out, &writer, &why);
+    if (err == TIDE_OK && (err = check_permitted(config, &writer, &why)) != TIDE_OK)
+        tide_store_description_deinit(out);
     tide_objects_close(hot);
     tide_objects_close(cold);
-    if (err == TIDE_END && config->blocks_read_only)
+    if (err == TIDE_END && expecting_key != NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
-                             "blocks.read_only: the object store has no manifests to follow");
-    if (err == TIDE_END && config->blocks_require_history)
-        return tide_diag_err(
-            diag, TIDE_ERR_NOT_FOUND,
-            "blocks.require_history: the object store has no manifests to attach to");
+                             "%s: the object store has no manifests to attach to", expecting_key);
     /* Writes need no store. If it does have an owner, it will be refused, and nothing is harmed. */
-    if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_IO) && !config->blocks_read_only &&
-        !config->blocks_require_history) {
-        tide_log(TIDE_LOG_WARN, "tidemark",
-                 "cannot read the object store; starting a new installation instead of attaching "
-                 "(blocks.require_history prevents this)",
-                 "error=%s", why.text);
+    if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_IO) && expecting_key == NULL) {
+        tide_log(
+            TIDE_LOG_WARN, "tidemark",
+            "cannot read the object store; starting a new installation, which will not use the "
+            "store if that turns out to have a history",
+            "error=%s", why.text);
         return TIDE_END;
     }
     if (err == TIDE_OK)
@@ -118,11 +148,11 @@ enum tide_err attach_standalone(const struct tide_config *config, uint32_t *shar
 
 /* ---- A cluster ---- */
 
-/* A copy of a store has another address, and a reader must not make a writer of its original. */
+/* A copy of a store has another address, and only the operator says who may write to it. */
 static bool is_about_stores(struct tide_slice key)
 {
-    static const char *const prefixes[] = {"blocks.store", "blocks.s3.", "blocks.read_only",
-                                           "tiering.store", "tiering.s3."};
+    static const char *const prefixes[] = {"blocks.store",     "blocks.s3.",    "blocks.read_only",
+                                           "blocks.take_over", "tiering.store", "tiering.s3."};
 
     for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++)
         if (tide_slice_starts(key, tide_slice_str(prefixes[i])))

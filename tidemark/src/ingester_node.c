@@ -13,6 +13,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
+#include "tide/cluster/conversion.h"
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/shard_service.h"
 #include "tide/logengine/read_ops.h"
@@ -364,6 +365,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     const struct tide_ingester_cluster cluster = {
         .node = self->identity.node,
         .identity_seed = self->identity.seed,
+        .writer_id = tide_cluster_writer_id(self->identity.cluster_id),
         .transport = tide_raft_rpc_transport(self->peers, self->identity.node),
         .context = self,
         .fetch = fetch,
@@ -594,13 +596,14 @@ static enum tide_err blocks_ready(struct node *self, const struct tide_cluster_m
                                   const Cluster__Report *here, struct tide_diag *diag)
 {
     bool is_complete, all_placed = true;
-    enum tide_err err;
+    struct tide_diag why = {{0}};
+    enum tide_err err = tide_ingester_check_history(self->ingester, &why);
 
-    if (atomic_load(&self->was_complete))
+    /* The gap of a reader that cannot follow its store would only grow. */
+    if (atomic_load(&self->was_complete) && err != TIDE_ERR_CONFLICT)
         return TIDE_OK;
-    if (tide_ingester_attaching_shards(self->ingester) > 0)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "is not ready: it is attaching to the object store");
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s", why.text);
     err = tide_blocks_ready(map, self->identity.node, here, &is_complete, diag);
     if (err == TIDE_OK && may_be_replacement(self, map, here))
         err = replication_ready(self, &all_placed, diag);

@@ -43,6 +43,7 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .downsamples = config->blocks_downsample && config->blocks_store != NULL,
         .tiering = config->tiering,
         .deletion_delay_ms = config->blocks_deletion_delay_ms,
+        .take_over = (uint32_t)config->blocks_take_over,
         .durable_keys = durable_keys,
         .backup_title = config->blocks_backup,
         .checkpoint_log_bytes = config->checkpoint_log_bytes,
@@ -509,10 +510,7 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
         return tide_diag_err(diag, TIDE_ERR_NEWER,
                              "is not ready: the logs of %u shards need a newer version of Tidemark",
                              stopped);
-    if (err == TIDE_OK && tide_ingester_attaching_shards(process->ingester) > 0)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "is not ready: it is attaching to the object store");
-    return err;
+    return err == TIDE_OK ? tide_ingester_check_history(process->ingester, diag) : err;
 }
 
 /* Implements tide_auth_downloader. */

@@ -78,7 +78,8 @@ static enum tide_err convert(const struct tide_config *c, const struct tide_stan
                                                        .shard_count = dir->shard_count,
                                                        .format_level = dir->format_level,
                                                        .identity_seed = dir->identity_seed,
-                                                       .store_mark = dir->store_mark};
+                                                       .store_mark = dir->store_mark,
+                                                       .writer_id = dir->writer_id};
     const struct tide_objects_owner owner = {dir->identity_seed, dir->store_mark};
     struct block_store store = {.objects = NULL};
     struct tide_cluster_map *map = NULL;

@@ -95,4 +95,16 @@ void tide__size_retention_stop(struct tide_ingester *ingester);
  * as far as there is memory. Free them with tide_mem_free(). Threads: any. */
 void tide__tenant_sizes_copy(struct tide_ingester *ingester, struct tide_map *out);
 
+/* ---- handover.c ---- */
+
+/* Makes a shard that this node leads refuse pushes, and flushes it. Errors with diag:
+ * TIDE_ERR_UNSUPPORTED, the store cannot be handed over; those of tide_ingester_flush(). */
+TIDE_CHECK_RESULT enum tide_err tide__handover_drain(struct tide_ingester *ingester, uint32_t shard,
+                                                     struct tide_diag *diag);
+/* Releases the store, after all shards are drained. Gets the epoch for the next takeover. Errors
+ * with diag: those of tide__handover_drain() and of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__handover_release(struct tide_ingester *ingester,
+                                                       uint32_t shard, uint32_t *next_epoch,
+                                                       struct tide_diag *diag);
+
 #endif

@@ -156,7 +156,8 @@ static void free_space(struct tide_shard *shard)
     if (ingester->replicas == NULL &&
         !tide_objects_is_remote(tide_objects_current(ingester->options.objects)) &&
         tide__gc_is_urgent(state))
-        (void)!tide__history_sync(ingester, shard->id, NULL); /* It has logged what is wrong. */
+        (void)!tide__history_sync(ingester, TIER_HOT, shard->id,
+                                  NULL); /* It has logged what is wrong. */
     tide__state_unref(state);
 }
 
@@ -170,8 +171,7 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
     if (shard == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is not on this node", shard_id);
     err = tide__history_check_writer(context, TIER_HOT, shard_id, diag);
-    if (err ==
-        TIDE_ERR_EXISTS) /* It is fenced, and the compactor may delete what it has uploaded. */
+    if (err == TIDE_ERR_FENCED) /* The compactor may delete what it has uploaded. */
         err = check_made(context, shard_id, change, diag) == TIDE_ERR_CONFLICT ? TIDE_ERR_CONFLICT
                                                                                : err;
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);

@@ -523,7 +523,7 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     pthread_rwlock_unlock(&ingester->blocks->flusher->lock);
     tide__shard_release(shard);
     if (err == TIDE_OK) /* Whoever asks for a flush relies on the store alone afterwards. */
-        err = tide__history_sync(ingester, id, diag);
+        err = tide__history_sync(ingester, TIER_HOT, id, diag);
     tide__history_sweep_soon(ingester);
     return err;
 }

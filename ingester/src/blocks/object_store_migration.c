@@ -351,14 +351,22 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
 
 /* Removes the ownership marker of the previous store. A node that has not heard of the change can
  * then publish no block there. If the store is out of reach, no node can do so anyway. Without a
- * cluster there is no other node, and both stores have the same mark. */
+ * cluster there is no other node, and both stores have the same mark. A fenced cluster that moves
+ * to a store of its own leaves the marker to the writer. */
 static void close_previous(struct migration *migration)
 {
     const struct tide_objects_owner owner = {migration->ingester->identity_seed, migration->mark};
+    enum replicas_verdict verdict = REPLICAS_CURRENT;
     struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_OK;
 
-    if (migration->ingester->replicas != NULL &&
-        tide_objects_release(migration->previous, &owner, &diag) != TIDE_OK)
+    if (migration->ingester->replicas != NULL && !tide_objects_is_peerstore(migration->previous)) {
+        err = tide__replicas_compare(migration->ingester, TIER_HOT, migration->previous, &verdict,
+                                     &diag);
+        if (err == TIDE_OK && verdict == REPLICAS_CURRENT)
+            err = tide_objects_release(migration->previous, &owner, &diag);
+    }
+    if (err != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "failed to remove the ownership marker of the previous object store", "error=%s",
                  diag.text);

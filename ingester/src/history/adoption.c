@@ -17,6 +17,11 @@ TIDE_COUNTER(adoptions, "tide_ingester_manifest_adoptions_total", "",
 /* Limit for the lost blocks of a shard that are logged one by one. */
 #define LOST_LOGGED_MAX 100u
 
+static bool is_reader(const struct adoption *adoption)
+{
+    return tide__stores_are_read_only(adoption->ingester);
+}
+
 /* ---- The range ---- */
 
 /* Cuts the history of a chain to the keys of the shard, as a split would have done. */
@@ -25,11 +30,6 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
 {
     const Store__Range *written = chain->description->range;
     const struct tide_shard_range *own = &adoption->state->range;
-    const struct catalog_cut cut = {
-        .from = {written->first, written->last, {written->first_key, written->last_key}},
-        .to = *own,
-        .shard = adoption->shard,
-        .links = true};
     struct history part = {.kv = {0}};
     enum tide_err err;
 
@@ -45,16 +45,13 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
         return TIDE_END;
     if (written->first > own->first || written->last < own->last)
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
-                             "the manifests of shard %u are from after a split that this cluster "
-                             "does not know: start it with empty data directories "
+                             "the manifests of shard %u are from after a split that this "
+                             "installation does not know: start it with empty data directories "
                              "(docs/how-to/disaster-recovery.md)",
                              chain->last.shard);
     if (written->first == own->first && written->last == own->last)
         return TIDE_OK;
-    part.live.last = chain->history.live.last;
-    part.live.uptime_ms = chain->history.live.uptime_ms;
-    err = tide__catalog_cut(&chain->history.live, &chain->history.marked, &cut, &part.live,
-                            &part.marked);
+    err = tide__history_cut(&chain->history, written, own, adoption->shard, &part);
     if (chain->last.shard == adoption->shard) { /* The KV store stays in the initial shards. */
         part.kv = chain->history.kv;
         chain->history.kv = (struct kv){0};
@@ -157,41 +154,48 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
     if (live->count > 0)
         (void)tide_rfc3339_write(newest_ms, 1000, 0, newest);
     tide_metric_add(&adoptions, 1);
-    tide_log(adoption->follows ? TIDE_LOG_DEBUG : TIDE_LOG_WARN, "ingester",
+    tide_log(is_reader(adoption) ? TIDE_LOG_DEBUG : TIDE_LOG_WARN, "ingester",
              "adopted the blocks in the object store; data that was not flushed is not among them",
              "shard=%u manifest=%llu blocks=%zu lost_blocks=%zu newest=%s", adoption->shard,
              (unsigned long long)chain->last.id.number, live->count, merge->lost.count, newest);
-    for (size_t i = 0; !adoption->follows && i < merge->lost.count && i < LOST_LOGGED_MAX; i++)
+    for (size_t i = 0; !is_reader(adoption) && i < merge->lost.count && i < LOST_LOGGED_MAX; i++)
         log_lost(adoption->shard, tide__catalog_at(&merge->lost, i));
+    if (!is_reader(adoption) && merge->dropped_deletions > 0)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "dropped deletions that the object store does not have, or has undone; repeat "
+                 "those that are still wanted",
+                 "shard=%u deletions=%zu", adoption->shard, merge->dropped_deletions);
 }
 
 /* Proposes the merged history, and that the shard knows the manifest from now on. */
 static enum tide_err propose(const struct adoption *adoption, const struct chain *chain,
                              const struct merge *merge)
 {
-    struct last_manifest adopted = {.catalog_index = merge->merged.live.last};
+    struct last_manifest adopted = {.origin = is_reader(adoption) ? MANIFEST_FOLLOWED
+                                                                  : MANIFEST_RECOVERING,
+                                    .epoch = tide_manifest_epoch(chain->last.id),
+                                    .catalog_index = merge->merged.live.last};
     History__Edit edit = HISTORY__EDIT__INIT;
-    History__LastManifest message;
-    History__ManifestId id;
+    struct last_manifest_message room;
 
     if (chain->last.shard == adoption->shard) /* The numbers of an ancestor are not its own. */
         adopted.id = chain->last.id;
-    tide__last_manifest_to_message(adoption->tier, &adopted, &message, &id);
-    edit.adopted = &message;
+    tide__last_manifest_to_message(adoption->tier, &adopted, &room);
+    edit.adopted = &room.message;
     edit.uptime_ms = merge->merged.live.uptime_ms;
-    if (!adoption->follows)
+    if (!is_reader(adoption))
         edit.settings = chain->description->settings;
     return tide__history_edit(adoption->ingester, adoption->shard, merge->own, &merge->merged,
                               edit);
 }
 
 /* Returns the manifest to adopt. The objects of a replicated bucket arrive in any order, so a
- * reader takes the newest complete chain. A writer must not: it would abandon the blocks of the
- * others. */
+ * reader that has a state moves on to the newest complete chain. Nobody else may: a writer would
+ * abandon the blocks of the others, and a new reader would serve a part as if it were all. */
 static const struct tide_manifest_object *choose(const struct tide_manifest_list *manifests,
-                                                 bool is_read_only)
+                                                 bool is_following)
 {
-    for (size_t i = manifests->count; is_read_only && i-- > 0;)
+    for (size_t i = manifests->count; is_following && i-- > 0;)
         if (tide_manifests_find_snapshot(manifests, &manifests->list[i]) != NULL)
             return &manifests->list[i];
     return &manifests->list[manifests->count - 1];
@@ -222,6 +226,28 @@ static enum tide_err check_still_newest(const struct adoption *adoption, const s
     return err;
 }
 
+/* Sets *out to whether the shard's retention keeps something that that of the chain does not. */
+static enum tide_err keeps_more(struct shard_state *state, const struct chain *chain, bool *out)
+{
+    struct shard_settings stored;
+    const enum tide_err err =
+        tide__shard_settings_from_message(chain->description->settings, &stored);
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_rdlock(&state->lock);
+    *out = tide__shard_settings_keep_less(&state->settings, &stored);
+    pthread_rwlock_unlock(&state->lock);
+    tide__shard_settings_deinit(&stored);
+    return TIDE_OK;
+}
+
+static bool is_takeover(const struct adoption *adoption, const struct chain *chain)
+{
+    return !is_reader(adoption) &&
+           tide__take_over_epoch(adoption->ingester) > tide_manifest_epoch(chain->last.id);
+}
+
 static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
                                  struct tide_diag *diag)
 {
@@ -231,17 +257,14 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
     struct merge merge = {.own = &own,
                           .foreign = &chain->history,
                           .tier = adoption->tier,
-                          .is_read_only = tide__stores_are_read_only(adoption->ingester),
+                          .is_read_only = is_reader(adoption),
                           .exists = exists_in_store,
                           .context = &lookup};
     enum tide_err err = tide__history_copy(state, adoption->shard, &own);
 
-    pthread_rwlock_rdlock(&state->lock);
-    /* A copy from before the first manifest has a past in common with the other one, too. */
-    merge.published_index = state->manifests[adoption->tier].id.number == 0
-                                ? adoption->first_index
-                                : state->manifests[adoption->tier].catalog_index;
-    pthread_rwlock_unlock(&state->lock);
+    /* A new installation has had nothing that it could want back. */
+    if (err == TIDE_OK && is_takeover(adoption, chain) && !atomic_load(&state->is_attaching))
+        err = keeps_more(state, chain, &merge.keeps_expired);
     if (err == TIDE_OK)
         err = tide__merge(&merge);
     if (err == TIDE_ERR_UNAVAILABLE)
@@ -269,8 +292,8 @@ static bool is_known(const struct adoption *adoption, const struct tide_manifest
     return object->shard == adoption->shard && tide_manifest_id_compare(object->id, known) <= 0;
 }
 
-/* Returns whether the shard has its settings. They must come first, so that a retention that keeps
- * less than that of the manifest gets its grace period. */
+/* Returns whether the shard has its settings. They must come first, so that its retention can be
+ * compared with that of the manifest. */
 static bool has_settings(struct shard_state *state)
 {
     bool has;
@@ -285,19 +308,34 @@ enum tide_err tide__adopt(const struct adoption *adoption,
                           const struct tide_manifest_list *manifests, struct tide_diag *diag)
 {
     struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
+    const bool is_following = is_reader(adoption) && !atomic_load(&adoption->state->is_attaching);
+    /* The replicas on the ingesters' disks write under the same numbers, and have no pointers. */
+    const bool needs_whole_store =
+        !is_following && !tide__tier_is_replicated(adoption->ingester, adoption->tier);
     const struct tide_manifest_object *last;
-    struct chain chain;
-    enum tide_err err;
+    struct chain chain = {.arena = NULL};
+    enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(manifests->count > 0);
     if (store == NULL || !has_settings(adoption->state))
         return TIDE_ERR_CONFLICT;
-    last = choose(manifests, tide__stores_are_read_only(adoption->ingester));
-    if (is_known(adoption, last))
+    last = choose(manifests, is_following);
+    if (is_following && is_known(adoption, last))
         return TIDE_OK;
-    err = tide__chain_read(store, manifests, last, &chain, diag);
+    if (needs_whole_store)
+        err = tide_manifests_check_complete(store, manifests, last->shard, diag);
+    if (err == TIDE_OK)
+        err = tide__chain_read(store, manifests, last, &chain, diag);
+    if (err == TIDE_OK && needs_whole_store && chain.has_rival)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "two copies of shard %u have written at once",
+                            last->shard);
+    if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
+        tide__advise_repair(diag);
     if (err == TIDE_OK)
         err = restrict_chain(adoption, &chain, diag);
+    if (err == TIDE_OK && is_takeover(adoption, &chain))
+        err = tide__takeover_check(adoption->ingester, adoption->state, store, chain.description,
+                                   diag);
     if (err == TIDE_OK)
         err = adopt_chain(adoption, &chain, diag);
     tide__chain_deinit(&chain);
@@ -326,14 +364,13 @@ static enum tide_err list_nearest(const struct adoption *adoption, struct tide_o
 
 static enum tide_err begin_empty(const struct adoption *adoption)
 {
-    const struct last_manifest none = {.catalog_index = 0};
+    const struct last_manifest none = {.origin = MANIFEST_RECOVERING};
     History__Edit edit = HISTORY__EDIT__INIT;
-    History__LastManifest message;
-    History__ManifestId id;
+    struct last_manifest_message room;
     enum tide_err err;
 
-    tide__last_manifest_to_message(TIER_HOT, &none, &message, &id);
-    edit.adopted = &message;
+    tide__last_manifest_to_message(TIER_HOT, &none, &room);
+    edit.adopted = &room.message;
     pthread_rwlock_rdlock(&adoption->state->lock);
     edit.seen = adoption->state->blocks.last;
     pthread_rwlock_unlock(&adoption->state->lock);

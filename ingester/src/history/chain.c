@@ -3,12 +3,30 @@
 
 #include "tide/base/assert.h"
 
+bool tide__stored_manifest_has_rival(const struct tide_manifest_list *manifests,
+                                     const History__Manifest *manifest)
+{
+    struct last_manifest logged = {.id = {manifest->id->number, manifest->id->chain}};
+
+    if (manifest->logged != NULL)
+        (void)tide__last_manifest_from_message(manifest->logged, &logged);
+    return tide__manifest_has_rival(manifests, &logged);
+}
+
+struct reading {
+    struct chain *chain;
+    const struct tide_manifest_list *manifests;
+};
+
 /* Implements tide_manifest_sink. */
 static enum tide_err apply(void *context, const History__Manifest *manifest)
 {
-    struct chain *chain = context;
+    const struct reading *reading = context;
+    struct chain *chain = reading->chain;
     enum tide_err err = TIDE_OK;
 
+    if (manifest->id->number == chain->last.id.number)
+        chain->has_rival = tide__stored_manifest_has_rival(reading->manifests, manifest);
     if (manifest->description.len > 0)
         err = tide_manifest_description(manifest, chain->arena, &chain->description);
     return err == TIDE_OK ? tide__history_apply(&chain->history, manifest) : err;
@@ -24,7 +42,8 @@ enum tide_err tide__chain_read(struct tide_objects *store,
     *out = (struct chain){.last = *last, .arena = tide_arena_new(0)};
     if (out->arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide_manifests_read_chain(store, manifests, last, apply, out, diag);
+    err = tide_manifests_read_chain(store, manifests, last, apply,
+                                    &(struct reading){out, manifests}, diag);
     TIDE_ASSERT(err != TIDE_OK || out->description != NULL);
     return err;
 }
@@ -49,4 +68,16 @@ enum tide_err tide__snapshot_description(struct tide_objects *store,
     if (err != TIDE_OK)
         tide_diag_set(diag, "the snapshot of shard %u: %s", object->shard, tide_err_text(err));
     return err;
+}
+
+void tide__advise_repair(struct tide_diag *diag)
+{
+    struct tide_diag cause;
+
+    if (diag == NULL)
+        return;
+    cause = *diag;
+    diag->text[0] = '\0';
+    tide_diag_set(diag, "the object store is incomplete or damaged, see `tidemark store check`: %s",
+                  cause.text);
 }

@@ -60,24 +60,12 @@ static enum tide_err describe_listed(struct tide_objects *store,
     return tide_buf_ok(&out->cluster_settings);
 }
 
-/* Returns whether an operator has declared that no disk has the manifests of a shard any more. */
-static bool is_declared_lost(struct tide_objects *store, uint32_t shard)
-{
-    struct tide_blob blob;
-    char name[sizeof(TIDE_MANIFEST_PREFIX) + 16];
-
-    snprintf(name, sizeof(name), TIDE_MANIFEST_PREFIX "%u/lost", shard);
-    if (tide_objects_get(store, name, &blob, NULL) != TIDE_OK)
-        return false;
-    tide_blob_close(&blob);
-    return true;
-}
-
 /* Checks that a shard is of the same installation, and takes its splits if it knows more: the last
- * shards may be missing. */
+ * shards may be missing. Gets the positions that its manifests have. */
 static enum tide_err check_snapshot(struct tide_objects *store,
                                     const struct tide_manifest_object *snapshot,
-                                    struct tide_store_description *out, struct tide_diag *diag)
+                                    struct tide_store_description *out, uint64_t *last_position,
+                                    struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
     const History__Description *description = NULL;
@@ -92,29 +80,69 @@ static enum tide_err check_snapshot(struct tide_objects *store,
             snapshot->shard);
     if (err == TIDE_OK && description->initial_shards + description->n_splits > out->shard_count)
         err = take_routing(description, out);
+    if (err == TIDE_OK)
+        *last_position = description->range->last;
     tide_arena_free(arena);
     return err;
 }
 
-/* The folder of an ingester has only the shards of that ingester. The others would begin empty. */
+/* Checks that each key is in a manifest, because a shard without one would begin empty. A shard
+ * that was just split off has its keys in that of its parent, which has not written one since. That
+ * does not count in the folder of an ingester, where the manifests of a shard may outlive its keys.
+ */
 static enum tide_err check_complete(struct tide_objects *store,
-                                    const struct tide_manifest_list *manifests,
+                                    const struct tide_manifest_list *manifests, bool is_of_ingester,
                                     struct tide_store_description *out, struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_OK;
+    /* For each shard: the last position in the manifest that has its keys. */
+    uint64_t *last_positions = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*last_positions));
+    enum tide_err err = last_positions == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (uint32_t shard = 0; err == TIDE_OK && shard < out->shard_count; shard++) {
         const struct tide_manifest_object *snapshot = find_snapshot(manifests, shard);
+        const struct tide_split *split =
+            shard < out->initial_count ? NULL : &out->splits[shard - out->initial_count];
 
+        /* The folder of an ingester may have a part of the newest chain of another one. */
+        if (!is_of_ingester)
+            err = tide_manifests_check_complete(store, manifests, shard, diag);
+        if (err != TIDE_OK)
+            break;
         if (snapshot != NULL && snapshot->shard == shard)
-            err = check_snapshot(store, snapshot, out, diag);
-        else if (!is_declared_lost(store, shard))
-            err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
-                                "it has no manifest of shard %u: add blocks/" TIDE_MANIFEST_PREFIX
-                                " of the other ingesters (docs/how-to/disaster-recovery.md)",
-                                shard);
+            err = check_snapshot(store, snapshot, out, &last_positions[shard], diag);
+        else if (!is_of_ingester && split != NULL &&
+                 last_positions[split->parent] >= split->position)
+            last_positions[shard] = last_positions[split->parent];
+        else
+            err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "it has no manifest of shard %u", shard);
     }
+    tide_mem_free(last_positions);
     return err;
+}
+
+static bool note_history(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct tide_block_name *found = context;
+    uint32_t shard;
+
+    (void)size, (void)modified_ms;
+    if (!tide_block_name_shard(name, &shard) &&
+        !tide_slice_starts(tide_slice_str(name), TIDE_SLICE(TIDE_MANIFEST_POINTER_PREFIX)))
+        return true;
+    snprintf(found->text, sizeof(found->text), "%s", name);
+    return false;
+}
+
+/* Returns TIDE_END if a store without manifests is new. It may instead be a copy that has got only
+ * as far as the blocks. */
+static enum tide_err check_new(struct tide_objects *store, struct tide_diag *diag)
+{
+    struct tide_block_name found = {""};
+    const enum tide_err err = tide_objects_list(store, "", note_history, &found, diag);
+
+    if (err != TIDE_OK || found.text[0] == '\0')
+        return err == TIDE_OK ? TIDE_END : err;
+    return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "it has no manifests, but %s", found.text);
 }
 
 /* A store without an identity is claimed again at the first check. */
@@ -131,7 +159,7 @@ static enum tide_err find_mark(struct tide_objects *hot, struct tide_store_descr
 
 static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
                                    const char *backup_title, struct tide_store_description *out,
-                                   struct tide_diag *diag)
+                                   struct tide_writer_status *writer, struct tide_diag *diag)
 {
     struct tide_manifest_list manifests = {0};
     struct tide_arena *arena;
@@ -144,14 +172,21 @@ static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
         return TIDE_ERR_NO_MEMORY;
     err = tide_manifests_list_chosen(store, (struct tide_backup_choice){.title = backup_title},
                                      TIDE_MANIFEST_ALL_SHARDS, &manifests, diag);
+    if (err == TIDE_OK) {
+        err = manifests.count == 0 ? check_new(store, diag)
+                                   : describe_listed(store, &manifests, arena, out, diag);
+        if (err == TIDE_OK && tier == TIER_HOT)
+            err = find_mark(store, out, diag);
+        if (err == TIDE_OK)
+            err = check_complete(store, &manifests,
+                                 tier == TIER_HOT && out->store_mark == 0 &&
+                                     !tide_objects_is_remote(store),
+                                 out, diag);
+        if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
+            tide__advise_repair(diag);
+    }
     if (err == TIDE_OK)
-        err =
-            manifests.count == 0 ? TIDE_END : describe_listed(store, &manifests, arena, out, diag);
-    if (err == TIDE_OK && tier == TIER_HOT)
-        err = find_mark(store, out, diag);
-    if (err == TIDE_OK && tier == TIER_HOT && out->store_mark == 0 &&
-        !tide_objects_is_remote(store))
-        err = check_complete(store, &manifests, out, diag);
+        err = tide_writer_status_read(store, writer, diag);
     tide_mem_free(manifests.list);
     tide_arena_free(arena);
     return err;
@@ -159,13 +194,13 @@ static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
 
 enum tide_err tide_store_describe(struct tide_objects *hot, struct tide_objects *cold,
                                   const char *backup_title, struct tide_store_description *out,
-                                  struct tide_diag *diag)
+                                  struct tide_writer_status *writer, struct tide_diag *diag)
 {
     struct tide_store_description description = {.shard_count = 0};
-    enum tide_err err = describe_tier(hot, TIER_HOT, backup_title, &description, diag);
+    enum tide_err err = describe_tier(hot, TIER_HOT, backup_title, &description, writer, diag);
 
     if (err == TIDE_END)
-        err = describe_tier(cold, TIER_COLD, NULL, &description, diag);
+        err = describe_tier(cold, TIER_COLD, NULL, &description, writer, diag);
     if (err == TIDE_OK)
         *out = description;
     else

@@ -148,7 +148,7 @@ static struct block_facts facts_locked(const struct gc_run *run, const struct gc
 {
     struct block_facts facts = tide__block_facts(block);
 
-    facts.is_established = run->may_delete;
+    facts.is_writer = run->may_delete;
     facts.is_in_manifests = true;
     if (block->mark.state == MARK_DELETED) /* It has passed all checks before. */
         return facts;
@@ -212,7 +212,7 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
     seen = state->blocks.last;
     policy.uptime_ms = state->blocks.uptime_ms;
     /* No mark yields while that would free nothing, or while earlier ones may still free enough. */
-    if (run->may_delete && !run->has_more)
+    if (!run->has_more)
         policy.yield_age_ms = yield_age_locked(run, state, lacks_space);
     for (size_t i = 0; i < state->marked.count; i++) {
         const struct block *block = state->marked.list[i];

@@ -98,6 +98,60 @@ enum tide_err tide__history_diff(const struct history *from, struct shard_state 
     return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
+enum tide_err tide__history_as_changes(const struct history *history, struct history_changes *out)
+{
+    const struct catalog empty = {.count = 0};
+
+    (void)tide__catalog_diff(&empty, &history->live, &out->live);
+    (void)tide__catalog_diff(&empty, &history->marked, &out->marked);
+    for (size_t i = 0; i < history->kv.count; i++)
+        put_entry(history->kv.list[i], &out->kv);
+    out->catalog_index = history->live.last;
+    out->uptime_ms = history->live.uptime_ms;
+    return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+enum tide_err tide__history_cut(const struct history *whole, const Store__Range *written,
+                                const struct tide_shard_range *range, uint32_t shard,
+                                struct history *out)
+{
+    const struct catalog_cut cut = {
+        .from = {written->first, written->last, {written->first_key, written->last_key}},
+        .to = *range,
+        .shard = shard,
+        .links = true};
+
+    out->live.last = whole->live.last;
+    out->live.uptime_ms = whole->live.uptime_ms;
+    return tide__catalog_cut(&whole->live, &whole->marked, &cut, &out->live, &out->marked);
+}
+
+/* Messages that stand one after the other are one, so each split is written by itself. */
+void tide__description_write(History__Description description, const struct tide_routing *routing,
+                             uint32_t last_shard, const struct tide_shard_range *range,
+                             struct tide_buf *out)
+{
+    Store__Range message = STORE__RANGE__INIT;
+
+    message.first = range->first;
+    message.last = range->last;
+    message.first_key = range->keys.first;
+    message.last_key = range->keys.last;
+    description.range = &message;
+    description.initial_shards = routing->initial_count;
+    tide_proto_write(&description, out);
+    for (uint32_t child = routing->initial_count; child <= last_shard; child++) {
+        History__Description part = HISTORY__DESCRIPTION__INIT;
+        History__Split split = HISTORY__SPLIT__INIT, *list = &split;
+
+        split.parent = tide_routing_split(routing, child).parent;
+        split.position = tide_routing_split(routing, child).position;
+        part.n_splits = 1;
+        part.splits = &list;
+        tide_proto_write(&part, out);
+    }
+}
+
 void tide__history_changes_to_manifest(const struct history_changes *changes,
                                        History__Manifest *out)
 {

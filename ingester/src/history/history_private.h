@@ -6,6 +6,7 @@
 
 #include "replica/replica_private.h"
 
+#include "tide/manifest/writers.h"
 #include "tide/mover/mover.h"
 #include "tide/mover/upload.h"
 
@@ -22,6 +23,8 @@ struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum
 /* Returns whether the store of a tier is the peer store, in which each replica has its own copies.
  */
 bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether blocks are being migrated from a previous hot store. */
+bool tide__tier_is_migrating(const struct tide_ingester *ingester);
 /* Returns whether the blocks of a tier are being migrated from the peer store to another store. */
 bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier);
 /* Returns where this node writes the manifests of a tier: its store, or of the peer store only the
@@ -50,6 +53,9 @@ TIDE_CHECK_RESULT enum tide_err tide__block_exists(const struct tide_ingester *i
                                                    struct tide_diag *diag);
 
 /* ---- object_store_ownership.c ---- */
+
+/* The cold store needs no random mark, because the catalogs show whether one was used before. */
+#define TIDE__COLD_MARK 0xc01du
 
 /* Checks that the store of a tier is ours and the one that was used before. A store that was never
  * used becomes ours; for the cold store, the leader of shard 0 does that. Errors with diag:
@@ -85,6 +91,19 @@ bool tide__history_changes_are_empty(const struct history_changes *changes);
 TIDE_CHECK_RESULT enum tide_err tide__history_diff(const struct history *from,
                                                    struct shard_state *state,
                                                    struct history_changes *out);
+/* Gets the changes that turn an empty history into this one. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__history_as_changes(const struct history *history,
+                                                         struct history_changes *out);
+/* Fills an empty history with the blocks and tombstones that a split would leave to the range of a
+ * shard. `written` is the range of `whole`. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__history_cut(const struct history *whole,
+                                                  const Store__Range *written,
+                                                  const struct tide_shard_range *range,
+                                                  uint32_t shard, struct history *out);
+/* Appends a description, to which it adds a range and the splits up to that of last_shard. */
+void tide__description_write(History__Description description, const struct tide_routing *routing,
+                             uint32_t last_shard, const struct tide_shard_range *range,
+                             struct tide_buf *out);
 /* Applies the changes in a manifest. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_apply(struct history *history,
                                                     const History__Manifest *manifest);
@@ -132,7 +151,11 @@ struct chain {
     struct history history;
     const History__Description *description;
     struct tide_arena *arena; /* Holds the description. */
+    bool has_rival;           /* Of its last manifest. */
 };
+/* Returns tide__manifest_has_rival() for a manifest that has been read. */
+bool tide__stored_manifest_has_rival(const struct tide_manifest_list *manifests,
+                                     const History__Manifest *manifest);
 /* Reads the chain that ends with a listed manifest. Call tide__chain_deinit() also after an error.
  * Errors with diag: TIDE_ERR_NOT_FOUND, a part is missing; those of tide_manifest_get(). */
 TIDE_CHECK_RESULT enum tide_err tide__chain_read(struct tide_objects *store,
@@ -146,27 +169,180 @@ TIDE_CHECK_RESULT enum tide_err
 tide__snapshot_description(struct tide_objects *store, const struct tide_manifest_object *object,
                            struct tide_arena *arena, const History__Description **out,
                            struct tide_diag *diag);
+/* Adds what an operator can do to the text about a missing or corrupt manifest. */
+void tide__advise_repair(struct tide_diag *diag);
+
+/* ---- deletions.c: all of it is pure ---- */
+
+/* Returns whether a history has made a deletion, and has not reverted it. */
+bool tide__deletion_is_in_force(const struct history *history, const struct tombstone *stone);
+/* Adds a tombstone to the list of `out` that needs it, if the deletion is in force in `truth`.
+ * `added` has the blocks that are live in `out` but not in `truth`. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__deletion_place(const struct history *truth,
+                                                     const struct tombstone *stone,
+                                                     const struct catalog *added,
+                                                     struct history *out);
+
+struct undelete {
+    struct tide_slice tenant; /* Empty: all. */
+    bool of_deletions;        /* It reverts deletions. Otherwise it reverts the retention. */
+    int64_t within_ms;        /* It reverts what has happened in this much uptime. */
+    bool is_dry_run;
+};
+/* Returns whether an undelete asks for a marked block of the history. */
+bool tide__undelete_wants(const struct history *history, const struct undelete *request,
+                          const struct block *block);
+/* Makes the `restored` blocks live in `after`, which is a copy of `before`, and reverts the
+ * deletions that the request names. Adds their number to *reverted. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__undelete_apply(const struct history *before,
+                                                     const struct undelete *request,
+                                                     const struct catalog *restored,
+                                                     struct history *after, uint64_t *reverted);
 
 /* ---- merge.c ---- */
 
-/* Merges the history of a shard with that of another copy of it. */
+/* Makes the history in a store that of a shard, with the blocks that only the shard knows. */
 struct merge {
     const struct history *own, *foreign;
-    enum tier tier;           /* The store that has the foreign manifest. */
-    uint64_t published_index; /* The other copy has known all own changes up to this index. */
-    bool is_read_only; /* The shard only follows the manifests, and has no blocks of its own. */
+    enum tier tier;     /* The store that has the foreign manifest. */
+    bool is_read_only;  /* The shard only follows the manifests, and has no blocks of its own. */
+    bool keeps_expired; /* Its retention keeps more than that of the manifest. */
+    bool checks_all;    /* Any block of the manifest may be lost, as in a repair. */
     /* Sets *exists to whether the object of a block is there. */
     enum tide_err (*exists)(void *context, struct tide_slice name, bool *exists);
     void *context;
 
     /* The result. The caller calls tide__merge_deinit(), also after an error. */
     struct history merged;
-    struct catalog lost; /* Hot blocks of a manifest in the cold store that no longer exist. */
+    struct catalog added;     /* The merged live blocks that are not live in the manifest. */
+    struct catalog lost;      /* Live blocks of the manifest that no longer exist. */
+    size_t dropped_deletions; /* Of the shard, which are not in force in the manifest. */
 };
 /* Errors: TIDE_ERR_UNAVAILABLE, it is read-only, and a new block has not arrived in the store yet;
  * TIDE_ERR_NO_MEMORY; those of `exists`. It uses neither a store nor a clock by itself. */
 TIDE_CHECK_RESULT enum tide_err tide__merge(struct merge *merge);
 void tide__merge_deinit(struct merge *merge);
+
+/* ---- fencing.c: all of it is pure ---- */
+
+enum writer_role {
+    WRITER_UNKNOWN, /* This process has not compared the shard with the store yet. */
+    WRITER_ACTIVE,
+    WRITER_READ_ONLY, /* It is configured to follow the store. */
+    /* In these roles a shard is fenced. */
+    WRITER_BEHIND,     /* Another copy of its data directories has written in the same epoch. */
+    WRITER_SUPERSEDED, /* The store has another writer. */
+    WRITER_RELEASED    /* The store was handed over, and has no writer. */
+};
+static inline bool tide__role_is_fenced(enum writer_role role)
+{
+    return role == WRITER_BEHIND || role == WRITER_SUPERSEDED || role == WRITER_RELEASED;
+}
+
+/* Who an installation is, what its operator has asked for, and whom the store names. */
+struct writer_claim {
+    uint64_t id;
+    uint32_t take_over; /* See tide_ingester_options. */
+    struct tide_writer_record record;
+};
+/* Returns whether another copy of a shard has written a manifest that sorts before or beside the
+ * logged one, although its writer has not known it. Each may then lack what the other has flushed,
+ * and list what the other has deleted. `manifests` is a listing of the shard. */
+bool tide__manifest_has_rival(const struct tide_manifest_list *manifests,
+                              const struct last_manifest *logged);
+/* Returns whether another copy of a shard has written since its last manifest. `manifests` is a
+ * listing of that shard. */
+bool tide__store_is_ahead(const struct tide_manifest_list *manifests,
+                          const struct last_manifest *known);
+/* Returns what a shard logs before it writes the manifest `id`, after that listing. */
+struct last_manifest tide__last_manifest_next(const struct tide_manifest_list *manifests,
+                                              const struct last_manifest *known,
+                                              struct tide_manifest_id id);
+
+struct writer_facts {
+    struct writer_claim claim;
+    enum manifest_origin origin; /* These two are of the shard's last manifest. */
+    uint32_t own_epoch;
+    bool is_store_ahead;
+    uint32_t manifest_epoch;    /* Of the shard's newest manifest in the store. */
+    bool is_other_shard_fenced; /* A replica on this node is. */
+};
+/* Returns the facts that follow from a shard's last manifests, and from a listing of its manifests
+ * in one tier. The listing and the claim must have been read before the state of the shard. */
+struct writer_facts tide__writer_facts(const struct writer_claim *claim, enum tier tier,
+                                       const struct last_manifest known[TIERS],
+                                       const struct tide_manifest_list *manifests);
+
+/* After any action but WRITER_STOP, the leader gathers the facts again. */
+enum writer_action {
+    WRITER_STOP,
+    WRITER_DECLARE, /* It stores the record of the installation and the epoch. */
+    WRITER_ADOPT,   /* It adopts the newest manifest. */
+    WRITER_WRITE    /* It may write a manifest, and delete what its manifests have marked. */
+};
+struct writer_decision {
+    enum writer_role role; /* Active or fenced. */
+    enum writer_action action;
+    uint32_t epoch;      /* In which it acts. */
+    bool is_takeover;    /* The shard has not written in that epoch yet. */
+    uint32_t next_epoch; /* With which a fenced shard could take the store over. */
+};
+struct writer_decision tide__writer_decide(const struct writer_facts *facts);
+
+/* ---- takeover.c ---- */
+
+/* Returns tide_ingester_options.take_over as it is now. */
+uint32_t tide__take_over_epoch(struct tide_ingester *ingester);
+/* Errors with diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__writer_claim_read(struct tide_ingester *ingester,
+                                                        struct tide_objects *store,
+                                                        struct writer_claim *out,
+                                                        struct tide_diag *diag);
+/* Checks that a shard may take over from the manifest with this description. Errors with diag:
+ * TIDE_ERR_EXISTS, its retention keeps less, or it does not know all shards; those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__takeover_check(struct tide_ingester *ingester,
+                                                     struct shard_state *state,
+                                                     struct tide_objects *store,
+                                                     const History__Description *description,
+                                                     struct tide_diag *diag);
+/* A retention that keeps nothing. A repair gives it to what has no blocks, if the real one is lost,
+ * so that it hinders no takeover. */
+#define TIDE__RETENTION_UNKNOWN_MS 1
+/* Appends one line for people about what the settings keep. */
+void tide__retention_print(const struct shard_settings *settings, struct tide_buf *out);
+
+/* ---- replicas_check.c ---- */
+
+enum replicas_verdict {
+    REPLICAS_UNKNOWN, /* None is known to be fenced, but one is not open or has no leader. */
+    REPLICAS_CURRENT,
+    REPLICAS_FENCED /* At least one is. */
+};
+/* Compares all replicas on this node with a store, whether they lead or not. May wait for some
+ * seconds. Errors with diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__replicas_compare(struct tide_ingester *ingester,
+                                                       enum tier tier, struct tide_objects *store,
+                                                       enum replicas_verdict *out,
+                                                       struct tide_diag *diag);
+
+/* The last such comparison with the store of a tier. Threads: any. */
+struct replicas_check {
+    struct tide_ingester *ingester;
+    enum tier tier;
+    _Atomic uint32_t version; /* It rises when all shards have to decide again. */
+
+    /* Level 0, after that of a manifest_writer. Guards the rest. */
+    pthread_mutex_t lock;
+    enum replicas_verdict verdict;
+    int64_t first_try_ms, next_ms; /* By tide_clock_mono_ms(). */
+    uint32_t take_over;            /* The verdict holds for these two. */
+    uint64_t generation;
+};
+/* Sets *is_fenced to whether any replica on this node is, and compares them again if that is due.
+ * has_news: a leader has just been fenced. Errors with diag: TIDE_ERR_CONFLICT, it is too early to
+ * tell; those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__replicas_check(struct replicas_check *check, bool has_news,
+                                                     bool *is_fenced, struct tide_diag *diag);
 
 /* ---- adoption.c ---- */
 
@@ -175,13 +351,11 @@ struct adoption {
     uint32_t shard;
     struct shard_state *state; /* Of the shard, whose leadership is confirmed. */
     enum tier tier;
-    bool follows;         /* The shard will not write manifests. */
-    uint64_t first_index; /* See struct writer_step. */
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
  * TIDE_END if that is of an ancestor in the peer store, and lacks the shard's keys. Errors
  * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split; those
- * of tide__chain_read(), tide__merge() and tide__history_edit(). */
+ * of tide__takeover_check(), tide__chain_read(), tide__merge() and tide__history_edit(). */
 TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
                                             const struct tide_manifest_list *manifests,
                                             struct tide_diag *diag);
@@ -208,78 +382,51 @@ void tide__replica_manifests_sweep(struct tide_ingester *ingester, const _Atomic
 
 /* ---- writer.c ---- */
 
-enum writer_role {
-    WRITER_UNKNOWN, /* This process has not compared the shard with the store yet. */
-    WRITER_ACTIVE,
-    WRITER_FENCED, /* Another copy of the shard writes to the store. */
-    WRITER_READ_ONLY
-};
-
 /* What this process knows about the manifests of one shard in one tier. */
 struct manifest_writer {
     struct tide_ingester *ingester;
     uint32_t shard;
     enum tier tier;
 
-    /* Other threads read these two without the lock. */
+    /* Other threads read these without the lock. */
     _Atomic int role;             /* enum writer_role */
+    _Atomic uint32_t next_epoch;  /* See struct writer_decision. */
     _Atomic uint64_t incarnation; /* That of the state for which the role holds. */
     /* The value of tide_ingester.history_versions when the last manifest was made. */
     _Atomic uint32_t published_version;
 
     pthread_mutex_t lock; /* Level 0 in docs/design/locks.md. Guards the rest. */
-    int64_t age_ms;
-    int64_t credited_ms;             /* The time of the tier up to which the age is counted. */
-    struct tide_manifest_id adopted; /* The manifest that it has taken over from. */
-    struct tide_manifest_id
-        no_room; /* The last one that it has logged, but had no disk space for. */
+    /* Until then, by tide_clock_mono_ms(), earlier manifests are not kept: a purge has asked for
+     * that, because their tombstones may name persons. */
+    int64_t purged_until_ms;
 
     /* The chain that this process writes. last.number is 0 if there is none. */
     struct tide_manifest_id last;
     struct history published; /* What the chain says. */
     uint64_t snapshot_number, snapshot_bytes, delta_bytes, description_hash;
-    int64_t published_age_ms;
-    int64_t snapshot_due_ms; /* By tide_clock_mono_ms(). */
+    int64_t snapshot_due_ms, heartbeat_due_ms; /* By tide_clock_mono_ms(). */
     /* Of a follower: the last id in the Raft log for which its folder has a manifest. */
     struct tide_manifest_id followed;
 };
 
-/* What a leader finds in the store, and what it knows of itself. */
-struct writer_conflict {
-    bool is_first;     /* It has not compared this incarnation with the store before. */
-    bool is_successor; /* The foreign writer has taken over from the shard's last manifest. */
-    int64_t age_ms;    /* The leader's own. */
-    int64_t foreign_age_ms;
-};
-enum conflict_resolution {
-    CONFLICT_TAKE_OVER, /* It adopts the manifest, and resets its age. */
-    CONFLICT_RECLAIM,   /* It adopts the manifest, and fences its writer. */
-    CONFLICT_OVERRIDE,  /* It ignores the manifest, and fences its writer. */
-    CONFLICT_YIELD      /* It is fenced. */
-};
-/* Decides what a leader does about a foreign manifest. Pure. */
-enum conflict_resolution tide__conflict_resolve(const struct writer_conflict *conflict);
-
 struct writer_step {
-    int64_t usable_ms; /* For how long this process has been able to use the store. */
-    uint64_t
-        first_index; /* The last index of the catalog before this process first led the shard. */
-    bool may_adopt;  /* False: a foreign manifest says nothing that the hot store has not said. */
+    bool may_adopt; /* False: a foreign manifest says nothing that the hot store has not said. */
+    bool is_other_shard_fenced; /* See struct writer_facts. */
 };
-/* Compares the shard with the store's manifests, and sets the role. An active writer then writes a
- * manifest if anything has changed. The caller holds the writer's lock. Errors with diag:
- * TIDE_ERR_NOT_LEADER; those of tide__adopt(), of the store and of the log. */
+/* Compares the shard with the store, and sets the role. An active writer then writes a manifest if
+ * anything has changed, and confirms that it is still the writer. The caller holds the writer's
+ * lock. Errors with diag: TIDE_ERR_NOT_LEADER; those of tide__adopt(), of the store and of the log.
+ */
 TIDE_CHECK_RESULT enum tide_err tide__writer_step(struct manifest_writer *writer,
                                                   const struct writer_step *step,
                                                   struct tide_diag *diag);
+/* Sets diag to why a writer is fenced, and to what an operator can do. Returns TIDE_ERR_FENCED. */
+enum tide_err tide__writer_explain(const struct manifest_writer *writer, struct tide_diag *diag);
 /* Writes the manifests of a follower into the folder of this node, up to the last number in the
  * Raft log. The tier is replicated. The caller holds the writer's lock. Errors with diag: those of
  * files and of tide__replica_manifests_check_owner(). */
 TIDE_CHECK_RESULT enum tide_err tide__writer_follow(struct manifest_writer *writer,
                                                     struct tide_diag *diag);
-/* Returns whether the writer has been the only one for long enough to delete objects. The caller
- * holds its lock. */
-bool tide__writer_is_established(const struct manifest_writer *writer);
 /* Frees the memory of the chain, which the writer does not continue. The caller holds its lock. */
 void tide__writer_end_chain(struct manifest_writer *writer);
 
@@ -312,7 +459,7 @@ struct block_facts {
     bool is_requested;  /* An operator has asked for the deletion of an unlisted object. */
 
     /* What may still hold back a block that its shard does not need. */
-    bool is_established;    /* No other copy of the installation has used the store for an hour. */
+    bool is_writer;         /* The store has just confirmed that the shard is its writer. */
     bool is_in_manifests;   /* Each manifest that an attach could use has it as a final mark. */
     bool may_be_read;       /* A query that began before its mark may still be running. */
     bool is_only_cold_copy; /* It is cold, and its successor is still on the ingesters' disks. */
@@ -396,7 +543,7 @@ struct gc_run {
     enum tier tier;
     bool needs_manifest[TIERS]; /* A mark must be in this tier's manifest before it is due. */
     const struct store_listing *listing; /* NULL unless this is a sweep. */
-    bool may_delete;                     /* The writer is established. */
+    bool may_delete;                     /* The shard is the writer of the store. */
 
     /* The result. */
     uint64_t restorable_bytes;
@@ -431,8 +578,8 @@ struct sweep {
 TIDE_CHECK_RESULT enum tide_err tide__sweep_begin(struct sweep *sweep, const _Atomic bool *stop,
                                                   struct tide_diag *diag);
 /* Counts and logs the missing blocks and the unreferenced objects of a shard, and deletes its
- * abandoned uploads. is_established: what its writer has found since the store was listed. */
-void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_established);
+ * abandoned uploads. is_writer: the shard has been confirmed as the writer since the listing. */
+void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_writer);
 void tide__sweep_end(struct sweep *sweep);
 
 /* ---- worker.c ---- */
@@ -450,38 +597,36 @@ void tide__history_free(struct tide_ingester *ingester);
 TIDE_CHECK_RESULT enum tide_err tide__history_check_store(struct tide_ingester *ingester,
                                                           struct tide_diag *diag);
 /* Checks that a shard may add blocks to a tier. The first call of a leader compares the shard with
- * the store, and adopts what it lacks. Errors with diag: TIDE_ERR_EXISTS, it is fenced;
+ * the store. Errors with diag: TIDE_ERR_FENCED, it is fenced;
  * TIDE_ERR_FORBIDDEN, the store is read-only; those of tide__writer_step(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_writer(struct tide_ingester *ingester,
                                                            enum tier tier, uint32_t shard,
                                                            struct tide_diag *diag);
 /* Checks that a shard has been compared with the hot store, so that it lacks none of its blocks.
- * For TIER_COLD, also with the cold store if it may adopt from that. Errors with diag: those of
- * tide__writer_step() and tide__ownership_check(). */
+ * For TIER_COLD, also with the cold store if it may adopt from that. Errors with diag:
+ * TIDE_ERR_FENCED, it is fenced; those of tide__writer_step() and tide__ownership_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_current(struct tide_ingester *ingester,
                                                             enum tier tier, uint32_t shard,
                                                             struct tide_diag *diag);
 /* Returns whether a shard may not add blocks to the hot store, as far as that is known. */
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard);
-/* Writes the manifest of a shard in the hot store now, and deletes what is due. Errors with diag:
- * those of tide__writer_step(). */
-TIDE_CHECK_RESULT enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,
-                                                   struct tide_diag *diag);
-/* Waits a few seconds at most until the present state of a shard is in a manifest. */
-void tide__history_await(struct tide_ingester *ingester, uint32_t shard);
-/* Ends the wait of the active writers of a shard for other copies, on the word of an operator. */
-void tide__history_establish(struct tide_ingester *ingester, uint32_t shard);
+/* Returns whether a shard refuses writes, and has found the store released. */
+bool tide__history_is_handed_over(struct tide_ingester *ingester, uint32_t shard);
+/* Writes the manifest of a shard in a tier now, and deletes what is due. Errors with diag:
+ * those of tide__history_check_writer(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_sync(struct tide_ingester *ingester, enum tier tier,
+                                                   uint32_t shard, struct tide_diag *diag);
+/* Waits a few seconds at most until the present state of a shard is in a manifest. Errors with
+ * diag: TIDE_ERR_FENCED, it will never be, because the shard is fenced. */
+TIDE_CHECK_RESULT enum tide_err tide__history_await(struct tide_ingester *ingester, uint32_t shard,
+                                                    struct tide_diag *diag);
+/* Has the earlier manifests of a shard deleted without the deletion delay. */
+void tide__history_purge_manifests(struct tide_ingester *ingester, uint32_t shard);
 /* Makes the workers sweep their stores soon. */
 void tide__history_sweep_soon(struct tide_ingester *ingester);
 
 /* ---- requests.c: what operators ask of a shard that this node leads ---- */
 
-struct undelete {
-    struct tide_slice tenant; /* Empty: all. */
-    bool of_deletions;        /* It reverts deletions. Otherwise it reverts the retention. */
-    int64_t within_ms;        /* It reverts what has happened in this much uptime. */
-    bool is_dry_run;
-};
 struct undelete_result {
     uint64_t blocks, bytes, tombstones;
     uint64_t
@@ -493,12 +638,11 @@ struct undelete_result {
 TIDE_CHECK_RESULT enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
                                                const struct undelete *request,
                                                struct undelete_result *out, struct tide_diag *diag);
-/* Has the marked blocks of a tenant deleted now; an empty tenant stands for all. With `force`, the
- * leader does not wait for other copies either. Sets blocks and bytes of the result to those that
- * were restorable. */
+/* Has the marked blocks of a tenant deleted now; an empty tenant stands for all. Sets blocks and
+ * bytes of the result to those that were restorable. */
 TIDE_CHECK_RESULT enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard,
-                                            struct tide_slice tenant, bool force,
-                                            struct undelete_result *out, struct tide_diag *diag);
+                                            struct tide_slice tenant, struct undelete_result *out,
+                                            struct tide_diag *diag);
 /* Deletes an object that no shard lists. Further error: TIDE_ERR_INVALID, one may need it. */
 TIDE_CHECK_RESULT enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester,
                                                           uint32_t shard, const char *name,

@@ -54,7 +54,7 @@ static bool is_garbage(const struct block_facts *facts)
     if (facts->place == PLACE_RETIRED)
         return true;
     /* A clone has the log of its original, but not what that has done since. */
-    if (!facts->is_established)
+    if (!facts->is_writer)
         return false;
     /* No manifest has ever listed an abandoned block, and no query has read it. */
     if (facts->status == BLOCK_ABANDONED)

@@ -1,17 +1,15 @@
-/* Merges the history of a shard with a manifest that another copy of the shard has written.
+/* Makes the history in a store that of a shard: after a takeover or a recovery, or for a reader.
  *
- * Usually the other copy continued from where this one stands: the volume was rolled back, the
- * replica missed some entries before a recovery, or the shard is new and empty. The manifest is
- * then simply right, and is taken as it is. Three things make it a merge.
+ * The manifest is the truth. Its blocks and marks are taken as they are, and it alone says which
+ * deletions are in force. So this never deletes anything, and it has only three more things to do.
  *
- * 1. This copy may have blocks that the manifest does not know. Either the other copy has compacted
- *    and deleted them long ago, or this copy has added them. Their objects tell: one that still
- *    exists stays. Having data twice costs only space, because readers drop duplicates.
- * 2. Indexes order blocks and tombstones, and both copies have counted on from the same index. What
- *    this copy has done since its last manifest gets an offset, and so comes after all of the
- * other.
- * 3. A manifest in the cold store also lists hot blocks, which were on the disks of the other copy.
- *    They may be gone. If they were made from cold blocks that still exist, those come back. */
+ * 1. The shard may have flushed blocks that no manifest has got, and its heads no longer have their
+ *    data. Their objects tell: one that still exists stays. It gets an index after all of the
+ *    manifest, so that no deletion of the other copy applies to it. Having data twice costs only
+ *    space, because readers drop duplicates.
+ * 2. A manifest in the cold store also lists hot blocks, which were on the disks of the other copy.
+ *    They may be gone. If they were made from blocks that still exist, those come back.
+ * 3. What the shorter retention of the other copy has marked comes back. */
 #include "history_private.h"
 
 #include "tide/base/assert.h"
@@ -23,6 +21,7 @@ static const struct mark no_mark = {.state = MARK_NONE};
 void tide__merge_deinit(struct merge *merge)
 {
     tide__history_deinit(&merge->merged);
+    tide__catalog_deinit(&merge->added);
     tide__catalog_deinit(&merge->lost);
 }
 
@@ -36,6 +35,14 @@ static bool is_merged(const struct merge *merge, struct tide_slice name)
 {
     return tide__catalog_has(&merge->merged.live, name) ||
            tide__catalog_has(&merge->merged.marked, name);
+}
+
+/* Makes a block live that is not live in the manifest. */
+static enum tide_err add_live(struct merge *merge, const struct tide_block_entry *entry)
+{
+    const enum tide_err err = tide__catalog_put(&merge->added, entry, no_mark);
+
+    return err == TIDE_OK ? tide__catalog_put(&merge->merged.live, entry, no_mark) : err;
 }
 
 /* Returns an index of this copy as it is after the offset, and raises the last index to it. */
@@ -53,22 +60,21 @@ static uint64_t shifted(struct merge *merge, uint64_t index)
 static enum tide_err take_live(struct merge *merge, const struct tide_block_entry *entry)
 {
     const bool is_known = tide__catalog_has(&merge->own->live, entry->name);
+    const bool may_be_lost = merge->checks_all || is_private(merge, entry);
     bool exists = true;
     enum tide_err err = TIDE_OK;
 
     if (is_private(merge, entry) &&
         (is_known || tide__catalog_has(&merge->own->marked, entry->name)))
         return TIDE_OK;
-    /* A follower keeps its last state until the next one is complete. An attach has none. */
-    if (!is_known &&
-        (is_private(merge, entry) || (merge->is_read_only && merge->own->live.count > 0)))
+    /* A reader keeps its last state until the next one is complete. An attach has none. */
+    if (!is_known && (may_be_lost || (merge->is_read_only && merge->own->live.count > 0)))
         err = merge->exists(merge->context, entry->name, &exists);
     if (err != TIDE_OK)
         return err;
     if (exists)
         return tide__catalog_put(&merge->merged.live, entry, no_mark);
-    return is_private(merge, entry) ? tide__catalog_put(&merge->lost, entry, no_mark)
-                                    : TIDE_ERR_UNAVAILABLE;
+    return may_be_lost ? tide__catalog_put(&merge->lost, entry, no_mark) : TIDE_ERR_UNAVAILABLE;
 }
 
 /* Returns whether a marked block may have data that is lost otherwise. A downsampled block whose
@@ -94,14 +100,17 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
     if (is_private(merge, &block->entry) || block->mark.state == MARK_DELETED ||
         is_merged(merge, block->entry.name))
         return TIDE_OK;
-    if ((reason == MARK_COMPACTED || reason == MARK_ERASED) &&
+    if ((reason == MARK_COMPACTED || reason == MARK_ERASED ||
+         (reason == MARK_MOVED && merge->checks_all)) &&
         overlaps_lost(merge, &block->entry)) {
         TIDE_CODE_PROBE("manifest: a marked block may replace a lost one");
         err = merge->exists(merge->context, block->entry.name, &comes_back);
     }
+    if (reason == MARK_RETENTION && block->mark.state == MARK_RESTORABLE && merge->keeps_expired)
+        err = merge->exists(merge->context, block->entry.name, &comes_back);
     if (err != TIDE_OK)
         return err;
-    return comes_back ? tide__catalog_put(&merge->merged.live, &block->entry, no_mark)
+    return comes_back ? add_live(merge, &block->entry)
                       : tide__catalog_put(&merge->merged.marked, &block->entry, block->mark);
 }
 
@@ -135,14 +144,28 @@ static bool has_twin(const struct merge *merge, struct tide_slice name,
            (merge->tier == TIER_HOT && tide__catalog_has(&merge->merged.live, hot_name));
 }
 
-static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entry,
+/* Returns the highest index of which it is certain that both copies have had the same past up to
+ * it. A deletion that both have made shows that. The blocks before it keep their indexes, so that
+ * it goes on hiding their data. */
+static uint64_t common_index(const struct merge *merge)
+{
+    const struct catalog *own = &merge->own->live;
+    uint64_t index = 0;
+
+    for (size_t i = 0; i < own->tombstone_count; i++)
+        if (own->tombstones[i]->tombstone.index > index &&
+            tide__deletion_is_in_force(merge->foreign, own->tombstones[i]))
+            index = own->tombstones[i]->tombstone.index;
+    return index;
+}
+
+static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entry, uint64_t common,
                                const struct tide_map *moved)
 {
     const struct mark moved_mark = {MARK_FINAL, MARK_MOVED, merge->foreign->live.uptime_ms};
     const struct mark surplus_mark = {MARK_FINAL, MARK_COMPACTED, merge->foreign->live.uptime_ms};
     const struct tide_block_entry own = entry;
-    const bool is_published = entry.index <= merge->published_index ||
-                              tide__catalog_has(&merge->foreign->live, entry.name);
+    const bool is_listed = tide__catalog_has(&merge->foreign->live, entry.name);
     bool exists = true;
     enum tide_err err = TIDE_OK;
 
@@ -150,7 +173,7 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
         return TIDE_OK;
     if (!is_private(merge, &entry)) {
         /* The object of a shared block says nothing: another shard may be what keeps it. */
-        if (is_published && (merge->is_read_only || tide__block_is_shared(&entry)))
+        if (merge->is_read_only || (tide__block_is_shared(&entry) && !merge->checks_all))
             return TIDE_OK;
         err = merge->exists(merge->context, entry.name, &exists);
     }
@@ -160,7 +183,7 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
         TIDE_CODE_PROBE("manifest: an own block has moved in the other copy");
         return tide__catalog_put(&merge->merged.marked, &entry, moved_mark);
     }
-    if (!is_published || collides(merge, &entry)) {
+    if ((!is_listed && entry.index > common) || collides(merge, &entry)) {
         TIDE_CODE_PROBE("manifest: an own block gets a later index");
         entry.index = shifted(merge, entry.index);
     }
@@ -168,7 +191,7 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
     if (tide__catalog_raw_block(&merge->own->live, &own) != NULL &&
         tide__catalog_raw_block(&merge->merged.live, &entry) == NULL)
         return tide__catalog_put(&merge->merged.marked, &own, surplus_mark);
-    return tide__catalog_put(&merge->merged.live, &entry, no_mark);
+    return add_live(merge, &entry);
 }
 
 static enum tide_err keep_marked(struct merge *merge, const struct block *block)
@@ -206,6 +229,7 @@ static enum tide_err find_moved(const struct merge *merge, struct tide_map *out)
 static enum tide_err merge_blocks(struct merge *merge)
 {
     const struct history *own = merge->own, *foreign = merge->foreign;
+    const uint64_t common = common_index(merge);
     struct tide_map moved = {0};
     enum tide_err err = TIDE_OK;
 
@@ -218,10 +242,10 @@ static enum tide_err merge_blocks(struct merge *merge)
     /* Raw blocks come first, because their downsampled blocks share their fate. */
     for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
         if (!is_downsampled(tide__catalog_at(&own->live, i)))
-            err = keep_live(merge, *tide__catalog_at(&own->live, i), &moved);
+            err = keep_live(merge, *tide__catalog_at(&own->live, i), common, &moved);
     for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
         if (is_downsampled(tide__catalog_at(&own->live, i)))
-            err = keep_live(merge, *tide__catalog_at(&own->live, i), &moved);
+            err = keep_live(merge, *tide__catalog_at(&own->live, i), common, &moved);
     for (size_t i = 0; err == TIDE_OK && i < own->marked.count; i++)
         err = keep_marked(merge, own->marked.list[i]);
     tide_map_clear(&moved, tide_mem_free);
@@ -230,108 +254,30 @@ static enum tide_err merge_blocks(struct merge *merge)
 
 /* ---- Tombstones ---- */
 
-static bool has_tombstone(const struct history *history, const struct tombstone *stone)
+static enum tide_err place_all(struct merge *merge, const struct catalog *list)
 {
-    return tide__tombstones_have(&history->live, stone->id) ||
-           tide__tombstones_have(&history->marked, stone->id);
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < list->tombstone_count; i++)
+        err = tide__deletion_place(merge->foreign, list->tombstones[i], &merge->added,
+                                   &merge->merged);
+    return err;
 }
 
-/* Returns whether a tombstone hides data of a merged live block that the manifest does not list. */
-static bool hides_unlisted(const struct merge *merge, const struct tombstone *stone)
-{
-    for (size_t i = 0; i < merge->merged.live.count; i++) {
-        const struct tide_block_entry *entry = tide__catalog_at(&merge->merged.live, i);
-
-        if (tide__tombstone_hides(&stone->tombstone, entry) &&
-            !tide__catalog_has(&merge->foreign->live, entry->name))
-            return true;
-    }
-    return false;
-}
-
-/* Returns whether the other copy has undeleted what a tombstone hides. */
-static bool is_reverted(const struct merge *merge, const struct tombstone *stone)
-{
-    const struct ended_tombstone *ended =
-        tide__ended_find(&merge->foreign->marked.ended, stone->tombstone.index, stone->id);
-
-    return ended != NULL && ended->is_reverted;
-}
-
-/* Returns whether the other copy has, or has had, a tombstone. If its list may have dropped the
- * entry, the answer is yes, because to repeat a deletion can lose data. */
-static bool was_known(const struct merge *merge, const struct tombstone *stone)
-{
-    const struct ended_tombstones *ended = &merge->foreign->marked.ended;
-    const uint64_t index = stone->tombstone.index;
-
-    return has_tombstone(merge->foreign, stone) ||
-           tide__ended_find(ended, index, stone->id) != NULL ||
-           tide__ended_may_have_forgotten(ended, index);
-}
-
-/* A volume may have been copied between a deletion and its manifest. A tombstone that both copies
- * know shows that they have the same past up to its index. Nothing of that past gets an offset, so
- * the tombstone hides the same blocks as before, and no later ones. */
-static void find_common_past(struct merge *merge)
-{
-    for (size_t i = 0; i < merge->own->live.tombstone_count; i++) {
-        const struct tombstone *stone = merge->own->live.tombstones[i];
-
-        if (stone->tombstone.index > merge->published_index && was_known(merge, stone))
-            merge->published_index = stone->tombstone.index;
-    }
-}
-
-/* Keeps a tombstone for marked blocks, and also makes it live if a live block needs it. */
-static enum tide_err keep_retained(struct merge *merge, const struct tombstone *stone)
-{
-    struct history *merged = &merge->merged;
-    const bool is_live = hides_unlisted(merge, stone) && !is_reverted(merge, stone);
-
-    if (has_tombstone(merged, stone))
-        return TIDE_OK;
-    return tide__tombstones_copy(is_live ? &merged->live : &merged->marked, stone,
-                                 stone->tombstone.index);
-}
-
-static enum tide_err keep_tombstone(struct merge *merge, const struct tombstone *stone)
-{
-    struct history *merged = &merge->merged;
-    const uint64_t index = stone->tombstone.index;
-    enum tide_err err;
-
-    if (has_tombstone(merged, stone) || is_reverted(merge, stone))
-        return TIDE_OK;
-    if (index <= merge->published_index) { /* The other copy has applied it. */
-        TIDE_CODE_PROBE("manifest: the other copy has applied a tombstone");
-        return hides_unlisted(merge, stone) ? tide__tombstones_copy(&merged->live, stone, index)
-                                            : TIDE_OK;
-    }
-    /* A new index gives it a new id, but the same volume may be restored again. */
-    err = tide__tombstone_note_end(&merged->marked, stone, false);
-    return err != TIDE_OK ? err
-                          : tide__tombstones_copy(&merged->live, stone, shifted(merge, index));
-}
-
+/* The shard's own tombstones count only where the manifest is done with them, because the other
+ * copy has not erased the data of a block that it does not list. */
 static enum tide_err merge_tombstones(struct merge *merge)
 {
     const struct history *own = merge->own, *foreign = merge->foreign;
-    enum tide_err err = tide__ended_put_all(&merge->merged.marked.ended, &own->marked.ended);
+    const struct catalog *const lists[] = {&foreign->live, &foreign->marked, &own->live,
+                                           &own->marked};
+    enum tide_err err = tide__ended_put_all(&merge->merged.marked.ended, &foreign->marked.ended);
 
-    if (err == TIDE_OK)
-        err = tide__ended_put_all(&merge->merged.marked.ended, &foreign->marked.ended);
-    for (size_t i = 0; err == TIDE_OK && i < foreign->live.tombstone_count; i++)
-        err = tide__tombstones_copy(&merge->merged.live, foreign->live.tombstones[i],
-                                    foreign->live.tombstones[i]->tombstone.index);
-    for (size_t i = 0; err == TIDE_OK && i < foreign->marked.tombstone_count; i++)
-        err = keep_retained(merge, foreign->marked.tombstones[i]);
-    for (size_t i = 0; err == TIDE_OK && i < own->live.tombstone_count; i++)
-        err = keep_tombstone(merge, own->live.tombstones[i]);
-    for (size_t i = 0; err == TIDE_OK && !merge->is_read_only && i < own->marked.tombstone_count;
-         i++)
-        err = keep_retained(merge, own->marked.tombstones[i]);
-    tide__tombstones_expire(&merge->merged.marked);
+    for (size_t i = 0; err == TIDE_OK && i < sizeof(lists) / sizeof(lists[0]); i++)
+        err = place_all(merge, lists[i]);
+    for (size_t i = 0; i < own->live.tombstone_count; i++)
+        merge->dropped_deletions += own->live.tombstones[i]->tombstone.step_ms <= 0 &&
+                                    !tide__deletion_is_in_force(foreign, own->live.tombstones[i]);
     return err;
 }
 
@@ -340,7 +286,6 @@ enum tide_err tide__merge(struct merge *merge)
     const uint64_t own_last = merge->own->live.last, foreign_last = merge->foreign->live.last;
     enum tide_err err;
 
-    find_common_past(merge);
     merge->merged.live.last = own_last > foreign_last ? own_last : foreign_last;
     merge->merged.live.uptime_ms = merge->foreign->live.uptime_ms;
     err = merge_blocks(merge);

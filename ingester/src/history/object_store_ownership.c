@@ -16,9 +16,6 @@
 #define FOLLOW_MS 2000
 #define FOLLOW_POLL_MS 50
 
-/* The cold store needs no random mark, because the catalogs show whether one was used before. */
-#define COLD_MARK 0xc01du
-
 /* Gets the remembered mark, 0 for none. Then proposed is remembered, unless it is 0. */
 static enum tide_err remember(const struct tide_ingester *ingester, uint64_t proposed,
                               uint64_t *mark, struct tide_diag *diag)
@@ -43,6 +40,9 @@ static enum tide_err begin(const struct tide_ingester *ingester, struct tide_obj
     char path[4200];
     enum tide_err err = TIDE_OK;
 
+    if (found == 0 && tide__stores_are_read_only(ingester))
+        return tide_diag_err(diag, TIDE_ERR_IO,
+                             "the object store lacks its identity, see `tidemark store check`");
     owner->mark = found;
     if (found == 0) {
         err = tide_random_bytes(&owner->mark, sizeof(owner->mark), diag);
@@ -129,7 +129,7 @@ static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found
 /* Only one node claims the store, so that no other uses a directory that they do not share. */
 static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    const struct tide_objects_owner owner = {ingester->identity_seed, COLD_MARK};
+    const struct tide_objects_owner owner = {ingester->identity_seed, TIDE__COLD_MARK};
     const uint64_t generation = tide_objects_generation(ingester->options.objects);
     struct tide_objects *cold = tide_objects_cold(ingester->options.objects);
     struct tide_diag why = {{0}};
@@ -170,7 +170,7 @@ enum tide_err tide__ownership_check(struct tide_ingester *ingester, enum tier ti
 enum tide_err tide__ownership_renew(struct tide_ingester *ingester, enum tier tier,
                                     struct tide_diag *diag)
 {
-    struct tide_objects_owner owner = {ingester->identity_seed, COLD_MARK};
+    struct tide_objects_owner owner = {ingester->identity_seed, TIDE__COLD_MARK};
     struct tide_objects *store = tide__tier_store(ingester, tier);
     char path[4200];
     enum tide_err err = store == NULL ? TIDE_ERR_CANCELED : TIDE_OK;

@@ -3,18 +3,13 @@
 #include "history_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/integer.h"
 #include "tide/base/log.h"
 
 /* An edit is tried so often, because flushes and compactions change the catalog meanwhile. */
 #define EDIT_TRIES 10u
-/* The uptime advances once a minute, so an age may seem that much higher than it is. */
-#define UPTIME_STEP_MS 60000
 /* How long a removal waits for blocks that are being published. Flushes wait for it. */
 #define PUBLISH_WAIT_MS 5000
 #define PUBLISH_POLL_MS 5
-
-static const struct mark no_mark = {.state = MARK_NONE};
 
 /* One attempt to change the history of a shard. */
 struct attempt {
@@ -32,43 +27,7 @@ static bool is_of_tenant(const struct attempt *attempt, struct tide_slice tenant
     return attempt->request->tenant.len == 0 || tide_slice_eq(attempt->request->tenant, tenant);
 }
 
-static bool is_recent(const struct attempt *attempt, int64_t uptime_ms)
-{
-    return tide_wrapping_sub(attempt->before->live.uptime_ms, uptime_ms) <=
-           tide_saturating_add(attempt->request->within_ms, UPTIME_STEP_MS);
-}
-
 /* ---- Undeleting ---- */
-
-/* Tombstones with a step hide results of rules that were computed again. No user asked for them. */
-static bool is_reverted(const struct attempt *attempt, const struct tombstone *stone)
-{
-    return attempt->request->of_deletions && stone->tombstone.step_ms == 0 &&
-           is_of_tenant(attempt, stone->tombstone.tenant) && is_recent(attempt, stone->added_ms);
-}
-
-static bool has_reverted_tombstone(const struct attempt *attempt, const struct catalog *list,
-                                   const struct tide_block_entry *entry)
-{
-    for (size_t i = 0; i < list->tombstone_count; i++)
-        if (is_reverted(attempt, list->tombstones[i]) &&
-            tide__tombstone_hides(&list->tombstones[i]->tombstone, entry))
-            return true;
-    return false;
-}
-
-/* Retention by selector and of traces erases data in compactions, so those blocks come back, too.
- * What users have deleted in them stays hidden by its tombstones. */
-static bool is_wanted(const struct attempt *attempt, const struct block *block)
-{
-    if (block->mark.state != MARK_RESTORABLE || !is_of_tenant(attempt, block->entry.tenant))
-        return false;
-    if (!attempt->request->of_deletions)
-        return is_recent(attempt, block->mark.marked_ms);
-    return block->mark.reason == MARK_ERASED &&
-           (has_reverted_tombstone(attempt, &attempt->before->live, &block->entry) ||
-            has_reverted_tombstone(attempt, &attempt->before->marked, &block->entry));
-}
 
 /* Collects the wanted blocks that still exist, and that the retention would not remove again. */
 static enum tide_err find_restorable(struct attempt *attempt, struct catalog *out)
@@ -80,7 +39,7 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
-        if (is_wanted(attempt, marked->list[i]))
+        if (tide__undelete_wants(attempt->before, attempt->request, marked->list[i]))
             err = tide__catalog_add(out, &marked->list[i]->entry);
     attempt->result.expired_blocks = out->count;
     pthread_rwlock_rdlock(&state->lock);
@@ -98,36 +57,6 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
     return err;
 }
 
-static enum tide_err drop_reverted(struct attempt *attempt, struct catalog *list)
-{
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = list->tombstone_count; err == TIDE_OK && i-- > 0;) {
-        if (!is_reverted(attempt, list->tombstones[i]))
-            continue;
-        err = tide__tombstone_note_end(&attempt->after->marked, list->tombstones[i], true);
-        tide__tombstones_remove(list, i);
-        attempt->result.tombstones++;
-    }
-    return err;
-}
-
-/* Makes the tombstones live again that hide data of the restored blocks. */
-static enum tide_err revive_tombstones(struct history *history, const struct catalog *restored)
-{
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = history->marked.tombstone_count; err == TIDE_OK && i-- > 0;) {
-        const struct tombstone *stone = history->marked.tombstones[i];
-
-        if (!tide__tombstone_needed(restored, &stone->tombstone))
-            continue;
-        err = tide__tombstones_copy(&history->live, stone, stone->tombstone.index);
-        tide__tombstones_remove(&history->marked, i);
-    }
-    return err;
-}
-
 static enum tide_err undelete(struct attempt *attempt)
 {
     struct history *after = attempt->after;
@@ -136,20 +65,11 @@ static enum tide_err undelete(struct attempt *attempt)
 
     if (err == TIDE_OK && after->live.count + restored.count > TIDE__BLOCKS_MAX)
         err = tide_diag_err(attempt->diag, TIDE_ERR_LIMIT, "the shard would have too many blocks");
-    for (size_t i = 0; err == TIDE_OK && i < restored.count; i++) {
-        const struct tide_block_entry *entry = tide__catalog_at(&restored, i);
-
-        err = tide__catalog_put(&after->live, entry, no_mark);
-        (void)tide__catalog_remove(&after->marked, entry->name);
-    }
+    if (err == TIDE_OK)
+        err = tide__undelete_apply(attempt->before, attempt->request, &restored, after,
+                                   &attempt->result.tombstones);
     attempt->result.blocks = restored.count;
     attempt->result.bytes = restored.bytes;
-    if (err == TIDE_OK)
-        err = drop_reverted(attempt, &after->live);
-    if (err == TIDE_OK)
-        err = drop_reverted(attempt, &after->marked);
-    if (err == TIDE_OK)
-        err = revive_tombstones(after, &restored);
     tide__catalog_deinit(&restored);
     return err;
 }
@@ -236,9 +156,7 @@ static enum tide_err edit(struct attempt *attempt, uint32_t shard,
     err = TIDE_ERR_CONFLICT;
     for (unsigned i = 0; err == TIDE_ERR_CONFLICT && i < EDIT_TRIES; i++)
         err = try_edit(attempt, shard, change);
-    if (err == TIDE_OK)
-        tide__history_await(attempt->ingester, shard);
-    return err;
+    return err == TIDE_OK ? tide__history_await(attempt->ingester, shard, attempt->diag) : err;
 }
 
 enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
@@ -259,7 +177,7 @@ enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
 }
 
 enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard, struct tide_slice tenant,
-                          bool force, struct undelete_result *out, struct tide_diag *diag)
+                          struct undelete_result *out, struct tide_diag *diag)
 {
     const struct undelete request = {.tenant = tenant};
     struct attempt attempt = {.ingester = ingester, .request = &request, .diag = diag};
@@ -273,8 +191,7 @@ enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard, struct
                  "purged marked blocks on request; they can no longer be undeleted",
                  "shard=%u blocks=%llu", shard, (unsigned long long)out->blocks);
     skip_readers(&attempt, shard);
-    if (force)
-        tide__history_establish(ingester, shard);
+    tide__history_purge_manifests(ingester, shard);
     tide__history_sweep_soon(ingester); /* Only a sweep deletes shared blocks. */
     return TIDE_OK;
 }
@@ -321,7 +238,8 @@ enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester, uint32_t
 
     if (!tide_block_name_shard(name, &owner) || owner != shard)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not a block of shard %u", name, shard);
-    err = tide__history_check_writer(ingester, tide__tier_of(tide_slice_str(name)), shard, diag);
+    /* To a fenced shard, all new blocks of the writer would seem unreferenced. */
+    err = tide__history_sync(ingester, tide__tier_of(tide_slice_str(name)), shard, diag);
     if (err != TIDE_OK)
         return err;
     while (pthread_rwlock_trywrlock(&ingester->publish_lock) != 0) {

@@ -28,6 +28,14 @@ bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier ti
     return store != NULL && tide_objects_is_peerstore(store);
 }
 
+bool tide__tier_is_migrating(const struct tide_ingester *ingester)
+{
+    uint64_t mark;
+
+    return ingester->options.objects != NULL &&
+           tide_objects_previous(ingester->options.objects, &mark) != NULL;
+}
+
 bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier)
 {
     struct tide_objects *previous = NULL;

@@ -137,9 +137,9 @@ static void count_missing(struct sweep *sweep, uint32_t shard, struct shard_stat
 /* Deletes an unlisted object if it is of an abandoned upload. Returns whether it is of any upload
  * that the shard knows, so that no operator has to look at it. */
 static bool collect_upload(const struct sweep *sweep, struct shard_state *state, const char *name,
-                           bool is_established)
+                           bool is_writer)
 {
-    struct block_facts facts = {.status = BLOCK_UNLISTED, .is_established = is_established};
+    struct block_facts facts = {.status = BLOCK_UNLISTED, .is_writer = is_writer};
     struct tide_diag diag = {{0}};
     enum upload_state upload;
     enum tide_err err;
@@ -159,7 +159,7 @@ static bool collect_upload(const struct sweep *sweep, struct shard_state *state,
 }
 
 static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_state *state,
-                           bool is_established)
+                           bool is_writer)
 {
     const uint32_t epoch = state->routing_epoch;
     const char *first = NULL;
@@ -175,7 +175,7 @@ static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_sta
         if (epoch != 0 && !is_in_peerstore(sweep) &&
             tide__links_find(sweep->listing.links, shard, epoch, name) != LINK_UNUSED)
             continue;
-        if (collect_upload(sweep, state, name, is_established))
+        if (collect_upload(sweep, state, name, is_writer))
             continue;
         if (count++ == 0)
             first = name;
@@ -184,13 +184,13 @@ static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_sta
         TIDE_CODE_PROBE("gc: a store has unreferenced blocks");
         tide_log(TIDE_LOG_WARN, "ingester",
                  "the object store has blocks that no shard lists; they stay until they are "
-                 "removed with tidemark unreferenced-blocks",
+                 "taken in or removed (docs/how-to/lost-blocks.md)",
                  "shard=%u blocks=%llu first=%s", shard, (unsigned long long)count, first);
     }
     sweep->unreferenced += count;
 }
 
-void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_established)
+void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_writer)
 {
     struct shard_state *state;
 
@@ -200,7 +200,7 @@ void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_established)
         count_missing(sweep, shard, state);
         /* A reader lags behind the writer, and earlier backups have blocks of their own. */
         if (!tide__stores_are_read_only(sweep->ingester))
-            judge_unlisted(sweep, shard, state, is_established);
+            judge_unlisted(sweep, shard, state, is_writer);
     }
     tide__state_unref(state);
 }

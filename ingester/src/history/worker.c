@@ -21,13 +21,16 @@
 /* The same for a store that cannot be used. */
 #define CHECK_RETRY_MS 5000
 #define RENEW_MS INT64_C(86400000)
-/* One turn adds at most this much to the age of a writer, so that a process that was halted gains
- * little. */
-#define TURN_MS_MAX 600000
+/* A takeover that is refused is tried again this soon, because the operator is correcting it. */
+#define REFUSED_RETRY_MS 5000
+/* A reader is not ready after so many failures in a row, which take about ten minutes. */
+#define READER_FAILURES_MAX 16u
 /* The pause after a failure doubles from this up to CHECK_MS. */
 #define RETRY_MS_MIN 500
 /* Leaders change and catalogs race, so a few such failures in a row are not worth a warning. */
 #define QUIET_FAILURES 6u
+/* How long a purge also applies to earlier manifests. */
+#define PURGE_MS INT64_C(7200000)
 #define AWAIT_MS 5000
 #define AWAIT_POLL_MS 2
 
@@ -46,8 +49,8 @@ TIDE_GAUGE(restorable, "tide_ingester_blocks_restorable_bytes", "",
            "Size of the blocks that retention or a deletion has removed and that can still be "
            "undeleted, in shards that this ingester leads.");
 TIDE_GAUGE(fenced, "tide_ingester_fenced_shards", "",
-           "Shards that this ingester leads, and whose object store another copy of this "
-           "installation writes to.");
+           "Shards that this ingester leads, and that may not change an object store, because it "
+           "has another writer or is ahead of them.");
 TIDE_COUNTER(failures, "tide_ingester_manifest_failures_total", "",
              "Failed attempts to write or adopt a manifest, or to delete marked blocks.");
 
@@ -56,9 +59,11 @@ struct tier_shard {
     _Atomic uint32_t seen_version; /* Of tide_ingester.history_versions, at the last visit. */
     _Atomic int64_t visit_ms;      /* When the next visit is due, by tide_clock_mono_ms(). */
     _Atomic uint64_t restorable_bytes;
-    _Atomic uint32_t failures; /* Consecutive ones. */
-    _Atomic bool is_following; /* The last visit was that of a follower. */
-    _Atomic bool may_delete;   /* The last visit has found the writer established. */
+    _Atomic uint32_t failures;     /* Consecutive ones. */
+    _Atomic bool is_following;     /* The last visit was that of a follower. */
+    _Atomic bool may_delete;       /* The last visit has confirmed the shard as the writer. */
+    _Atomic bool is_refused;       /* The last visit has failed for a cause that does not pass. */
+    _Atomic uint32_t seen_verdict; /* The value of replicas_check.version at the last visit. */
 };
 
 struct tier_worker {
@@ -69,10 +74,11 @@ struct tier_worker {
 
     _Atomic int check_err;              /* enum tide_err: the result of the last check. */
     _Atomic int64_t check_ms, sweep_ms; /* When the next ones are due, by tide_clock_mono_ms(). */
-    _Atomic int64_t usable_ms;          /* See struct writer_step. */
+    struct replicas_check replicas;
 
     /* For the thread alone, apart from the metrics. */
-    int64_t turn_ms, renew_ms, local_sweep_ms;
+    int64_t renew_ms, local_sweep_ms;
+    uint32_t take_over;      /* As it was in the last turn. */
     uint64_t shards_version; /* These two are for sweep_local_manifests(). */
     uint32_t local_sweeps;
     _Atomic uint64_t unreferenced, restorable_bytes, fenced_count;
@@ -80,8 +86,6 @@ struct tier_worker {
 
 struct history_workers {
     struct tier_worker tiers[TIERS];
-    _Atomic uint64_t
-        first_indexes[TIDE_SHARDS_MAX]; /* See writer_step, plus 1. 0: not known yet. */
     _Atomic bool stop;
 };
 
@@ -196,41 +200,28 @@ static enum tide_err attach_if_new(struct tide_ingester *ingester, uint32_t id,
     return err;
 }
 
-/* Returns writer_step.first_index. The first visit of the shard in any tier sets it. */
-static uint64_t first_index_of(struct tide_ingester *ingester, uint32_t id)
-{
-    _Atomic uint64_t *first = &ingester->history->first_indexes[id];
-    struct shard_state *state = tide__history_led_state(ingester, id);
-    uint64_t unset = 0;
-
-    if (state == NULL)
-        return 0;
-    pthread_rwlock_rdlock(&state->lock);
-    atomic_compare_exchange_strong(first, &unset, state->blocks.last + 1);
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
-    return atomic_load(first) - 1;
-}
-
 static enum tide_err step_locked(struct tier_worker *worker, struct manifest_writer *writer,
                                  struct tide_diag *diag)
 {
     struct tide_ingester *ingester = worker->ingester;
     const bool is_hot = worker->tier == TIER_HOT;
-    const struct writer_step step = {.usable_ms = atomic_load(&worker->usable_ms),
-                                     .first_index = first_index_of(ingester, writer->shard),
-                                     .may_adopt =
-                                         is_hot || tide__tier_is_private(ingester, TIER_HOT)};
-    const enum tide_err err = is_hot ? attach_if_new(ingester, writer->shard, diag) : TIDE_OK;
+    struct writer_step step = {.may_adopt = is_hot || tide__tier_is_private(ingester, TIER_HOT)};
+    enum tide_err err = is_hot ? attach_if_new(ingester, writer->shard, diag) : TIDE_OK;
 
     if (err != TIDE_OK || !tide__tier_has_manifests(ingester, worker->tier))
         return err;
     /* The shard has to be up to date before it tells the cold store what it has. */
     if (!is_hot && role_of(ingester, TIER_HOT, writer->shard) == WRITER_UNKNOWN)
         return TIDE_ERR_CONFLICT;
-    if (!is_hot && role_of(ingester, TIER_HOT, writer->shard) == WRITER_FENCED)
+    if (!is_hot && tide__role_is_fenced(role_of(ingester, TIER_HOT, writer->shard)))
         return TIDE_OK;
-    return tide__writer_step(writer, &step, diag);
+    err = tide__replicas_check(&worker->replicas, false, &step.is_other_shard_fenced, diag);
+    if (err == TIDE_OK)
+        err = tide__writer_step(writer, &step, diag);
+    if (err == TIDE_OK && !step.is_other_shard_fenced &&
+        tide__role_is_fenced(role_of(ingester, worker->tier, writer->shard)))
+        err = tide__replicas_check(&worker->replicas, true, &step.is_other_shard_fenced, diag);
+    return err;
 }
 
 /* step_err is the result of the writer's step just before. */
@@ -239,7 +230,7 @@ static enum tide_err collect_locked(const struct manifest_writer *writer, enum t
 {
     struct tide_ingester *ingester = writer->ingester;
     const bool has_manifests = tide__tier_has_manifests(ingester, writer->tier);
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     if (role_of(ingester, TIER_HOT, writer->shard) != WRITER_ACTIVE ||
         role_of(ingester, writer->tier, writer->shard) != WRITER_ACTIVE)
@@ -250,9 +241,8 @@ static enum tide_err collect_locked(const struct manifest_writer *writer, enum t
     run->needs_manifest[writer->tier] =
         has_manifests &&
         (step_err != TIDE_ERR_DISK_FULL || tide__tier_is_bucket(ingester, writer->tier));
-    run->may_delete = !has_manifests || tide__writer_is_established(writer);
-    if (run->may_delete)
-        err = tide__gc_delete(run, diag);
+    run->may_delete = true;
+    err = tide__gc_delete(run, diag);
     return err == TIDE_OK ? tide__gc_finalize(run) : err;
 }
 
@@ -260,9 +250,11 @@ static void note_failure(struct tier_shard *shard, enum tide_err err, const stru
 {
     const uint32_t before = atomic_fetch_add(&shard->failures, 1);
     const bool is_transient = err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER;
+    const int64_t pause_ms_max = err == TIDE_ERR_EXISTS ? REFUSED_RETRY_MS : CHECK_MS;
 
     atomic_store(&shard->visit_ms,
-                 tide_clock_mono_ms() + tide_backoff_ms(before, RETRY_MS_MIN, CHECK_MS));
+                 tide_clock_mono_ms() + tide_backoff_ms(before, RETRY_MS_MIN, pause_ms_max));
+    atomic_store(&shard->is_refused, err == TIDE_ERR_EXISTS);
     if (err == TIDE_ERR_CANCELED || (is_transient && before < QUIET_FAILURES))
         return;
     tide_metric_add(&failures, 1);
@@ -310,6 +302,7 @@ static enum tide_err visit(struct tier_worker *worker, uint32_t id,
     change_side(shard, false);
     version = atomic_load(&ingester->history_versions[id]);
     atomic_store(&shard->seen_version, version);
+    atomic_store(&shard->seen_verdict, atomic_load(&worker->replicas.version));
     err = step_locked(worker, &shard->writer, &cause);
     if (err == TIDE_OK)
         atomic_store(&shard->writer.published_version, version);
@@ -337,7 +330,8 @@ static bool is_due(const struct tier_worker *worker, uint32_t id)
     const struct tier_shard *shard = atomic_load(&worker->shards[id]);
 
     if (shard == NULL || atomic_load(&shard->is_following) ||
-        tide_clock_mono_ms() >= atomic_load(&shard->visit_ms))
+        tide_clock_mono_ms() >= atomic_load(&shard->visit_ms) ||
+        atomic_load(&shard->seen_verdict) != atomic_load(&worker->replicas.version))
         return true;
     if (atomic_load(&shard->failures) > 0)
         return false;
@@ -408,7 +402,7 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
 
     for (uint32_t id = 0; id < ingester->shard_count && !ingester->history->stop; id++) {
         const struct tier_shard *shard;
-        bool is_fenced;
+        enum writer_role role;
 
         if (!leads(ingester, id)) {
             if (followers_write && tide__history_holds(ingester, id))
@@ -426,9 +420,10 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
             continue;
         if (sweep != NULL)
             tide__sweep_shard(sweep, id, atomic_load(&shard->may_delete));
-        is_fenced = atomic_load(&shard->writer.role) >= WRITER_FENCED;
-        atomic_store(&ingester->is_fenced[worker->tier][id], is_fenced);
-        fenced_count += atomic_load(&shard->writer.role) == WRITER_FENCED;
+        role = (enum writer_role)atomic_load(&shard->writer.role);
+        atomic_store(&ingester->is_fenced[worker->tier][id],
+                     role == WRITER_READ_ONLY || tide__role_is_fenced(role));
+        fenced_count += role == WRITER_BEHIND || role == WRITER_SUPERSEDED;
         restorable_bytes += atomic_load(&shard->restorable_bytes);
     }
     atomic_store(&worker->restorable_bytes, restorable_bytes);
@@ -488,20 +483,17 @@ static void set_metrics(const struct tide_ingester *ingester)
     tide_metric_set(&fenced, (int64_t)(hot->fenced_count + cold->fenced_count));
 }
 
-/* Returns whether the store can be used, and counts the time for which that holds. */
+/* Returns whether the store can be used. */
 static bool is_usable(struct tier_worker *worker)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t passed_ms = tide_min_i64(now_ms - worker->turn_ms, TURN_MS_MAX);
 
-    worker->turn_ms = now_ms;
     if (now_ms >= atomic_load(&worker->check_ms) || now_ms >= atomic_load(&worker->sweep_ms))
         (void)!check_store(worker, NULL);
     if (atomic_load(&worker->check_err) != TIDE_OK) {
         atomic_store(&worker->sweep_ms, tide_max_i64(worker->sweep_ms, worker->check_ms));
         return false;
     }
-    atomic_fetch_add(&worker->usable_ms, passed_ms);
     if (now_ms >= worker->renew_ms && !tide__stores_are_read_only(worker->ingester))
         worker->renew_ms =
             now_ms + (tide__ownership_renew(worker->ingester, worker->tier, NULL) == TIDE_OK
@@ -534,6 +526,10 @@ static int64_t turn(void *context)
         tide_idle_note_busy("the store cannot be used");
         return POLL_MS;
     }
+    if (worker->take_over != tide__take_over_epoch(ingester)) {
+        worker->take_over = tide__take_over_epoch(ingester);
+        atomic_fetch_add(&worker->replicas.version, 1);
+    }
     if (tide_clock_mono_ms() >= atomic_load(&worker->sweep_ms)) {
         atomic_store(&worker->sweep_ms, tide_clock_mono_ms() + tide_knobs.sweep_interval_ms);
         sweep_store(worker);
@@ -550,8 +546,20 @@ static int64_t turn(void *context)
 
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard)
 {
-    return ingester->history != NULL && shard < TIDE_SHARDS_MAX &&
-           role_of(ingester, TIER_HOT, shard) >= WRITER_FENCED;
+    const enum writer_role role = ingester->history == NULL || shard >= TIDE_SHARDS_MAX
+                                      ? WRITER_UNKNOWN
+                                      : role_of(ingester, TIER_HOT, shard);
+
+    return role == WRITER_READ_ONLY || tide__role_is_fenced(role);
+}
+
+bool tide__history_is_handed_over(struct tide_ingester *ingester, uint32_t shard)
+{
+    struct shard_state *state = tide__history_led_state(ingester, shard);
+    const bool refuses_writes = state != NULL && atomic_load(&state->refuses_writes);
+
+    tide__state_unref(state);
+    return refuses_writes && role_of(ingester, TIER_HOT, shard) == WRITER_RELEASED;
 }
 
 /* Visits a shard again after the races that a moment settles, such as with a split. */
@@ -574,30 +582,38 @@ static enum tide_err visit_patiently(struct tier_worker *worker, uint32_t id,
     }
 }
 
+/* Returns the error for a shard that may not change a store. `err` and `cause` are the result of
+ * the visit just before, if there was one. */
+static enum tide_err role_error(struct tide_ingester *ingester, enum tier tier, uint32_t id,
+                                enum tide_err err, const struct tide_diag *cause,
+                                struct tide_diag *diag)
+{
+    const enum writer_role role = role_of(ingester, tier, id);
+
+    if (role ==
+        WRITER_ACTIVE) /* It knows all that the store has, even if its manifest has failed. */
+        return TIDE_OK;
+    if (role == WRITER_READ_ONLY)
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "the object store is read-only here (blocks.read_only)");
+    if (tide__role_is_fenced(role) && err != TIDE_ERR_EXISTS)
+        return tide__writer_explain(&shard_of(&ingester->history->tiers[tier], id)->writer, diag);
+    if (tide__role_is_fenced(role)) /* Its takeover was refused. */
+        return tide_diag_err(diag, TIDE_ERR_FENCED, "%s", cause->text);
+    return tide_diag_err(diag, err == TIDE_OK ? TIDE_ERR_NOT_LEADER : err, "%s", cause->text);
+}
+
+/* A fenced shard looks again, because its operator may just have asked for a takeover. */
 static enum tide_err check_role(struct tide_ingester *ingester, enum tier tier, uint32_t id,
                                 struct tide_diag *diag)
 {
+    const enum writer_role role = role_of(ingester, tier, id);
     struct tide_diag cause = {{0}};
-    enum tide_err err = TIDE_ERR_NOT_LEADER;
+    enum tide_err err = TIDE_OK;
 
-    if (role_of(ingester, tier, id) == WRITER_UNKNOWN)
+    if (role == WRITER_UNKNOWN || tide__role_is_fenced(role))
         err = visit_patiently(&ingester->history->tiers[tier], id, &cause);
-    switch (role_of(ingester, tier, id)) {
-    case WRITER_ACTIVE: /* It knows all that the store has, even if its own manifest has failed. */
-        return TIDE_OK;
-    case WRITER_FENCED:
-        return tide_diag_err(diag, TIDE_ERR_EXISTS,
-                             "shard %u is fenced: another copy of this installation writes to the "
-                             "object store (docs/how-to/disaster-recovery.md)",
-                             id);
-    case WRITER_READ_ONLY:
-        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
-                             "the object store is read-only here "
-                             "(blocks.read_only)");
-    case WRITER_UNKNOWN:
-    default:
-        return tide_diag_err(diag, err == TIDE_OK ? TIDE_ERR_NOT_LEADER : err, "%s", cause.text);
-    }
+    return role_error(ingester, tier, id, err, &cause, diag);
 }
 
 enum tide_err tide__history_check_writer(struct tide_ingester *ingester, enum tier tier,
@@ -616,12 +632,7 @@ enum tide_err tide__history_check_writer(struct tide_ingester *ingester, enum ti
 static enum tide_err check_compared(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
                                     struct tide_diag *diag)
 {
-    struct tide_diag cause = {{0}};
-    const enum tide_err err = check_role(ingester, tier, shard, &cause);
-
-    return role_of(ingester, tier, shard) != WRITER_UNKNOWN || err == TIDE_OK
-               ? TIDE_OK
-               : tide_diag_err(diag, err, "%s", cause.text);
+    return tide__stores_are_read_only(ingester) ? TIDE_OK : check_role(ingester, tier, shard, diag);
 }
 
 enum tide_err tide__history_check_current(struct tide_ingester *ingester, enum tier tier,
@@ -634,21 +645,26 @@ enum tide_err tide__history_check_current(struct tide_ingester *ingester, enum t
     err = check_compared(ingester, TIER_HOT, shard, diag);
     /* The cold store has news only if the hot one is rolled back together with the shard. */
     if (err != TIDE_OK || tier == TIER_HOT || !tide__tier_is_private(ingester, TIER_HOT) ||
-        role_of(ingester, TIER_COLD, shard) != WRITER_UNKNOWN ||
-        role_of(ingester, TIER_HOT, shard) == WRITER_FENCED)
+        role_of(ingester, TIER_COLD, shard) == WRITER_ACTIVE ||
+        tide__stores_are_read_only(ingester))
         return err;
     /* An empty mount point must not be taken for a store without manifests. */
     err = tide__ownership_check(ingester, TIER_COLD, diag);
     return err == TIDE_OK ? check_compared(ingester, TIER_COLD, shard, diag) : err;
 }
 
-enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,
+enum tide_err tide__history_sync(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
                                  struct tide_diag *diag)
 {
-    return visit_patiently(&ingester->history->tiers[TIER_HOT], shard, diag);
+    enum tide_err err = tide__history_check_writer(ingester, tier, shard, diag);
+
+    if (err == TIDE_OK)
+        err = visit_patiently(&ingester->history->tiers[tier], shard, diag);
+    return err == TIDE_OK ? tide__history_check_writer(ingester, tier, shard, diag) : err;
 }
 
-void tide__history_await(struct tide_ingester *ingester, uint32_t id)
+enum tide_err tide__history_await(struct tide_ingester *ingester, uint32_t id,
+                                  struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + AWAIT_MS;
     struct tier_worker *worker;
@@ -656,7 +672,7 @@ void tide__history_await(struct tide_ingester *ingester, uint32_t id)
     uint32_t version;
 
     if (ingester->history == NULL || !tide__tier_has_manifests(ingester, TIER_HOT))
-        return;
+        return TIDE_OK;
     worker = &ingester->history->tiers[TIER_HOT];
     shard = shard_of(worker, id);
     version = atomic_load(&ingester->history_versions[id]);
@@ -667,9 +683,12 @@ void tide__history_await(struct tide_ingester *ingester, uint32_t id)
            atomic_load(&worker->check_err) == TIDE_OK && atomic_load(&shard->failures) == 0 &&
            leads(ingester, id) && tide_clock_mono_ms() < until_ms)
         tide_clock_sleep_ms(AWAIT_POLL_MS);
+    if (shard != NULL && tide__role_is_fenced(role_of(ingester, TIER_HOT, id)))
+        return tide__writer_explain(&shard->writer, diag);
+    return TIDE_OK;
 }
 
-void tide__history_establish(struct tide_ingester *ingester, uint32_t id)
+void tide__history_purge_manifests(struct tide_ingester *ingester, uint32_t id)
 {
     for (enum tier tier = 0; tier < TIERS; tier++) {
         struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
@@ -677,10 +696,51 @@ void tide__history_establish(struct tide_ingester *ingester, uint32_t id)
         if (shard == NULL)
             continue;
         pthread_mutex_lock(&shard->writer.lock);
-        if (atomic_load(&shard->writer.role) == WRITER_ACTIVE)
-            shard->writer.age_ms = TIDE__WRITER_AGE_MAX_MS;
+        /* The purged blocks have to go first, and then a snapshot without their tombstones comes.
+         */
+        shard->writer.purged_until_ms = tide_clock_mono_ms() + PURGE_MS;
         pthread_mutex_unlock(&shard->writer.lock);
     }
+}
+
+/* Returns whether a reader has given up on a shard that this node leads. */
+static bool cannot_follow(struct tide_ingester *ingester, uint32_t id)
+{
+    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++) {
+        const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+        const uint32_t count = shard == NULL ? 0 : atomic_load(&shard->failures);
+
+        if (count >= READER_FAILURES_MAX || (count > 0 && atomic_load(&shard->is_refused)))
+            return true;
+    }
+    return false;
+}
+
+enum tide_err tide_ingester_check_history(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    const bool is_reader = tide__stores_are_read_only(ingester);
+
+    for (uint32_t id = 0; id < ingester->shard_count; id++) {
+        struct tide_shard *shard = tide__shard_use(ingester, id);
+        struct shard_state *state;
+        bool is_attaching;
+
+        if (shard == NULL)
+            continue;
+        state = tide__shard_state(shard);
+        is_attaching = atomic_load(&state->is_attaching);
+        tide__state_unref(state);
+        tide__shard_release(shard);
+        if (is_attaching)
+            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                                 "is not ready: it is attaching to the object store");
+        if (is_reader && cannot_follow(ingester, id))
+            return tide_diag_err(diag, TIDE_ERR_CONFLICT,
+                                 "is not ready: shard %u cannot follow the object store, and its "
+                                 "log says why",
+                                 id);
+    }
+    return TIDE_OK;
 }
 
 void tide__history_sweep_soon(struct tide_ingester *ingester)
@@ -704,6 +764,9 @@ enum tide_err tide__history_new(struct tide_ingester *ingester)
         worker->ingester = ingester;
         worker->tier = tier;
         worker->check_err = TIDE_ERR_UNAVAILABLE;
+        worker->replicas.ingester = ingester;
+        worker->replicas.tier = tier;
+        pthread_mutex_init(&worker->replicas.lock, NULL);
     }
     return TIDE_OK;
 }
@@ -716,7 +779,6 @@ enum tide_err tide__history_start(struct tide_ingester *ingester)
     for (enum tier tier = 0; ingester->history != NULL && err == TIDE_OK && tier < TIERS; tier++) {
         struct tier_worker *worker = &ingester->history->tiers[tier];
 
-        worker->turn_ms = now_ms;
         worker->renew_ms = now_ms + tide_knobs.sweep_interval_ms;
         /* The store may be starting too, so the first check comes a little later. */
         worker->check_ms = worker->sweep_ms = now_ms + POLL_MS;
@@ -743,6 +805,7 @@ void tide__history_free(struct tide_ingester *ingester)
         struct tier_worker *worker = &ingester->history->tiers[tier];
 
         tide_worker_free(worker->thread);
+        pthread_mutex_destroy(&worker->replicas.lock);
         for (uint32_t id = 0; id < TIDE_SHARDS_MAX; id++) {
             struct tier_shard *shard = worker->shards[id];
 

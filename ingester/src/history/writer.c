@@ -1,12 +1,6 @@
-/* Writes the manifests of one shard into one store, and makes sure that only one copy of the shard
- * does so.
- *
- * The id of each manifest is in the Raft log before the manifest is written. So a newer manifest in
- * the store is from another copy: a clone, or this shard itself before its volume was rolled back.
- * A process that has just started cannot tell which. It takes over: it adopts the manifest, and
- * writes one of its own. If the original is running, it sees that within a minute, and answers with
- * a manifest that says that it was there first. Then the newcomer yields. Until it has gone
- * unanswered for TIDE__WRITER_AGE_MAX_MS, a newcomer deletes nothing, so it has done no harm.
+/* Writes the manifests of one shard into one store. Before each, and again after it, it gathers the
+ * facts for tide__writer_decide(), and obeys. The id of each manifest is in the Raft log before the
+ * manifest is written, so a shard knows all of its own.
  *
  * On the ingesters' own disks there is no common store, and so no other copy to exclude. The leader
  * writes into the folder of its node. Each follower writes its own state into its own folder, under
@@ -33,15 +27,23 @@ TIDE_COUNTER(written, "tide_ingester_manifests_written_total", "",
 TIDE_COUNTER(written_bytes, "tide_ingester_manifest_written_bytes_total", "",
              "Bytes of the manifests written to the object stores.");
 
+/* A takeover declares, adopts, writes and confirms. More rounds mean that another copy interferes.
+ */
+#define ROUNDS_MAX 6u
+/* Limit for the manifests of a shard that are kept beside its chain. Each step lists them. */
+#define EARLIER_MANIFESTS_MAX 900u
+#define PATH_BYTES 4200u
+
 /* One comparison of a shard with the store. */
 struct comparison {
     struct manifest_writer *writer;
     struct tide_objects *store;
     struct tide_manifest_list manifests;
     struct shard_state *state;
-    struct last_manifest known; /* These three are from the state. */
-    int64_t witnessed_ms;
+    struct last_manifest known; /* These two are from the state. */
     uint64_t incarnation;
+    struct writer_claim claim;
+    struct writer_decision decision;
     bool is_replicated; /* The store is the folder of this node. */
     bool is_follower;
     struct tide_diag *diag;
@@ -51,16 +53,13 @@ static void read_state(struct comparison *comparison)
 {
     pthread_rwlock_rdlock(&comparison->state->lock);
     comparison->known = comparison->state->manifests[comparison->writer->tier];
-    comparison->witnessed_ms = comparison->state->witnessed_ms[comparison->writer->tier];
     comparison->incarnation = comparison->state->incarnation;
     pthread_rwlock_unlock(&comparison->state->lock);
 }
 
 static const struct tide_manifest_object *newest_of(const struct comparison *comparison)
 {
-    const struct tide_manifest_list *manifests = &comparison->manifests;
-
-    return manifests->count == 0 ? NULL : &manifests->list[manifests->count - 1];
+    return tide_manifests_last(&comparison->manifests);
 }
 
 static bool has_foreign(const struct comparison *comparison)
@@ -71,7 +70,7 @@ static bool has_foreign(const struct comparison *comparison)
         return false;
     if (comparison->is_replicated) /* The chains of followers are not in the Raft log. */
         return newest->id.number > comparison->known.id.number;
-    return tide_manifest_id_compare(newest->id, comparison->known.id) > 0;
+    return tide__store_is_ahead(&comparison->manifests, &comparison->known);
 }
 
 void tide__writer_end_chain(struct manifest_writer *writer)
@@ -80,42 +79,35 @@ void tide__writer_end_chain(struct manifest_writer *writer)
     writer->last = (struct tide_manifest_id){0, 0};
 }
 
-bool tide__writer_is_established(const struct manifest_writer *writer)
+/* After a crash, the flusher removes the files with this prefix. */
+static const char *temp_path(const struct manifest_writer *writer, char out[PATH_BYTES])
 {
-    return atomic_load(&writer->role) == WRITER_ACTIVE &&
-           (writer->age_ms >= TIDE__WRITER_AGE_MAX_MS ||
-            tide__tier_is_private(writer->ingester, writer->tier));
+    snprintf(out, PATH_BYTES, "%s/archive/shard-%u-manifest-%d", writer->ingester->data_dir,
+             writer->shard, (int)writer->tier);
+    return out;
+}
+
+static enum tide_err put_record(const struct comparison *comparison)
+{
+    const struct tide_writer_record record = {true, comparison->decision.epoch,
+                                              comparison->claim.id};
+    char path[PATH_BYTES];
+
+    return tide_writer_record_put(comparison->store, record, temp_path(comparison->writer, path),
+                                  comparison->diag);
 }
 
 /* ---- The description ---- */
 
-/* Adds the splits up to the last one that has made or changed the shard. */
-static bool add_splits(const struct comparison *comparison, struct tide_arena *arena,
-                       History__Description *out)
+/* Returns the shard whose split was the last one that has made or changed this one. */
+static uint32_t last_split(const struct comparison *comparison, const struct tide_routing *routing)
 {
-    const struct tide_routing routing = tide_ingester_routing(comparison->writer->ingester);
     const uint32_t last_child = tide__state_last_child(comparison->state);
+
     /* check_children() refuses a manifest while this node does not know that child. */
-    const uint32_t last = last_child > comparison->writer->shard && last_child < routing.shard_count
-                              ? last_child
-                              : comparison->writer->shard;
-    const size_t count = last < routing.initial_count ? 0 : last + 1 - routing.initial_count;
-    History__Split *splits = tide_arena_new_array(arena, count + 1, sizeof(*splits));
-
-    out->initial_shards = routing.initial_count;
-    out->splits = tide_arena_new_array(arena, count + 1, sizeof(History__Split *));
-    if (splits == NULL || out->splits == NULL)
-        return false;
-    for (size_t i = 0; i < count; i++) {
-        const struct tide_split split =
-            tide_routing_split(&routing, routing.initial_count + (uint32_t)i);
-
-        history__split__init(&splits[i]);
-        splits[i].parent = split.parent;
-        splits[i].position = split.position;
-        out->splits[out->n_splits++] = &splits[i];
-    }
-    return true;
+    return last_child > comparison->writer->shard && last_child < routing->shard_count
+               ? last_child
+               : comparison->writer->shard;
 }
 
 static void copy_cluster_settings(const struct manifest_writer *writer, struct tide_buf *out)
@@ -130,24 +122,20 @@ static enum tide_err describe(const struct comparison *comparison, struct tide_b
     struct shard_state *state = comparison->state;
     struct tide_arena *arena = tide_arena_new(0);
     History__Description description = HISTORY__DESCRIPTION__INIT;
-    Store__Range range = STORE__RANGE__INIT;
+    const struct tide_routing routing = tide_ingester_routing(comparison->writer->ingester);
     struct tide_buf settings = {0};
 
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    range.first = state->range.first;
-    range.last = state->range.last;
-    range.first_key = state->range.keys.first;
-    range.last_key = state->range.keys.last;
-    description.range = &range;
     description.identity_seed = comparison->writer->ingester->identity_seed;
     copy_cluster_settings(comparison->writer, &settings);
     description.cluster_settings = tide_proto_bytes(tide_buf_view(&settings));
-    out->failed = settings.failed || !add_splits(comparison, arena, &description);
+    out->failed = settings.failed;
     pthread_rwlock_rdlock(&state->lock);
     description.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
     if (description.settings != NULL)
-        tide_proto_write(&description, out);
+        tide__description_write(description, &routing, last_split(comparison, &routing),
+                                &state->range, out);
     pthread_rwlock_unlock(&state->lock);
     out->failed = out->failed || description.settings == NULL;
     tide_buf_deinit(&settings);
@@ -227,21 +215,17 @@ static enum tide_err begin_chain(const struct comparison *comparison, struct tid
         TIDE_CODE_PROBE("manifest: a chain begins after a foreign number");
         out->number = newest->id.number + 1;
     }
+    if (out->number < tide_manifest_first_number(comparison->decision.epoch))
+        out->number = tide_manifest_first_number(comparison->decision.epoch);
     tide__writer_end_chain(writer);
     return err;
 }
 
-/* Returns the present Raft term of the shard, or 0 if this node no longer has it. */
-static uint64_t term_of(const struct manifest_writer *writer)
+/* A new format level needs a new snapshot, by which older programs find that they cannot read on.
+ */
+static uint64_t hash_of(struct tide_slice description)
 {
-    struct tide_shard *shard = tide__shard_use(writer->ingester, writer->shard);
-    struct tide_raft_group_stats stats;
-
-    if (shard == NULL)
-        return 0;
-    tide_raft_group_stats(shard->group, &stats);
-    tide__shard_release(shard);
-    return stats.term;
+    return tide_hash64(description, tide_format());
 }
 
 /* Logs the id of a manifest, stores it, and applies it to the writer's copy. */
@@ -249,44 +233,42 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
                          const struct history_changes *changes, struct tide_slice description)
 {
     struct manifest_writer *writer = comparison->writer;
-    const struct last_manifest last = {.id = id,
-                                       .writer_age_ms = writer->age_ms,
-                                       .catalog_index = changes->catalog_index,
-                                       .term = term_of(writer)};
+    struct last_manifest last =
+        tide__last_manifest_next(&comparison->manifests, &comparison->known, id);
+    const struct tide_manifest_object object = {
+        .shard = writer->shard, .id = id, .is_snapshot = description.len > 0};
     History__Manifest manifest;
-    History__ManifestId id_message, adopted = HISTORY__MANIFEST_ID__INIT;
-    History__LastManifest item;
+    struct last_manifest_message item;
     uint64_t bytes = 0;
-    char path[4200];
+    char path[PATH_BYTES];
     enum tide_err err = TIDE_OK;
 
-    TIDE_ASSERT(writer->age_ms > 0); /* In the log, 0 stands for an adopted manifest. */
-    tide__last_manifest_to_message(writer->tier, &last, &item, &id_message);
-    adopted.number = writer->adopted.number;
-    adopted.chain = writer->adopted.chain;
+    TIDE_ASSERT(comparison->is_replicated || tide_manifest_epoch(id) == comparison->decision.epoch);
+    last.catalog_index = changes->catalog_index;
+    tide__last_manifest_to_message(writer->tier, &last, &item);
     history__manifest__init(&manifest);
     manifest.format_level = tide_format();
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
     manifest.shard = writer->shard;
-    manifest.id = &id_message;
-    manifest.writer_age_ms = writer->age_ms;
-    manifest.adopted = &adopted;
+    manifest.id = &item.id;
+    manifest.logged = comparison->is_replicated ? NULL : &item.message;
+    manifest.writer_age_ms = TIDE__LEGACY_WRITER_AGE_MS;
     manifest.description = tide_proto_bytes(description);
     tide__history_changes_to_manifest(changes, &manifest);
-    /* After a crash, the flusher removes files of this prefix. */
-    snprintf(path, sizeof(path), "%s/archive/shard-%u-manifest-%d", writer->ingester->data_dir,
-             writer->shard, (int)writer->tier);
+    (void)temp_path(writer, path);
     if (!comparison->is_follower)
-        err =
-            tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST, &item);
+        err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST,
+                                    &item.message);
     if (err == TIDE_OK)
         err = tide_manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
+    /* The other replicas on the ingesters' disks have manifests of their own, and need no pointer.
+     */
+    if (err == TIDE_OK && !comparison->is_replicated)
+        err = tide_manifest_pointer_put(comparison->store, &object, path, comparison->diag);
     if (err == TIDE_OK)
         err = tide__history_apply(&writer->published, &manifest);
-    if (err == TIDE_ERR_DISK_FULL) {
+    if (err == TIDE_ERR_DISK_FULL)
         TIDE_CODE_PROBE("manifest: there is no room for one");
-        writer->no_room = id;
-    }
     if (err != TIDE_OK) {
         tide__writer_end_chain(writer); /* The number may be used up, and a chain has no gaps. */
         return err;
@@ -295,7 +277,7 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
         writer->snapshot_number = id.number;
         writer->snapshot_bytes = bytes;
         writer->snapshot_due_ms = tide_clock_mono_ms() + tide_knobs.manifest_chain_ms;
-        writer->description_hash = tide_hash64(description, 0);
+        writer->description_hash = hash_of(description);
     }
     writer->delta_bytes = description.len > 0 ? 0 : writer->delta_bytes + bytes;
     if (changes->removes_tombstones) {
@@ -304,7 +286,7 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
             writer->snapshot_due_ms, tide_clock_mono_ms() + tide_knobs.manifest_tombstone_chain_ms);
     }
     writer->last = id;
-    writer->published_age_ms = writer->age_ms;
+    writer->heartbeat_due_ms = tide_clock_mono_ms() + TIDE_WRITER_HEARTBEAT_MS;
     tide_metric_add(&written, 1);
     tide_metric_add(&written_bytes, (int64_t)bytes);
     return TIDE_OK;
@@ -317,7 +299,8 @@ static bool needs_snapshot(const struct comparison *comparison, struct tide_slic
     const struct tide_manifest_id known = comparison->known.id;
     const uint64_t deltas = known.number - writer->snapshot_number;
 
-    if (!is_intact(comparison) || tide_hash64(description, 0) != writer->description_hash)
+    if (!is_intact(comparison) || hash_of(description) != writer->description_hash ||
+        tide_manifest_epoch(writer->last) < comparison->decision.epoch)
         return true;
     if (!comparison->is_follower)
         return is_chain_full(writer);
@@ -326,14 +309,20 @@ static bool needs_snapshot(const struct comparison *comparison, struct tide_slic
            known.number - writer->last.number > tide_knobs.manifest_follower_gap_max;
 }
 
-/* Writes a manifest, unless the last one still says all. */
+/* Returns whether a manifest is due although nothing has changed. It shows operators that the
+ * writer runs, and it puts the store ahead of any snapshot of a volume that is some minutes old. */
+static bool needs_heartbeat(const struct manifest_writer *writer)
+{
+    const bool is_hot_private = tide__tier_is_private(writer->ingester, TIER_HOT);
+
+    return writer->tier == (is_hot_private ? TIER_COLD : TIER_HOT) &&
+           tide_clock_mono_ms() >= writer->heartbeat_due_ms;
+}
+
+/* Writes a manifest. Returns TIDE_END if the last one still says all. */
 static enum tide_err write_manifest(const struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
-    /* Other copies must learn that this one may begin to delete. */
-    const bool became_established = !comparison->is_replicated &&
-                                    writer->age_ms >= TIDE__WRITER_AGE_MAX_MS &&
-                                    writer->published_age_ms < TIDE__WRITER_AGE_MAX_MS;
     struct tide_manifest_id id = {writer->last.number + 1, writer->last.chain};
     struct history_changes changes = {.catalog_index = 0};
     struct tide_buf description = {0};
@@ -346,8 +335,10 @@ static enum tide_err write_manifest(const struct comparison *comparison)
         err = tide__history_diff(&writer->published, comparison->state, &changes);
     if (!is_snapshot)
         description.len = 0;
-    if (err == TIDE_OK && (is_snapshot || became_established || comparison->is_follower ||
-                           !tide__history_changes_are_empty(&changes)))
+    if (err == TIDE_OK && !is_snapshot && !comparison->is_follower && !needs_heartbeat(writer) &&
+        tide__history_changes_are_empty(&changes))
+        err = TIDE_END;
+    if (err == TIDE_OK)
         err = put(comparison, id, &changes, tide_buf_view(&description));
     tide__history_changes_deinit(&changes);
     tide_buf_deinit(&description);
@@ -373,16 +364,44 @@ static void note_published_marks(const struct comparison *comparison)
     pthread_rwlock_unlock(&state->lock);
 }
 
-/* Deletes the manifests before the writer's chain. The next step goes on with what is left. */
+/* Returns the number of the oldest manifest that stays. A repair can fall back on earlier chains,
+ * so those stay that were the newest within the deletion delay. */
+static uint64_t first_kept_number(const struct comparison *comparison)
+{
+    const struct manifest_writer *writer = comparison->writer;
+    const struct tide_manifest_list *manifests = &comparison->manifests;
+    struct desired_settings *desired = tide__desired_settings_use(writer->ingester);
+    const int64_t delay_ms = desired->options.deletion_delay_ms;
+    size_t earlier_count = 0;
+
+    tide__desired_settings_unref(desired);
+    if (comparison->is_replicated || delay_ms == 0 ||
+        tide_clock_mono_ms() < writer->purged_until_ms)
+        return writer->snapshot_number;
+    for (size_t i = manifests->count; i-- > 0;) {
+        const struct tide_manifest_object *object = &manifests->list[i];
+
+        if (object->id.number > writer->snapshot_number)
+            continue;
+        if (earlier_count++ == EARLIER_MANIFESTS_MAX ||
+            (object->is_snapshot && object->modified_ms <= tide_clock_wall_ms() - delay_ms))
+            return object->id.number;
+    }
+    return 0;
+}
+
+/* Deletes earlier manifests. The next step goes on with what is left. */
 static void prune(const struct comparison *comparison)
 {
     const int64_t until_ms = tide_clock_mono_ms() + tide_knobs.manifest_prune_turn_ms;
+    const uint64_t first_kept = first_kept_number(comparison);
 
     TIDE_ASSERT(comparison->writer->last.number > 0); /* Else no manifest would be left. */
+    TIDE_ASSERT(first_kept <= comparison->writer->snapshot_number);
     for (size_t i = 0; i < comparison->manifests.count && tide_clock_mono_ms() < until_ms; i++) {
         const struct tide_manifest_object *object = &comparison->manifests.list[i];
 
-        if (object->id.number >= comparison->writer->snapshot_number ||
+        if (object->id.number >= first_kept ||
             tide_manifest_remove(comparison->store, object, NULL) != TIDE_OK)
             return;
     }
@@ -390,101 +409,105 @@ static void prune(const struct comparison *comparison)
 
 /* ---- Other copies ---- */
 
-enum conflict_resolution tide__conflict_resolve(const struct writer_conflict *conflict)
+enum tide_err tide__writer_explain(const struct manifest_writer *writer, struct tide_diag *diag)
 {
-    /* An established copy may have deleted blocks that only this one still lists. */
-    const bool is_newcomer = conflict->foreign_age_ms < TIDE__WRITER_AGE_MAX_MS;
+    const enum writer_role role = (enum writer_role)atomic_load(&writer->role);
+    const char *cause = "another installation is its writer";
 
-    if (conflict->is_first)
-        return is_newcomer && conflict->is_successor ? CONFLICT_RECLAIM : CONFLICT_TAKE_OVER;
-    return is_newcomer && conflict->age_ms > conflict->foreign_age_ms ? CONFLICT_OVERRIDE
-                                                                      : CONFLICT_YIELD;
+    if (role == WRITER_BEHIND)
+        cause = "it has changed since this data directory was copied or restored";
+    if (role == WRITER_RELEASED)
+        cause = "it was handed over";
+    return tide_diag_err(
+        diag, TIDE_ERR_FENCED,
+        "shard %u is fenced, and changes nothing in %s: %s. If this installation "
+        "is to be the writer, stop any other one, and %s blocks.take_over=%u "
+        "(docs/how-to/disaster-recovery.md)",
+        writer->shard, writer->tier == TIER_HOT ? "blocks.store" : "tiering.store", cause,
+        writer->ingester->replicas == NULL ? "restart with --set" : "run tidemark cluster set",
+        atomic_load(&writer->next_epoch));
 }
 
-static enum tide_err resolve_conflict(const struct comparison *comparison,
-                                      enum conflict_resolution *out)
+static void fence(struct manifest_writer *writer, enum writer_role role, uint32_t next_epoch)
 {
-    struct tide_arena *arena = tide_arena_new(0);
-    const History__Manifest *foreign;
-    const enum tide_err err = arena == NULL
-                                  ? TIDE_ERR_NO_MEMORY
-                                  : tide_manifest_get(comparison->store, newest_of(comparison),
-                                                      arena, &foreign, comparison->diag);
+    const bool has_new_epoch = atomic_exchange(&writer->next_epoch, next_epoch) != next_epoch;
+    const bool has_new_role = atomic_exchange(&writer->role, role) != (int)role;
+    struct tide_diag advice = {{0}};
 
-    if (err == TIDE_OK) {
-        /* A replica that has followed a writer of manifests continues that work as the leader.
-         * Otherwise a change of leaders would make a running original adopt those of its clone. */
-        const bool has_started = atomic_load(&comparison->writer->role) == WRITER_UNKNOWN &&
-                                 comparison->witnessed_ms == 0;
-        const struct writer_conflict conflict = {
-            .is_first = has_started,
-            .is_successor = comparison->known.writer_age_ms > 0 && foreign->adopted != NULL &&
-                            foreign->adopted->number == comparison->known.id.number &&
-                            foreign->adopted->chain == comparison->known.id.chain &&
-                            comparison->known.id.number > 0,
-            .age_ms = comparison->writer->age_ms,
-            .foreign_age_ms = foreign->writer_age_ms};
+    tide__writer_end_chain(writer);
+    if (!has_new_role && !has_new_epoch)
+        return;
+    TIDE_CODE_PROBE("manifest: a writer is fenced");
+    (void)tide__writer_explain(writer, &advice);
+    tide_log(role == WRITER_RELEASED ? TIDE_LOG_INFO : TIDE_LOG_ERROR, "ingester",
+             "this installation is not the writer of the object store; samples stay in memory",
+             "error=%s", advice.text);
+}
 
-        *out = tide__conflict_resolve(&conflict);
-    }
+static enum tide_err adopt(struct comparison *comparison)
+{
+    const struct manifest_writer *writer = comparison->writer;
+    const struct adoption adoption = {writer->ingester, writer->shard, comparison->state,
+                                      writer->tier};
+    const enum tide_err err = tide__adopt(&adoption, &comparison->manifests, comparison->diag);
+
+    read_state(comparison);
+    return err;
+}
+
+/* Checks what the adoption will check, so that a takeover that cannot end fences nobody. */
+static enum tide_err check_takeover(const struct comparison *comparison)
+{
+    const struct tide_manifest_object *newest = newest_of(comparison);
+    const struct tide_manifest_object *snapshot =
+        tide_manifests_find_snapshot(&comparison->manifests, newest);
+    const History__Description *description;
+    struct tide_arena *arena;
+    enum tide_err err = TIDE_OK;
+
+    if (has_foreign(comparison))
+        err = tide_manifests_check_complete(comparison->store, &comparison->manifests,
+                                            newest->shard, comparison->diag);
+    if (err == TIDE_ERR_NOT_FOUND)
+        tide__advise_repair(comparison->diag);
+    if (err != TIDE_OK || snapshot == NULL)
+        return err;
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide__snapshot_description(comparison->store, snapshot, arena, &description,
+                                     comparison->diag);
+    if (err == TIDE_OK)
+        err = tide__takeover_check(comparison->writer->ingester, comparison->state,
+                                   comparison->store, description, comparison->diag);
     tide_arena_free(arena);
     return err;
 }
 
-static struct adoption adoption_of(const struct comparison *comparison,
-                                   const struct writer_step *step, bool follows)
+static enum tide_err declare_takeover(const struct comparison *comparison,
+                                      const struct writer_step *step)
 {
-    const struct manifest_writer *writer = comparison->writer;
-
-    return (struct adoption){writer->ingester, writer->shard, comparison->state,
-                             writer->tier,     follows,       step->first_index};
-}
-
-static void yield(struct manifest_writer *writer)
-{
-    TIDE_CODE_PROBE("manifest: a writer is fenced");
-    tide_log(TIDE_LOG_ERROR, "ingester",
-             "another copy of this installation writes to the object store; this one neither "
-             "flushes nor deletes until it is restarted (docs/how-to/disaster-recovery.md)",
-             "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
-    atomic_store(&writer->role, WRITER_FENCED);
-    tide__writer_end_chain(writer);
-}
-
-static enum tide_err take_over(struct comparison *comparison, const struct writer_step *step)
-{
-    const struct adoption adoption = adoption_of(comparison, step, false);
+    struct tide_writer_status before;
     enum tide_err err = TIDE_OK;
 
-    if (step->may_adopt) {
-        TIDE_CODE_PROBE("manifest: a writer takes over");
-        err = tide__adopt(&adoption, &comparison->manifests, comparison->diag);
-    }
-    if (err != TIDE_OK)
+    if (step->may_adopt && comparison->manifests.count > 0)
+        err = check_takeover(comparison);
+    if (err == TIDE_OK)
+        err = tide_writer_status_read(comparison->store, &before, comparison->diag);
+    if (err == TIDE_OK)
+        err = put_record(comparison);
+    if (err != TIDE_OK || before.active_ms == 0 || before.epoch >= comparison->decision.epoch)
         return err;
-    read_state(comparison);
-    comparison->writer->adopted = newest_of(comparison)->id;
-    comparison->writer->age_ms = 1;
-    return TIDE_OK;
-}
-
-static enum tide_err handle_foreign(struct comparison *comparison, const struct writer_step *step)
-{
-    struct manifest_writer *writer = comparison->writer;
-    enum conflict_resolution outcome = CONFLICT_YIELD;
-    enum tide_err err = resolve_conflict(comparison, &outcome);
-
-    if (err == TIDE_OK && (outcome == CONFLICT_TAKE_OVER || outcome == CONFLICT_RECLAIM))
-        err = take_over(comparison, step);
-    if (err == TIDE_ERR_EXISTS || (err == TIDE_OK && outcome == CONFLICT_YIELD))
-        yield(writer);
-    if (err != TIDE_OK || outcome == CONFLICT_TAKE_OVER || outcome == CONFLICT_YIELD)
-        return err;
-    TIDE_CODE_PROBE("manifest: the original answers a clone");
-    tide_log(TIDE_LOG_WARN, "ingester",
-             "another copy of this installation has started on the object store; fencing it",
-             "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
-    writer->age_ms = TIDE__WRITER_AGE_MAX_MS; /* No writer is older, so the other copy yields. */
+    TIDE_CODE_PROBE("manifest: a writer takes over");
+    tide_log(before.may_be_running ? TIDE_LOG_WARN : TIDE_LOG_INFO, "ingester",
+             before.may_be_running
+                 ? "took over the object store from a writer that was active lately; if that still "
+                   "runs, it is fenced now, and keeps the samples that it has not flushed"
+                 : "took over the object store",
+             "store=%s epoch=%u writer=%016llx last_active_minutes_ago=%lld",
+             comparison->writer->tier == TIER_HOT ? "hot" : "cold", comparison->decision.epoch,
+             (unsigned long long)comparison->claim.id,
+             (long long)((tide_clock_wall_ms() - before.active_ms) / 60000));
     return TIDE_OK;
 }
 
@@ -501,13 +524,13 @@ static enum tide_err set_aside(struct comparison *comparison)
 
 /* Only an operator can have put a foreign manifest into the folder of a node, from a salvaged disk.
  * It continues the shard's history only if the shard has written none since its recovery. */
-static enum tide_err handle_salvaged(struct comparison *comparison, const struct writer_step *step)
+static enum tide_err handle_salvaged(struct comparison *comparison)
 {
     enum tide_err err;
 
-    if (comparison->known.writer_age_ms > 0)
+    if (comparison->known.origin == MANIFEST_WRITTEN)
         return set_aside(comparison);
-    err = take_over(comparison, step);
+    err = adopt(comparison);
     if (err == TIDE_ERR_EXISTS || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NOT_FOUND) {
         tide_log(TIDE_LOG_WARN, "ingester", "cannot adopt the salvaged manifests of a shard",
                  "shard=%u error=%s", comparison->writer->shard, comparison->diag->text);
@@ -518,127 +541,156 @@ static enum tide_err handle_salvaged(struct comparison *comparison, const struct
 
 /* ---- Steps ---- */
 
-/* Returns the age that the last leader would have by now, as far as this replica has seen it. */
-static int64_t inherited_age_ms(const struct comparison *comparison)
+/* Sets the decision from the listing and from the state. */
+static void decide(struct comparison *comparison, const struct writer_step *step)
 {
-    const struct tide_manifest_list *manifests = &comparison->manifests;
-    const struct last_manifest *known = &comparison->known;
+    struct writer_facts facts;
 
-    if (known->writer_age_ms == 0 || comparison->witnessed_ms == 0)
-        return known->writer_age_ms;
-    for (size_t i = 0; i < manifests->count; i++)
-        if (tide_manifest_id_compare(manifests->list[i].id, known->id) == 0) {
-            TIDE_CODE_PROBE("manifest: a new leader inherits the age of the writer");
-            return tide_saturating_add(known->writer_age_ms,
-                                       tide_clock_mono_ms() - comparison->witnessed_ms);
-        }
-    return known->writer_age_ms; /* It was never written, so no other copy could have answered. */
+    read_state(comparison);
+    pthread_rwlock_rdlock(&comparison->state->lock);
+    facts = tide__writer_facts(&comparison->claim, comparison->writer->tier,
+                               comparison->state->manifests, &comparison->manifests);
+    pthread_rwlock_unlock(&comparison->state->lock);
+    facts.is_other_shard_fenced = step->is_other_shard_fenced;
+    comparison->decision = tide__writer_decide(&facts);
 }
 
-/* Advances the age of the writer. A new leader has that of the last one, but no more than its
- * process has been running: it may be a clone that has started from the very same state. An age
- * that it has seen a running leader log is its own in any case. Otherwise a change of leaders would
- * make the original younger than its clone. */
-static void update_age(const struct comparison *comparison, int64_t usable_ms)
-{
-    struct manifest_writer *writer = comparison->writer;
-    const struct last_manifest *known = &comparison->known;
-
-    /* Time without a manifest does not count, because no other copy could have answered. A full
-     * disk is the exception: it would otherwise stay full. */
-    if (known->id.number > 0 && (tide_manifest_id_compare(writer->last, known->id) == 0 ||
-                                 tide_manifest_id_compare(writer->no_room, known->id) == 0)) {
-        writer->age_ms += usable_ms - writer->credited_ms;
-    } else {
-        tide__writer_end_chain(writer);
-        writer->age_ms = known->id.number == 0
-                             ? known->writer_age_ms
-                             : tide_min_i64(inherited_age_ms(comparison), usable_ms);
-        if (comparison->witnessed_ms != 0)
-            writer->age_ms = tide_max_i64(writer->age_ms, known->writer_age_ms);
-        if (known->writer_age_ms == 0)
-            writer->adopted = known->id;
-    }
-    writer->age_ms = tide_max_i64(1, tide_min_i64(writer->age_ms, TIDE__WRITER_AGE_MAX_MS));
-    writer->credited_ms = usable_ms;
-}
-
-/* Lists the manifests, and then gets the state. So the state knows all listed manifests of its own,
+/* Lists the store, and then gets the state. So the state knows all listed manifests of its own,
  * provided that this node still leads the shard, which is confirmed if it matters. */
-static enum tide_err comparison_begin(struct comparison *comparison)
+static enum tide_err compare(struct comparison *comparison, const struct writer_step *step)
 {
     struct manifest_writer *writer = comparison->writer;
-    enum tide_err err = tide__store_manifests(writer->ingester, comparison->store, writer->shard,
-                                              &comparison->manifests, comparison->diag);
+    enum tide_err err = TIDE_OK;
 
+    tide__state_unref(comparison->state);
+    comparison->state = NULL;
+    comparison->manifests.count = 0;
+    if (!comparison->is_replicated && !tide__stores_are_read_only(writer->ingester))
+        err = tide__writer_claim_read(writer->ingester, comparison->store, &comparison->claim,
+                                      comparison->diag);
+    if (err == TIDE_OK)
+        err = tide__store_manifests(writer->ingester, comparison->store, writer->shard,
+                                    &comparison->manifests, comparison->diag);
     if (err != TIDE_OK)
         return err;
     comparison->state = tide__history_led_state(writer->ingester, writer->shard);
     if (comparison->state == NULL)
         return TIDE_ERR_NOT_LEADER;
-    read_state(comparison);
-    if (has_foreign(comparison)) {
+    decide(comparison, step);
+    if (has_foreign(comparison) ||
+        (!comparison->is_replicated && comparison->decision.action != WRITER_WRITE)) {
         tide__state_unref(comparison->state);
         comparison->state = NULL;
         err = tide__confirmed_state(writer->ingester, writer->shard, &comparison->state,
                                     comparison->diag);
+        if (err != TIDE_OK)
+            return err;
+        decide(comparison, step);
     }
-    if (err != TIDE_OK)
-        return err;
-    read_state(comparison);
-    return tide__state_is_retired(comparison->state) ? TIDE_ERR_CONFLICT : TIDE_OK;
-}
-
-static void reset_role(const struct comparison *comparison)
-{
-    struct manifest_writer *writer = comparison->writer;
-    const bool is_read_only = tide__stores_are_read_only(writer->ingester);
-
-    if (is_read_only || atomic_load(&writer->role) == WRITER_READ_ONLY ||
-        atomic_load(&writer->incarnation) != comparison->incarnation) {
-        atomic_store(&writer->role, is_read_only ? WRITER_READ_ONLY : WRITER_UNKNOWN);
+    if (tide_manifest_id_compare(writer->last, comparison->known.id) != 0)
+        tide__writer_end_chain(writer); /* Another leader has written since. */
+    if (atomic_load(&writer->incarnation) != comparison->incarnation) {
+        atomic_store(&writer->role, WRITER_UNKNOWN);
         atomic_store(&writer->incarnation, comparison->incarnation);
         tide__writer_end_chain(writer);
     }
-}
-
-static bool only_follows(const struct manifest_writer *writer)
-{
-    const int role = atomic_load(&writer->role);
-
-    return role == WRITER_FENCED || role == WRITER_READ_ONLY;
-}
-
-static enum tide_err step_with(struct comparison *comparison, const struct writer_step *step)
-{
-    struct manifest_writer *writer = comparison->writer;
-    const bool has_met_foreign = has_foreign(comparison);
-    enum tide_err err = TIDE_OK;
-
-    reset_role(comparison);
-    update_age(comparison, step->usable_ms);
-    if (has_met_foreign && !only_follows(writer))
-        err = comparison->is_replicated ? handle_salvaged(comparison, step)
-                                        : handle_foreign(comparison, step);
-    if (err != TIDE_OK)
-        return err;
-    if (only_follows(writer)) {
-        const struct adoption adoption = adoption_of(comparison, step, true);
-
-        return has_foreign(comparison) && step->may_adopt
-                   ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
-                   : TIDE_OK;
+    /* An empty manifest would hide the history that the shard is about to adopt. */
+    if (atomic_load(&comparison->state->is_attaching)) {
+        TIDE_CODE_PROBE("manifest: a shard is still attaching");
+        return TIDE_ERR_CONFLICT;
     }
-    atomic_store(&writer->role, WRITER_ACTIVE);
-    err = write_manifest(comparison);
+    return tide__state_is_retired(comparison->state) ? TIDE_ERR_CONFLICT : TIDE_OK;
+}
+
+static enum tide_err step_as_reader(struct comparison *comparison, const struct writer_step *step)
+{
+    char name[TIDE_MANIFEST_NAME_BYTES];
+    enum tide_err err;
+
+    atomic_store(&comparison->writer->role, WRITER_READ_ONLY);
+    tide__writer_end_chain(comparison->writer);
+    if (!has_foreign(comparison) || !step->may_adopt)
+        return TIDE_OK;
+    err = adopt(comparison);
+    if (err == TIDE_OK && has_foreign(comparison))
+        return tide_diag_err(comparison->diag, TIDE_ERR_UNAVAILABLE,
+                             "a manifest before %s has not arrived in the store yet",
+                             tide_manifest_name(newest_of(comparison), name));
+    return err;
+}
+
+/* Lets garbage collection act on the manifests of a writer that has been confirmed. */
+static enum tide_err finish(const struct comparison *comparison)
+{
+    if (comparison->writer->last.number == 0) /* The leader has changed twice meanwhile. */
+        return TIDE_ERR_CONFLICT;
+    note_published_marks(comparison);
+    prune(comparison);
+    return TIDE_OK;
+}
+
+/* A copy of the ingesters' disks has its own store, so there is nobody to fence, and no record. */
+static enum tide_err step_on_own_disks(struct comparison *comparison)
+{
+    const uint32_t take_over = tide__take_over_epoch(comparison->writer->ingester);
+    enum tide_err err = has_foreign(comparison) ? handle_salvaged(comparison) : TIDE_OK;
+
     if (err != TIDE_OK)
         return err;
-    note_published_marks(comparison);
-    /* Another copy may be adding a delta to its chain, which could yet become the newest manifest.
-     * So that chain stays until a listing shows that the copy has yielded. */
-    if (tide__writer_is_established(writer) && !has_met_foreign)
-        prune(comparison);
-    return TIDE_OK;
+    comparison->decision.epoch =
+        take_over > comparison->known.epoch ? take_over : comparison->known.epoch;
+    atomic_store(&comparison->writer->role, WRITER_ACTIVE);
+    err = write_manifest(comparison);
+    return err == TIDE_OK || err == TIDE_END ? finish(comparison) : err;
+}
+
+/* Carries out a decision other than WRITER_STOP. Returns TIDE_END if there is nothing to do. */
+static enum tide_err act(struct comparison *comparison, const struct writer_step *step,
+                         bool *has_written)
+{
+    const struct writer_decision decision = comparison->decision;
+    struct manifest_writer *writer = comparison->writer;
+
+    if (decision.action == WRITER_DECLARE && decision.is_takeover)
+        return declare_takeover(comparison, step);
+    if (decision.action == WRITER_ADOPT && step->may_adopt && comparison->manifests.count > 0)
+        return adopt(comparison);
+    /* On a full disk, garbage collection has to make room before a record or a manifest fits. */
+    if (decision.action != WRITER_DECLARE || !has_foreign(comparison))
+        atomic_store(&writer->role, WRITER_ACTIVE);
+    if (decision.action == WRITER_DECLARE)
+        return put_record(comparison);
+    if (*has_written)
+        return TIDE_END;
+    *has_written = true;
+    return write_manifest(comparison);
+}
+
+static enum tide_err step_as_writer(struct comparison *comparison, const struct writer_step *step)
+{
+    bool has_written = false;
+
+    for (unsigned round = 0; round < ROUNDS_MAX; round++) {
+        const struct writer_decision decision = comparison->decision;
+        enum tide_err err;
+
+        if (decision.action == WRITER_STOP) {
+            fence(comparison->writer, decision.role, decision.next_epoch);
+            return TIDE_OK;
+        }
+        err = act(comparison, step, &has_written);
+        if (err == TIDE_END)
+            return finish(comparison);
+        /* The shard must not count as the writer while it lacks what the store has. */
+        if (err != TIDE_OK && !has_written && (decision.is_takeover || has_foreign(comparison)))
+            atomic_store(&comparison->writer->role,
+                         err == TIDE_ERR_EXISTS ? WRITER_BEHIND : WRITER_UNKNOWN);
+        if (err == TIDE_OK)
+            err = compare(comparison, step);
+        if (err != TIDE_OK)
+            return err;
+    }
+    return TIDE_ERR_CONFLICT;
 }
 
 static struct comparison comparison_of(struct manifest_writer *writer, struct tide_diag *diag)
@@ -656,16 +708,14 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
     struct tide_objects *objects = writer->ingester->options.objects;
     const uint64_t generation = tide_objects_generation(objects);
     struct comparison comparison = comparison_of(writer, diag);
-    enum tide_err err =
-        comparison.store == NULL ? TIDE_ERR_CONFLICT : comparison_begin(&comparison);
+    enum tide_err err = comparison.store == NULL ? TIDE_ERR_CONFLICT : compare(&comparison, step);
 
-    /* An empty manifest would hide the history that the shard is about to adopt. */
-    if (err == TIDE_OK && atomic_load(&comparison.state->is_attaching)) {
-        TIDE_CODE_PROBE("manifest: a shard is still attaching");
-        err = TIDE_ERR_CONFLICT;
-    }
-    if (err == TIDE_OK)
-        err = step_with(&comparison, step);
+    if (err == TIDE_OK && tide__stores_are_read_only(writer->ingester))
+        err = step_as_reader(&comparison, step);
+    else if (err == TIDE_OK && comparison.is_replicated)
+        err = step_on_own_disks(&comparison);
+    else if (err == TIDE_OK)
+        err = step_as_writer(&comparison, step);
     tide__state_unref(comparison.state);
     tide_mem_free(comparison.manifests.list);
     /* A migration has begun during the step. The peer store, for one, refuses manifests. */
@@ -698,8 +748,9 @@ static enum tide_err handle_higher(struct comparison *comparison)
         return TIDE_END;
     }
     read_state(comparison);
-    return has_foreign(comparison) && comparison->known.writer_age_ms > 0 ? set_aside(comparison)
-                                                                          : TIDE_END;
+    return has_foreign(comparison) && comparison->known.origin == MANIFEST_WRITTEN
+               ? set_aside(comparison)
+               : TIDE_END;
 }
 
 /* Writes manifests until the folder has the last number of the Raft log. Returns TIDE_END if it is
@@ -708,7 +759,6 @@ static enum tide_err catch_up(struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
 
-    writer->age_ms = tide_max_i64(1, comparison->known.writer_age_ms);
     for (uint32_t count = 0;; count++) {
         const struct tide_manifest_object *newest;
         enum tide_err err;

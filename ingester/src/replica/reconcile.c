@@ -26,6 +26,24 @@
 
 /* ---- A new map ---- */
 
+bool tide__replica_is_opening(struct tide_ingester *ingester, uint32_t shard)
+{
+    struct replicas *replicas = ingester->replicas;
+    bool opens = false;
+
+    if (replicas == NULL)
+        return false;
+    pthread_mutex_lock(&replicas->lock);
+    if (replicas->slots != NULL) {
+        const struct slot *slot = &replicas->slots[shard];
+
+        opens = slot->wanted_count > 0 && !slot->open && (!slot->checked || slot->held != 0) &&
+                slot->lost == 0;
+    }
+    pthread_mutex_unlock(&replicas->lock);
+    return opens;
+}
+
 void tide__slot_note_unknown(struct slot *slot)
 {
     if (slot->checked && slot->held != 0 && (uint32_t)slot->held >= slot->next_replica)
@@ -205,10 +223,9 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
     struct replicas *replicas = ingester->replicas;
     const bool led = atomic_load_explicit(&shard->leads, memory_order_relaxed);
 
+    (void)leader;
     if (shard->is_discarded)
         return;
-    if (leader != shard->replica)
-        tide__manifests_witness(shard);
     if (leads == led &&
         (!leads || term == atomic_load_explicit(&shard->term, memory_order_relaxed)))
         return;

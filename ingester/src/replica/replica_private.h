@@ -55,4 +55,7 @@ bool tide__replicas_have_changed(struct tide_ingester *ingester);
 /* Adds to a report how far the replica is with a planned split. */
 void tide__replica_report_splits(const struct tide_shard *shard, struct Cluster__ShardReport *out);
 
+/* Returns whether the map has a replica on this node that has files, but is not open yet. */
+bool tide__replica_is_opening(struct tide_ingester *ingester, uint32_t shard);
+
 #endif

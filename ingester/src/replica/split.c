@@ -347,7 +347,6 @@ static void install_lower(void *context, uint64_t applied)
     if (halves->shard->state != halves->whole)
         return;
     tide__shard_state_set(halves->shard, tide__state_ref(halves->lower));
-    tide__manifests_witness(halves->shard);
 }
 
 static void pass_upper(const struct halves *halves)

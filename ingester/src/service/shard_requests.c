@@ -49,7 +49,7 @@ static enum tide_err handle_delete(struct request_call *call)
         err = tide_ingester_delete(call->ingester, request->shard, &tombstone, call->diag);
     tide_tombstone_release(&tombstone);
     if (err == TIDE_OK) /* The data must stay deleted if all disks are lost right now. */
-        tide__history_await(call->ingester, request->shard);
+        err = tide__history_await(call->ingester, request->shard, call->diag);
     return err;
 }
 
@@ -208,11 +208,27 @@ static enum tide_err handle_purge(struct request_call *call)
 {
     const Shard__Request *request = call->request;
     struct undelete_result result = {.blocks = 0};
-    const enum tide_err err =
-        tide__purge(call->ingester, request->shard, tide_proto_slice(request->tenant),
-                    request->force, &result, call->diag);
+    const enum tide_err err = tide__purge(call->ingester, request->shard,
+                                          tide_proto_slice(request->tenant), &result, call->diag);
 
     add_changed_marks(&result, call->response);
+    return err;
+}
+
+/* ---- A handover ---- */
+
+static enum tide_err handle_drain(struct request_call *call)
+{
+    return tide__handover_drain(call->ingester, call->request->shard, call->diag);
+}
+
+static enum tide_err handle_release(struct request_call *call)
+{
+    uint32_t next_epoch = 0;
+    const enum tide_err err =
+        tide__handover_release(call->ingester, call->request->shard, &next_epoch, call->diag);
+
+    call->response->index = next_epoch;
     return err;
 }
 

@@ -136,6 +136,16 @@ static enum tide_err check_initialized(struct tide_shard *shard)
     return is_initialized ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
 }
 
+/* The state machine would reject the push, too, but its retries must not fill the Raft log. */
+static enum tide_err check_not_handed_over(struct tide_shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    const bool refuses = atomic_load_explicit(&state->refuses_writes, memory_order_relaxed);
+
+    tide__state_unref(state);
+    return refuses && tide__shard_proposes(shard) ? TIDE_ERR_FENCED : TIDE_OK;
+}
+
 /* Returns TIDE_ERR_OVERLOADED for a push that the state machine would reject until a flush has
  * ended, so that its retries do not fill the Raft log. */
 static enum tide_err check_deferred(struct tide_shard *shard, struct write *write)
@@ -207,6 +217,8 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
         err = check_remote(ingester, write);
     if (err == TIDE_OK)
         err = check_initialized(shard);
+    if (err == TIDE_OK)
+        err = check_not_handed_over(shard);
     if (err == TIDE_OK)
         err = check_deferred(shard, write);
     if (err == TIDE_OK)

@@ -86,6 +86,8 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
         return err;
     if (apply->tenant.len == 0) {
         apply->result.err = TIDE_ERR_INVALID;
+    } else if (atomic_load_explicit(&shard->state->refuses_writes, memory_order_relaxed)) {
+        apply->result.err = TIDE_ERR_FENCED;
     } else if (!tide__state_owns(shard->state, apply->tenant, apply->keys)) {
         TIDE_CODE_PROBE("write: a push has keys that a split has moved");
         apply->result.err = TIDE_ERR_STALE_ROUTING;

@@ -176,8 +176,9 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index)
     tide__state_invalidate_refs(state);
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
-    memset(state->witnessed_ms, 0, sizeof(state->witnessed_ms));
-    state->manifests[TIER_HOT].writer_age_ms = 0;
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        if (state->manifests[tier].origin == MANIFEST_WRITTEN)
+            state->manifests[tier].origin = MANIFEST_RECOVERING;
     tide__uploads_doubt(&state->uploads);
     pthread_rwlock_unlock(&state->lock);
     tide__history_note_change(shard);
@@ -227,6 +228,9 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, enu
         return TIDE_OK;
     case TIDE__ITEM_LAST_MANIFEST:
         return tide__apply_last_manifest(shard, index, message, outcome);
+    case TIDE__ITEM_STOP_WRITES:
+        atomic_store(&shard->state->refuses_writes, true);
+        return TIDE_OK;
     case TIDE__ITEM_EDIT:
         return tide__apply_edit(shard, message, outcome);
     case TIDE__ITEM_PUT:

@@ -260,8 +260,6 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_read_end(const struct catalog *blo
 /* Returns the entry of a tombstone, or NULL. */
 const struct ended_tombstone *tide__ended_find(const struct ended_tombstones *all, uint64_t index,
                                                uint64_t id);
-/* Returns whether the entry of a tombstone with this index may have made room for newer ones. */
-bool tide__ended_may_have_forgotten(const struct ended_tombstones *all, uint64_t index);
 /* These add entries, or replace those with the same ids. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ended_put(struct ended_tombstones *all,
                                                 struct ended_tombstone ended);

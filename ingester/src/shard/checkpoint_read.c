@@ -343,7 +343,6 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
     }
     TIDE_ASSERT(state->next_index == index + 1); /* The log continues after the checkpoint. */
     tide__shard_state_set(shard, state);
-    tide__manifests_witness(shard);
     return TIDE_OK;
 }
 

@@ -45,7 +45,8 @@
     X(EDIT, 0x99, history__edit, true)                                                             \
     X(UPLOAD, 0x9a, history__upload, true)                                                         \
     X(VACUUM, 0x9c, store__vacuum, true)                                                           \
-    X(OWNERS, 0x9d, store__owner_changes, false)
+    X(OWNERS, 0x9d, store__owner_changes, false)                                                   \
+    X(STOP_WRITES, 0x9e, history__stop_writes, true)
 
 enum command_kind {
 #define KIND(name, byte, message, uses_reserve) TIDE__ITEM_##name = (byte),
@@ -59,7 +60,7 @@ enum command_kind {
 #define TIDE__ITEM_NO_NEW_SERIES 0x88u /* a push, of which new series are left out */
 #define TIDE__ITEM_COMPRESSED 0x9bu    /* a compressed push */
 /* The last kind that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_OWNERS)
+#define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_STOP_WRITES)
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

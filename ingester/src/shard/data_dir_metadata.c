@@ -8,6 +8,7 @@
 #include "tide/base/random.h"
 #include "tide/cluster/map.h"
 #include "tide/ingester/attach.h"
+#include "tide/manifest/writers.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -153,6 +154,40 @@ static enum tide_err attached_read(struct tide_ingester *ingester, struct tide_d
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the splits do not fit the shards", path);
     tide_buf_deinit(&text);
     return err;
+}
+
+/* ---- The writer id of a process without a cluster ---- */
+
+/* Sets *id to 0 if the directory has none yet. */
+static enum tide_err writer_id_read(const char *dir, uint64_t *id, struct tide_diag *diag)
+{
+    unsigned long long value = 0;
+    char lines[TIDE__TEXT_BYTES];
+    enum tide_err err = tide__text_read(dir, "writer", lines, diag);
+
+    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
+    if (err == TIDE_OK && lines[0] != '\0' && sscanf(lines, "id %16llx\n", &value) != 1)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/writer: the id is missing", dir);
+    *id = value;
+    return err;
+}
+
+enum tide_err tide__writer_id_open(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    char lines[32];
+    enum tide_err err;
+
+    if (ingester->options.cluster != NULL) {
+        ingester->writer_id = ingester->options.cluster->writer_id;
+        return TIDE_OK;
+    }
+    err = writer_id_read(ingester->data_dir, &ingester->writer_id, diag);
+    if (err != TIDE_OK || ingester->writer_id != TIDE_WRITER_NONE)
+        return err;
+    while (err == TIDE_OK && ingester->writer_id == TIDE_WRITER_NONE)
+        err = tide_random_bytes(&ingester->writer_id, sizeof(ingester->writer_id), diag);
+    snprintf(lines, sizeof(lines), "id %016llx\n", (unsigned long long)ingester->writer_id);
+    return err == TIDE_OK ? tide__text_write(ingester->data_dir, "writer", lines, diag) : err;
 }
 
 /* ---- What may never change about the directory ---- */
@@ -346,7 +381,9 @@ enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_
                                         .identity_seed = file.seed,
                                         .is_attached = has_file(dir, "attached"),
                                         .has_splits = has_splits(dir)};
-    return err == TIDE_OK || err == TIDE_END ? store_mark_read(dir, &out->store_mark, diag) : err;
+    if (err == TIDE_OK || err == TIDE_END)
+        err = store_mark_read(dir, &out->store_mark, diag);
+    return err == TIDE_OK ? writer_id_read(dir, &out->writer_id, diag) : err;
 }
 
 /* The file `store` changes last: a member destroys the replicas in its log that the map lacks. */

@@ -30,11 +30,6 @@ const struct ended_tombstone *tide__ended_find(const struct ended_tombstones *al
     return i < all->count && all->list[i].id == id ? &all->list[i] : NULL;
 }
 
-bool tide__ended_may_have_forgotten(const struct ended_tombstones *all, uint64_t index)
-{
-    return all->count == TIDE__ENDED_TOMBSTONES_MAX && index <= all->list[0].index;
-}
-
 enum tide_err tide__ended_put(struct ended_tombstones *all, struct ended_tombstone ended)
 {
     const size_t i = place_of(all, ended.index, ended.id);

@@ -3,7 +3,6 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/clock.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
@@ -11,65 +10,78 @@
 #define UPTIME_MS_MAX (INT64_C(1) << 60)
 
 void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *last,
-                                    History__LastManifest *out, History__ManifestId *id)
+                                    struct last_manifest_message *room)
 {
+    History__LastManifest *out = &room->message;
+    History__ManifestId *id = &room->id;
+
     history__manifest_id__init(id);
     id->number = last->id.number;
     id->chain = last->id.chain;
     history__last_manifest__init(out);
     out->tier = tier;
     out->id = id;
-    out->writer_age_ms = last->writer_age_ms;
+    out->writer_age_ms = last->origin == MANIFEST_WRITTEN ? TIDE__LEGACY_WRITER_AGE_MS : 0;
+    out->is_recovering = last->origin == MANIFEST_RECOVERING;
+    out->epoch = last->epoch;
     out->catalog_index = last->catalog_index;
     out->log_index = last->log_index;
-    out->term = last->term;
+    out->stored_number = last->stored_number;
+    for (uint32_t i = 0; i < last->attempt_count; i++) {
+        room->attempt_numbers[i] = last->attempts[i].number;
+        room->attempt_chains[i] = last->attempts[i].chain;
+    }
+    out->n_attempt_numbers = out->n_attempt_chains = last->attempt_count;
+    out->attempt_numbers = room->attempt_numbers;
+    out->attempt_chains = room->attempt_chains;
 }
 
 static bool is_valid(const History__LastManifest *message)
 {
     return message->tier < TIERS && message->id != NULL && message->writer_age_ms >= 0 &&
+           message->n_attempt_numbers == message->n_attempt_chains &&
+           message->n_attempt_numbers <= TIDE__MANIFEST_ATTEMPTS_MAX &&
+           message->epoch <= TIDE_WRITER_EPOCH_MAX &&
            message->catalog_index < TIDE_TOMBSTONE_RETENTION / 2;
+}
+
+/* 0.3.0 does not say why it has adopted a manifest. It may have been fenced, so that is assumed. */
+static enum manifest_origin origin_of(const History__LastManifest *message)
+{
+    if (message->writer_age_ms > 0)
+        return MANIFEST_WRITTEN;
+    return message->is_recovering || message->id->number == 0 ? MANIFEST_RECOVERING
+                                                              : MANIFEST_FOLLOWED;
+}
+
+bool tide__last_manifest_from_message(const History__LastManifest *message,
+                                      struct last_manifest *out)
+{
+    if (!is_valid(message))
+        return false;
+    *out = (struct last_manifest){.id = {message->id->number, message->id->chain},
+                                  .origin = origin_of(message),
+                                  .catalog_index = message->catalog_index,
+                                  .log_index = message->log_index,
+                                  .stored_number = message->stored_number,
+                                  .attempt_count = (uint32_t)message->n_attempt_numbers};
+    out->epoch = out->id.number == 0 ? message->epoch : tide_manifest_epoch(out->id);
+    for (size_t i = 0; i < message->n_attempt_numbers; i++)
+        out->attempts[i] =
+            (struct tide_manifest_id){message->attempt_numbers[i], message->attempt_chains[i]};
+    return true;
 }
 
 static void last_manifest_set(struct shard_state *state, const History__LastManifest *message)
 {
-    TIDE_ASSERT(is_valid(message));
-    state->manifests[message->tier] =
-        (struct last_manifest){.id = {message->id->number, message->id->chain},
-                               .writer_age_ms = message->writer_age_ms,
-                               .catalog_index = message->catalog_index,
-                               .log_index = message->log_index,
-                               .term = message->term};
-}
+    struct last_manifest last;
+    const bool is_read = tide__last_manifest_from_message(message, &last);
 
-/* ---- Running leaders ---- */
-
-/* Returns whether a manifest was logged by the present leader. That leader runs, and has compared
- * the shard with the store, so this replica is not part of a copy that was rolled back and has yet
- * to adopt. In such a copy, all manifests in the log are of terms whose leaders are gone. */
-static bool is_from_running_leader(const struct tide_shard *shard, enum tier tier)
-{
-    struct tide_raft_group_stats stats;
-
-    if (shard->group == NULL)
-        return false;
-    tide_raft_group_stats(shard->group, &stats);
-    return stats.leader != 0 && stats.term == shard->state->manifests[tier].term;
-}
-
-/* A shard that does not change logs one manifest a day. So a replica that has started from a
- * checkpoint, or has replayed its log before it knew the leader, cannot wait for the next one. */
-void tide__manifests_witness(struct tide_shard *shard)
-{
-    struct shard_state *state = shard->state;
-
-    for (enum tier tier = 0; tier < TIERS; tier++) {
-        if (state->witnessed_ms[tier] != 0 || !is_from_running_leader(shard, tier))
-            continue;
-        pthread_rwlock_wrlock(&state->lock);
-        state->witnessed_ms[tier] = tide_clock_mono_ms();
-        pthread_rwlock_unlock(&state->lock);
-    }
+    TIDE_ASSERT(is_read);
+    if (message->tier == TIER_HOT && last.origin != MANIFEST_FOLLOWED &&
+        last.epoch > state->manifests[TIER_HOT].epoch)
+        atomic_store(&state->refuses_writes, false); /* It has taken the store back. */
+    state->manifests[message->tier] = last;
 }
 
 /* ---- Items ---- */
@@ -88,13 +100,11 @@ enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index
         return TIDE_OK;
     }
     pthread_rwlock_wrlock(&state->lock);
-    /* A writer skips numbers only if another copy of the shard has used them. */
+    /* A writer skips numbers only if another copy of the shard has used them, or may have. */
     if (message->id->number > state->manifests[message->tier].id.number + 1)
         tide__uploads_doubt(&state->uploads);
     last_manifest_set(state, message);
     state->manifests[message->tier].log_index = index;
-    if (is_from_running_leader(shard, message->tier))
-        state->witnessed_ms[message->tier] = tide_clock_mono_ms();
     pthread_rwlock_unlock(&state->lock);
     return TIDE_OK;
 }
@@ -111,6 +121,9 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
         return err;
     tide__tombstones_expire(&state->marked);
     if (edit->adopted != NULL) {
+        /* Whatever a shard that attaches finds in the other tier is from before it, too. */
+        for (enum tier tier = 0; atomic_load(&state->is_attaching) && tier < TIERS; tier++)
+            state->manifests[tier].origin = MANIFEST_RECOVERING;
         last_manifest_set(state, edit->adopted);
         tide__uploads_doubt(&state->uploads);
         blocks->uptime_ms = edit->uptime_ms;
@@ -170,8 +183,8 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
     const struct catalog empty = {.count = 0};
     const size_t tombstone_count = state->blocks.tombstone_count;
     int64_t *added_ms = tide_mem_array(tombstone_count, sizeof(*added_ms));
-    History__LastManifest manifests[TIERS], *list[TIERS];
-    History__ManifestId ids[TIERS];
+    struct last_manifest_message manifests[TIERS];
+    History__LastManifest *list[TIERS];
     History__State message = HISTORY__STATE__INIT;
     struct tide_buf marked = {0};
 
@@ -182,8 +195,8 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
     for (size_t i = 0; i < tombstone_count; i++)
         added_ms[i] = state->blocks.tombstones[i]->added_ms;
     for (enum tier tier = 0; tier < TIERS; tier++) {
-        tide__last_manifest_to_message(tier, &state->manifests[tier], &manifests[tier], &ids[tier]);
-        list[tier] = &manifests[tier];
+        tide__last_manifest_to_message(tier, &state->manifests[tier], &manifests[tier]);
+        list[tier] = &manifests[tier].message;
     }
     (void)tide__catalog_diff(&empty, &state->marked, &marked);
     message.uptime_ms = state->blocks.uptime_ms;
@@ -193,6 +206,7 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
     message.n_manifests = TIERS;
     message.manifests = list;
     message.incarnation = state->incarnation;
+    message.refuses_writes = atomic_load(&state->refuses_writes);
     message.is_attaching = atomic_load(&state->is_attaching);
     tide_proto_write(&message, out);
     tide__uploads_write(&state->uploads, out);
@@ -219,6 +233,7 @@ static enum tide_err restore(struct shard_state *state, uint32_t shard,
             return TIDE_ERR_NO_MEMORY;
     state->blocks.uptime_ms = message->uptime_ms;
     state->incarnation = message->incarnation;
+    atomic_store(&state->refuses_writes, message->refuses_writes);
     atomic_store(&state->is_attaching, message->is_attaching);
     return tide__catalog_apply(&state->marked, shard, tide_proto_slice(message->marked), true);
 }

@@ -490,20 +490,36 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     return err;
 }
 
-enum tide_err tide__confirmed_state(struct tide_ingester *ingester, uint32_t shard,
-                                    struct shard_state **out, struct tide_diag *diag)
+static enum tide_err pin_state(struct tide_ingester *ingester, uint32_t shard,
+                               const struct tide_query_limits *limits, struct shard_state **out,
+                               struct tide_diag *diag)
 {
     const struct tide_pin_request select = {.shards = &shard, .shard_count = 1};
     struct tide_pin pin = {.state = NULL};
     struct tide_pinned pinned = {.pins = &pin};
     const enum tide_err err = ingester->replicas == NULL
-                                  ? pin_local(ingester, &select, 1, NULL, &pinned, diag)
-                                  : pin_confirmed(ingester, &select, 1, NULL, &pinned, diag);
+                                  ? pin_local(ingester, &select, 1, limits, &pinned, diag)
+                                  : pin_confirmed(ingester, &select, 1, limits, &pinned, diag);
 
     TIDE_ASSERT((err == TIDE_OK) == (pinned.count == 1));
     if (err == TIDE_OK)
         *out = pin.state;
     return err;
+}
+
+enum tide_err tide__confirmed_state(struct tide_ingester *ingester, uint32_t shard,
+                                    struct shard_state **out, struct tide_diag *diag)
+{
+    return pin_state(ingester, shard, NULL, out, diag);
+}
+
+enum tide_err tide__current_state(struct tide_ingester *ingester, uint32_t shard,
+                                  int64_t timeout_ms, struct shard_state **out)
+{
+    const struct tide_query_limits limits = {.anywhere = true,
+                                             .deadline_mono_ms = tide_clock_mono_ms() + timeout_ms};
+
+    return pin_state(ingester, shard, &limits, out, NULL);
 }
 
 /* ---- Reading pinned shards ---- */

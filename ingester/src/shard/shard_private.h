@@ -64,14 +64,30 @@ struct grace {
     _Atomic uint64_t samples;
 };
 
-/* How long a copy of a shard has to be the only writer of a store before it deletes anything. */
-#define TIDE__WRITER_AGE_MAX_MS INT64_C(3600000)
+/* How a shard has come by its last manifest. */
+enum manifest_origin {
+    MANIFEST_WRITTEN,    /* It has written that manifest, or has none yet. */
+    MANIFEST_RECOVERING, /* It has attached, taken over or been recovered, and written none since.
+                          */
+    MANIFEST_FOLLOWED    /* It has adopted that manifest as a reader. */
+};
+
+/* What 0.3.0 has to find in the place of the age of a writer, so that it yields to this one. */
+#define TIDE__LEGACY_WRITER_AGE_MS INT64_C(3600000)
+
+#define TIDE__MANIFEST_ATTEMPTS_MAX 16u
 
 /* The last manifest that a shard has written or adopted: the message history.LastManifest. */
 struct last_manifest {
     struct tide_manifest_id id;
-    int64_t writer_age_ms;
-    uint64_t catalog_index, log_index, term;
+    enum manifest_origin origin;
+    uint32_t epoch; /* The writer epoch of the shard in this tier. A split passes it on. */
+    uint64_t catalog_index, log_index;
+    /* The highest number that the shard had seen in the store when it logged this manifest, and the
+     * ones that it has logged in between. They have failed, or are still on their way. */
+    uint64_t stored_number;
+    struct tide_manifest_id attempts[TIDE__MANIFEST_ATTEMPTS_MAX];
+    uint32_t attempt_count;
 };
 
 /* The time within which an upload is published. Its writer gives up after half of that. */
@@ -124,11 +140,9 @@ struct shard_state {
     struct catalog blocks, marked;
     struct uploads uploads;
     struct last_manifest manifests[TIERS];
-    /* When this replica last learned that a running leader had logged a manifest, by
-     * tide_clock_mono_ms(); 0 if it has not. It is not replicated. */
-    int64_t witnessed_ms[TIERS];
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
+    _Atomic bool refuses_writes; /* A handover has begun: see blocks/handover.c. */
     _Atomic bool is_attaching; /* It has not adopted its first manifest yet, and serves no reads. */
     int64_t selectors_ms; /* The reference time of retention by selector; INT64_MIN: not known. */
     struct kv kv;
@@ -306,7 +320,8 @@ struct tide_ingester {
     struct tide_ingester_cluster cluster; /* A copy of the option. All zeros without a cluster. */
     char *data_dir;
     uint64_t identity_seed;
-    bool is_attached; /* Without a cluster: the data directory began on an existing store. */
+    uint64_t writer_id; /* Of this installation, in writer records (tide/manifest/writers.h). */
+    bool is_attached;   /* Without a cluster: the data directory began on an existing store. */
     struct tide_raft_node *node;
     struct tide_push_sink sink;
     struct tide_catalog catalog;
@@ -426,6 +441,10 @@ TIDE_CHECK_RESULT enum tide_err tide__text_read(const char *dir, const char *nam
 TIDE_CHECK_RESULT enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
                                                   struct tide_diag *diag);
 
+/* Sets the ingester's writer_id. A process without a cluster has it in a file, which is made if it
+ * is missing. Errors with diag: TIDE_ERR_CORRUPT; those of files. */
+TIDE_CHECK_RESULT enum tide_err tide__writer_id_open(struct tide_ingester *ingester,
+                                                     struct tide_diag *diag);
 /* Remembers the ownership marker of the object store that a process without a cluster uses. */
 TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingester *ingester,
                                                        uint64_t mark, struct tide_diag *diag);
@@ -834,18 +853,24 @@ TIDE_CHECK_RESULT enum tide_err tide__split_half(const struct shard_state *whole
 
 /* ---- history_state.c ---- */
 
-/* Fills a message, which refers to `id`. */
+/* A message history.LastManifest with the parts that it refers to. It must not be copied. */
+struct last_manifest_message {
+    History__LastManifest message;
+    History__ManifestId id;
+    uint64_t attempt_numbers[TIDE__MANIFEST_ATTEMPTS_MAX];
+    uint64_t attempt_chains[TIDE__MANIFEST_ATTEMPTS_MAX];
+};
 void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *last,
-                                    History__LastManifest *out, History__ManifestId *id);
+                                    struct last_manifest_message *room);
+/* Returns whether the message is valid, and only then sets *out. */
+bool tide__last_manifest_from_message(const History__LastManifest *message,
+                                      struct last_manifest *out);
 /* *outcome: TIDE_ERR_CONFLICT if the item is outdated. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index,
                                                           const History__LastManifest *message,
                                                           enum tide_err *outcome);
 TIDE_CHECK_RESULT enum tide_err tide__apply_edit(struct tide_shard *shard,
                                                  const History__Edit *edit, enum tide_err *outcome);
-/* Sets witnessed_ms if the last manifest is from the present leader, though this replica has not
- * seen it logged. The applier calls it when it has a new state, or has heard of a leader. */
-void tide__manifests_witness(struct tide_shard *shard);
 /* Appends a message history.State. For the applier. */
 void tide__history_state_write(const struct shard_state *state, struct tide_buf *out);
 /* Reads it into a state that has its catalog already. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY.
@@ -986,6 +1011,10 @@ struct tide_pin {
 TIDE_CHECK_RESULT enum tide_err tide__confirmed_state(struct tide_ingester *ingester,
                                                       uint32_t shard, struct shard_state **out,
                                                       struct tide_diag *diag);
+/* Does the same on any replica, within timeout_ms. A follower first applies all that its leader has
+ * committed. */
+TIDE_CHECK_RESULT enum tide_err tide__current_state(struct tide_ingester *ingester, uint32_t shard,
+                                                    int64_t timeout_ms, struct shard_state **out);
 
 /* ---- state_hash.c ---- */
 

@@ -298,11 +298,9 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
         half->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
         tide__kv_deinit(&half->kv);           /* The KV store stays in the initial shards. */
         tide__uploads_deinit(&half->uploads); /* Their objects have the names of the parent. */
-        for (enum tier tier = 0; tier < TIERS; tier++) {
-            /* It numbers its own manifests, and its own Raft terms. */
-            half->manifests[tier].id = (struct tide_manifest_id){0, 0};
-            half->manifests[tier].term = 0;
-        }
+        for (enum tier tier = 0; tier < TIERS; tier++) /* It numbers its own manifests. */
+            half->manifests[tier] = (struct last_manifest){.origin = half->manifests[tier].origin,
+                                                           .epoch = half->manifests[tier].epoch};
     }
     err = keep_heads(half, whole, upper);
     return err == TIDE_OK ? keep_blocks(half, whole, upper ? whole->split_shard : shard) : err;

@@ -36,8 +36,6 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     state->blocks.changed_context = state;
     state->blocks.marked = &state->marked;
     state->marked.readers_epoch = &ingester->readers.epoch;
-    for (enum tier tier = 0; tier < TIERS; tier++) /* The first writer of a store has no rival. */
-        state->manifests[tier].writer_age_ms = TIDE__WRITER_AGE_MAX_MS;
     state->selectors_ms = INT64_MIN;
     state->truncated_ms = INT64_MIN;
     for (size_t i = 0; i < TIDE_SIGNALS; i++) {

@@ -2,6 +2,8 @@
 
 #include "cluster.h"
 #include "faults.h"
+#include "invariants.h"
+#include "manifests.h"
 #include "operations.h"
 #include "queries.h"
 #include "reader.h"
@@ -62,6 +64,17 @@ static void start_all(void)
     cluster_await_stable();
 }
 
+/* Returns the setting for the next takeover. It stays in the configuration afterwards, where clones
+ * and restored volumes find it. */
+static const char *next_takeover(void)
+{
+    static char setting[32];
+    static int epoch;
+
+    snprintf(setting, sizeof(setting), "blocks.take_over=%d", ++epoch);
+    return setting;
+}
+
 /* ---- Attaching ---- */
 
 /* A new installation refuses reads until it has adopted, so its results always count. */
@@ -76,6 +89,7 @@ static void attach_anew(void)
         model_forget_restorable();
     if (!cluster_is_single())
         ingester_count = (int)sim_between(3, 4);
+    cluster_configure("%s", next_takeover());
     start_all();
     requests_expect_service(true);
 }
@@ -111,7 +125,7 @@ static void move_on(void)
         operations_leave_tombstones();
 }
 
-/* A flush begins by adopting the manifests. */
+/* A flush waits for a takeover or a recovery, and with them for the adoption of the manifests. */
 static void await_adoption(void)
 {
     stores_flush();
@@ -144,6 +158,9 @@ void disasters_roll_back(void)
     if (!stores_have_hot_bucket())
         model_forget_restorable();
     start_all();
+    if (sim_one_in(3))
+        faults_fast_forward(SIM_HOUR);
+    cluster_change_setting(next_takeover());
     await_adoption();
 }
 
@@ -168,39 +185,107 @@ static void remove_clone(struct sim_machine *clone)
 }
 
 /* Somebody takes the clone for a staging system, and empties it. */
-static void empty_clone(void)
+static void empty_clone(bool purges)
 {
     try_post(CLONES, model_clients[0].tenant, "/api/v1/admin/tsdb/delete_series?match[]=m",
              3 * SIM_SECOND);
     try_post(CLONES, "operator", "/api/v1/admin/compact?wait=true", 3 * SIM_SECOND);
-    try_post(CLONES, "operator", "/api/v1/admin/blocks/purge", 3 * SIM_SECOND);
+    if (purges)
+        try_post(CLONES, "operator", "/api/v1/admin/blocks/purge", 3 * SIM_SECOND);
+}
+
+static int clone_count(void)
+{
+    return ingester_count < CLONES_MAX ? ingester_count : CLONES_MAX;
+}
+
+static void start_clones(struct disk *const snapshots[INGESTERS_MAX])
+{
+    sim_log("disaster: a clone starts");
+    for (int i = 0; i < clone_count(); i++)
+        start_clone(&CLONES[i], &sim_machines[i], snapshots[i]);
+    cluster_await_ready(CLONES);
+}
+
+/* The clone is fenced, and tries to do harm for hours. */
+static void outlive_clones(void)
+{
+    empty_clone(true);
+    faults_fast_forward(2 * SIM_HOUR + 30 * SIM_MINUTE);
+    empty_clone(true);
+    stores_flush(); /* The clone has not stopped the original. */
+    faults_fast_forward(30 * SIM_MINUTE);
+    for (int i = 0; i < clone_count(); i++)
+        remove_clone(&CLONES[i]);
+    stores_flush();
+}
+
+/* Returns when shard 0 has a manifest that was logged after this call. A heartbeat is one. */
+static void await_later_manifest(void)
+{
+    const struct newest_manifest *newest =
+        &newest_manifests[stores_have_hot_bucket() ? BUCKET_HOT : BUCKET_COLD][0];
+
+    for (int i = 0; i < 2; i++) { /* The first one may have been on its way already. */
+        const uint64_t number = newest->id.number;
+
+        for (int turns = 0; newest->id.number == number; turns++) {
+            if (turns == 20)
+                sim_fail("the writer has written no manifest for hours");
+            faults_pass_time(SIM_MINUTE);
+        }
+    }
+}
+
+static void run_older_clone(void)
+{
+    struct disk *snapshots[INGESTERS_MAX] = {0};
+
+    take_snapshots(snapshots);
+    requests_expect_service(false);
+    move_on();
+    await_later_manifest();
+    start_clones(snapshots);
+    outlive_clones();
+}
+
+/* Nothing tells an exact clone from its original, so it becomes the writer if it comes first. */
+static void run_exact_clone_first(void)
+{
+    struct disk *snapshots[INGESTERS_MAX] = {0};
+
+    reader_hold(true);
+    workload_hold_deletions(true);
+    stores_flush();
+    await_bad_moment();
+    stop_all();
+    take_snapshots(snapshots);
+    queries_expect_results(false);
+    invariants_expect_writer(NETWORK_CLONE);
+    start_clones(snapshots);
+    await_later_manifest();
+    empty_clone(false);
+    start_all();
+    invariants_expect_writer(INVARIANTS_ANY_WRITER);
+    cluster_change_setting(next_takeover());
+    operations_undelete(); /* It lets the clients delete again. */
+    await_adoption();
+    requests_expect_service(false);
+    await_silence();
+    invariants_expect_writer(NETWORK_ORIGINAL);
+    reader_hold(false);
+    outlive_clones();
 }
 
 void disasters_clone(void)
 {
-    const int count = ingester_count < CLONES_MAX ? ingester_count : CLONES_MAX;
-    struct disk *snapshots[INGESTERS_MAX] = {0};
-
     if (sim_machines + ingester_count > CLONES)
         return;
-    take_snapshots(snapshots);
-    requests_expect_service(false);
-    move_on();
-    /* Until the original has answered, the newest manifests are those of the clone. */
-    reader_hold(true);
-    sim_log("disaster: a clone starts");
-    for (int i = 0; i < count; i++)
-        start_clone(&CLONES[i], &sim_machines[i], snapshots[i]);
-    cluster_await_ready(CLONES);
-    empty_clone();
-    faults_fast_forward(2 * SIM_HOUR + 30 * SIM_MINUTE);
-    empty_clone();
-    stores_flush(); /* The clone has not stopped the original. */
-    faults_fast_forward(30 * SIM_MINUTE);
-    for (int i = 0; i < count; i++)
-        remove_clone(&CLONES[i]);
-    stores_flush();
-    reader_hold(false);
+    /* A clone of a part of the ingesters may lack the quorum of some shards. */
+    if (ingester_count <= CLONES_MAX && sim_one_in(2))
+        run_exact_clone_first();
+    else
+        run_older_clone();
 }
 
 /* ---- Recovery from quorum loss ---- */

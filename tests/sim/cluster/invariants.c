@@ -5,10 +5,6 @@
 
 #include "tide/base/assert.h"
 
-/* The original lists the manifests before it deletes, and a clone may write one in between. No
- * writer can prevent that, so a manifest of a clone forbids a deletion only once it is this old. */
-#define LISTING_AGE_US SIM_SECOND
-
 /* An object of a block that some manifest has listed. */
 struct known_block {
     struct tide_map_node node;
@@ -17,6 +13,12 @@ struct known_block {
     bool is_garbage;
 };
 static struct tide_map known_blocks;
+static int writer_network = NETWORK_ORIGINAL;
+
+static bool has_prefix(const struct sim_object *object, const char *prefix)
+{
+    return strncmp(strchr(object->key, '/') + 1, prefix, strlen(prefix)) == 0;
+}
 
 /* A backup has manifests, too, but other rules. Its workload checks it by restoring it. */
 static bool is_of_backup(const struct sim_object *object)
@@ -34,9 +36,7 @@ static void check_listed(const struct sim_object *manifest, enum bucket bucket,
 
         if (!manifests_cover(bucket, block))
             continue;
-        /* The original may delete a block between the listing and the write of a clone. */
-        if (manifest->network == NETWORK_ORIGINAL && block->state <= BLOCK_RESTORABLE &&
-            sim_s3_find(block->key) == NULL)
+        if (block->state <= BLOCK_RESTORABLE && sim_s3_find(block->key) == NULL)
             sim_fail("%s lists %s, which does not exist", manifest->key, block->key);
         if (known == NULL) {
             known = tide_map_add(&known_blocks, tide_slice_str(block->key), sizeof(*known));
@@ -65,10 +65,16 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
         return;
     if (object->network == NETWORK_READER)
         sim_fail("the reader has written %s", object->key);
-    /* A request may be repeated, and the identity is renewed. */
-    if (previous != NULL && !tide_slice_eq(tide_buf_view(previous), tide_buf_view(&object->bytes)))
+    if (writer_network != INVARIANTS_ANY_WRITER && object->network != writer_network &&
+        has_prefix(object, "store/") && !has_prefix(object, "store/identity-"))
+        sim_fail("%s is written by a copy that is not the writer", object->key);
+    /* A request may be repeated, and the identity is renewed. A writer record counts by its name.
+     */
+    if (previous != NULL && !has_prefix(object, "store/latest/") &&
+        !has_prefix(object, "store/writers/") &&
+        !tide_slice_eq(tide_buf_view(previous), tide_buf_view(&object->bytes)))
         sim_fail("%s was overwritten", object->key);
-    if (!manifests_parse_key(object->key, &id) || !manifests_note(id, object->network))
+    if (!manifests_parse_key(object->key, &id) || !manifests_note(id))
         return;
     check_children(object, id);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].live);
@@ -88,15 +94,15 @@ static void check_manifest_deletion(const struct sim_object *object, struct mani
 static void check_deletion(const struct sim_object *object, int network)
 {
     const struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(object->key));
-    const enum block_state state = manifests_state_of(object->key, sim_now() - LISTING_AGE_US);
+    const enum block_state state = manifests_state_of(object->key);
     struct manifest_id id;
     const bool is_manifest = manifests_parse_key(object->key, &id);
     const bool is_own_upload = object->network == network && known == NULL && !is_manifest;
 
     if (is_of_backup(object))
         return;
-    if (network != NETWORK_ORIGINAL && !is_own_upload)
-        sim_fail("a %s deletes %s", network == NETWORK_CLONE ? "clone" : "reader", object->key);
+    if (writer_network != INVARIANTS_ANY_WRITER && network != writer_network && !is_own_upload)
+        sim_fail("%s is deleted by a copy that is not the writer", object->key);
     if (is_manifest)
         check_manifest_deletion(object, id);
     if (strstr(object->key, "/store/identity-") != NULL)
@@ -115,14 +121,18 @@ void invariants_begin(void)
     sim_s3_observe(&observer);
 }
 
+void invariants_expect_writer(int network)
+{
+    writer_network = network;
+}
+
 /* ---- Garbage ---- */
 
 void invariants_note_garbage(void)
 {
     TIDE_MAP_EACH (struct known_block, known, &known_blocks) {
-        const enum block_state state = sim_s3_find(known->key) == NULL
-                                           ? BLOCK_UNLISTED
-                                           : manifests_state_of(known->key, sim_now());
+        const enum block_state state =
+            sim_s3_find(known->key) == NULL ? BLOCK_UNLISTED : manifests_state_of(known->key);
 
         known->is_garbage = state == BLOCK_RESTORABLE || state == BLOCK_FINAL;
     }

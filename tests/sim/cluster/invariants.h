@@ -13,6 +13,10 @@
 #include "os/os.h"
 
 void invariants_begin(void);
+/* Sets the network of the only installation that may change the buckets. During a takeover, the
+ * last requests of the old writer may still arrive, so there any may. */
+#define INVARIANTS_ANY_WRITER (-1)
+void invariants_expect_writer(int network);
 
 /* Remembers the objects that the newest manifests list, but only with marks. */
 void invariants_note_garbage(void);

@@ -133,7 +133,7 @@ static void read_chain(struct newest_manifest *newest, struct manifest_id last)
         apply(newest, find(id, "delta"));
 }
 
-bool manifests_note(struct manifest_id id, int network)
+bool manifests_note(struct manifest_id id)
 {
     struct newest_manifest *newest;
 
@@ -147,7 +147,6 @@ bool manifests_note(struct manifest_id id, int network)
     else
         read_chain(newest, id);
     newest->id = id;
-    newest->clone_written_us = network == NETWORK_CLONE ? sim_now() : 0;
     return true;
 }
 
@@ -165,7 +164,7 @@ static enum block_state lowest_state(struct tide_map *list, enum bucket bucket, 
     return lowest;
 }
 
-enum block_state manifests_state_of(const char *key, int64_t known_us)
+enum block_state manifests_state_of(const char *key)
 {
     enum block_state lowest = BLOCK_UNLISTED;
 
@@ -173,8 +172,6 @@ enum block_state manifests_state_of(const char *key, int64_t known_us)
         for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++) {
             struct newest_manifest *newest = &newest_manifests[bucket][shard];
 
-            if (newest->clone_written_us != 0 && newest->clone_written_us > known_us)
-                continue;
             lowest = lowest_state(&newest->live, bucket, key, lowest);
             lowest = lowest_state(&newest->marked, bucket, key, lowest);
         }

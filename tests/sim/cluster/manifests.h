@@ -31,7 +31,6 @@ struct manifest_id {
 struct newest_manifest {
     struct manifest_id id; /* The number is 0 if the shard has none. */
     uint64_t snapshot_number;
-    int64_t clone_written_us; /* When a clone has written it, by sim_now(); 0: the original has. */
     struct tide_map live, marked;       /* struct listed_block */
     bool is_child[MANIFEST_SHARDS_MAX]; /* By shard: a split has given it keys of this one. */
 };
@@ -41,10 +40,9 @@ extern struct newest_manifest newest_manifests[BUCKETS][MANIFEST_SHARDS_MAX];
 bool manifests_parse_key(const char *key, struct manifest_id *out);
 /* Takes note of a manifest that was written, and returns whether it has become the newest. Fails
  * the run if a part of its chain is missing. */
-bool manifests_note(struct manifest_id id, int network);
-/* Returns the lowest state in which the newest manifests list the object of a block. Those that a
- * clone has written after known_us do not count. */
-enum block_state manifests_state_of(const char *key, int64_t known_us);
+bool manifests_note(struct manifest_id id);
+/* Returns the lowest state in which the newest manifests list the object of a block. */
+enum block_state manifests_state_of(const char *key);
 /* Returns whether a manifest in a bucket speaks for a block. Hot blocks are deleted whatever the
  * cold store lists. */
 bool manifests_cover(enum bucket bucket, const struct listed_block *block);

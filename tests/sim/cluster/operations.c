@@ -12,7 +12,6 @@
 #include "workload.h"
 
 #define PURGE "/api/v1/admin/blocks/purge"
-#define PURGE_AT_ONCE PURGE "?force=true"
 
 void operations_delete_and_flush(void)
 {
@@ -96,8 +95,8 @@ static void purge(void)
     }
     invariants_note_garbage();
     model_forget_restorable();
-    cluster_post(sim_one_in(2) ? PURGE : PURGE_AT_ONCE);
-    for (int turns = 0, idle_turns = 0; (left = invariants_garbage_left(&example)) > 0; turns++) {
+    cluster_post(PURGE);
+    for (int idle_turns = 0; (left = invariants_garbage_left(&example)) > 0;) {
         /* With tiny knobs, a turn has time for only one deletion. */
         idle_turns = left < left_before ? 0 : idle_turns + 1;
         left_before = left;
@@ -105,9 +104,8 @@ static void purge(void)
             sim_fail("%s is still there, hours after a purge", example);
         faults_fast_forward(SIM_MINUTE);
         /* Only a sweep deletes shared blocks, and it needs the leaders of the other shards. A
-         * suspension makes sweeps and elections coincide, and a purge asks for another sweep. The
-         * elections can also keep a writer from ever becoming old enough to delete. */
-        cluster_post(turns < 6 ? PURGE : PURGE_AT_ONCE);
+         * suspension makes sweeps and elections coincide, and a purge asks for another sweep. */
+        cluster_post(PURGE);
         sim_sleep(1500 * SIM_MS);
     }
     workload_hold_deletions(false);
@@ -133,13 +131,13 @@ static void disturb_s3(void)
     faults_fast_forward(SIM_MINUTE);
 }
 
-/* There are new marks, writers that may delete, and no room for a manifest. */
+/* There are new marks, and no room for a manifest. */
 static void fill_disks(void)
 {
     if (stores_have_hot_bucket()) { /* See purge(). */
         workload_hold_deletions(true);
         model_forget_restorable();
-        cluster_post(PURGE_AT_ONCE);
+        cluster_post(PURGE);
         workload_hold_deletions(false);
     }
     faults_fill_disks();
@@ -172,7 +170,7 @@ static void follow(void)
     reader_check_following(operations_delete_and_flush);
 }
 
-/* Writers become old enough to delete. */
+/* Marks become due, and uploads expire. */
 static void wait_for_hours(void)
 {
     faults_fast_forward(2 * SIM_HOUR + 30 * SIM_MINUTE);

@@ -17,6 +17,8 @@
 #define FORM_BYTES_MAX 4096u
 /* Timeout for one request to a shard. */
 #define SHARD_MS 60000
+/* How long one shard may take to flush all that it has. */
+#define DRAIN_MS 1800000
 /* Most blocks in a response. A lost one takes a request to the store. */
 #define LISTED_MAX 1000u
 
@@ -388,6 +390,36 @@ static void handle_purge(void *context, struct tide_http_exchange *x)
         respond_error(x, err, &diag);
 }
 
+/* ---- A handover ---- */
+
+static void handle_handover(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_blocks_api *api = context;
+    const struct tide_all_shards_options options = {.deadline_ms = INT64_MAX,
+                                                    .shard_timeout_ms = DRAIN_MS};
+    Shard__Request request = SHARD__REQUEST__INIT;
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Response *response = NULL;
+    struct tide_diag diag = {""};
+    struct tide_buf body = {0};
+    struct tide_json json = tide_json(&body);
+    enum tide_err err;
+
+    request.ask = SHARD__REQUEST__METHOD__DRAIN;
+    err = arena == NULL ? TIDE_ERR_NO_MEMORY
+                        : tide_shard_call_all(api->client, &request, &options, &diag);
+    request.ask = SHARD__REQUEST__METHOD__RELEASE;
+    if (err == TIDE_OK)
+        err = tide_shard_call(api->client, &request, tide_clock_mono_ms() + SHARD_MS, arena,
+                              &response, &diag);
+    respond_begin(&json);
+    tide_json_field_object(&json, "data");
+    tide_json_field_i64(&json, "takeOver", err == TIDE_OK ? (int64_t)response->index : 0);
+    tide_json_object_end(&json);
+    respond(x, &json, &body, err, &diag);
+    tide_arena_free(arena);
+}
+
 void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes *routes)
 {
     const struct tide_http_route all[] = {
@@ -403,6 +435,8 @@ void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes
          TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/purge?tenant&force", TIDE_HTTP_ADMIN_ALL,
          TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_purge, api, TIDE_HTTP_REFUSES},
+        {"POST", "/api/v1/admin/handover", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_handover, api, TIDE_HTTP_REFUSES},
     };
 
     TIDE_HTTP_ROUTES_ADD(routes, all);

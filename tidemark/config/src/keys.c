@@ -656,9 +656,14 @@ static const struct config_key keys[] = {
      .help = "[Follows another installation](../how-to/disaster-recovery.md#read-only) that writes to "
              "`blocks.store` and `tiering.store`, and changes nothing there.",
      .default_help = "`false`"},
+    {"blocks.take_over", CONFIG_INTEGER, AT(blocks_take_over), NULL, SHARED,
+     .help = "[Makes this installation the writer](../how-to/disaster-recovery.md#taking-over) of "
+             "`blocks.store` and `tiering.store`, with this epoch. It has no effect once they have "
+             "reached that epoch, so it may stay in the configuration.",
+     .max = 999000, .default_help = "none"},
     {"blocks.require_history", CONFIG_BOOL, AT(blocks_require_history), NULL, 0,
-     .help = "A first start fails unless it can [attach](../how-to/disaster-recovery.md#attaching) to "
-             "`blocks.store` or `tiering.store`, instead of beginning a new installation.",
+     .help = "A first start never begins a new installation, even if the stores are empty or "
+             "unreachable. `blocks.take_over` and `blocks.read_only` imply this.",
      .default_help = "`false`"},
     {"blocks.backup", CONFIG_STRING, AT(blocks_backup), NULL, 0,
      .help = "With `blocks.read_only` and backups in `blocks.store`: the "

@@ -73,6 +73,7 @@ enum tide_block_presence {
 struct tide_ingester_cluster {
     uint32_t node;          /* The number of this node, from 1. */
     uint64_t identity_seed; /* The same in the whole cluster. */
+    uint64_t writer_id;     /* Likewise, and not 0: see tide/manifest/writers.h. */
     struct tide_raft_transport transport;
     void *context;
     /* Copies the checkpoint or the block with this name from a node to path and syncs it. Blocks.
@@ -147,6 +148,9 @@ struct tide_ingester_options {
     struct tide_tiering tiering;
     /* How long a block that retention or a deletion has removed can be undeleted. At least 0. */
     int64_t deletion_delay_ms;
+    /* The writer epoch with which this installation is to take its stores over, unless they have
+     * reached it already (docs/design/history.md). 0: none. */
+    uint32_t take_over;
     /* The prefixes of the keys in the KV store that manifests have, too. NULL ends the list, which
      * is static. May be NULL. */
     const char *const *durable_keys;
@@ -183,11 +187,11 @@ struct tide_ingester_options {
 TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
                                                    struct tide_ingester **out,
                                                    struct tide_diag *diag);
-/* Changes retention, tenants, selectors, downsamples, deletion_delay_ms, tenants_max, limits and
- * future_skew_ms_max to those of options; its other fields are ignored. The leader of each shard
- * writes them into its log shortly afterwards, and they apply from that entry on. If they would
- * delete existing data of the shard, the previous retention applies for another hour. Threads: any.
- * Errors: TIDE_ERR_NO_MEMORY: nothing changes. */
+/* Changes retention, tenants, selectors, downsamples, deletion_delay_ms, take_over, tenants_max,
+ * limits and future_skew_ms_max to those of options; its other fields are ignored. The leader of
+ * each shard writes them into its log shortly afterwards, and they apply from that entry on. If
+ * they would delete existing data of the shard, the previous retention applies for another hour.
+ * Threads: any. Errors: TIDE_ERR_NO_MEMORY: nothing changes. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
@@ -208,8 +212,11 @@ const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *inge
 enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
 /* Returns how many shards have stopped, because their logs need a newer version of Tidemark. */
 uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
-/* Returns how many shards on this node serve no reads until they have adopted their manifests. */
-uint32_t tide_ingester_attaching_shards(struct tide_ingester *ingester);
+/* Checks that the shards on this node have the history that is in the store. Errors with diag:
+ * TIDE_ERR_UNAVAILABLE, one is still attaching; TIDE_ERR_CONFLICT, one is read-only, and cannot
+ * follow the store. */
+TIDE_CHECK_RESULT enum tide_err tide_ingester_check_history(struct tide_ingester *ingester,
+                                                            struct tide_diag *diag);
 /* Takes a checkpoint of every shard, and waits until all are taken. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester,
                                                          struct tide_diag *diag);

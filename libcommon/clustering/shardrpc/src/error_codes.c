@@ -13,7 +13,7 @@ static const enum tide_err wire_errs[] = {
     WIRE_ERR(CLOCK),        WIRE_ERR(MEMORY_SHORT), WIRE_ERR(NEWER),
     WIRE_ERR(SERIES_LIMIT), WIRE_ERR(METRIC_LIMIT), WIRE_ERR(SERIES_SCARCE),
     WIRE_ERR(OUT_OF_ORDER), WIRE_ERR(EXISTS),       WIRE_ERR(STALE_ROUTING),
-    WIRE_ERR(MEMORY_LIMIT)};
+    WIRE_ERR(MEMORY_LIMIT), WIRE_ERR(FENCED)};
 #define WIRE_ERR_COUNT (sizeof(wire_errs) / sizeof(wire_errs[0]))
 
 uint32_t tide__error_code(enum tide_err err)

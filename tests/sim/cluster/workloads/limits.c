@@ -101,6 +101,7 @@ static void write_batch(int64_t new_count)
             model_end_write(client, first + (size_t)new_count, outcome.was_repeated);
         sim_sleep(SIM_MS);
         queries_learn(client, time_ms);
+        knows_series &= queries_were_expected_since(sent_us); /* Otherwise it has taught nothing. */
         update_knowledge();
     }
     if (knows_series)

@@ -23,8 +23,7 @@ struct finding tide__check_flushing(const struct facts *facts)
         return FAILED("%.200s is unavailable, or belongs to another installation.",
                       facts->settings.blocks.url);
     if (fenced > 0)
-        return FAILED(
-            "Shards are fenced, because a copy of this installation writes to the store.");
+        return FAILED("Shards are fenced, because somebody else has changed the object store.");
     /* A store counts as available if it can be read, even if it is full or refuses writes. */
     if (facts->has_failed_flushes)
         return FAILED("Flushes to %.200s have failed in the last five minutes.",

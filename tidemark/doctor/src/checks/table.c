@@ -42,7 +42,8 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
      .run = tide__check_lost_blocks,
      .sources = FROM(SETTINGS) | FROM(GAUGES),
      .is_critical = true,
-     .advice = "List them with `tidemark lost-blocks`, and copy them back from a backup."},
+     .advice = "Name them with `tidemark store check`, or on the ingesters' disks with `tidemark "
+               "lost-blocks`."},
     {.name = "backup",
      .run = tide__check_backup,
      .sources = FROM(SETTINGS) | FROM(GAUGES),

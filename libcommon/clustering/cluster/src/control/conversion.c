@@ -81,6 +81,15 @@ static enum tide_err await_empty_seeds(const struct tide_cluster_conversion *con
     return err == TIDE_ERR_INVALID ? tide_diag_err(diag, err, "%s", why.text) : err;
 }
 
+uint64_t tide_cluster_writer_id(const uint8_t cluster_id[16])
+{
+    uint64_t id = 0;
+
+    for (size_t i = 0; i < sizeof(id); i++)
+        id |= (uint64_t)cluster_id[i] << (8 * i);
+    return id == 0 ? 1 : id;
+}
+
 static enum tide_err first_map(const struct tide_cluster_conversion *conversion,
                                struct tide_cluster_map **out, struct tide_diag *diag)
 {
@@ -88,6 +97,8 @@ static enum tide_err first_map(const struct tide_cluster_conversion *conversion,
     uint8_t id[16];
     enum tide_err err = tide_random_bytes(id, sizeof(id), diag);
 
+    for (size_t i = 0; conversion->writer_id != 0 && i < sizeof(conversion->writer_id); i++)
+        id[i] = (uint8_t)(conversion->writer_id >> (8 * i));
     snprintf(node.address, sizeof(node.address), "%s", conversion->advertise);
     snprintf(node.zone, sizeof(node.zone), "%s", conversion->zone);
     if (err == TIDE_OK)

@@ -128,6 +128,7 @@ struct tide_config {
     bool blocks_downsample, blocks_downsample_hourly_only;
     bool blocks_read_only;
     bool blocks_require_history;
+    uint64_t blocks_take_over;         /* A writer epoch. 0: none. */
     bool blocks_disk_cache_is_default; /* Derived: the next key is not given. */
     uint64_t blocks_disk_cache_bytes_max;
     struct tide_objects_options s3; /* Without its url. */

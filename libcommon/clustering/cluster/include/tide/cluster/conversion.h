@@ -23,7 +23,12 @@ struct tide_cluster_conversion {
     /* What the cluster takes over from the directory. */
     uint32_t shard_count, format_level;
     uint64_t identity_seed, store_mark;
+    uint64_t writer_id; /* See tide_cluster_writer_id(). 0: the directory has none. */
 };
+
+/* Returns the id under which a cluster writes to its stores (tide/manifest/writers.h), which is not
+ * 0. It is a part of the cluster's id, so that a conversion can keep that of the directory. */
+uint64_t tide_cluster_writer_id(const uint8_t cluster_id[16]);
 
 /* Waits until all other seeds have responded that they are empty, and logs every few seconds what
  * it waits for. Then saves the first map and the identity of its node in the directory, and returns

@@ -40,6 +40,8 @@
     X(OWNER_USAGE, tide__handle_owner_usage, ONE_SHARD, DISTRIBUTOR, ANY, WAITS)                   \
     X(OWNER_CHANGES, tide__handle_owner_changes, ONE_SHARD, INGESTER, ANY, WAITS)                  \
     X(AWAIT_ADOPTION, handle_await_adoption, ALL_SHARDS, OTHER, ANY, WAITS)                        \
+    X(DRAIN, handle_drain, ALL_SHARDS, OTHER, ANY, WAITS)                                          \
+    X(RELEASE, handle_release, ONE_SHARD, OTHER, ANY, WAITS)                                       \
     X(CHECK_IDLE, tide__handle_check_idle, NODE, OTHER, ANY, WAITS)
 
 enum tide_method_scope {

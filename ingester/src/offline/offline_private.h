@@ -1,0 +1,94 @@
+/* An object store without a server. survey.c reads what it has, plan.c decides what each shard
+ * should list, apply.c stores that, and commands.c reports it. */
+#ifndef TIDE_INGESTER_OFFLINE_OFFLINE_PRIVATE_H
+#define TIDE_INGESTER_OFFLINE_OFFLINE_PRIVATE_H
+
+#include "history/history_private.h"
+
+#include "tide/ingester/offline.h"
+#include "tide/object/owner.h"
+#include "tide/signal/block_ops.h"
+
+enum object_health {
+    OBJECT_UNREAD,
+    OBJECT_INTACT,
+    OBJECT_DAMAGED,
+    OBJECT_FOREIGN /* It is an intact block, but its series were hashed with another seed. */
+};
+
+/* The object of a block. */
+struct stored_block {
+    struct tide_map_node node; /* The key is the name. */
+    const char *name;
+    uint64_t bytes;
+    int64_t modified_ms;
+    enum object_health health;
+    bool is_listed;                /* Some shard has it, live or marked. */
+    struct tide_block_entry entry; /* From the block itself, after tide__survey_inspect(). */
+    bool has_entry;
+    bool is_wanted;     /* Some shard may be lacking it. */
+    bool needs_rewrite; /* It fits no shard as it is. */
+};
+
+struct surveyed_shard {
+    struct tide_manifest_list manifests;     /* Borrows from that of the survey. */
+    const History__Description *description; /* NULL: no snapshot of the shard can be read. */
+    struct history base; /* What its readable manifests, or those of an ancestor, say. */
+    bool has_base;
+    bool is_damaged;      /* The base may lack changes. */
+    struct history added; /* The unreferenced blocks that belong to it. */
+    struct merge plan;    /* plan.merged is what it should have. */
+};
+
+struct survey {
+    const struct tide_offline_options *options;
+    struct tide_arena *arena;
+    struct tide_objects *objects; /* Reads any block by its name. */
+    enum tier tier;               /* The first one that has a history. */
+    struct tide_objects *store;   /* Of that tier. */
+    bool holds_backups;
+
+    struct tide_map blocks; /* struct stored_block */
+    struct tide_manifest_list manifests;
+    struct tide_writer_status writer;
+    struct tide_objects_owner owner; /* The mark is 0 if the store has no identity. */
+    uint32_t format_level;           /* The highest one of the snapshots. 0: there are none. */
+
+    bool has_description; /* Without one, the seed and the routing are new. */
+    uint64_t identity_seed;
+    struct tide_split_table *splits;
+    struct tide_routing routing;
+    struct surveyed_shard *shards; /* TIDE_SHARDS_MAX of them. */
+
+    bool spares_recent; /* Blocks that a running writer may be about to list do not count. */
+    size_t damage_count;
+};
+
+/* ---- survey.c ---- */
+
+/* Opens and lists the stores, and reads the manifests. Reports what is wrong with those. Call
+ * tide__survey_close() also after an error. Errors with diag: see tide/ingester/offline.h. */
+TIDE_CHECK_RESULT enum tide_err tide__survey_open(const struct tide_offline_options *options,
+                                                  struct survey *out, struct tide_diag *diag);
+void tide__survey_close(struct survey *survey);
+/* Reports one line about something that a repair would change. */
+void tide__survey_damage(struct survey *survey, const char *format, ...) TIDE_PRINTF(2, 3);
+/* Returns the object that a catalog means by a name, or NULL. */
+struct stored_block *tide__survey_block(const struct survey *survey, struct tide_slice name);
+/* Reads a whole block, and sets its health and entry. Errors with diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err
+tide__survey_inspect(struct survey *survey, struct stored_block *block, struct tide_diag *diag);
+
+/* ---- plan.c ---- */
+
+/* Verifies the blocks, reports those that are missing, damaged or unreferenced, and sets the plan
+ * of each shard. Changes nothing in the stores. Errors with diag: see tide/ingester/offline.h. */
+TIDE_CHECK_RESULT enum tide_err tide__plan_make(struct survey *survey, struct tide_diag *diag);
+
+/* ---- apply.c ---- */
+
+/* Fences the writer, and stores the plans. Errors with diag: TIDE_ERR_CONFLICT, the writer has
+ * changed the store since the survey; TIDE_ERR_LIMIT; those of the store and of files. */
+TIDE_CHECK_RESULT enum tide_err tide__plan_apply(struct survey *survey, struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,202 @@
+"""`tidemark store` on a store that has lost objects: docs/how-to/lost-blocks.md."""
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+import logs
+import tiers
+import traces
+from history import store_command
+from tidemark import PROGRAM, Tidemark
+from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
+from traces import MS
+from waiting import wait_until
+
+QUIET = "self_scrape: {interval: 0s}\nquery: {timeout: 2s}\n"
+# Without any manifest the retention is not known, and a takeover has to keep everything.
+KEEP_ALL = "span_metrics: {interval: 0s}\nlogs: {retention: 0s}\ntraces: {retention: 0s}\n"
+TIMES = OLD_MS, NOW_MS
+
+
+def config(store, more=""):
+    return QUIET + KEEP_ALL + "shards: 2\nblocks: {store: '%s', %s}\n" % (store, more)
+
+
+def objects(store):
+    return sorted(str(path.relative_to(store)) for path in pathlib.Path(store).rglob("*") if path.is_file())
+
+
+def answers(tide):
+    """Returns how many items each signal has at each time, and None where the query fails."""
+
+    def count(read):
+        try:
+            return len(read())
+        except (RuntimeError, AssertionError):
+            return None
+
+    return [
+        count(read)
+        for ms in TIMES
+        for read in (
+            lambda: tide.query("m[1s]", ms / 1000, "a"),
+            lambda: logs.entries(tide, '{app="a"}', (ms - 1000) * MS, (ms + 1000) * MS, "a"),
+            lambda: traces.search(tide, (ms - 1000) * MS, (ms + 1000) * MS, "a"),
+        )
+    ]
+
+
+def items_in(block):
+    described = subprocess.check_output([PROGRAM, "block", "inspect", "--json", block])
+    return next(count for key, count in json.loads(described).items() if key in ("samples", "lines", "spans"))
+
+
+def replace(path, content):
+    os.unlink(path)  # The copies of the store share their files.
+    if content is not None:
+        pathlib.Path(path).write_bytes(content)
+
+
+class StoreRepair(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        """Makes a store with two chains for each shard. The last delta of each has blocks."""
+        cls.store = cls.enterClassContext(tempfile.TemporaryDirectory())
+        with Tidemark(config=config(cls.store)) as tide:
+            write(tide, OLD_MS)
+            flush(tide)
+            tide.stop()
+            cls.earlier = {name: pathlib.Path(cls.store, name).read_bytes() for name in objects(cls.store)}
+            write(tide.start().wait_for("/-/ready"), NOW_MS)
+            flush(tide)
+            tide.kill()
+
+    def copy(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        return shutil.copytree(self.store, folder + "/store", copy_function=os.link)
+
+    def repair(self, store):
+        """Returns the epoch for the takeover."""
+        before = objects(store)
+        self.assertEqual((store_command(store, "repair")[0], objects(store)), (3, before))
+        code, said = store_command(store, "repair", "--apply")
+        self.assertEqual(code, 0, said)
+        self.assertLessEqual(set(before), set(objects(store)))
+        self.assertEqual(store_command(store, "check")[0], 0, store_command(store, "check")[1])
+        return int(re.search(r"blocks.take_over=(\d+)", said)[1])
+
+    def answers_of(self, store, more):
+        """Returns the answers of a new process, which may refuse to start or to become ready."""
+        with contextlib.closing(Tidemark(config=config(store, more))) as tide:
+
+            def is_ready():
+                with contextlib.suppress(OSError):
+                    return tide.request("GET", "/-/ready").status == 200
+
+            tide.launch()
+            wait_until(lambda: not tide.alive() or is_ready() or "tidemark store check" in tide.whole_log())
+            found = answers(tide) if is_ready() else [None] * 6
+            tide.kill()
+            return found
+
+    def older_version(self, name):
+        """Only pointers are ever replaced. For other objects, an older one of the same kind stands in."""
+        present = pathlib.Path(self.store, name).read_bytes()
+        kind = os.path.dirname(name), pathlib.Path(name).suffixes
+        same_kind = [each for each in self.earlier if (os.path.dirname(each), pathlib.Path(each).suffixes) == kind]
+        names = [name] if name.startswith("store/latest/") else same_kind
+        return next((self.earlier[each] for each in names if self.earlier[each] != present), None)
+
+    def is_needed(self, name, content):
+        """The identity and the writer record count by their names. Earlier chains are only kept for repairs."""
+        if name.startswith("store/manifests/"):
+            return name not in self.earlier
+        return content is None or not name.startswith(("store/identity-", "store/writers/"))
+
+    def check_damage(self, name, content):
+        store = self.copy()
+        replace(os.path.join(store, name), content)
+        code, said = store_command(store, "check")
+        if not self.is_needed(name, content):
+            self.assertEqual(code, 0, said)
+            return
+        shard = re.match(r"store/manifests/(\d+)/", name)
+        shown = "store/manifests/%s/" % shard[1] if shard else name.partition("-")[0] if "store/" in name else name
+        self.assertEqual((code, shown in said), (3, True), said)
+        self.assertLessEqual(set(self.answers_of(store, "read_only: true")), {None, COUNT})
+
+        expected = list(ALL) * 2
+        found = self.answers_of(store, "take_over: %d" % self.repair(store))
+        if name.endswith(".block"):  # Its signal at its time has what the other shard had.
+            signal = int(name.split(".")[1]) if name.count(".") == 2 else 0
+            lost = 3 * (name not in self.earlier) + signal
+            expected[lost] -= items_in(os.path.join(self.store, name))
+        self.assertEqual(found, expected)
+
+    def test_each_object_is_removed_emptied_or_replaced_by_an_older_one(self):
+        self.assertEqual(store_command(self.store, "check")[0], 0)
+        damages = [(name, content) for name in objects(self.store) for content in (None, b"")]
+        damages += [(name, self.older_version(name)) for name in objects(self.store) if self.older_version(name)]
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            runs = [pool.submit(self.check_damage, *damage) for damage in damages]
+        for (name, content), run in zip(damages, runs):
+            with self.subTest(name=name, size=None if content is None else len(content)):
+                run.result()
+
+    def test_the_blocks_alone_are_enough(self):
+        for lost in "store/manifests/1", "store/manifests", "store":
+            with self.subTest(lost):
+                store = self.copy()
+                shutil.rmtree(os.path.join(store, lost))
+                for more in "", "take_over: 1":
+                    self.assertEqual(self.answers_of(store, more), [None] * 6)
+                with Tidemark(config=config(store, "take_over: %d" % self.repair(store))) as tide:
+                    write(tide.wait_for("/-/ready"), OLD_MS)  # Each item finds the shard that has it already.
+                    admin(tide, "compact?wait=true")
+                    self.assertEqual(answers(tide), list(ALL) * 2)
+                    tiers.purge(tide)
+                    self.assertEqual(answers(tide), list(ALL) * 2)
+                self.assertNotIn("unreferenced", store_command(store, "check")[1])
+
+    def test_a_copy_that_ends_anywhere_gives_no_wrong_answer(self):
+        names = objects(self.store)
+        for end in [i for i, name in enumerate(names) if name.startswith("store/")]:
+            with self.subTest(names[end]):
+                store = self.copy()
+                for name in names[end:]:
+                    os.unlink(os.path.join(store, name))
+                self.assertLessEqual(set(self.answers_of(store, "take_over: 1")), {None, COUNT})
+
+    def test_a_running_writer_is_fenced_and_takes_the_repaired_store_back(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        with Tidemark(config=config(store)) as tide:
+            write(tide, OLD_MS)
+            flush(tide)
+            admin(tide, "tsdb/delete_series?match[]=m{n='1'}")
+            write(tide, NOW_MS)
+            self.assertRegex(store_command(store, "show")[1], r"may still be running[\s\S]*data: +metrics from")
+            lost = min(name for name in tiers.names(store) if name.endswith(".1.block"))
+            os.unlink(os.path.join(store, lost))
+            stray = next(name for name in sorted(tiers.names(store)) if name.count(".") == 1)
+            shutil.copy(os.path.join(store, stray), os.path.join(store, stray[:-22] + "0123456789abcdef.block"))
+            said = store_command(store, "repair")[1]
+            for line in "give up " + lost, "take in ", "may undo the deletion of metrics of a", 'n="1"':
+                self.assertIn(line, said)
+            epoch = self.repair(store)
+            self.assertIn(b"blocks.take_over=%d " % epoch, tide.request("POST", "/api/v1/admin/backup").body)
+            pathlib.Path(tide.config_path).write_text(config(store, "take_over: %d" % epoch))
+            self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+            flush(tide)
+            self.assertIn(counts(tide)[1], range(1, COUNT))
+            self.assertEqual(counts(tide, NOW_MS), ALL)
+
+
+if __name__ == "__main__":
+    unittest.main()
