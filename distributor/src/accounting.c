@@ -71,7 +71,7 @@ static struct tenant *find_or_add(struct tide_map *tenants, struct tide_slice na
 
 static size_t request_reason(const struct tide__sent *sent)
 {
-    const int status = sent->is_rate_limited ? 429 : sent->status > 500 ? 500 : sent->status;
+    const int status = sent->is_throttled ? 429 : sent->status > 500 ? 500 : sent->status;
     size_t i = 0;
 
     while (i < REQUEST_REASONS - 1 && request_reasons[i].status != status)

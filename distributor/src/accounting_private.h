@@ -11,11 +11,12 @@
 struct tide__sent {
     enum tide_signal_id signal; /* TIDE_SIGNALS: unknown, because its path is. */
     int status;
-    const char *text;     /* The text of the response, or NULL. */
-    bool has_failed;      /* As a whole, not because of some of its items. */
-    bool is_rate_limited; /* Not every protocol has a status for that. */
-    uint64_t bytes;       /* Size of the request's body as it was received. */
-    uint64_t received;    /* The items that were decoded. */
+    const char *text; /* The text of the response, or NULL. */
+    bool has_failed;  /* As a whole, not because of some of its items. */
+    /* Its tenant exceeds a rate or the number of tenants. The status does not always say so. */
+    bool is_throttled;
+    uint64_t bytes;    /* Size of the request's body as it was received. */
+    uint64_t received; /* The items that were decoded. */
     /* Each is in one of these, or in errors->rejected. They are counted apart from `received`, so
      * that an item that is lost on its way shows as a difference. */
     uint64_t stored, duplicates;

@@ -59,7 +59,6 @@ static enum tide_err reject_inflight(const struct tide__request *request, enum t
         return tide_diag_err(diag, err, "too many in-flight write requests: send again");
     }
     tide_metric_add(request->kind->throttled_share, 1);
-    /* 503, not 429: Prometheus drops samples after a 429, and these will be accepted soon. */
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                          "this tenant has used its share of the in-flight write requests: send "
                          "again, or send fewer requests at once");

@@ -64,7 +64,8 @@ struct tide__request {
 
     int64_t started_ns;
     struct tide__owner_meter meter;
-    bool has_failed, is_rate_limited; /* See tide__sent. */
+    bool has_failed;      /* See tide__sent. */
+    bool is_rate_limited; /* Its tenant exceeds the rate of its signal. */
     struct tide_trace_span span;
     struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
     uint64_t inflight_bytes;             /* The room that it has been given. */

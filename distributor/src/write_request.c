@@ -185,7 +185,7 @@ static void respond(struct write_request *request, int status, const char *text)
         .status = status,
         .text = text,
         .has_failed = request->base.has_failed || request->err != TIDE_OK || status >= 500,
-        .is_rate_limited = request->base.is_rate_limited,
+        .is_throttled = request->base.is_rate_limited || request->err == TIDE_ERR_LIMIT,
         .bytes = request->body.bytes.len,
         .received = outcome->samples_received,
         .stored = stored,
@@ -215,23 +215,16 @@ static void respond(struct write_request *request, int status, const char *text)
     caller.respond(caller.context, status, type, &body);
 }
 
-static int status_of(const struct write_request *request, enum tide_err err)
-{
-    return err == TIDE_ERR_MEMORY_SHORT && request->body.protocol->drops_new_series
-               ? 400
-               : tide_err_http_status(err);
-}
-
-static void respond_error(struct write_request *request, enum tide_err err)
+/* err has the text for a request that has none. */
+static void respond_refused(struct write_request *request, enum tide__refusal refusal,
+                            enum tide_err err)
 {
     char text[sizeof(request->outcome.diag.text)];
 
     snprintf(text, sizeof(text), "%s",
              request->outcome.diag.text[0] != '\0' ? request->outcome.diag.text
                                                    : tide_err_text(err));
-    /* A push that has failed as a whole is always worth a retry. */
-    respond(request, request->err == TIDE_OK ? status_of(request, err) : tide_err_http_status(err),
-            text);
+    respond(request, tide__refusal_status(refusal, request->body.protocol->statuses), text);
 }
 
 /* Rejects a whole request: nothing of it was stored. */
@@ -242,18 +235,10 @@ static void refuse(struct write_request *request, enum tide_err err)
     request->base.has_failed = true;
     if (request->body.scraped != NULL)
         request->body.scraped->err = err;
-    respond_error(request, err);
-}
-
-/* Responds to a request of which only a part was stored. */
-static void respond_partial(struct write_request *request, enum tide_err err)
-{
-    const struct tide__protocol *protocol = request->body.protocol;
-
-    if (protocol->may_store_part && tide_err_http_status(err) < 500)
-        respond(request, protocol->status_ok, request->outcome.diag.text);
-    else
-        respond_error(request, err);
+    respond_refused(request,
+                    request->base.is_rate_limited ? TIDE__REFUSAL_SAMPLE_RATE
+                                                  : tide__request_refusal(err),
+                    err);
 }
 
 /* Responds to a request of which no sample of the sender was rejected. If the protocol has
@@ -264,7 +249,7 @@ static void respond_stored(struct write_request *request)
     const uint64_t exemplars = outcome->client_errors.counts[TIDE__CLIENT_ERROR_EXEMPLAR_REFUSED];
     struct tide_diag warning = {{0}};
 
-    if (request->body.protocol->may_store_part) {
+    if (tide__reports_part(request->body.protocol)) {
         /* Only target_info belongs to no data point. */
         if (outcome->samples_refused > 0)
             tide_diag_set(&warning, "%llu samples of target_info refused: %s",
@@ -301,7 +286,6 @@ static enum tide_err throttle(struct write_request *request)
     request->outcome.diag.text[0] = '\0'; /* A bad series is not why. */
     tide_metric_add(&throttled_rate, 1);
     request->base.is_rate_limited = true;
-    /* 503, not 429: Prometheus would drop the samples. */
     err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
                         "this tenant sends more than %llu samples a second (ingestion_rate): send "
                         "again later",
@@ -521,13 +505,18 @@ static void run(struct write_request *request)
 
 /* ---- The responses of the shards ---- */
 
+/* Returns whether a sample that was rejected for this reason will be stored later. */
+static bool is_retried(enum tide_err why)
+{
+    return tide__waiting_helps(tide__item_refusal(why));
+}
+
 /* Returns whether the response should give this reason rather than the one recorded so far. A
  * reason that lets the sender try again goes first; else the first series decides. */
 static bool goes_first(const struct write_request *request, uint32_t item, enum tide_err why)
 {
-    const bool again = status_of(request, why) == 503;
-    const bool had_again =
-        request->refused_why != TIDE_OK && status_of(request, request->refused_why) == 503;
+    const bool again = is_retried(why);
+    const bool had_again = request->refused_why != TIDE_OK && is_retried(request->refused_why);
 
     return again == had_again ? item < request->first_refused : again;
 }
@@ -571,7 +560,7 @@ static void report_reject(const struct write_request *request, const struct tide
                           const struct tide_push_reject *reject)
 {
     struct tide_scraped_write *write = request->body.scraped;
-    const bool is_busy = status_of(request, reject->why) >= 500;
+    const bool is_busy = is_retried(reject->why);
     const bool is_final = !is_busy && reject->why != TIDE_ERR_NOT_FOUND;
 
     if (reject->why == TIDE_ERR_EXISTS) /* An exempt sample is stored beside one in a block. */
@@ -585,9 +574,9 @@ static void report_reject(const struct write_request *request, const struct tide
 }
 
 /* Returns whether a sample is refused for good because there is no room for its series. */
-static bool has_no_room(const struct write_request *request, enum tide_err why)
+static bool has_no_room(enum tide_err why)
 {
-    return tide__client_error_of(why) == TIDE__CLIENT_ERROR_LIMIT && status_of(request, why) < 500;
+    return tide__client_error_of(why) == TIDE__CLIENT_ERROR_LIMIT && !is_retried(why);
 }
 
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
@@ -605,11 +594,11 @@ static void count_refused(struct write_request *request, const struct tide__stag
         if (request->body.scraped != NULL)
             report_reject(request, push, reject);
         tide__owner_meter_reject(&request->base.meter, push->items[reject->index],
-                                 has_no_room(request, reject->why));
+                                 has_no_room(reject->why));
         refused++;
         histograms_refused += reject->index >= push->sample_count;
         request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
-        if (reject->why == TIDE_ERR_NOT_FOUND || status_of(request, reject->why) >= 500)
+        if (reject->why == TIDE_ERR_NOT_FOUND || is_retried(reject->why))
             request->outcome.samples_unavailable++;
         else
             request->outcome.client_errors.rejected[tide__client_error_of(reject->why)]++;
@@ -619,7 +608,7 @@ static void count_refused(struct write_request *request, const struct tide__stag
             continue;
         }
         request->outcome.client_errors.counts[tide__client_error_of(reject->why)]++;
-        if (request->body.protocol->may_store_part)
+        if (tide__reports_part(request->body.protocol))
             count_refused_point(request, push->items[reject->index]);
         if (push->items[reject->index] == UINT32_MAX)
             request->info_why = reject->why;
@@ -777,9 +766,9 @@ static void finish(struct write_request *request)
         tide_diag_set(&request->outcome.diag,
                       "old samples have to wait until blocks are written: send again");
     if (request->err != TIDE_OK) {
-        respond_error(request, request->err);
+        respond_refused(request, tide__request_refusal(request->err), request->err);
     } else if (request->outcome.series_refused > 0 || request->outcome.diag.text[0] != '\0') {
-        respond_partial(request, TIDE_ERR_INVALID);
+        respond_refused(request, TIDE__REFUSAL_INVALID_ITEMS, TIDE_ERR_INVALID);
     } else {
         respond_stored(request);
     }
@@ -803,6 +792,8 @@ static const char *refusing_limit(const struct write_request *request)
 {
     if (request->is_owner_limit)
         return "max_global_series_per_owner";
+    if (request->refused_why == TIDE_ERR_MEMORY_LIMIT)
+        return "memory_limit";
     return request->refused_why == TIDE_ERR_SERIES_LIMIT ? "max_global_series_per_user"
                                                          : "max_global_series_per_metric";
 }
@@ -831,7 +822,7 @@ static void name_refused(struct write_request *request)
         tide_usage_reject(request->base.distributor->options.usage, request->body.tenant,
                           refusing_limit(request), outcome->samples_refused, outcome->diag.text,
                           tide_clock_mono_ms());
-    if (before.text[0] != '\0' && request->body.protocol->may_store_part) {
+    if (before.text[0] != '\0' && tide__reports_part(request->body.protocol)) {
         const struct tide_diag refused = outcome->diag;
 
         outcome->diag.text[0] = '\0';
@@ -892,7 +883,7 @@ static void resume(struct tide__request *base)
     default:
         TIDE_ASSERT(request->state == WRITE_NAME_REFUSED);
         name_refused(request);
-        respond_partial(request, request->refused_why);
+        respond_refused(request, tide__item_refusal(request->refused_why), request->refused_why);
     }
 }
 
@@ -941,9 +932,11 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
     if (request == NULL) {
         static const struct tide__write_outcome nothing;
         struct tide_buf text = {0};
-        const char *type = body->protocol->respond(caller->context, 503, NULL, &nothing, &text);
+        const int status =
+            tide__refusal_status(TIDE__REFUSAL_UNAVAILABLE, body->protocol->statuses);
+        const char *type = body->protocol->respond(caller->context, status, NULL, &nothing, &text);
 
-        caller->respond(caller->context, 503, type, &text);
+        caller->respond(caller->context, status, type, &text);
         return;
     }
     request->base = (struct tide__request){.kind = &kind,

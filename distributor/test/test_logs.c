@@ -152,7 +152,7 @@ static int send_bytes(tide__logs_decoder decode, struct tide_slice bytes, int fa
                                               .token = take_token,
                                               .address = TIDE_SLICE("::1"),
                                               .agent = TIDE_SLICE("test")};
-    const struct tide__bulk_protocol protocol = {write_response, 204, 400, 429};
+    const struct tide__bulk_protocol protocol = {write_response, 204, TIDE__STATUSES_PLAIN};
     const struct tide__logs_body body = {
         {&protocol, TENANT, bytes, TIDE_ENCODING_IDENTITY}, decode, w.params};
     struct tide_distributor *distributor;

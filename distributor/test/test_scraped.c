@@ -121,15 +121,15 @@ static void test_scraped__names_the_records_of_failed_and_skipped_shards(void **
     assert_int_equal(w.push_count[0] + w.push_count[1], 2);
 }
 
-static void test_scraped__new_series_under_memory_pressure_are_not_retried(void **state)
+static void test_scraped__only_a_lasting_lack_of_memory_is_final(void **state)
 {
-    static const struct tide_push_reject rejects[] = {{0, TIDE_ERR_MEMORY_SHORT},
-                                                      {1, TIDE_ERR_CLOCK}};
+    static const struct tide_push_reject rejects[] = {{0, TIDE_ERR_MEMORY_LIMIT},
+                                                      {1, TIDE_ERR_MEMORY_SHORT}};
 
     (void)state;
     w.results[0] = (struct tide_push_result){.rejects = rejects, .reject_count = 1};
     write_body(0, false);
-    assert_int_equal(rejected(TIDE_ERR_MEMORY_SHORT), 1);
+    assert_int_equal(rejected(TIDE_ERR_MEMORY_LIMIT), 1);
     assert_int_equal(w.write.unstored.words[0], 0);
     w.results[0].reject_count = 2;
     write_body(0, false);
@@ -219,7 +219,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_scraped__names_the_records_of_failed_and_skipped_shards),
-        TEST(test_scraped__new_series_under_memory_pressure_are_not_retried),
+        TEST(test_scraped__only_a_lasting_lack_of_memory_is_final),
         TEST(test_scraped__only_exempt_records_pass_the_limits_of_labels),
         TEST(test_scraped__an_exempt_push_that_waits_for_a_flush_pauses_no_shard),
         TEST(test_scraped__has_its_own_kind_of_push),

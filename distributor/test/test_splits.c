@@ -189,7 +189,7 @@ static const char *count_records(int status, const char *text,
     return "";
 }
 
-static const struct tide__bulk_protocol bulk_protocol = {count_records, 204, 400, 429};
+static const struct tide__bulk_protocol bulk_protocol = {count_records, 204, TIDE__STATUSES_PLAIN};
 
 /* Waits for the response, and checks that each item is stored once. Frees the body. */
 static void expect_stored(struct tide_buf *body, uint64_t written)

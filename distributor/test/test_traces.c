@@ -80,7 +80,10 @@ static void respond(void *context, int status, const char *content_type, struct 
     w.status = status;
 }
 
-/* Sends a body, and returns the status, which is 206 for a partial success. failing_allocation is
+/* This stands for the status 200 with a text about rejected spans. */
+#define PARTIAL (-200)
+
+/* Sends a body, and returns the status, or PARTIAL. failing_allocation is
  * counted from 1; 0: none fails. */
 static int send_bytes(tide__traces_decoder decode, struct tide_slice bytes, int failing_allocation)
 {
@@ -91,7 +94,7 @@ static int send_bytes(tide__traces_decoder decode, struct tide_slice bytes, int 
                                                .cache_series_max = 100};
     const struct tide__write_caller caller = {
         .respond = respond, .address = TIDE_SLICE("::1"), .agent = TIDE_SLICE("test")};
-    const struct tide__bulk_protocol protocol = {keep_text, 200, 206, 429};
+    const struct tide__bulk_protocol protocol = {keep_text, 200, TIDE__STATUSES_OTLP_HTTP};
     const struct tide__traces_body body = {{&protocol, TENANT, bytes, TIDE_ENCODING_IDENTITY},
                                            decode};
     struct tide_distributor *distributor;
@@ -107,7 +110,7 @@ static int send_bytes(tide__traces_decoder decode, struct tide_slice bytes, int 
     tide__bulk_write(distributor, &tide__bulk_traces, &caller, &body.base, TIDE_OK, NULL);
     tide_distributor_free(distributor);
     tide_usage_free(options.usage);
-    return w.status;
+    return w.status == 200 && w.text[0] != '\0' ? PARTIAL : w.status;
 }
 
 /* Does the same for JSON in which single quotes stand for double ones. */
@@ -228,7 +231,7 @@ static void test_traces__a_bad_span_costs_only_itself(void **state)
                  "{'resourceSpans':[{'scopeSpans':[{'spans':[" GOOD ",{%s},{" IDS
                  ",'startTimeUnixNano':6,'kind':9}]}]}]}",
                  cases[i][0]);
-        assert_int_equal(send_json(body, 0), 206);
+        assert_int_equal(send_json(body, 0), PARTIAL);
         expect_in_response("1 of 3 spans refused, the others are stored");
         expect_in_response(cases[i][1]);
         assert_int_equal(expect_spans(2)->spans[1].duration_ns, 0);
@@ -310,7 +313,7 @@ static void test_traces__a_resource_that_is_too_deep_costs_its_spans(void **stat
     (void)state;
     add_resource(&body, TIDE_ATTRIBUTE_DEPTH_MAX + 1, 1, 2);
     add_resource(&body, TIDE_ATTRIBUTE_DEPTH_MAX, 1, 3);
-    assert_int_equal(send_protobuf(&body), 206);
+    assert_int_equal(send_protobuf(&body), PARTIAL);
     expect_in_response("2 of 5 spans refused");
     expect_in_response("more than 16 levels");
     (void)expect_spans(3);
@@ -324,7 +327,7 @@ static void test_traces__large_spans_need_several_pushes(void **state)
     for (size_t i = 0; i < 4; i++)
         add_resource(&body, 0, i < 3 ? TIDE_TRACES_PUSH_BYTES_TARGET / 2 + i : TIDE_SPAN_BYTES_MAX,
                      1);
-    assert_int_equal(send_protobuf(&body), 206);
+    assert_int_equal(send_protobuf(&body), PARTIAL);
     expect_in_response("max_span_size");
     assert_int_equal(w.pushes, 2);
     (void)expect_spans(3);

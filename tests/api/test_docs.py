@@ -190,6 +190,11 @@ class Docs(unittest.TestCase):
         )
         self.assertEqual(set(keys), set(re.findall(r"(?m)^\| `ruler\.(\w+)` ", page("reference/configuration.md"))))
 
+    def test_the_table_of_refusals_is_current(self):
+        script = runpy.run_path(str(ROOT / "scripts/refusals.py"))
+        self.assertEqual(script["PAGE"].read_text(encoding="utf-8"), script["generate"](), "run scripts/refusals.py")
+        self.assertEqual(len(script["rows"]()), script["TABLE"].read_text(encoding="utf-8").count("\n    X("))
+
     def test_the_list_of_promql_functions_is_current_and_complete(self):
         script = runpy.run_path(str(ROOT / "scripts/promql_functions.py"))
         text = page("reference/promql-functions.md")

@@ -1,5 +1,10 @@
 """Runs another maker's server, such as Prometheus or VictoriaMetrics, with the methods of a Tidemark process."""
+import json
+import socket
+
+import programs
 from tidemark import Tidemark
+from waiting import wait_until
 
 
 class Peer(Tidemark):
@@ -14,3 +19,32 @@ class Peer(Tidemark):
 
     def start(self):
         return self.launch().wait_for("/-/ready")
+
+
+class Collector(Peer):
+    """OpenTelemetry's Collector. It receives OTLP over HTTP at its port, and passes metrics and logs to all exporters."""
+
+    def __init__(self, exporters):
+        super().__init__(programs.go_program("otelcol"), "--config={config_path}")
+        pipeline = {"receivers": ["otlp"], "exporters": list(exporters)}
+        config = {
+            "receivers": {"otlp": {"protocols": {"http": {"endpoint": "%s:%d" % (self.host, self.port)}}}},
+            "exporters": exporters,
+            # Its own metrics would need a fixed port.
+            "service": {
+                "telemetry": {"metrics": {"level": "none"}},
+                "pipelines": {"metrics": pipeline, "logs": pipeline},
+            },
+        }
+        with open(self.config_path, "w", encoding="utf-8") as file:
+            json.dump(config, file)
+
+    def start(self):
+        def listens():
+            assert self.alive(), self.log()
+            with socket.socket() as probe:
+                return probe.connect_ex((self.host, self.port)) == 0
+
+        self.launch()
+        wait_until(listens)
+        return self

@@ -45,15 +45,16 @@ static const char *respond_grpc(int status, const char *text,
     return tide__otlp_respond_grpc(status, text, outcome->rejected, body);
 }
 
-/* Exporters drop their data after RESOURCE_EXHAUSTED, which 429 would become. */
-const struct tide__bulk_protocol tide__bulk_otlp_grpc = {respond_grpc, 200, 200, 503};
+const struct tide__bulk_protocol tide__bulk_otlp_grpc = {respond_grpc, 200,
+                                                         TIDE__STATUSES_OTLP_GRPC};
 
 enum tide_err tide__bulk_negotiate_otlp(const struct tide_http_exchange *x,
                                         const struct tide__bulk_protocol *json,
                                         const struct tide__bulk_protocol **out,
                                         struct tide_diag *diag)
 {
-    static const struct tide__bulk_protocol protobuf = {respond_protobuf, 200, 200, 429};
+    static const struct tide__bulk_protocol protobuf = {respond_protobuf, 200,
+                                                        TIDE__STATUSES_OTLP_HTTP};
     bool is_json;
     const enum tide_err err =
         tide__negotiate_otlp_type(tide_http_header(x, "Content-Type"), &is_json, diag);

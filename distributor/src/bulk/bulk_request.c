@@ -36,6 +36,7 @@ struct bulk_request {
     size_t push_count, push_capacity;
     struct tide_routing routing; /* That of the pushes which are not stored. */
     bool is_stale;               /* A shard has rejected a push because it was split. */
+    bool is_throttled;           /* See tide__sent. */
     /* The pushes of this round without a result, and one for their sender. The thread that takes
      * the last sees what the others wrote (acq_rel), and continues the request. */
     atomic_size_t pending;
@@ -63,7 +64,7 @@ static struct tide__sent outcome_of(const struct bulk_request *request, int stat
         .status = status,
         .text = text,
         .has_failed = request->base.has_failed,
-        .is_rate_limited = request->base.is_rate_limited,
+        .is_throttled = request->is_throttled,
         .bytes = request->body_bytes,
         .received = request->outcome.accepted + request->outcome.rejected,
         .duplicates = request->outcome.repeated +
@@ -120,12 +121,18 @@ static void respond(struct bulk_request *request, int status, const char *text)
 }
 
 /* Responds to a request that has failed as a whole. */
-static void respond_error(struct bulk_request *request, int status, enum tide_err err)
+static void respond_error(struct bulk_request *request, enum tide_err err)
 {
+    const enum tide__refusal refusal =
+        request->base.is_rate_limited ? TIDE__REFUSAL_BYTE_RATE : tide__request_refusal(err);
+
     request->base.has_failed = true;
-    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = status != 429;
+    request->is_throttled = err == TIDE_ERR_LIMIT;
+    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] =
+        !request->is_throttled;
     tide_diag_set(&request->diag, "%s", tide_err_text(err));
-    respond(request, status, request->diag.text);
+    respond(request, tide__refusal_status(refusal, request->protocol->statuses),
+            request->diag.text);
 }
 
 /* Responds to a request whose pushes are all stored. */
@@ -151,7 +158,8 @@ static void respond_stored(struct bulk_request *request)
         tide_usage_reject(request->base.distributor->options.usage, request->base.tenant,
                           "max_streams_per_user", outcome->over_stream_limit, request->diag.text,
                           tide_clock_mono_ms());
-    respond(request, request->protocol->status_partial, request->diag.text);
+    respond(request, tide__refusal_status(TIDE__REFUSAL_INVALID_ITEMS, request->protocol->statuses),
+            request->diag.text);
 }
 
 /* ---- Pushes ---- */
@@ -195,7 +203,7 @@ static void end_round(struct bulk_request *request)
                           request->signal->name);
         if (err == TIDE_ERR_LIMIT)
             tide_diag_set(&request->diag, "no more tenants are accepted (limits.max_tenants)");
-        respond_error(request, tide_err_http_status(err), err);
+        respond_error(request, err);
     }
 }
 
@@ -267,7 +275,7 @@ void tide__bulk_resume(struct tide__request *base)
     const enum tide_err err = is_newer ? reroute(request, routing) : TIDE_OK;
 
     if (err != TIDE_OK)
-        respond_error(request, tide_err_http_status(err), err);
+        respond_error(request, err);
     else if (request->is_stale && !is_newer)
         end_round(request); /* The new shard has no leader yet. */
     else
@@ -520,7 +528,9 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
     if (request == NULL) {
         struct tide_buf empty = {0};
 
-        caller->respond(caller->context, 503, "text/plain; charset=utf-8", &empty);
+        caller->respond(caller->context,
+                        tide__refusal_status(TIDE__REFUSAL_UNAVAILABLE, body->protocol->statuses),
+                        "text/plain; charset=utf-8", &empty);
         return;
     }
     request->base = (struct tide__request){.kind = &signal->kind,
@@ -551,10 +561,7 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
         err = throttle(request);
     tide_tenant_routing_deinit(&shards);
     if (err != TIDE_OK) {
-        respond_error(request,
-                      err == TIDE_ERR_LIMIT ? body->protocol->status_rate_limited
-                                            : tide_err_http_status(err),
-                      err);
+        respond_error(request, err);
         return;
     }
     send_round(request);

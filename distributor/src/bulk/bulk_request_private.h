@@ -4,6 +4,7 @@
 #define TIDE_DISTRIBUTOR_BULK_REQUEST_PRIVATE_H
 
 #include "bulk_batch_private.h"
+#include "refusal_table_private.h"
 #include "request_private.h"
 #include "tide/codec/compression.h"
 
@@ -13,8 +14,8 @@ struct tide__bulk_protocol {
      * text  What was rejected and why; NULL if nothing was. */
     const char *(*respond)(int status, const char *text, const struct tide__bulk_outcome *outcome,
                            struct tide_buf *body);
-    /* The HTTP status if all records are stored, if some are rejected, and over the rate limit. */
-    int status_ok, status_partial, status_rate_limited;
+    int status_ok;                /* The HTTP status if all records are stored. */
+    enum tide__statuses statuses; /* It has the other statuses. */
 };
 
 /* Implements tide__bulk_protocol.respond with plain text. */

@@ -158,8 +158,9 @@ static void respond_setup(void *context, struct tide_http_exchange *x, const str
 
 void tide__handle_elasticsearch(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__bulk_protocol bulk = {respond_bulk, 200, 200, 429};
-    static const struct tide__bulk_protocol document = {respond_document, 201, 400, 429};
+    static const struct tide__bulk_protocol bulk = {respond_bulk, 200, TIDE__STATUSES_OTLP_HTTP};
+    static const struct tide__bulk_protocol document = {respond_document, 201,
+                                                        TIDE__STATUSES_PLAIN};
     struct path path = {.endpoint = {NULL, 0}};
     const enum tide_err err = read_path(tide_http_path(x), &path);
     const bool reads = is(tide_http_method(x), "GET,HEAD"), is_bulk = is(path.endpoint, "_bulk");

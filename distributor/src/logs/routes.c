@@ -62,7 +62,8 @@ void tide__logs_take_documents(void *context, struct tide_http_exchange *x,
 
 /* ---- Loki, and plain lines ---- */
 
-static const struct tide__bulk_protocol text_protocol = {tide__bulk_respond_text, 204, 400, 429};
+static const struct tide__bulk_protocol text_protocol = {tide__bulk_respond_text, 204,
+                                                         TIDE__STATUSES_PLAIN};
 
 static void handle_loki(void *context, struct tide_http_exchange *x)
 {
@@ -92,7 +93,8 @@ static const char *respond_otlp_json(int status, const char *text,
 
 static void handle_otlp(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__bulk_protocol json = {respond_otlp_json, 200, 200, 429};
+    static const struct tide__bulk_protocol json = {respond_otlp_json, 200,
+                                                    TIDE__STATUSES_OTLP_HTTP};
     struct tide__logs_body body = {.decode = tide__logs_decode_otlp_protobuf};
     struct tide_diag diag = {{0}};
     const enum tide_err err = tide__bulk_negotiate_otlp(x, &json, &body.base.protocol, &diag);

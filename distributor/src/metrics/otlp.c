@@ -416,17 +416,17 @@ const struct tide__protocol tide__otlp = {.stage = stage_body,
                                           .print = print_point,
                                           .respond = respond_protobuf,
                                           .status_ok = 200,
-                                          .may_store_part = true};
+                                          .statuses = TIDE__STATUSES_OTLP_HTTP};
 static const struct tide__protocol grpc_protocol = {.stage = stage_body,
                                                     .print = print_point,
                                                     .respond = respond_grpc,
                                                     .status_ok = 200,
-                                                    .may_store_part = true};
+                                                    .statuses = TIDE__STATUSES_OTLP_GRPC};
 const struct tide__protocol tide__otlp_json = {.stage = stage_json,
                                                .print = print_json,
                                                .respond = respond_json,
                                                .status_ok = 200,
-                                               .may_store_part = true};
+                                               .statuses = TIDE__STATUSES_OTLP_HTTP};
 
 /* ---- Requests ---- */
 

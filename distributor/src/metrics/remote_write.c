@@ -578,8 +578,5 @@ static const char *write_nothing(void *caller, int status, const char *text,
     return "";
 }
 
-const struct tide__protocol tide__scraped = {.stage = stage_body,
-                                             .print = print_series,
-                                             .respond = write_nothing,
-                                             .status_ok = 204,
-                                             .drops_new_series = true};
+const struct tide__protocol tide__scraped = {
+    .stage = stage_body, .print = print_series, .respond = write_nothing, .status_ok = 204};

@@ -7,6 +7,7 @@
 #include "client_errors_private.h"
 #include "owner_meter_private.h"
 #include "ref_cache_private.h"
+#include "refusal_table_private.h"
 #include "tide/formats/scraped_write.h"
 #include "tide/formats/write_request.h"
 #include "tide/model/push.h"
@@ -29,12 +30,10 @@ struct tide__protocol {
      * text  What was rejected and why; or NULL. */
     const char *(*respond)(void *caller, int status, const char *text,
                            const struct tide__write_outcome *outcome, struct tide_buf *body);
-    int status_ok;       /* The HTTP status if all was stored. */
-    bool may_store_part; /* It is also the status if some samples were rejected permanently. */
+    int status_ok;                /* The HTTP status if all was stored. */
+    enum tide__statuses statuses; /* It has the other statuses. */
     /* Another value for the millisecond of a sample replaces it, instead of being rejected. */
     bool last_write_wins;
-    /* New series that are rejected under memory pressure are no reason to send the body again. */
-    bool drops_new_series;
     /* Senders name themselves in a replica label, for HA deduplication. */
     bool has_ha_replicas;
 };
@@ -42,6 +41,14 @@ extern const struct tide__protocol tide__remote_write;
 extern const struct tide__protocol tide__scraped;
 extern const struct tide__protocol tide__otlp;
 extern const struct tide__protocol tide__otlp_json;
+
+/* Returns whether a protocol responds with success if some samples are refused for good, and says
+ * in the body how many. */
+static inline bool tide__reports_part(const struct tide__protocol *protocol)
+{
+    return tide__refusal_status(TIDE__REFUSAL_INVALID_ITEMS, protocol->statuses) ==
+           protocol->status_ok;
+}
 
 /* Returns a number for a reference of a shard. */
 static inline uint64_t tide__shard_ref(uint32_t shard, uint32_t ref)

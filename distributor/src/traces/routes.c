@@ -23,7 +23,7 @@ static const char *respond_json(int status, const char *text,
 
 static void handle_http(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__bulk_protocol json = {respond_json, 200, 200, 429};
+    static const struct tide__bulk_protocol json = {respond_json, 200, TIDE__STATUSES_OTLP_HTTP};
     struct tide__traces_body body = {.decode = tide__traces_decode_otlp_protobuf};
     struct tide_diag diag = {{0}};
     const enum tide_err err = tide__bulk_negotiate_otlp(x, &json, &body.base.protocol, &diag);
@@ -44,7 +44,8 @@ static void handle_grpc(void *context, struct tide_http_exchange *x)
 
 static void handle_zipkin(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__bulk_protocol protocol = {tide__bulk_respond_text, 202, 400, 429};
+    static const struct tide__bulk_protocol protocol = {tide__bulk_respond_text, 202,
+                                                        TIDE__STATUSES_PLAIN};
     struct tide__traces_body body = {.base.protocol = &protocol,
                                      .decode = tide__traces_decode_zipkin};
     struct tide_diag diag = {{0}};

@@ -114,7 +114,8 @@ int tide__traces_write_and_wait(struct tide_distributor *distributor, const char
                                 struct tide_slice tenant, tide__traces_decoder decode,
                                 struct tide_slice bytes)
 {
-    static const struct tide__bulk_protocol protocol = {write_nothing, 200, 200, 429};
+    static const struct tide__bulk_protocol protocol = {write_nothing, 200,
+                                                        TIDE__STATUSES_OTLP_HTTP};
     const struct tide__traces_body body = {{&protocol, tenant, bytes, TIDE_ENCODING_IDENTITY},
                                            decode};
     struct tide__write_waiter waiter;

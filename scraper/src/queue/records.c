@@ -162,7 +162,7 @@ static void refuse(struct sorter *s, const struct record *record, enum tide_err 
 static bool is_limit(enum tide_err why)
 {
     return why != TIDE_ERR_DUPLICATE_TIMESTAMP && why != TIDE_ERR_TOO_OLD &&
-           why != TIDE_ERR_TOO_NEW && why != TIDE_ERR_MEMORY_SHORT;
+           why != TIDE_ERR_TOO_NEW;
 }
 
 static void sort_record(struct sorter *s, const struct record *record, bool is_series)

@@ -81,8 +81,7 @@ void tide_distributor_free(struct tide_distributor *distributor);
 void tide_distributor_metric_routes(struct tide_distributor *distributor, size_t body_bytes_max,
                                     struct tide_http_routes *routes);
 
-/* Returns the sink for the scraper of this process. It rejects new series under memory pressure for
- * good, because retries would hold up the samples of all other targets. */
+/* Returns the sink for the scraper of this process. */
 struct tide_scraped_sink tide_distributor_scraped_sink(struct tide_distributor *distributor);
 
 /* Adds the routes that receive logs, as docs/how-to/sending-logs.md describes them. */

@@ -1,0 +1,73 @@
+#include "refusal_table_private.h"
+
+enum waiting { FUTILE, HELPS };
+enum reaction { DROPS, RETRIES, NEVER };
+
+/* No sender may lose what would be stored later. And where waiting is futile, Prometheus and the
+ * Collector must go on. vmagent retries until an operator has mended the cause. */
+#define CHECK(name, waiting, plain, otlp_http, otlp_grpc, prometheus, vmagent, collector, reason)  \
+    _Static_assert(waiting == FUTILE ||                                                            \
+                       (prometheus != DROPS && vmagent != DROPS && collector != DROPS),            \
+                   #name ": a sender drops what would be stored later");                           \
+    _Static_assert(waiting == HELPS || (prometheus != RETRIES && collector != RETRIES),            \
+                   #name ": a sender retries in vain");
+TIDE__REFUSAL_MAP(CHECK)
+
+#define ROW(name, waiting, plain, otlp_http, otlp_grpc, ...)                                       \
+    [TIDE__REFUSAL_##name] = {waiting,                                                             \
+                              {[TIDE__STATUSES_PLAIN] = plain,                                     \
+                               [TIDE__STATUSES_OTLP_HTTP] = otlp_http,                             \
+                               [TIDE__STATUSES_OTLP_GRPC] = otlp_grpc}},
+static const struct {
+    enum waiting waiting;
+    int statuses[TIDE__STATUSES_OTLP_GRPC + 1];
+} rows[] = {TIDE__REFUSAL_MAP(ROW)};
+
+enum tide__refusal tide__request_refusal(enum tide_err err)
+{
+    switch (err) {
+    case TIDE_ERR_MEDIA_TYPE:
+        return TIDE__REFUSAL_MEDIA_TYPE;
+    case TIDE_ERR_TOO_LARGE:
+        return TIDE__REFUSAL_TOO_LARGE;
+    case TIDE_ERR_DENIED:
+        return TIDE__REFUSAL_UNAUTHENTICATED;
+    case TIDE_ERR_FORBIDDEN:
+        return TIDE__REFUSAL_FORBIDDEN;
+    case TIDE_ERR_LIMIT:
+        return TIDE__REFUSAL_TENANT_LIMIT;
+    case TIDE_ERR_MEMORY_SHORT:
+        return TIDE__REFUSAL_MEMORY_SHORT;
+    default:
+        break;
+    }
+    /* Each error says whether it is the client's, a failure of the server, or passing. */
+    if (tide_err_http_status(err) < 500)
+        return TIDE__REFUSAL_MALFORMED;
+    return tide_err_http_status(err) == 500 ? TIDE__REFUSAL_INTERNAL : TIDE__REFUSAL_UNAVAILABLE;
+}
+
+enum tide__refusal tide__item_refusal(enum tide_err why)
+{
+    switch (why) {
+    case TIDE_ERR_SERIES_LIMIT:
+    case TIDE_ERR_METRIC_LIMIT:
+    case TIDE_ERR_LIMIT: /* A head has a fixed limit, too. */
+        return TIDE__REFUSAL_SERIES_LIMIT;
+    case TIDE_ERR_MEMORY_LIMIT:
+        return TIDE__REFUSAL_MEMORY_LIMIT;
+    default:
+        return tide_err_http_status(why) < 500 ? TIDE__REFUSAL_INVALID_ITEMS
+                                               : tide__request_refusal(why);
+    }
+}
+
+bool tide__waiting_helps(enum tide__refusal refusal)
+{
+    return rows[refusal].waiting == HELPS;
+}
+
+int tide__refusal_status(enum tide__refusal refusal, enum tide__statuses statuses)
+{
+    return rows[refusal].statuses[statuses];
+}
