@@ -43,21 +43,38 @@ static enum tide_memory_pressure pressure_of(const struct tide_memory_facts *fac
     return percent >= TIDE_MEMORY_MODERATE_PERCENT ? TIDE_PRESSURE_MODERATE : TIDE_PRESSURE_NONE;
 }
 
+/* Returns the least that stays pinned when all work has ended. */
+static uint64_t pinned_after_work(const struct tide_memory_facts *facts, uint64_t pinned_bytes)
+{
+    return tide_max_u64(tide_excess_u64(pinned_bytes, facts->work_peak_bytes),
+                        facts->spilled_bytes);
+}
+
+static uint64_t series_room(const struct tide_memory_facts *facts, uint64_t pinned_bytes)
+{
+    const uint64_t limit = facts->write_limit_bytes;
+    const uint64_t address_bytes =
+        part_of(limit, (uint32_t)tide_min_u64(facts->address_percent, 100));
+    const uint64_t used = tide_max_u64(pinned_bytes, address_bytes);
+
+    return tide_excess_u64(part_of(limit, TIDE_MEMORY_CRITICAL_PERCENT),
+                           tide_max_u64(used, part_of(limit, TIDE_MEMORY_HIGH_PERCENT)));
+}
+
 /* Decides what is admitted and flushed. */
 static void decide_writes(const struct tide_memory_facts *facts, struct tide_memory_decision *out)
 {
     const uint64_t limit = facts->write_limit_bytes;
-    const uint64_t critical = part_of(limit, TIDE_MEMORY_CRITICAL_PERCENT);
     const uint64_t percent = out->pinned_bytes * 100 / tide_max_u64(limit, 1);
-    const uint64_t used = tide_max_u64(
-        out->pinned_bytes, part_of(limit, (uint32_t)tide_min_u64(facts->address_percent, 100)));
 
     out->percent =
         (uint32_t)tide_max_u64(tide_min_u64(percent, UINT32_MAX), facts->address_percent);
     out->pressure = pressure_of(facts, out->pinned_bytes, out->percent);
-    out->series_reserve_bytes = critical - part_of(limit, TIDE_MEMORY_HIGH_PERCENT);
-    out->series_room_bytes =
-        tide_min_u64(tide_excess_u64(critical, used), out->series_reserve_bytes);
+    out->series_reserve_bytes =
+        part_of(limit, TIDE_MEMORY_CRITICAL_PERCENT) - part_of(limit, TIDE_MEMORY_HIGH_PERCENT);
+    out->series_room_bytes = series_room(facts, out->pinned_bytes);
+    out->series_room_after_work_bytes =
+        series_room(facts, pinned_after_work(facts, out->pinned_bytes));
     out->write_room_bytes = tide_excess_u64(limit, out->pinned_bytes);
 }
 
@@ -91,8 +108,7 @@ static uint64_t spill_threshold(const struct tide_memory_facts *facts)
 static void decide_spilling(const struct tide_memory_facts *facts, struct tide_memory_decision *out)
 {
     /* Work has been granted its memory, which is soon free again. It must not make heads spill. */
-    const uint64_t without_work = tide_max_u64(
-        tide_excess_u64(out->pinned_bytes, facts->work_peak_bytes), facts->spilled_bytes);
+    const uint64_t without_work = pinned_after_work(facts, out->pinned_bytes);
 
     /* Heads can grow faster than caches and queries give way, so this room bounds theirs, too. */
     out->reserved_room_bytes = tide_excess_u64(
@@ -110,6 +126,7 @@ struct tide_memory_decision tide_memory_decide(const struct tide_memory_facts *f
         .pinned_bytes = tide_excess_u64(facts->resident_bytes, reclaimable) + facts->spilled_bytes,
         .series_room_bytes = UINT64_MAX,
         .series_reserve_bytes = UINT64_MAX,
+        .series_room_after_work_bytes = UINT64_MAX,
         .write_room_bytes = UINT64_MAX,
         .reserved_room_bytes = UINT64_MAX,
         .heap_room_bytes = UINT64_MAX,
@@ -120,6 +137,7 @@ struct tide_memory_decision tide_memory_decide(const struct tide_memory_facts *f
     decide_writes(facts, &decision);
     decide_caches(facts, &decision);
     decide_spilling(facts, &decision);
+    TIDE_ASSERT(decision.series_room_bytes <= decision.series_room_after_work_bytes);
     TIDE_ASSERT(decision.series_room_bytes <= decision.write_room_bytes);
     TIDE_ASSERT(decision.pressure < TIDE_PRESSURE_CRITICAL || decision.series_room_bytes == 0);
     return decision;

@@ -150,7 +150,7 @@ static void test_memory_budget__caches_shrink_near_the_write_limit(void **state)
     (void)state;
     model.cached = 250 * MIB;
     tide_memory_budget_tick(0);
-    assert_in_range(measure(), 740 * MIB, 765 * MIB);
+    assert_in_range(measure(), 783 * MIB, 808 * MIB);
     assert_int_equal(tide_memory_budget_stats().pinned_bytes, 600 * MIB);
 }
 

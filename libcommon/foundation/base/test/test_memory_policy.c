@@ -51,6 +51,7 @@ static void check_monotony(const struct tide_memory_facts *facts)
     after = tide_memory_decide(&fuller);
     assert_true(after.pressure >= before.pressure);
     assert_true(after.series_room_bytes <= before.series_room_bytes);
+    assert_true(after.series_room_after_work_bytes <= before.series_room_after_work_bytes);
     assert_true(after.write_room_bytes <= before.write_room_bytes);
     assert_true(after.heap_room_bytes <= before.heap_room_bytes);
     assert_true(after.reserved_room_bytes <= before.reserved_room_bytes);

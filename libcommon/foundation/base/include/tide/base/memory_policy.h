@@ -69,6 +69,8 @@ struct tide_memory_decision {
     /* New series have this room until the pressure is critical. Below a high pressure it stays at
      * series_reserve_bytes, which is the distance between the two. */
     uint64_t series_room_bytes, series_reserve_bytes;
+    /* They will have about this room once the running requests and background work have ended. */
+    uint64_t series_room_after_work_bytes;
     uint64_t write_room_bytes; /* Pinned memory has this room until the write limit. */
     /* Allocations with a reservation, and all others, spill when their room is used up. */
     uint64_t reserved_room_bytes, heap_room_bytes;
