@@ -247,6 +247,14 @@ groups:
   - name: tidemark_owners
     interval: 15s
     rules:
+      - alert: TidemarkNoMemoryForNewSeries
+        expr: max by (tenant, origin_label, origin, metric) (tide_ingester_series_shortage_seconds)
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            New series find no memory{{ with $labels.tenant }} in the tenant {{ . }}{{ end }}{{ with $labels.origin }},
+            where {{ $labels.origin_label }}={{ . }} has grown most{{ end }}{{ with $labels.metric }}, by the metric {{ . }}{{ end }}
+          runbook: "docs/reference/alerts.md#tidemarknomemoryfornewseries"
       - alert: TidemarkOwnerNearSeriesLimit
         expr: |
           max by (tenant, owner) (last_over_time(tide_owner_limited_series[2m]))

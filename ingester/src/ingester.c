@@ -209,8 +209,6 @@ static void destroy(struct tide_ingester *ingester)
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
     pthread_mutex_destroy(&ingester->settings_lock);
-    tide_map_clear(&ingester->weighed_tenants, tide_mem_free);
-    pthread_mutex_destroy(&ingester->weigh_lock);
     for (enum tier tier = 0; tier < TIERS; tier++)
         pthread_mutex_destroy(&ingester->ownership_locks[tier]);
 
@@ -338,7 +336,6 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     pthread_mutex_init(&ingester->drained_lock, NULL);
     pthread_cond_init(&ingester->drained, NULL);
     pthread_mutex_init(&ingester->settings_lock, NULL);
-    pthread_mutex_init(&ingester->weigh_lock, NULL);
     for (enum tier tier = 0; tier < TIERS; tier++)
         pthread_mutex_init(&ingester->ownership_locks[tier], NULL);
 

@@ -1,5 +1,5 @@
-/* While memory is short, new series are rejected first, starting with the tenants that use most
- * memory. Writes to existing series continue. */
+/* While memory is short, the leader takes refused series out of a push, and stores the rest.
+ * test_series_shares.c tests which series those are. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,11 +9,12 @@
 
 #include "support_ingester.h"
 #include "support_memory.h"
+#include "tide/base/clock.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 static atomic_uint percent;
+static int64_t now_ms;
 
 static struct tide_memory_decision memory(void)
 {
@@ -25,9 +26,9 @@ static int setup(void **state)
     static struct store store;
 
     atomic_store(&percent, 0);
+    now_ms = tide_clock_wall_ms();
     store_init(&store);
     store.options.memory = memory;
-    store.options.tenants_max = 1000;
     store_open(&store);
     *state = &store;
     return 0;
@@ -51,7 +52,7 @@ static enum tide_err write_as(struct store *store, const char *tenant, int n, in
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
         request.builders[shard].results = is_rule_result;
     request_sample(&request, "x", n, ts_ms, n);
-    request_send(&request, 1000, &out);
+    request_send(&request, now_ms, &out);
     request_deinit(&request);
     if (out.err != TIDE_OK)
         return out.err;
@@ -61,60 +62,6 @@ static enum tide_err write_as(struct store *store, const char *tenant, int n, in
 static enum tide_err write_at(struct store *store, const char *tenant, int n, int64_t ts_ms)
 {
     return write_as(store, tenant, n, ts_ms, false);
-}
-
-static void test_admission__rules_of_small_tenants_get_new_series_longest(void **state)
-{
-    struct store *store = *state;
-
-    for (int n = 0; n < 1000; n++)
-        assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
-    for (int n = 100; n < 150; n++)
-        assert_int_equal(write_at(store, "small", n, 1000), TIDE_OK);
-    atomic_store(&percent, 94);
-    assert_int_equal(write_as(store, "large", 2000, 2000, true), TIDE_ERR_MEMORY_SHORT);
-    atomic_store(&percent, 99);
-    assert_int_equal(write_at(store, "small", 1, 2000), TIDE_ERR_MEMORY_SHORT);
-    assert_int_equal(write_as(store, "small", 1, 2000, true), TIDE_OK);
-    atomic_store(&percent, 100);
-    assert_int_equal(write_as(store, "small", 2, 2000, true), TIDE_ERR_MEMORY_SHORT);
-}
-
-static void test_admission__new_series_and_large_tenants_go_first(void **state)
-{
-    struct store *store = *state;
-
-    for (int n = 0; n < 1000; n++)
-        assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
-    for (int n = 0; n < 50; n++)
-        assert_int_equal(write_at(store, "small", n, 1000), TIDE_OK);
-    atomic_store(&percent, 86);
-    for (int n = 0; n < 20; n++) {
-        assert_int_equal(write_at(store, "large", n, 2000), TIDE_OK);
-        assert_int_equal(write_at(store, "large", 2000 + n, 2000), TIDE_ERR_MEMORY_SHORT);
-        assert_int_equal(write_at(store, "small", 2000 + n, 2000), TIDE_OK);
-    }
-    atomic_store(&percent, 94);
-    for (int n = 0; n < 20; n++) {
-        assert_int_equal(write_at(store, "large", n, 3000), TIDE_OK);
-        assert_int_equal(write_at(store, "small", n, 3000), TIDE_OK);
-        assert_int_equal(write_at(store, "small", 3000 + n, 3000), TIDE_ERR_MEMORY_SHORT);
-    }
-    assert_int_equal(write_at(store, "tiny", 0, 3000), TIDE_OK);
-    atomic_store(&percent, 98);
-    for (int n = 0; n < 20; n++) {
-        assert_int_equal(write_at(store, "large", n, 4000), TIDE_ERR_NO_MEMORY);
-        assert_int_equal(write_at(store, "small", n, 4000), TIDE_OK);
-    }
-    atomic_store(&percent, 100);
-    assert_int_equal(write_at(store, "new", 0, 4000), TIDE_ERR_MEMORY_SHORT);
-    /* A replay decides as the first time did, whatever memory there is by then. */
-    atomic_store(&percent, 0);
-    store_close(store);
-    store_open(store);
-    assert_null(strstr(read_all(store, "small", "x"), "n=\"3001\""));
-    assert_non_null(strstr(read_all(store, "small", "x"), "n=\"2001\""));
-    assert_int_equal(write_at(store, "new", 1, 5000), TIDE_OK);
 }
 
 /* Returns the first number from n on whose series belongs to a shard. */
@@ -132,78 +79,147 @@ static int series_in(struct store *store, const char *tenant, uint32_t wanted, i
     }
 }
 
-/* After splits, a shard may have only small tenants, and another one only the large one. */
-static void test_admission__tenants_are_weighed_over_all_shards(void **state)
+static void test_admission__the_result_is_that_of_the_whole_push(void **state)
 {
     struct store *store = *state;
+    struct request request;
+    struct outcome out;
+    int n[5];
+
+    for (int i = 0; i < 5; i++)
+        n[i] = series_in(store, "t", 0, i == 0 ? 0 : n[i - 1] + 1);
+    assert_int_equal(write_at(store, "t", n[1], now_ms), TIDE_OK);
+    assert_int_equal(write_at(store, "t", n[3], now_ms), TIDE_OK);
+    atomic_store(&percent, 96);
+    request_init(&request, store, "t");
+    request_sample(&request, "x", n[0], now_ms, 0);
+    request_sample(&request, "x", n[1], now_ms + 1, 7);
+    request_sample(&request, "x", n[2], now_ms, 0);
+    request_sample(&request, "x", n[3], now_ms, -1); /* The series has another value there. */
+    request_histogram(&request, "x", n[4], now_ms, 1, 1);
+    request_send(&request, now_ms, &out);
+    request_deinit(&request);
+
+    assert_int_equal(out.err, TIDE_OK);
+    assert_int_equal(out.ref_count, 5);
+    assert_memory_equal(out.refs, ((uint32_t[]){TIDE_PUSH_NEW, 0, TIDE_PUSH_NEW, 1, TIDE_PUSH_NEW}),
+                        5 * sizeof(uint32_t));
+    assert_int_equal(out.reject_count, 4);
+    assert_memory_equal(out.rejects,
+                        ((struct tide_push_reject[]){{0, TIDE_ERR_MEMORY_SHORT},
+                                                     {2, TIDE_ERR_MEMORY_SHORT},
+                                                     {3, TIDE_ERR_DUPLICATE_TIMESTAMP},
+                                                     {4, TIDE_ERR_MEMORY_SHORT}}),
+                        4 * sizeof(out.rejects[0]));
+    assert_non_null(strstr(read_all(store, "t", "x"), ":7\n"));
+}
+
+static void test_admission__a_refused_series_does_not_reach_the_log(void **state)
+{
+    struct store *store = *state;
+    uint64_t before;
+
+    assert_int_equal(write_at(store, "t", 0, now_ms), TIDE_OK);
+    before = log_bytes(store);
+    atomic_store(&percent, 96);
+    for (int n = 1; n <= 1000; n++)
+        assert_int_equal(write_at(store, "t", n, now_ms), TIDE_ERR_MEMORY_SHORT);
+    assert_true(log_bytes(store) - before < 1000); /* The leaders also log the time. */
+}
+
+static void test_admission__rules_and_own_metrics_get_new_series_longest(void **state)
+{
+    struct store *store = *state;
+
+    atomic_store(&percent, 96);
+    assert_int_equal(write_at(store, "t", 0, now_ms), TIDE_ERR_MEMORY_SHORT);
+    assert_int_equal(write_as(store, "t", 0, now_ms, true), TIDE_OK);
+    atomic_store(&percent, 120);
+    assert_int_equal(write_as(store, "t", 1, now_ms, true), TIDE_ERR_MEMORY_SHORT);
+    assert_int_equal(write_at(store, "_tidemark", 1, now_ms), TIDE_OK);
+}
+
+/* Writes new series of a metric until one is refused, and returns how many were stored. */
+static int flood(struct store *store, const char *name)
+{
+    struct outcome out = {.reject_count = 0};
     int n = 0;
 
-    for (int i = 0; i < 1000; i++) {
-        n = series_in(store, "large", 0, n + 1);
-        assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
+    for (; out.reject_count == 0; n++) {
+        struct request request;
+
+        request_init(&request, store, "t");
+        request_sample(&request, name, n, now_ms, 0);
+        request_send(&request, now_ms, &out);
+        request_deinit(&request);
+        assert_int_equal(out.err, TIDE_OK);
+        assert_true(n < 10000);
     }
-    assert_int_equal(write_at(store, "a", series_in(store, "a", 1, 0), 1000), TIDE_OK);
-    assert_int_equal(write_at(store, "b", series_in(store, "b", 1, 0), 1000), TIDE_OK);
-    atomic_store(&percent, 86);
-    assert_int_equal(write_at(store, "a", series_in(store, "a", 1, 1000), 2000), TIDE_OK);
-    assert_int_equal(write_at(store, "b", series_in(store, "b", 1, 1000), 2000), TIDE_OK);
-    for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
-        assert_int_equal(write_at(store, "large", series_in(store, "large", shard, n + 1), 2000),
-                         TIDE_ERR_MEMORY_SHORT);
+    return n - 1;
 }
 
-/* There is no other tenant to make room for. */
-static void test_admission__who_is_alone_is_not_large(void **state)
+static void test_admission__without_a_job_the_metric_is_the_origin(void **state)
+{
+    atomic_store(&percent, 93);
+    assert_true(flood(*state, "first") > 0);
+    assert_true(flood(*state, "second") > 0);
+}
+
+static void test_admission__an_owner_is_the_origin_of_all_its_metrics(void **state)
 {
     struct store *store = *state;
+    struct request request;
+    struct outcome out = {.reject_count = 0};
 
-    for (int n = 0; n < 20; n++)
-        assert_int_equal(write_at(store, "_tidemark", n, 1000), TIDE_OK);
-    for (int n = 0; n < 50; n++)
-        assert_int_equal(write_at(store, "a", n, 1000), TIDE_OK);
-    atomic_store(&percent, 90);
-    for (int n = 0; n < 50; n++)
-        assert_int_equal(write_at(store, "a", 100 + n, 1000), TIDE_OK);
-    atomic_store(&percent, 99);
-    for (int n = 0; n < 50; n++)
-        assert_int_equal(write_at(store, "a", n, 2000), TIDE_OK);
+    store->options.limits.attribution =
+        (struct tide_cost_attribution){.label = TIDE_SLICE("n"), .owners_max = 10};
+    store_reload(store);
+    atomic_store(&percent, 93);
+    request_init(&request, store, "t");
+    for (int metric = 0; out.reject_count == 0; metric++) {
+        char name[16];
+
+        snprintf(name, sizeof(name), "m%d", metric);
+        request_sample(&request, name, 1, now_ms, 0);
+        request_send(&request, now_ms, &out);
+        assert_true(metric < 10000);
+    }
+    request_deinit(&request);
+    assert_int_equal(write_at(store, "t", 2, now_ms), TIDE_OK);
 }
 
-/* Each has less than 1/256 of the heads, but together they fill the memory. */
-static void test_admission__hundreds_of_similar_tenants_are_not_tiny(void **state)
+static void test_admission__under_critical_pressure_a_busy_tenant_waits(void **state)
 {
-    enum { TENANTS = 400 };
     struct store *store = *state;
-    int accepted = 0;
-    char name[16];
+    struct request request;
+    struct outcome out = {.err = TIDE_OK};
+    int64_t ts_ms = now_ms - 1000000;
 
-    for (int i = 0; i < TENANTS; i++) {
-        (void)snprintf(name, sizeof(name), "t%03d", i);
-        for (int n = 0; n < 1 + i % 2; n++)
-            assert_int_equal(write_at(store, name, n, 1000), TIDE_OK);
+    assert_int_equal(write_at(store, "busy", 0, ts_ms), TIDE_OK);
+    atomic_store(&percent, 96);
+    request_init(&request, store, "busy");
+    for (int pushes = 0; out.err == TIDE_OK; pushes++) {
+        for (int i = 0; i < 1000; i++)
+            request_sample(&request, "x", 0, ++ts_ms, i);
+        request_send(&request, now_ms, &out);
+        assert_true(pushes < 100);
     }
-    atomic_store(&percent, 94);
-    for (int i = 0; i < TENANTS; i += 2) {
-        (void)snprintf(name, sizeof(name), "t%03d", i);
-        accepted +=
-            write_at(store, name, 0, 2000) == TIDE_OK && write_at(store, name, 7, 2000) == TIDE_OK;
-    }
-    assert_in_range(accepted, 0, TENANTS / 4);
-    assert_int_equal(write_at(store, "new", 0, 2000), TIDE_OK);
+    request_deinit(&request);
+    assert_int_equal(out.err, TIDE_ERR_NO_MEMORY);
+    assert_true(out.came_back);
 }
+
+#define TEST(name) cmocka_unit_test_setup_teardown(test_admission__##name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(
-            test_admission__rules_of_small_tenants_get_new_series_longest, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_admission__new_series_and_large_tenants_go_first,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_admission__tenants_are_weighed_over_all_shards, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_admission__who_is_alone_is_not_large, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_admission__hundreds_of_similar_tenants_are_not_tiny,
-                                        setup, teardown),
+        TEST(the_result_is_that_of_the_whole_push),
+        TEST(a_refused_series_does_not_reach_the_log),
+        TEST(rules_and_own_metrics_get_new_series_longest),
+        TEST(without_a_job_the_metric_is_the_origin),
+        TEST(an_owner_is_the_origin_of_all_its_metrics),
+        TEST(under_critical_pressure_a_busy_tenant_waits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -74,6 +74,14 @@ static struct tide_memory_decision memory(void)
     return memory_at(used_percent);
 }
 
+static struct flush_job planned(struct tide_shard *shard)
+{
+    struct flush_job job = {.shard = shard, .signal = &tide_metrics_signal};
+
+    assert_true(tide__flush_plan(&job));
+    return job;
+}
+
 /* While memory is not short, the samples that arrive last stay with their series. */
 static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
 {
@@ -81,7 +89,6 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
     struct store store;
     struct request request;
     struct outcome out;
-    bool soon, evicts;
     struct tide_shard *shard;
     uint32_t id;
 
@@ -102,13 +109,11 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
     store_clock_set(&store, day_ms + 5 * DAY_MS);
     shard = tide__shard_use(store.ingester, id);
     used_percent = 10; /* The samples wait for more, and only the clock ends that. */
-    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
-    assert_true(soon);
+    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
     used_percent = 60;
-    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), day_ms);
+    assert_int_equal(planned(shard).cut_ms, day_ms);
     used_percent = 80;
-    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts),
-                     day_ms + 4 * DAY_MS);
+    assert_int_equal(planned(shard).cut_ms, day_ms + 4 * DAY_MS);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -152,13 +157,12 @@ static void test_flush_policy__a_backfill_with_churn_leaves_by_block_ranges(void
     assert_int_equal(ended_after(store, 600, end_ms + 12 * DAY_MS, 1 << 30), INT64_MIN);
 }
 
-/* A flush of so few samples is not worth it until new series are refused. */
-static void test_flush_policy__series_are_evicted_when_new_series_are_refused(void **state)
+/* A flush of so few samples is only worth it for the series that have ended. */
+static void test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_sample(void **state)
 {
     const int64_t now_ms = INT64_C(21000) * DAY_MS;
     struct store store;
     struct request request;
-    bool soon, evicts;
     struct tide_shard *shard;
     uint32_t id;
 
@@ -173,13 +177,16 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     request_deinit(&request);
     write_one(&store, "t", "x", 0, now_ms, 1);
     shard = tide__shard_use(store.ingester, id);
-    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
-    used_percent = 85;
-    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MAX);
-    assert_true(evicts);
-    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].flushed_ms =
-        tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
-    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
+    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
+    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= TIDE__ACTIVE_MS;
+    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - TIDE__ACTIVE_MS;
+    used_percent = 74;
+    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
+    used_percent = 75;
+    assert_int_equal(planned(shard).cut_ms, INT64_MAX);
+    assert_true(planned(shard).evicts);
+    shard->blocks_part->evicted_ms = tide_clock_mono_ms() + DAY_MS; /* This is never long ago. */
+    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -375,7 +382,8 @@ int main(void)
             test_flush_policy__a_backfill_with_churn_leaves_by_block_ranges, flush_setup,
             flush_teardown),
         cmocka_unit_test(test_flush_policy__short_memory_takes_all_old_samples),
-        cmocka_unit_test(test_flush_policy__series_are_evicted_when_new_series_are_refused),
+        cmocka_unit_test(
+            test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_sample),
         cmocka_unit_test(test_flush_policy__a_seal_that_is_left_ends),
         cmocka_unit_test_setup_teardown(test_flush_policy__old_samples_put_a_checkpoint_off,
                                         flush_setup, flush_teardown),

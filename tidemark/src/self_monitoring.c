@@ -1,20 +1,17 @@
 /* Starts the telemetry of a process: storing its own metrics, and exporting its spans. */
 #include "process.h"
 
-#include "memory_management.h"
-#include "tide/base/memory_budget.h"
 #include "tide/tracing/trace.h"
 
 #include <stdio.h>
 #include <unistd.h>
 
-/* Own metrics give way to the samples of others before these are refused. */
+/* Own metrics are stored however short memory is, because their alerts say why it is. */
 static bool has_room(void *context)
 {
     const struct process *process = context;
 
-    return tide_memory_budget_decision().pressure < TIDE_PRESSURE_CRITICAL &&
-           (process->ingester == NULL || tide_ingester_health(process->ingester) == TIDE_OK);
+    return process->ingester == NULL || tide_ingester_health(process->ingester) == TIDE_OK;
 }
 
 /* Writes the address of the HTTP server as a Prometheus on another machine would have it: with the

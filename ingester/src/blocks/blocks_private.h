@@ -5,6 +5,8 @@
 
 #include "history/history_private.h"
 
+#include "tide/signal/admission_ops.h"
+
 /* ---- blocks_state.c ---- */
 
 /* The size of tide_shard.blocks_part. */
@@ -23,6 +25,28 @@ TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingest
 void tide__flusher_stop(struct tide_ingester *ingester);
 /* Makes the flusher look for due shards now. Threads: any. */
 void tide__flusher_wake(struct tide_ingester *ingester);
+
+/* ---- eviction.c. Threads: any. Times are those of tide_clock_mono_ms(). ---- */
+
+/* A series that goes on gets a sample within this time. Prometheus advises against scrape intervals
+ * of more than two minutes. */
+#define TIDE__ACTIVE_MS 150000
+
+/* Makes the flusher evict all series of the shards that this node leads, as soon as it may. */
+void tide__eviction_request(struct tide_ingester *ingester);
+/* The last time that it has done so. Both are 0 if it never has. */
+struct eviction_times {
+    int64_t ended_ms;
+    /* By then the memory is free and measured, also that of the shards of other leaders. */
+    int64_t settled_ms;
+};
+struct eviction_times tide__eviction_times(const struct tide_ingester *ingester);
+/* Returns whether any leader has evicted active series from a replica of this node so lately that
+ * they may still come back. */
+bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms);
+/* Gives TIDE_CANDIDATE_EVICTED to the new series that this node had before that. */
+void tide__eviction_find(struct tide_ingester *ingester, struct tide_series_candidate *series,
+                         size_t count);
 
 /* ---- autovacuum.c ---- */
 

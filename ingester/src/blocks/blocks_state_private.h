@@ -12,11 +12,27 @@ struct size_retention {
     struct tide_map tenant_sizes; /* It holds the struct tenant_size of the last round. */
 };
 
+/* See eviction.c. Times are monotonic. Only ended_ms orders other accesses. */
+struct eviction {
+    _Atomic bool is_requested;
+    _Atomic bool is_suggested; /* Another leader has evicted while this node was under pressure. */
+    _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
+    _Atomic int64_t active_ms; /* When a replica last had its active series evicted; 0: never. */
+
+    /* Only the flusher uses these two. */
+    int64_t began_ms;      /* When the running eviction has begun; 0: none is running. */
+    int64_t keys_taken_ms; /* 0: there are no keys. */
+
+    pthread_mutex_t lock; /* Guards the keys. No lock is taken while it is held. */
+    struct tide_buf keys; /* These are sorted uint32_t. */
+};
+
 struct blocks_state {
     struct flusher *flusher;     /* NULL: everything stays in memory. */
     struct migration *migration; /* The same. */
     struct autovacuum *autovacuum;
     struct size_retention sizes;
+    struct eviction eviction;
     struct dirty_tracker checkpoint_dirty; /* Guarded by the ingester's lock. */
     _Atomic uint32_t copy_err; /* See tide__migration_error(). Relaxed: it is for reports. */
 };
@@ -37,16 +53,21 @@ struct log_growth {
 
 /* What the leader remembers about the flushes of one signal in a shard. */
 struct flush_timing {
-    int64_t flushed_ms; /* tide_clock_mono_ms() of the last flush by this node; 0: never. */
+    int64_t first_seen_ms; /* When the policy first looked at it, monotonic; 0: it has not. */
     struct flush_wait wait;
 };
 
 /* What this folder keeps for each replica. */
 struct blocks_part {
-    /* The next two are guarded by the lock of the flusher. */
+    /* The next three are guarded by the lock of the flusher. */
     struct flush_timing flushes[TIDE_SIGNALS];
+    int64_t eviction_began_ms; /* The last eviction that has succeeded in this shard began then. */
     /* The time of the log when tide__seal_is_abandoned() first saw the seal; 0: there was none. */
     int64_t sealed_ms;
+
+    /* When an evicting flush was last applied, monotonic; 0: never. Relaxed: a hint. */
+    _Atomic int64_t evicted_ms;
+    bool evicted_under_pressure; /* The pressure was high then. Only the applier uses this. */
 
     struct log_growth growth; /* Guarded by the ingester's lock. */
 
@@ -58,16 +79,29 @@ struct blocks_part {
     } migration;
 };
 
+/* ---- eviction.c ---- */
+
+/* Implements shard_listeners.evicting. */
+void tide__eviction_applied(struct tide_shard *shard);
+/* Notes that a replica of this node is losing its active series. Threads: any. */
+void tide__eviction_note_active(struct tide_ingester *ingester);
+/* Takes or drops the keys of the series. Returns since when the flusher is to evict all series, or
+ * 0 if it is not. Only the flusher calls this function and the next. */
+int64_t tide__eviction_update(struct tide_ingester *ingester);
+/* Reports that the flusher has been through all shards. If it has failed in some, the eviction may
+ * go on running for them. */
+void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed);
+
 /* ---- flush_policy.c ---- */
 
 /* Returns the time from which items are still in the heads, unless a flush is requested. */
 int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_state *state,
                                  const struct tide_signal *signal);
-/* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
- * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
- * whether this flush has to evict idle series (idle_series.c). The caller holds flusher.lock. */
-int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
-                        bool *evicts);
+struct flush_job;
+/* Sets cut_ms, evicts and active_since_ms of a job that has its shard and signal. With a cut of
+ * INT64_MIN, no flush is due. Returns whether one is due, or may become due before the shard
+ * changes. The caller holds flusher.lock. */
+bool tide__flush_plan(struct flush_job *job);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
  * such a seal ends, samples are kept apart, and at some point rejected. The caller holds
  * flusher.lock, so no blocks are being built. */

@@ -56,8 +56,10 @@ struct flusher {
 
     /* Guarded by the lock. */
     uint32_t next, next_bulk[TIDE_SIGNALS]; /* The shard that is looked at next. */
+    uint32_t next_evicted;                  /* The same, for a running eviction. */
+    bool has_eviction_failed;               /* It has failed in a shard before that one. */
     struct dirty_tracker dirty;
-    struct retry retry, bulk_retry[TIDE_SIGNALS];
+    struct retry retry, eviction_retry, bulk_retry[TIDE_SIGNALS];
 };
 
 /* ---- One shard ---- */
@@ -164,9 +166,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     /* The blocks are published even if this fails. Then autovacuum.c goes on, here or elsewhere. */
     if (err == TIDE_OK && signal->vacuums != NULL)
         (void)finish_vacuum(flusher, shard);
-    if (err == TIDE_OK)
-        shard->blocks_part->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
-    else
+    if (err != TIDE_OK)
         end_seal(shard);
     if (!may_be_published) {
         TIDE_CODE_PROBE("flush: a failed upload is discarded");
@@ -250,13 +250,10 @@ static bool find_due(struct tide_shard *shard, struct flush_job *job, bool *soon
     if (*soon) /* The heads may still have samples that are in blocks already. */
         return false;
     for (uint32_t id = 0; id < TIDE_SIGNALS; id++) {
-        bool own_soon = false;
-
         *job = (struct flush_job){.shard = shard, .signal = tide__signal(shard->ingester, id)};
         if (job->signal == NULL || tide__is_bulk(job->signal))
             continue;
-        job->cut_ms = tide__flush_cut(shard, job->signal, &own_soon, &job->evicts);
-        *soon = *soon || own_soon || job->cut_ms != INT64_MIN;
+        *soon = tide__flush_plan(job) || *soon;
         if (job->cut_ms != INT64_MIN)
             return true;
     }
@@ -303,6 +300,78 @@ static enum tide_err flush_due(struct flusher *flusher, bool *more)
         *more = tide_clock_mono_ms() >= until_ms;
     }
     return err == TIDE_OK ? round_run(&round) : err;
+}
+
+/* ---- Evictions ---- */
+
+/* Evicts all series of a signal from a shard. The first flush leaves them without samples, and the
+ * second one removes those that have got none in between. */
+static enum tide_err evict_signal(struct flusher *flusher, struct tide_shard *shard,
+                                  const struct tide_signal *signal, struct tide_diag *diag)
+{
+    const struct flush_job job = {
+        .shard = shard, .signal = signal, .cut_ms = INT64_MAX, .evicts = true};
+    struct shard_state *state = tide__shard_state(shard);
+    const bool has_heads = tide__state_head_count(state, signal->id) > 0;
+    enum tide_err err;
+
+    tide__state_unref(state);
+    if (!has_heads)
+        return TIDE_OK;
+    err = flush_shard(flusher, job, diag);
+    if (err != TIDE_OK)
+        return err;
+    tide__eviction_note_active(flusher->ingester);
+    return flush_shard(flusher, job, diag);
+}
+
+/* Does the part of a shard in the eviction that began at began_ms, unless it is done. */
+static enum tide_err evict_shard(struct flusher *flusher, struct tide_shard *shard,
+                                 int64_t began_ms)
+{
+    struct tide_diag cause = {{0}};
+    enum tide_err err = tide_raft_node_health(flusher->ingester->node);
+
+    if (!tide__shard_proposes(shard) || shard->blocks_part->eviction_began_ms == began_ms)
+        return TIDE_OK;
+    for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
+        const struct tide_signal *signal = tide__signal(flusher->ingester, id);
+
+        if (signal != NULL && signal->admission != NULL)
+            err = evict_signal(flusher, shard, signal, &cause);
+    }
+    if (err == TIDE_OK)
+        shard->blocks_part->eviction_began_ms = began_ms;
+    return report_flush(shard->id, err, &cause);
+}
+
+/* Continues the eviction of all shards, if one is running. Stops at the first failure; the next
+ * call goes on with the next shard. Sets *more if its turn has ended first. */
+static enum tide_err evict_due(struct flusher *flusher, bool *more)
+{
+    struct tide_ingester *ingester = flusher->ingester;
+    const int64_t began_ms = tide__eviction_update(ingester);
+    const int64_t until_ms = tide_clock_mono_ms() + tide_knobs.flush_turn_ms;
+    enum tide_err err = TIDE_OK;
+
+    if (began_ms == 0)
+        return TIDE_OK;
+    while (err == TIDE_OK && !*more && flusher->next_evicted < ingester->shard_count) {
+        struct tide_shard *shard = tide__shard_use(ingester, flusher->next_evicted++);
+
+        if (shard == NULL)
+            continue;
+        err = evict_shard(flusher, shard, began_ms);
+        tide__shard_release(shard);
+        *more = tide_clock_mono_ms() >= until_ms;
+    }
+    flusher->has_eviction_failed |= err != TIDE_OK;
+    if (flusher->next_evicted >= ingester->shard_count) {
+        tide__eviction_passed(ingester, flusher->has_eviction_failed);
+        flusher->next_evicted = 0;
+        flusher->has_eviction_failed = false;
+    }
+    return err;
 }
 
 /* ---- Bulk signals ---- */
@@ -353,7 +422,7 @@ static bool has_failed_locked(const struct flusher *flusher)
     for (uint32_t id = 0; id < TIDE_SIGNALS; id++)
         if (flusher->bulk_retry[id].failures > 0)
             return true;
-    return flusher->retry.failures > 0;
+    return flusher->retry.failures > 0 || flusher->eviction_retry.failures > 0;
 }
 
 /* Returns whether there may be more to flush. Each signal gets only one round in each turn, so
@@ -366,7 +435,9 @@ static bool run_locked(struct flusher *flusher)
     if (!tide_objects_is_configured(flusher->objects) ||
         tide__stores_are_read_only(flusher->ingester))
         return false;
-    if (now_ms >= flusher->retry.at_ms)
+    if (now_ms >= flusher->eviction_retry.at_ms)
+        retry_update(&flusher->eviction_retry, evict_due(flusher, &flushed));
+    if (now_ms >= flusher->retry.at_ms && !flushed)
         retry_update(&flusher->retry, flush_due(flusher, &flushed));
     for (uint32_t id = 0; id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(flusher->ingester, id);

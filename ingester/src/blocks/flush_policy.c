@@ -4,6 +4,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/signal/block_name.h"
 
@@ -20,14 +21,9 @@
 #define QUIET_PART 64u
 /* With churn, series never get that many samples. Whole block ranges then leave as soon as the
  * series that have ended in them take the shard's part of tide_knobs.flush_due_bytes. */
-/* Under high memory pressure, samples of any age go into blocks. The limits below say
- * how many samples a shard and a series must have, so that this is worth it: series that are still
- * written come back with their next sample. As soon as new series are rejected, it is done in any
- * case, and evicts series (idle_series.c), but only once in EVICT_MS, which is longer than the
- * usual scrape interval.
- */
+/* Under high memory pressure, samples of any age go into blocks once the series have so many on
+ * average. Fewer would free little, because the active series stay. */
 #define SERIES_SAMPLES_SHORT 10u
-#define EVICT_MS 20000
 /* An abandoned seal is ended after this time, by the time of the Raft log. */
 #define LEFT_MS 30000
 
@@ -125,53 +121,84 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
     return mono_ms - wait->changed_ms < tide_knobs.flush_quiet_ms;
 }
 
+/* Returns whether each active series has had the time for a sample since the last evicting flush.
+ * That may have been just before this replica began to lead. */
+static bool may_evict(const struct tide_shard *shard, const struct flush_timing *timing)
+{
+    const int64_t evicted_ms =
+        atomic_load_explicit(&shard->blocks_part->evicted_ms, memory_order_relaxed);
+
+    return tide_clock_mono_ms() - tide_max_i64(evicted_ms, timing->first_seen_ms) >=
+           TIDE__ACTIVE_MS;
+}
+
+/* Plans a flush of recent samples under high memory pressure. It removes the series that have
+ * ended, but no active one, which might find no room when it comes back. */
+static void plan_under_pressure(struct flush_job *job, struct shard_state *state, int64_t now_ms)
+{
+    const struct tide_signal *signal = job->signal;
+    const struct held held = held_before(state, signal, INT64_MAX);
+    const int64_t partition_ms = partition_begin(signal, now_ms);
+
+    /* A head without series may still have the state of evicted ones. */
+    if (held.bytes > 0 && may_evict(job->shard, &job->shard->blocks_part->flushes[signal->id])) {
+        TIDE_CODE_PROBE("memory: ended series are evicted");
+        job->evicts = true;
+        job->cut_ms = INT64_MAX;
+    } else if (held.samples >= tide_knobs.flush_pressure_samples_min &&
+               held.samples / SERIES_SAMPLES_SHORT >= held.series) {
+        const bool is_mostly_older =
+            held_before(state, signal, partition_ms).samples >= held.samples / 2;
+
+        job->cut_ms = is_mostly_older ? partition_ms : INT64_MAX;
+    }
+}
+
+/* Returns the time before which samples are flushed, given that `old` are old enough. */
+static int64_t cut_of_old(struct tide_shard *shard, struct shard_state *state,
+                          const struct tide_signal *signal, const struct held *old, int64_t old_ms)
+{
+    const enum tide_memory_pressure pressure = tide__memory(shard->ingester).pressure;
+    struct flush_wait *wait = &shard->blocks_part->flushes[signal->id].wait;
+
+    if (pressure >= TIDE_PRESSURE_HIGH ||
+        !tide__flush_waits(wait, old->samples, tide_clock_mono_ms()))
+        return old_ms;
+    if (pressure >= TIDE_PRESSURE_MODERATE || are_many(shard, old)) {
+        TIDE_CODE_PROBE("flush: a backfill is flushed while it goes on");
+        return settled_before(state, signal, old_ms);
+    }
+    return tide__state_ended_before(state, signal->id, old_ms, bytes_due(shard));
+}
+
 /* Ages are measured from the time of the Raft log, so a clock that is briefly wrong does not make
  * samples old. */
-static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
-                          const struct tide_signal *signal, bool *soon, bool *evicts)
+static bool plan(struct flush_job *job, struct shard_state *state)
 {
+    struct tide_shard *shard = job->shard;
+    const struct tide_signal *signal = job->signal;
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
     const enum tide_memory_pressure pressure = tide__memory(shard->ingester).pressure;
-    struct flush_timing *timing = &shard->blocks_part->flushes[signal->id];
-    struct held held;
+    struct held old;
     int64_t old_ms;
 
-    *soon = pressure >= TIDE_PRESSURE_MODERATE;
-    *evicts = false;
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
-        return INT64_MIN;
+        return pressure >= TIDE_PRESSURE_MODERATE;
+    if (pressure >= TIDE_PRESSURE_HIGH)
+        job->active_since_ms = now_ms - TIDE__ACTIVE_MS;
     old_ms = old_before(shard, signal, now_ms);
-    held = held_before(state, signal, old_ms);
+    old = held_before(state, signal, old_ms);
     /* If the time was set back since then, the last flushing counts as very long ago. */
-    if (is_due(signal, &held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
+    if (is_due(signal, &old, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
         TIDE_CODE_PROBE("flush: old samples are due");
-        *soon = true;
-        if (pressure >= TIDE_PRESSURE_HIGH ||
-            !tide__flush_waits(&timing->wait, held.samples, tide_clock_mono_ms()))
-            return old_ms;
-        if (pressure >= TIDE_PRESSURE_MODERATE || are_many(shard, &held)) {
-            TIDE_CODE_PROBE("flush: a backfill is flushed while it goes on");
-            return settled_before(state, signal, old_ms);
-        }
-        return tide__state_ended_before(state, signal->id, old_ms, bytes_due(shard));
+        job->cut_ms = cut_of_old(shard, state, signal, &old, old_ms);
+        return true;
     }
-    if (pressure < TIDE_PRESSURE_HIGH)
-        return INT64_MIN;
-    held = held_before(state, signal, INT64_MAX);
-    if (held.samples < tide_knobs.flush_pressure_samples_min ||
-        held.samples / SERIES_SAMPLES_SHORT < held.series) {
-        TIDE_CODE_PROBE("memory: too few samples to relieve the pressure");
-        /* A head without series may still have the state of evicted ones. */
-        *evicts =
-            tide__memory(shard->ingester).percent >= 85 && held.bytes > 0 &&
-            (timing->flushed_ms == 0 || tide_clock_mono_ms() >= timing->flushed_ms + EVICT_MS);
-        return *evicts ? INT64_MAX : INT64_MIN;
-    }
-    return held_before(state, signal, partition_begin(signal, now_ms)).samples >= held.samples / 2
-               ? partition_begin(signal, now_ms)
-               : INT64_MAX;
+    if (pressure >= TIDE_PRESSURE_HIGH)
+        plan_under_pressure(job, state, now_ms);
+    return pressure >= TIDE_PRESSURE_MODERATE;
 }
 
 bool tide__seal_is_abandoned(struct tide_shard *shard)
@@ -207,12 +234,16 @@ bool tide__flush_is_near(struct tide_shard *shard)
     return many;
 }
 
-int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
-                        bool *evicts)
+bool tide__flush_plan(struct flush_job *job)
 {
-    struct shard_state *state = tide__shard_state(shard);
-    const int64_t cut_ms = due_before(shard, state, signal, soon, evicts);
+    struct flush_timing *timing = &job->shard->blocks_part->flushes[job->signal->id];
+    struct shard_state *state = tide__shard_state(job->shard);
+    bool is_soon;
 
+    if (timing->first_seen_ms == 0)
+        timing->first_seen_ms = tide_clock_mono_ms();
+    job->cut_ms = INT64_MIN;
+    is_soon = plan(job, state);
     tide__state_unref(state);
-    return cut_ms;
+    return is_soon;
 }

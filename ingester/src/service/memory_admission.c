@@ -1,235 +1,351 @@
-/* Admission control while memory is low. New series are rejected first, since they take the most
- * memory and stay; then the largest tenants, which fill most of it. Samples of existing series, and
- * the results of the other tenants' rules, are accepted as long as possible, while older samples
- * are flushed. tide/base/memory_budget.h has the thresholds.
+/* Admits pushes while memory is short (docs/design/series-admission.md).
  *
- * Tenants are weighed over all shards of the node, because memory belongs to the node. Splits
- * separate the tenants, so a shard may well have only small ones. */
-#include "service_private.h"
+ * Only the leader decides, before a push enters the Raft log. It has the signal omit the series
+ * that series_shares.c refuses, so a flood reaches neither the log nor the other replicas. The
+ * shard then answers for a shorter push than its sender has sent, and that answer is translated
+ * back. */
+#include "service_state_private.h"
+
+#include "series_shares_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
-#include "tide/base/compare.h"
 #include "tide/base/mem.h"
-#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 #include "tide/tenant/tenant.h"
 
-#include <stdlib.h>
+/* The shards that this node leads are counted this often. */
+#define COUNT_LEADERS_MS 1000
+/* If the pressure is critical even without the running work, a tenant may push one part in
+ * TENANT_RATE_PART of the reserve for series in each TENANT_RATE_MS. That is several times what
+ * scrapes need, but keeps a backlog of one tenant from filling the memory before a flush has ended.
+ * Tenants share counters by their hash. */
+#define TENANT_RATE_MS 5000
+#define TENANT_RATE_PART 16u
+#define TENANT_RATE_COUNTERS 256u
+/* A shortage is exported once its senders have waited so long. A rollout needs less. */
+#define EXPORTED_AFTER_MS 10000
 
-/* From these percentages of the write limit on, the largest tenants get no new series, no tenant
- * gets any, and all pushes of the largest tenants are rejected. */
-#define LARGE_TENANTS_PERCENT 85u
-#define NEW_SERIES_PERCENT 93u
-#define LARGE_PUSHES_PERCENT 97u
-/* How long the sizes of the tenants are valid. */
-#define WEIGH_MS 500
-/* A tenant is tiny below one part in this many of all heads. */
-#define TINY_PART 256u
-/* All tiny tenants together have at most one part in this many. Otherwise, with hundreds of similar
- * tenants, new series would not end before all writes do. */
-#define ALL_TINY_PART 16u
-
-TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "rejected=\"new_series\"",
+TIDE_COUNTER(partly_refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"new_series\"",
              "Pushes rejected in whole or in part because of the memory limit.");
 TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"all\"",
              "Pushes rejected in whole or in part because of the memory limit.");
 
-enum size_class { SIZE_TINY, SIZE_MEDIUM, SIZE_LARGE };
+struct admission {
+    struct tide_ingester *ingester;
+    /* These two are relaxed, because they are only an estimate. */
+    _Atomic uint32_t replicas_per_leader;
+    _Atomic int64_t counted_ms;
 
-struct tenant_memory {
-    struct tide_map_node node;
-    uint64_t bytes;
-    enum size_class size;
+    pthread_mutex_t lock; /* Guards the other fields. No lock is taken while it is held. */
+    struct series_shares shares;
+    int64_t rate_since_ms;
+    uint64_t pushed_bytes[TENANT_RATE_COUNTERS];
 };
 
-/* Adds the heads of a shard to a map of struct tenant_memory. Tidemark's own metrics are left out.
- * Errors: TIDE_ERR_NO_MEMORY. */
-static enum tide_err weigh_shard(struct tide_shard *shard, struct tide_map *tenants)
+/* ---- Facts ---- */
+
+static uint32_t replicas_per_leader(struct admission *admission, int64_t now_ms)
 {
-    struct shard_state *state = tide__shard_state(shard);
-    enum tide_err err = TIDE_OK;
+    struct tide_ingester *ingester = admission->ingester;
+    uint32_t replicas = 0, leaders = 0;
 
-    pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state) {
-        struct tenant_memory *tenant;
-
-        if (tide__is_bulk(head->signal) ||
-            tide_slice_eq(head->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
-            continue;
-        tenant = tide_map_get(tenants, head->tenant);
-        if (tenant == NULL)
-            tenant = tide_map_add(tenants, head->tenant, sizeof(*tenant));
-        if (tenant == NULL)
-            err = TIDE_ERR_NO_MEMORY;
-        else
-            tenant->bytes += tide__state_head_usage(head).bytes;
-    }
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
-    return err;
-}
-
-/* Returns the memory of the smallest tenant among the largest ones that together hold half of all.
- * A tenant that is alone is never large, since there is nobody to make room for. */
-static uint64_t large_from(const uint64_t *sorted_bytes, size_t count, uint64_t sum)
-{
-    uint64_t large = UINT64_MAX;
-
-    if (count <= 1)
-        return large;
-    for (uint64_t half = 0; half < sum / 2; half += large)
-        large = sorted_bytes[--count];
-    return large;
-}
-
-/* Returns the memory below which a tenant is tiny. */
-static uint64_t tiny_below(const uint64_t *sorted_bytes, size_t count, uint64_t sum)
-{
-    uint64_t together = 0;
-
-    for (size_t i = 0; i < count && sorted_bytes[i] < sum / TINY_PART; i++) {
-        together += sorted_bytes[i];
-        if (together > sum / ALL_TINY_PART)
-            return sorted_bytes[i];
-    }
-    return sum / TINY_PART;
-}
-
-/* Gives each tenant its class, and removes the tiny ones. Errors: TIDE_ERR_NO_MEMORY. */
-static enum tide_err classify(struct tide_map *tenants)
-{
-    uint64_t *bytes = tide_mem_array(tenants->count + 1, sizeof(*bytes));
-    uint64_t sum = 0, large, tiny;
-    size_t count = 0;
-
-    if (bytes == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    TIDE_MAP_EACH (const struct tenant_memory, tenant, tenants) {
-        bytes[count++] = tenant->bytes;
-        sum += tenant->bytes;
-    }
-    qsort(bytes, count, sizeof(*bytes), tide_compare_u64);
-    large = large_from(bytes, count, sum);
-    tiny = tiny_below(bytes, count, sum);
-    tide_mem_free(bytes);
-
-    TIDE_MAP_EACH (struct tenant_memory, tenant, tenants) {
-        tenant->size = tenant->bytes >= large ? SIZE_LARGE : SIZE_MEDIUM;
-        if (tenant->size == SIZE_LARGE || tenant->bytes >= tiny)
-            continue;
-        tide_map_remove(tenants, &tenant->node);
-        tide_mem_free(tenant);
-    }
-    return TIDE_OK;
-}
-
-/* Fills an empty map with the tenants of the node that are not tiny. Errors: TIDE_ERR_NO_MEMORY. */
-static enum tide_err weigh_tenants(struct tide_ingester *ingester, struct tide_map *tenants)
-{
-    enum tide_err err = TIDE_OK;
-
-    for (uint32_t id = 0; err == TIDE_OK && id < ingester->shard_count; id++) {
+    if (now_ms - atomic_load_explicit(&admission->counted_ms, memory_order_relaxed) <
+        COUNT_LEADERS_MS)
+        return atomic_load_explicit(&admission->replicas_per_leader, memory_order_relaxed);
+    atomic_store_explicit(&admission->counted_ms, now_ms, memory_order_relaxed);
+    for (uint32_t id = 0; id < ingester->shard_count; id++) {
         struct tide_shard *shard = tide__shard_use(ingester, id);
 
         if (shard == NULL)
             continue;
-        err = weigh_shard(shard, tenants);
+        replicas++;
+        leaders += tide__shard_proposes(shard);
         tide__shard_release(shard);
     }
-    return err == TIDE_OK ? classify(tenants) : err;
+    replicas = leaders == 0 ? 1 : (replicas + leaders / 2) / leaders;
+    atomic_store_explicit(&admission->replicas_per_leader, replicas, memory_order_relaxed);
+    return replicas;
 }
 
-/* Renews the sizes of the tenants if they are old. Other writes use the old ones meanwhile, so that
- * they do not wait for shards that they have nothing to do with. */
-static void weigh_if_due(struct tide_ingester *ingester)
+/* Leaves out replicas_per_leader, which only pushes with new series need. */
+static struct shares_facts facts_of(const struct tide_ingester *ingester)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    struct tide_map tenants = {0};
-    bool is_due;
 
-    pthread_mutex_lock(&ingester->weigh_lock);
-    is_due = now_ms >= ingester->weigh_ms;
-    if (is_due)
-        ingester->weigh_ms = now_ms + WEIGH_MS;
-    pthread_mutex_unlock(&ingester->weigh_lock);
-    if (is_due && weigh_tenants(ingester, &tenants) == TIDE_OK) {
-        struct tide_map old;
-
-        pthread_mutex_lock(&ingester->weigh_lock);
-        old = ingester->weighed_tenants;
-        ingester->weighed_tenants = tenants;
-        pthread_mutex_unlock(&ingester->weigh_lock);
-        tenants = old;
-    }
-    tide_map_clear(&tenants, tide_mem_free);
+    return (struct shares_facts){.now_ms = now_ms,
+                                 .memory = tide__memory(ingester),
+                                 .eviction = tide__eviction_times(ingester),
+                                 .awaits_evicted = tide__eviction_awaits_series(ingester, now_ms)};
 }
 
-static enum size_class size_of(struct tide_ingester *ingester, struct tide_slice name)
-{
-    const struct tenant_memory *tenant;
-    enum size_class size;
+/* ---- Saying whose series are refused ---- */
 
-    weigh_if_due(ingester);
-    pthread_mutex_lock(&ingester->weigh_lock);
-    tenant = tide_map_get(&ingester->weighed_tenants, name);
-    size = tenant == NULL ? SIZE_TINY : tenant->size;
-    pthread_mutex_unlock(&ingester->weigh_lock);
-    return size;
+static void print_name(struct tide_buf *out, const char *before, const struct shortage_name *name)
+{
+    tide_buf_str(out, before);
+    tide_buf_escaped(out, tide__shortage_name(name));
 }
 
-/* Marks a push so that every replica leaves out its new series. */
-static enum tide_err leave_out_new(struct tide_buf *push)
+/* Writes the sentence for the sender. */
+static void explain(const struct shortage *shortage, struct tide_buf *out)
 {
-    struct tide_buf item = {0};
-    enum tide_err err;
-
-    tide_buf_byte(&item, TIDE__ITEM_NO_NEW_SERIES);
-    tide_buf_slice(&item, tide_buf_view(push));
-    err = tide_buf_ok(&item);
-    if (err != TIDE_OK) {
-        tide_buf_deinit(&item);
-        return err;
+    tide_buf_str(out, tide_err_text(TIDE_ERR_MEMORY_LIMIT));
+    switch (shortage->scope) {
+    case SCOPE_ORIGIN:
+        print_name(out, "; those of ", &shortage->origin_label);
+        print_name(out, "=\"", &shortage->origin);
+        print_name(out, "\" have grown most, for example by the metric ", &shortage->metric);
+        break;
+    case SCOPE_METRIC:
+    case SCOPE_DERIVED:
+        print_name(out, "; those of the metric ", &shortage->metric);
+        tide_buf_str(out, " have grown most");
+        break;
+    case SCOPE_TENANT:
+        tide_buf_str(out, "; those of this tenant have grown most");
+        break;
+    case SCOPE_NODE:
+        break;
     }
-    tide_buf_deinit(push);
-    *push = item;
-    tide_metric_add(&known_only, 1);
+}
+
+static void print_labels(const struct shortage *shortage, struct tide_buf *out)
+{
+    static const struct shortage_name none;
+    const bool has_origin = shortage->scope == SCOPE_ORIGIN;
+
+    print_name(out, "tenant=\"", &shortage->tenant);
+    print_name(out, "\",origin_label=\"", has_origin ? &shortage->origin_label : &none);
+    print_name(out, "\",origin=\"", has_origin ? &shortage->origin : &none);
+    print_name(out, "\",metric=\"", shortage->scope == SCOPE_TENANT ? &none : &shortage->metric);
+    tide_buf_str(out, "\"");
+}
+
+/* Returns whether an earlier shortage is exported with the same labels, which cutting can cause. */
+static bool is_repeated(const struct tide_buf labels[SHORTAGES_MAX], size_t index)
+{
+    for (size_t i = 0; i < index; i++)
+        if (tide_slice_eq(tide_buf_view(&labels[i]), tide_buf_view(&labels[index])))
+            return true;
+    return false;
+}
+
+static void collect(void *context, struct tide_buf *out)
+{
+    static const char name[] = "tide_ingester_series_shortage_seconds";
+    struct admission *admission = context;
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct shortage shortages[SHORTAGES_MAX];
+    struct tide_buf labels[SHORTAGES_MAX] = {{0}};
+
+    pthread_mutex_lock(&admission->lock);
+    for (size_t i = 0; i < SHORTAGES_MAX; i++)
+        shortages[i] = admission->shares.shortages[i];
+    pthread_mutex_unlock(&admission->lock);
+
+    tide_metrics_family(out, name, "gauge",
+                        "How long new series have found no memory, by whose they are.");
+    for (size_t i = 0; i < SHORTAGES_MAX; i++) {
+        const struct shortage *shortage = &shortages[i];
+        const int64_t lasted_ms = shortage->last_ms - shortage->first_ms;
+
+        if (!tide__shortage_is_current(shortage, now_ms) || lasted_ms < EXPORTED_AFTER_MS)
+            continue;
+        print_labels(shortage, &labels[i]);
+        tide_buf_byte(&labels[i], 0);
+        if (!labels[i].failed && !is_repeated(labels, i))
+            tide_metrics_sample(out, name, (const char *)labels[i].ptr, (double)lasted_ms / 1000);
+    }
+    for (size_t i = 0; i < SHORTAGES_MAX; i++)
+        tide_buf_deinit(&labels[i]);
+}
+
+enum tide_err tide__admission_new(struct tide_ingester *ingester)
+{
+    struct admission *admission = tide_mem_new(sizeof(*admission));
+
+    if (admission == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    admission->ingester = ingester;
+    admission->replicas_per_leader = 1;
+    pthread_mutex_init(&admission->lock, NULL);
+    tide_metrics_collector_add(collect, admission);
+    ingester->service->admission = admission;
     return TIDE_OK;
 }
 
-/* Returns from which percentage on a push gets no new series. Tiny tenants go on longest, because
- * the flushes that a flood causes take their series out of the heads, too. So do rules: each new
- * alert is a new series, and alerts matter most during a flood. */
-static uint32_t new_series_percent(const struct tide_signal *signal, struct tide_slice push,
-                                   enum size_class size)
+void tide__admission_free(struct tide_ingester *ingester)
 {
-    if (size == SIZE_LARGE)
-        return LARGE_TENANTS_PERCENT;
-    if (size == SIZE_TINY || (signal->rules != NULL && signal->rules->is_rule_result(push)))
-        return 100;
-    return NEW_SERIES_PERCENT;
+    struct admission *admission = ingester->service->admission;
+
+    if (admission == NULL)
+        return;
+    tide_metrics_collector_remove(collect, admission);
+    pthread_mutex_destroy(&admission->lock);
+    tide_mem_free(admission);
 }
 
-enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *signal,
-                          struct tide_buf *push)
-{
-    const uint32_t used = tide__memory(shard->ingester).percent;
-    struct tide_slice tenant;
-    enum size_class size;
-    bool some_new;
+/* ---- New series ---- */
 
-    if (used < LARGE_TENANTS_PERCENT ||
-        !signal->pushes->peek(tide_buf_view(push), &tenant, &some_new))
+/* Decides about each series of a push. Returns whether any is refused. If one is refused for good,
+ * `refusal` gets the sentence about the first. */
+static bool decide(struct admission *admission, const struct shares_facts *facts,
+                   struct tide_slice tenant, struct tide_admission *push, struct tide_buf *refusal)
+{
+    struct shortage first = {.state = SHORTAGE_NONE};
+    bool refuses = false, wants_eviction;
+
+    if (facts->awaits_evicted)
+        tide__eviction_find(admission->ingester, push->series, push->series_count);
+    pthread_mutex_lock(&admission->lock);
+    tide__shares_update(&admission->shares, facts);
+    for (uint32_t i = 0; i < push->series_count; i++) {
+        struct tide_series_candidate *series = &push->series[i];
+        const struct shortage *cause = NULL;
+
+        series->why = tide__shares_admit(&admission->shares, facts, tenant, series, &cause);
+        refuses = refuses || series->why != TIDE_OK;
+        if (series->why == TIDE_ERR_MEMORY_LIMIT && first.state == SHORTAGE_NONE)
+            first = *cause;
+    }
+    wants_eviction = admission->shares.wants_eviction;
+    admission->shares.wants_eviction = false;
+    pthread_mutex_unlock(&admission->lock);
+
+    if (wants_eviction) {
+        tide__eviction_request(admission->ingester);
+        tide__flusher_wake(admission->ingester);
+    }
+    if (first.state != SHORTAGE_NONE)
+        explain(&first, refusal);
+    return refuses;
+}
+
+/* Has the signal describe the series of a push. Errors: those of `describe`;
+ * TIDE_ERR_STALE_ROUTING, because the series that a split has moved would look new. */
+static enum tide_err describe(struct tide_shard *shard, const struct tide_signal *signal,
+                              struct tide_slice tenant, struct tide_admission *push)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    struct head *head = tide__state_head_use(state, signal->id, tenant);
+    struct tide_key_range keys = TIDE_KEYS_NONE;
+    enum tide_err err;
+
+    push->owner_label = tide__state_owner_label(state, tenant, push->arena);
+    push->backfill_ms = tide__backfill_before(shard->ingester, signal, tide__clock_now(shard));
+    err = signal->admission->describe(head == NULL ? NULL : head->data, push);
+    for (uint32_t i = 0; err == TIDE_OK && i < push->series_count; i++)
+        keys = tide_keys_extend(keys, push->series[i].key);
+    if (err == TIDE_OK && !tide__state_owns(state, tenant, keys))
+        err = TIDE_ERR_STALE_ROUTING;
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+    return err;
+}
+
+/* Replaces the bytes of a write by those without the refused series, and makes it answer for those,
+ * too. Returns TIDE_END if nothing is left of it. After an error, the write is unchanged. */
+static enum tide_err omit_refused(struct write *write, struct tide_admission *push,
+                                  struct tide_slice refusal, struct admitted *out)
+{
+    struct tide_buf shorter = {0};
+    struct omission *omission = NULL;
+    enum tide_err err = write->signal->admission->omit(push, &shorter);
+
+    if (err == TIDE_OK)
+        err = tide__omission_new(push, refusal, out->done, out->done_context, &omission);
+    if (err != TIDE_OK) {
+        tide_buf_deinit(&shorter);
+        return err;
+    }
+    TIDE_CODE_PROBE("memory: new series are left out");
+    tide_metric_add(&partly_refused, 1);
+    tide_buf_deinit(&write->bytes);
+    write->bytes = shorter;
+    *out = (struct admitted){tide__omission_done, omission};
+    return push->is_empty ? TIDE_END : TIDE_OK;
+}
+
+static enum tide_err admit_series(struct tide_shard *shard, struct shares_facts *facts,
+                                  struct tide_slice tenant, struct write *write,
+                                  struct admitted *out)
+{
+    struct admission *admission = shard->ingester->service->admission;
+    struct tide_admission push = {.push = tide_buf_view(&write->bytes), .arena = tide_arena_new(0)};
+    struct tide_buf refusal = {0};
+    enum tide_err err =
+        push.arena == NULL ? TIDE_ERR_NO_MEMORY : describe(shard, write->signal, tenant, &push);
+
+    facts->replicas_per_leader = replicas_per_leader(admission, facts->now_ms);
+    if (err == TIDE_OK && decide(admission, facts, tenant, &push, &refusal))
+        err = omit_refused(write, &push, tide_buf_view(&refusal), out);
+    tide_buf_deinit(&refusal);
+    tide_arena_free(push.arena);
+    return err;
+}
+
+/* ---- Whole pushes ---- */
+
+/* Counts bytes that a tenant pushes, and returns whether it was within its rate before them. */
+static bool count_pushed(struct admission *admission, const struct shares_facts *facts,
+                         uint64_t tenant_hash, uint64_t bytes)
+{
+    uint64_t *pushed_bytes = &admission->pushed_bytes[tenant_hash % TENANT_RATE_COUNTERS];
+    bool is_within;
+
+    pthread_mutex_lock(&admission->lock);
+    if (facts->now_ms - admission->rate_since_ms >= TENANT_RATE_MS) {
+        memset(admission->pushed_bytes, 0, sizeof(admission->pushed_bytes));
+        admission->rate_since_ms = facts->now_ms;
+    }
+    is_within = *pushed_bytes < facts->memory.series_reserve_bytes / TENANT_RATE_PART;
+    *pushed_bytes += bytes;
+    pthread_mutex_unlock(&admission->lock);
+    return is_within;
+}
+
+bool tide__is_own_push(const struct tide_ingester *ingester, struct tide_slice push)
+{
+    const size_t prefix = push.len > 0 && push.ptr[0] == TIDE_PUSH_ABBREVIATED;
+    const struct tide_slice rest = {push.ptr + prefix, push.len - prefix};
+    const struct tide_signal *signal = tide__push_signal(ingester, rest);
+    struct tide_slice tenant;
+    bool has_series;
+
+    return signal != NULL && !tide__is_bulk(signal) &&
+           signal->pushes->peek(rest, &tenant, &has_series) &&
+           tide_slice_eq(tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL));
+}
+
+enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct admitted *out)
+{
+    struct admission *admission = shard->ingester->service->admission;
+    const struct tide_signal *signal = write->signal;
+    struct shares_facts facts = facts_of(shard->ingester);
+    const bool is_critical = facts.memory.series_room_after_work_bytes == 0;
+    struct tide_slice tenant;
+    uint64_t tenant_hash;
+    bool has_series;
+    enum tide_err err = TIDE_OK;
+
+    if (facts.memory.pressure < TIDE_PRESSURE_HIGH && !facts.awaits_evicted)
         return TIDE_OK;
-    size = size_of(shard->ingester, tenant);
-    if (size == SIZE_LARGE && used >= LARGE_PUSHES_PERCENT) {
-        TIDE_CODE_PROBE("memory: a push of a large tenant is refused");
+    /* The own metrics are a few thousand series, and they say what is going on. */
+    if (!tide__shard_proposes(shard) ||
+        tide__is_own_push(shard->ingester, tide_buf_view(&write->bytes)) ||
+        !signal->pushes->peek(tide_buf_view(&write->bytes), &tenant, &has_series))
+        return TIDE_OK;
+    tenant_hash = tide_hash_keyed(tenant); /* The name goes with the bytes of the write. */
+    if (is_critical && !count_pushed(admission, &facts, tenant_hash, 0)) {
+        TIDE_CODE_PROBE("memory: a push of a busy tenant is refused");
         tide_metric_add(&refused, 1);
         return TIDE_ERR_NO_MEMORY;
     }
-    if (some_new && used >= new_series_percent(signal, tide_buf_view(push), size)) {
-        TIDE_CODE_PROBE("memory: new series are left out");
-        return leave_out_new(push);
-    }
-    return TIDE_OK;
+    if (has_series && signal->admission != NULL)
+        err = admit_series(shard, &facts, tenant, write, out);
+    if (is_critical && err == TIDE_OK)
+        (void)count_pushed(admission, &facts, tenant_hash, write->bytes.len);
+    return err;
 }

@@ -1,7 +1,7 @@
 /* Rejects pushes until the ingester is open. */
 #include "tide/ingester/readiness.h"
 
-#include "tide/ingester/shard.h"
+#include "service_private.h"
 
 static struct tide_routing routing(void *context)
 {
@@ -20,7 +20,8 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
 
     if (ingester == NULL)
         refused.err = TIDE_ERR_NOT_LEADER;
-    else if (readiness->admit != NULL && readiness->admit(NULL) != TIDE_OK)
+    else if (readiness->admit != NULL && readiness->admit(NULL) != TIDE_OK &&
+             !tide__is_own_push(ingester, tide_buf_view(bytes)))
         refused.err = TIDE_ERR_NO_MEMORY;
     if (refused.err != TIDE_OK) {
         tide_buf_deinit(bytes);

@@ -2,6 +2,7 @@
 #ifndef TIDE_INGESTER_SERVICE_PRIVATE_H
 #define TIDE_INGESTER_SERVICE_PRIVATE_H
 
+#include "blocks/blocks_private.h"
 #include "quota/quota_private.h"
 #include "repair/repair_private.h"
 
@@ -44,11 +45,36 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 
 /* ---- memory_admission.c ---- */
 
-/* Returns TIDE_OK if a push may be proposed. While memory is short, it may mark the push so that it
- * brings no new series. Errors: TIDE_ERR_NO_MEMORY: try later. Threads: any.
- */
-TIDE_CHECK_RESULT enum tide_err
-tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
+/* Creates and frees the state of admission, which service_state.c does. */
+TIDE_CHECK_RESULT enum tide_err tide__admission_new(struct tide_ingester *ingester);
+void tide__admission_free(struct tide_ingester *ingester);
+
+/* Who gets the result of an admitted push. */
+struct admitted {
+    tide_push_done done;
+    void *done_context;
+};
+/* Returns TIDE_OK if a push may be proposed. While memory is short, it may take new series out of
+ * the write, and then replaces *out by a callback that adds their rejects to the result. It returns
+ * TIDE_END if nothing is left, and that callback must then get an empty result.
+ * Errors, after which nothing has changed: TIDE_ERR_NO_MEMORY and TIDE_ERR_UNAVAILABLE, try later;
+ * TIDE_ERR_STALE_ROUTING; TIDE_ERR_CORRUPT. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__admit(struct tide_shard *shard, struct write *write,
+                                            struct admitted *out);
+/* Returns whether a push, which may be abbreviated, has Tidemark's own metrics. Threads: any. */
+bool tide__is_own_push(const struct tide_ingester *ingester, struct tide_slice push);
+
+/* ---- omitted_series.c ---- */
+
+struct omission;
+/* Remembers what `omit` has taken out of a push. refusal is the sentence about the first series
+ * that is refused for good, and is copied. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__omission_new(const struct tide_admission *push,
+                                                   struct tide_slice refusal, tide_push_done done,
+                                                   void *done_context, struct omission **out);
+/* Takes the result of the shorter push, calls `done` with that of the whole one, and frees the
+ * omission, which is the context. */
+void tide__omission_done(void *context, const struct tide_push_result *shorter);
 
 /* ---- bulk_admission.c ---- */
 

@@ -26,7 +26,8 @@ struct wal_purge {
 };
 
 struct service_state {
-    struct throttle *throttle; /* Pushes of old samples that wait for queries. */
+    struct throttle *throttle;   /* Pushes of old samples that wait for queries. */
+    struct admission *admission; /* See memory_admission.c. */
     struct disk disk;
     struct memory_forecast memory;
     struct wal_purge purge;

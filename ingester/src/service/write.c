@@ -211,6 +211,7 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
 {
     struct tide_shard *shard = tide__shard_use(ingester, write->shard);
     enum tide_err err = shard == NULL ? TIDE_ERR_NOT_LEADER : check_share(shard, write);
+    struct admitted admitted = {write->done, write->done_context};
     struct tide_buf bytes;
 
     if (err == TIDE_OK)
@@ -224,10 +225,13 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
     if (err == TIDE_OK)
         err = set_clock(shard, write);
     if (err == TIDE_OK && !tide__is_bulk(write->signal))
-        err = tide__admit(shard, write->signal, &write->bytes);
+        err = tide__admit(shard, write, &admitted);
     bytes = write->bytes; /* The callback may free the write. */
     if (err == TIDE_OK) {
-        tide__shard_propose_push(shard, &bytes, write->done, write->done_context);
+        tide__shard_propose_push(shard, &bytes, admitted.done, admitted.done_context);
+    } else if (err == TIDE_END) {
+        tide_buf_deinit(&bytes);
+        admitted.done(admitted.done_context, &(struct tide_push_result){.err = TIDE_OK});
     } else {
         write->done(write->done_context, &(struct tide_push_result){.err = err, .rest = &bytes});
         tide_buf_deinit(&bytes);

@@ -57,7 +57,7 @@ enum command_kind {
 /* Pushes begin with a lower byte. This one is never in the log, like 0x8c. */
 #define TIDE__ITEM_FIRST 0x80u
 /* These two come before a push, and no message follows them. */
-#define TIDE__ITEM_NO_NEW_SERIES 0x88u /* a push, of which new series are left out */
+#define TIDE__ITEM_NO_NEW_SERIES 0x88u /* a push without new series; only read */
 #define TIDE__ITEM_COMPRESSED 0x9bu    /* a compressed push */
 /* The last kind that this program knows: items of later kinds are of a newer one. */
 #define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_STOP_WRITES)

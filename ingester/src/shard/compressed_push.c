@@ -6,7 +6,7 @@
  * keeps each push for retries anyway. A single process has no such client, so the proposal keeps
  * the push, for which its sender has reserved memory.
  *
- *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED kind bytes(compressed) padding
+ *     item := TIDE__ITEM_COMPRESSED kind bytes(compressed) padding
  *
  * The kind of the push stays readable, so that an older replica stops before one it does not know.
  */
@@ -29,11 +29,9 @@ struct proposal {
     void *done_context;
 };
 
-/* Returns whether `out` has the compressed form of an item with a push. */
-static bool compress(struct tide_shard *shard, struct tide_slice item, struct tide_buf *out)
+/* Returns whether `out` has the item with the compressed form of a push. */
+static bool compress(struct tide_shard *shard, struct tide_slice push, struct tide_buf *out)
 {
-    const size_t prefix = item.len > 0 && item.ptr[0] == TIDE__ITEM_NO_NEW_SERIES;
-    const struct tide_slice push = {item.ptr + prefix, item.len - prefix};
     const struct tide_signal *signal = tide__push_signal(shard->ingester, push);
     struct shard_state *state;
     struct head *head;
@@ -52,7 +50,6 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
     tide__state_head_unref(head);
     tide__state_unref(state);
     if (err == TIDE_OK) {
-        tide_buf_slice(out, (struct tide_slice){item.ptr, prefix});
         tide_buf_byte(out, TIDE__ITEM_COMPRESSED);
         tide_buf_byte(out, push.ptr[0]);
         tide_buf_bytes(out, tide_buf_view(&compressed));
@@ -60,7 +57,7 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
             tide_buf_byte(out, 0);
     }
     tide_buf_deinit(&compressed);
-    return err == TIDE_OK && !out->failed && out->len < item.len;
+    return err == TIDE_OK && !out->failed && out->len < push.len;
 }
 
 static void applied(void *context, const struct tide_push_result *result)

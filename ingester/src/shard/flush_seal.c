@@ -191,6 +191,8 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     tide__uploads_publish(&state->uploads, publish->upload);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
+    if (publish->evicts && shard->ingester->listeners.evicting != NULL)
+        shard->ingester->listeners.evicting(shard);
     if (err == TIDE_OK)
         err = commit_heads(state, publish);
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);

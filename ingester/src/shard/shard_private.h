@@ -309,6 +309,8 @@ struct shard_listeners {
     void (*limits_changed)(struct tide_ingester *ingester, uint32_t shard);
     /* A shard that this node leads has applied its retention to its blocks. */
     void (*retention_applied)(struct tide_ingester *ingester);
+    /* A flush that evicts series is published in a shard, whoever leads it. */
+    void (*evicting)(struct tide_shard *shard);
     /* A split has retired the state of a shard. */
     void (*state_retired)(struct tide_ingester *ingester);
 };
@@ -390,11 +392,6 @@ struct tide_ingester {
     _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
     /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
     _Atomic uint64_t blocks_missing, cold_blocks_missing;
-
-    /* Guards the fields up to the blank line. No lock is taken while it is held. */
-    pthread_mutex_t weigh_lock;
-    int64_t weigh_ms; /* tide_clock_mono_ms() until which weighed_tenants is valid. */
-    struct tide_map weighed_tenants; /* See memory_admission.c. */
 };
 
 /* Returns whether this node writes items of its own into the log of the shard. In a cluster only

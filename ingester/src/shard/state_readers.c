@@ -163,6 +163,17 @@ struct state_summary tide__state_summary(struct shard_state *state)
     return summary;
 }
 
+struct tide_slice tide__state_owner_label(struct shard_state *state, struct tide_slice tenant,
+                                          struct tide_arena *arena)
+{
+    struct tide_slice label;
+
+    pthread_rwlock_rdlock(&state->lock);
+    label = tide_arena_copy(arena, tide_limits_attribution(&state->settings.series, tenant).label);
+    pthread_rwlock_unlock(&state->lock);
+    return label;
+}
+
 bool tide__state_has_block(struct shard_state *state, struct tide_slice name)
 {
     bool has_block;

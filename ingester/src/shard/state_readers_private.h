@@ -72,6 +72,10 @@ struct state_summary {
 /* Takes constant time. */
 struct state_summary tide__state_summary(struct shard_state *state);
 
+/* Returns the label whose values are the owners of a tenant, as tide_arena_copy() does. It is empty
+ * if the tenant has none. */
+struct tide_slice tide__state_owner_label(struct shard_state *state, struct tide_slice tenant,
+                                          struct tide_arena *arena);
 /* Returns whether the catalog has a live block of this name. */
 bool tide__state_has_block(struct shard_state *state, struct tide_slice name);
 /* Returns the number of live blocks of a signal. It goes through the whole catalog. */

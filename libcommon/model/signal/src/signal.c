@@ -1,5 +1,7 @@
 #include "tide/signal/signal.h"
 
+#include "tide/signal/admission_ops.h"
+
 #include <string.h>
 
 typedef void (*any_operation)(void);
@@ -30,14 +32,14 @@ const char *tide_signal_incomplete_table(const struct tide_signal *signal)
         {TABLE(lifecycle), REQUIRED},    {TABLE(pushes), REQUIRED},      {TABLE(heads), REQUIRED},
         {TABLE(deletions), REQUIRED},    {TABLE(checkpoints), REQUIRED}, {TABLE(flushes), REQUIRED},
         {TABLE(bulk), OPTIONAL},         {TABLE(references), OPTIONAL},  {TABLE(series), OPTIONAL},
-        {TABLE(owners), OPTIONAL},       {TABLE(rules), OPTIONAL},       {TABLE(expiry), OPTIONAL},
+        {TABLE(owners), OPTIONAL},       {TABLE(admission), OPTIONAL},   {TABLE(expiry), OPTIONAL},
         {TABLE(backups), OPTIONAL},      {TABLE(backfills), OPTIONAL},   {TABLE(vacuums), OPTIONAL},
         {TABLE(split_copies), OPTIONAL}, {TABLE(repacking), OPTIONAL},
     };
 #undef TABLE
     const size_t count = sizeof(tables) / sizeof(tables[0]);
 
-    /* The two tables that have headers of their own are not in the list. */
+    /* The tables of blocks and of reads are not in the list. */
     _Static_assert(sizeof(*signal) - offsetof(struct tide_signal, lifecycle) ==
                        (sizeof(tables) / sizeof(tables[0]) + 2) * sizeof(void *),
                    "each table of struct tide_signal needs a row above");

@@ -13,7 +13,7 @@ struct tide_self_scrape_options {
     uint64_t identity_seed;
     int64_t interval_ms;
     const char *instance; /* The label's value. Copied. */
-    /* Returns false while memory or disk space is short. Then nothing is stored. */
+    /* Returns false while disk space is short. Then nothing is stored. */
     bool (*has_room)(void *context);
     void *context;
 };

@@ -7,9 +7,9 @@
  * be set later.
  *
  * Labels take most of the memory of series with few samples. So a shard that lacks memory makes
- * evicting flushes, some seconds apart. Each keeps all series that were written since the one
- * before, because they could not come back while new series are rejected, and evicts the others.
- * Their sums and their state of deduplication are saved: evicted_series.c. */
+ * evicting flushes. Each keeps all series that were written since the one before, and evicts the
+ * others. Two in a row thus evict all series. Their sums and their state of deduplication are
+ * saved: evicted_series.c. */
 #include "ingest_private.h"
 
 #include "tide/base/code_probe.h"
@@ -21,7 +21,7 @@
 #define AFTER_PARTITION_MS (INT64_C(2) * 3600 * 1000)
 #define AFTER_FLUSH_MS (INT64_C(3600) * 1000)
 /* If writes depend on fewer than tide_knobs.idle_evicted_series_min series of a tenant, these are
- * evicted only after so many evicting flushes, which take five minutes or more. */
+ * evicted only after so many evicting flushes, which take two minutes or more. */
 #define SPARED_MAX 15u
 
 /* The series was idle after a flush. It may have got samples since. */

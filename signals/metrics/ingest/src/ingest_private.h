@@ -155,6 +155,10 @@ struct tide_key_range tide__push_keys(const struct ingest *ingest, const struct 
 enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
 
+/* ---- admission.c ---- */
+
+extern const struct tide_admission_ops tide__admission_ops;
+
 /* ---- exempt_series.c ---- */
 
 extern const struct series_table_type tide__exempt_type;

@@ -235,11 +235,6 @@ static enum tide_err decompress(void *context, void *head, struct tide_slice com
     return tide_push_decompress(compressed, &dictionary, ingest->identity_seed, known, out);
 }
 
-static bool is_rule_result(struct tide_slice push)
-{
-    return push.ptr[0] == TIDE_PUSH_RULE_RESULTS;
-}
-
 static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = ingest_open,
     .close = ingest_close,
@@ -304,10 +299,6 @@ static const struct tide_owner_ops owner_ops = {
     .owner_growth = tide__owner_growth,
 };
 
-static const struct tide_rule_ops rule_ops = {
-    .is_rule_result = is_rule_result,
-};
-
 static const struct tide_expiry_ops expiry_ops = {
     .expire = tide__expire,
 };
@@ -353,7 +344,7 @@ const struct tide_signal tide_metrics_signal = {
     .references = &reference_ops,
     .series = &series_ops,
     .owners = &owner_ops,
-    .rules = &rule_ops,
+    .admission = &tide__admission_ops,
     .expiry = &expiry_ops,
     .backups = &backup_ops,
     .backfills = &backfill_ops,

@@ -26,6 +26,7 @@
 
 #include <pthread.h>
 
+struct tide_admission_ops;
 struct tide_block_ops;
 struct tide_ingester;
 struct tide_ingester_options;
@@ -315,12 +316,6 @@ struct tide_owner_ops {
                                   struct tide_arena *arena, struct tide_owner_growth *out);
 };
 
-/* Recognizes what rulers write, which is admitted for longer when memory is short. Threads: any. */
-struct tide_rule_ops {
-    /* Returns whether a push that peek has read holds the results of rules. */
-    bool (*is_rule_result)(struct tide_slice push);
-};
-
 /* Drops what a head keeps beside its items when that has grown old. On the applier. */
 struct tide_expiry_ops {
     /* Drops state that expires by the time of the Raft log, and sets *removed if series are gone.
@@ -410,7 +405,7 @@ struct tide_signal {
     const struct tide_reference_ops *references;
     const struct tide_series_ops *series;
     const struct tide_owner_ops *owners;
-    const struct tide_rule_ops *rules;
+    const struct tide_admission_ops *admission; /* tide/signal/admission_ops.h */
     const struct tide_expiry_ops *expiry;
     const struct tide_backup_ops *backups;
     const struct tide_backfill_ops *backfills;

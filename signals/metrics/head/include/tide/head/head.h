@@ -375,6 +375,9 @@ void tide_head_find_all(struct tide_head *head, const struct tide_push_series *s
 size_t tide_head_find_key(struct tide_head *head, uint32_t key, uint32_t *refs, size_t refs_max);
 /* Gets the tide_identity_key() of a series. Returns false if the head does not have it. */
 bool tide_head_series_key(struct tide_head *head, uint32_t ref, uint32_t *out);
+/* Appends the tide_identity_key() of each series as a uint32_t. Writers go on meanwhile, so series
+ * that come or go may be missing. Check the buffer afterwards. */
+void tide_head_append_keys(struct tide_head *head, struct tide_buf *keys);
 /* Returns the newest series that has a label pair, or TIDE_PUSH_NEW if there is none. */
 uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair);
 /* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */

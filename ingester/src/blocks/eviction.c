@@ -1,0 +1,223 @@
+/* Decides when this node evicts all series of the shards that it leads, and remembers them.
+ *
+ * A sender that waits for room sends nothing else. So while it waits, nothing tells the series that
+ * have ended from those that go on. The node therefore evicts them all, and the ones that go on
+ * come back with their next sample. Their keys are kept for that time, so that they need not
+ * compete with series that are really new (docs/design/series-admission.md).
+ *
+ * When another leader evicts, this node has free memory that belongs to evicted series, too. Its
+ * own shards could grow into that, so it takes their keys as soon as it applies such an eviction.
+ * If it is short of memory itself, it evicts, too. Otherwise the other leader would take the ended
+ * series in this node's shards for live ones.
+ */
+#include "blocks_state_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
+#include "tide/base/compare.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+#include <stdlib.h>
+
+/* An eviction settles for as long as it has taken, because packing the indexes takes about as long,
+ * but at least for this time. The next one does not begin before that. */
+#define SETTLE_MS_MIN 10000
+/* Full memory causes an eviction at most this often, which is more than the usual scrape interval.
+ */
+#define FULL_PAUSE_MS 20000
+/* An eviction that fails in a shard is given up after this time, so that the other shards can get
+ * their next one. */
+#define RETRY_MS 60000
+/* A leader that evicts only ended series leaves TIDE__ACTIVE_MS between its evicting flushes. So
+ * two that follow within this time take active series, too. */
+#define BACK_TO_BACK_MS (TIDE__ACTIVE_MS / 2)
+
+TIDE_COUNTER(evictions, "tide_ingester_evictions_total", "",
+             "Times that this node has flushed and evicted all series of the shards that it leads, "
+             "because memory was short.");
+
+/* ---- The keys of the evicted series ---- */
+
+static bool has_keys(const void *context, const struct head *head)
+{
+    (void)context;
+    return head->signal->admission != NULL;
+}
+
+static void append_shard_keys(struct tide_shard *shard, struct tide_buf *keys)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    struct head_list list;
+
+    if (tide__state_list_heads(state, has_keys, NULL, &list) == TIDE_OK) {
+        for (size_t i = 0; i < list.count; i++)
+            list.heads[i]->signal->admission->append_keys(list.heads[i]->data, keys);
+        tide__head_list_deinit(&list);
+    } else {
+        keys->failed = true;
+    }
+    tide__state_unref(state);
+}
+
+/* Takes over a buffer with keys. */
+static void replace_keys(struct eviction *eviction, struct tide_buf keys)
+{
+    struct tide_buf old;
+
+    tide_sort(keys.ptr, keys.len / sizeof(uint32_t), sizeof(uint32_t), tide_compare_u32);
+    pthread_mutex_lock(&eviction->lock);
+    old = eviction->keys;
+    eviction->keys = keys;
+    pthread_mutex_unlock(&eviction->lock);
+    tide_buf_deinit(&old);
+}
+
+/* Takes the keys of all replicas, since this node may become the leader of any. */
+static void take_keys(struct tide_ingester *ingester)
+{
+    struct tide_buf keys = {0};
+
+    for (uint32_t id = 0; id < ingester->shard_count; id++) {
+        struct tide_shard *shard = tide__shard_use(ingester, id);
+
+        if (shard == NULL)
+            continue;
+        append_shard_keys(shard, &keys);
+        tide__shard_release(shard);
+    }
+    if (keys.failed)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "no memory is left to remember all evicted series; the others will count as new",
+                 "remembered=%zu", keys.len / sizeof(uint32_t));
+    replace_keys(&ingester->blocks->eviction, keys);
+}
+
+void tide__eviction_find(struct tide_ingester *ingester, struct tide_series_candidate *series,
+                         size_t count)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+
+    pthread_mutex_lock(&eviction->lock);
+    for (size_t i = 0; eviction->keys.len > 0 && i < count; i++)
+        if (series[i].kind == TIDE_CANDIDATE_NEW &&
+            bsearch(&series[i].key, eviction->keys.ptr, eviction->keys.len / sizeof(uint32_t),
+                    sizeof(uint32_t), tide_compare_u32) != NULL) {
+            TIDE_CODE_PROBE("memory: an evicted series comes back");
+            series[i].kind = TIDE_CANDIDATE_EVICTED;
+        }
+    pthread_mutex_unlock(&eviction->lock);
+}
+
+/* ---- Whether evicted series are awaited ---- */
+
+void tide__eviction_note_active(struct tide_ingester *ingester)
+{
+    atomic_store_explicit(&ingester->blocks->eviction.active_ms, tide_clock_mono_ms(),
+                          memory_order_relaxed);
+}
+
+void tide__eviction_applied(struct tide_shard *shard)
+{
+    struct tide_ingester *ingester = shard->ingester;
+    struct blocks_part *part = shard->blocks_part;
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t before_ms =
+        atomic_exchange_explicit(&part->evicted_ms, now_ms, memory_order_relaxed);
+
+    if (before_ms != 0 && now_ms - before_ms < BACK_TO_BACK_MS) {
+        tide__eviction_note_active(ingester);
+        /* The first of the two flushes has already lowered the pressure. */
+        if (part->evicted_under_pressure && !tide__shard_proposes(shard))
+            atomic_store_explicit(&ingester->blocks->eviction.is_suggested, true,
+                                  memory_order_relaxed);
+    }
+    part->evicted_under_pressure = tide__memory(ingester).pressure >= TIDE_PRESSURE_HIGH;
+}
+
+bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms)
+{
+    const int64_t active_ms =
+        atomic_load_explicit(&ingester->blocks->eviction.active_ms, memory_order_relaxed);
+
+    return active_ms != 0 && now_ms - active_ms < TIDE__ACTIVE_MS;
+}
+
+/* ---- When to evict ---- */
+
+void tide__eviction_request(struct tide_ingester *ingester)
+{
+    atomic_store_explicit(&ingester->blocks->eviction.is_requested, true, memory_order_relaxed);
+}
+
+struct eviction_times tide__eviction_times(const struct tide_ingester *ingester)
+{
+    const struct eviction *eviction = &ingester->blocks->eviction;
+    /* In this order, so that a new end never comes with the settling of the eviction before. */
+    const int64_t ended_ms = atomic_load_explicit(&eviction->ended_ms, memory_order_acquire);
+
+    return (struct eviction_times){
+        ended_ms, atomic_load_explicit(&eviction->settled_ms, memory_order_relaxed)};
+}
+
+static bool is_due(struct tide_ingester *ingester, int64_t now_ms)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+    const struct tide_memory_decision memory = tide__memory(ingester);
+    const struct eviction_times last = tide__eviction_times(ingester);
+    const int64_t since_ms = last.ended_ms == 0 ? INT64_MAX : now_ms - last.ended_ms;
+
+    /* Soon after an eviction of this node, the others are only following that one. */
+    if (atomic_exchange_explicit(&eviction->is_suggested, false, memory_order_relaxed) &&
+        since_ms >= BACK_TO_BACK_MS) {
+        TIDE_CODE_PROBE("memory: a leader follows the eviction of another");
+        return true;
+    }
+    if (now_ms < last.settled_ms)
+        return false;
+    if (atomic_exchange_explicit(&eviction->is_requested, false, memory_order_relaxed))
+        return true;
+    /* While all writes are rejected, no push gets far enough to ask for an eviction. But it would
+     * not help against requests that fill the memory for a moment. */
+    return memory.pressure == TIDE_PRESSURE_FULL && memory.series_room_after_work_bytes == 0 &&
+           since_ms >= FULL_PAUSE_MS;
+}
+
+int64_t tide__eviction_update(struct tide_ingester *ingester)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+    const int64_t now_ms = tide_clock_mono_ms();
+    const bool awaits_series = tide__eviction_awaits_series(ingester, now_ms);
+
+    if (eviction->began_ms == 0 && is_due(ingester, now_ms))
+        eviction->began_ms = now_ms;
+    if (eviction->began_ms == 0 && !awaits_series) {
+        replace_keys(eviction, (struct tide_buf){0});
+        eviction->keys_taken_ms = 0;
+    } else if (eviction->keys_taken_ms == 0 ||
+               (!awaits_series && now_ms - eviction->keys_taken_ms >= TIDE__ACTIVE_MS)) {
+        /* The keys stay while evicted series are awaited. Newer ones would include the series that
+         * have taken their memory, and all together would not fit. */
+        take_keys(ingester);
+        eviction->keys_taken_ms = now_ms;
+    }
+    return eviction->began_ms;
+}
+
+void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t took_ms = now_ms - eviction->began_ms;
+
+    if (has_failed && took_ms < RETRY_MS)
+        return;
+    eviction->began_ms = 0;
+    if (has_failed)
+        return;
+    atomic_store_explicit(&eviction->settled_ms, now_ms + tide_max_i64(took_ms, SETTLE_MS_MIN),
+                          memory_order_relaxed);
+    atomic_store_explicit(&eviction->ended_ms, now_ms, memory_order_release);
+    tide_metric_add(&evictions, 1);
+}
