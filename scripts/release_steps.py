@@ -41,6 +41,7 @@ STEPS = {
     "clouds": Step(NOT_PROGRAM),
     "migration": Step(NOT_PROGRAM),
     "pairs": Step(NOT_PROGRAM),
+    "floods": Step(NOT_PROGRAM),
     "discovery": Step(NOT_PROGRAM),
     "fleet": Step(NOT_PROGRAM, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
     "sources": Step(NOT_PROGRAM, parts=7),

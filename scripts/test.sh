@@ -40,6 +40,7 @@
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
 #   migration   imports from a real Prometheus and a real VictoriaMetrics, with kill -9
 #   pairs       real pairs of Prometheus and of vmagent with faults, compared with one Prometheus and with VictoriaMetrics
+#   floods      one target of a real Prometheus, vmagent or Collector floods a process or a cluster with new series
 #   discovery   a real Consul, compared with Prometheus, and OAuth2 with a real authorization server
 #   fleet       the web pages with incidents from a real Collector, 1,000 services and oauth2-proxy
 #   sources     the two commands of README.md on a bare Debian 12 and 13, and the Dockerfile
@@ -60,7 +61,7 @@ default_steps="format unit system"
 ci_steps="$default_steps extended upgrade sim asan"
 full_steps="$ci_steps tooling asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
-nightly_steps="$full_steps fuzz coverage day systemd containers kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs discovery fleet sources $internet_steps"
+nightly_steps="$full_steps fuzz coverage day systemd containers kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods discovery fleet sources $internet_steps"
 
 case $* in
 -h | --help)
@@ -312,6 +313,8 @@ step_sim() {
     simulate --scenario repair-without-memory
     simulate --seeds 2 --scenario hostile-query
     simulate --seeds 2 --scenario lowered-memory
+    simulate --seeds 2 --scenario flood
+    simulate --seeds 4 --scenario rollout
     if is_long; then
         simulate --scenario ninety-days
         simulate --seeds 200 --scenario busy-heads
@@ -458,6 +461,12 @@ step_pairs() {
     run_or_skip tests/deploy/pairs.py
 }
 
+step_floods() {
+    say "Floods of real senders"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/floods.py
+}
+
 step_discovery() {
     say "Consul and OAuth2"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
@@ -512,7 +521,7 @@ for step in $steps; do
     seaweedfs | upgrade) packages="$packages unit" ;;
     power_cuts | cgroup2) packages="$packages unit kernel" ;;
     arm64) packages="$packages unit package arm64" ;;
-    clients | clouds | migration | pairs | discovery) packages="$packages unit quickstart clients" ;;
+    clients | clouds | migration | pairs | floods | discovery) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

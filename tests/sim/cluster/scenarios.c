@@ -4,6 +4,7 @@
 #include "cluster.h"
 #include "corruption.h"
 #include "faults.h"
+#include "floods.h"
 #include "history.h"
 #include "queries.h"
 #include "requests.h"
@@ -356,6 +357,8 @@ const struct scenario scenarios[] = {
     {"repair-without-memory", repair_without_memory, .has_real_sizes = true},
     {"hostile-query", hostile_query, .has_real_sizes = true},
     {"lowered-memory", lowered_memory, .has_real_sizes = true},
+    {"flood", floods_flood, .has_real_sizes = true},
+    {"rollout", floods_rollout, .has_real_sizes = true},
     {"ninety-days", ninety_days, .has_real_sizes = true},
     {0},
 };

@@ -1,0 +1,191 @@
+/* The sender here behaves as Prometheus does: it sends its scrapes in order, repeats a request
+ * after 5xx, and drops it after 4xx. So whatever is asked to wait holds up everything behind it. */
+#include "floods.h"
+
+#include "protocols.h"
+#include "requests.h"
+#include "swarm.h"
+
+#include <inttypes.h>
+
+#define TENANT "prometheus"
+#define MEMORY_LIMIT_BYTES (INT64_C(64) << 20)
+/* With so much in use before the first sample, few series fill the rest. */
+#define USED_PERCENT 60
+/* One origin gets new series up to about here. */
+#define FULL_PERCENT 85
+#define PADDING_BYTES 2000
+/* About so many series fit. */
+#define FITTING_SERIES                                                                             \
+    (MEMORY_LIMIT_BYTES * (FULL_PERCENT - USED_PERCENT) / 100 / (PADDING_BYTES + 200))
+#define BATCH_SERIES 100
+#define SMALL_TARGET_SERIES 20
+#define INTERVAL_US (20 * SIM_SECOND)
+#define BACKOFF_US_MAX (5 * SIM_SECOND)
+
+static int64_t refused_requests;
+static char last_refusal[sizeof(((struct response *)NULL)->text)];
+
+/* ---- The sender ---- */
+
+static void send_in_order(struct post *post, int64_t scraped_us)
+{
+    const struct request request = post_request(post, TENANT);
+
+    for (int64_t backoff_us = 30 * SIM_MS;; backoff_us *= 2) {
+        const struct response response = cluster_request(cluster_entry(), &request, SIM_MINUTE);
+
+        json_decref(response.json);
+        if (sim_wall() - scraped_us > SIM_MINUTE)
+            sim_fail("the sender is more than a minute behind: %d %s", response.status,
+                     response.text);
+        if (response.status / 100 == 4) {
+            refused_requests++;
+            strcpy(last_refusal, response.text);
+        }
+        if (response.status / 100 == 2 || response.status / 100 == 4)
+            break;
+        backoff_us = backoff_us < BACKOFF_US_MAX ? backoff_us : BACKOFF_US_MAX;
+        sim_sleep(backoff_us);
+    }
+    tide_buf_deinit(&post->body);
+}
+
+struct target {
+    const char *job, *instance;
+    int64_t first, count; /* These are the numbers of its series. */
+    int padding_bytes;
+};
+
+/* Appends text that differs from series to series, so that it cannot be stored in less memory. */
+static void append_padding(struct tide_buf *out, uint64_t series, int bytes)
+{
+    uint64_t bits = series;
+
+    for (int i = 0; i < bytes; i++) {
+        bits = bits * UINT64_C(6364136223846793005) + 1442695040888963407u;
+        tide_buf_byte(out, (uint8_t)('a' + (bits >> 60)));
+    }
+}
+
+static void send_scrape(struct target target, int64_t scraped_us)
+{
+    const int64_t end = target.first + target.count;
+
+    for (int64_t first = target.first; first < end; first += BATCH_SERIES) {
+        struct post post = {"/api/v1/import/prometheus", TEXT_HEADERS, {0}};
+
+        for (int64_t series = first; series < end && series < first + BATCH_SERIES; series++) {
+            tide_buf_printf(&post.body, "m{job=\"%s\",instance=\"%s\",id=\"%" PRId64, target.job,
+                            target.instance, series);
+            append_padding(&post.body, (uint64_t)series, target.padding_bytes);
+            tide_buf_printf(&post.body, "\"} 1 %" PRId64 "\n", scraped_us / SIM_MS);
+        }
+        send_in_order(&post, scraped_us);
+    }
+}
+
+static void send_small(const char *job, const char *instance, int64_t scraped_us)
+{
+    send_scrape((struct target){job, instance, 0, SMALL_TARGET_SERIES, 0}, scraped_us);
+}
+
+/* Waits for the next scrape, unless the sender is behind, and returns its time. */
+static int64_t next_scrape(int64_t last_us)
+{
+    if (last_us + INTERVAL_US > sim_wall())
+        sim_sleep(last_us + INTERVAL_US - sim_wall());
+    return last_us + INTERVAL_US;
+}
+
+/* ---- The cluster ---- */
+
+static void create(void)
+{
+    const int ingesters = sim_one_in(2) ? 1 : 3;
+
+    cluster_configure("storage.memory_limit=%" PRId64, MEMORY_LIMIT_BYTES);
+    cluster_configure("shards=%" PRId64, sim_between(1, 4));
+    cluster_create(ingesters, false);
+    for (struct sim_machine *machine = sim_machines; machine < sim_machines + ingesters; machine++)
+        machine->ballast_bytes =
+            MEMORY_LIMIT_BYTES * USED_PERCENT / 100 - sim_usage(machine, SIM_HEAP_BYTES);
+}
+
+static void expect_samples(const char *instance, int64_t expected)
+{
+    struct url url = {"/api/v1/query"};
+    int64_t stored;
+
+    url_add(&url, "query", "sum(count_over_time(m{instance=\"%s\"}[1h]))", instance);
+    url_add_seconds(&url, "time", (sim_wall() + SIM_MINUTE) / SIM_MS); /* Clocks differ. */
+    stored = json_whole_number(json_at(cluster_get(TENANT, url.text), "result.0.value.1"));
+    if (stored != expected)
+        sim_fail("the target %s has %" PRId64 " of %" PRId64 " samples", instance, stored,
+                 expected);
+}
+
+/* ---- The scenarios ---- */
+
+void floods_flood(void)
+{
+    enum { CALM_SCRAPES = 2, FLOOD_SCRAPES = 5, NEW_POD_SCRAPES = 2, LATER_SCRAPES = 18 };
+    /* Its series are either the same in each scrape, or others. */
+    const bool churns = swarm_is_on("the flood churns", 50);
+    struct target flood = {"api", "flood", 0, 3 * FITTING_SERIES, PADDING_BYTES};
+    int64_t scraped_us, refused_in_flood;
+
+    create();
+    scraped_us = sim_wall();
+    for (int scrape = 0; scrape < CALM_SCRAPES + FLOOD_SCRAPES; scrape++) {
+        scraped_us = next_scrape(scraped_us);
+        send_small("api", "same-job", scraped_us);
+        if (scrape >= CALM_SCRAPES)
+            send_scrape(flood, scraped_us);
+        flood.first += churns ? flood.count : 0;
+        send_small("shop", "other-job", scraped_us);
+        if (scrape >= CALM_SCRAPES + FLOOD_SCRAPES - NEW_POD_SCRAPES)
+            send_small("shop", "new-pod", scraped_us);
+    }
+    if (strstr(last_refusal, "job=\"api\"") == NULL || sim_wall() - scraped_us > INTERVAL_US)
+        sim_fail("the sender has not caught up, or was not told why: %s", last_refusal);
+    expect_samples("new-pod", NEW_POD_SCRAPES * SMALL_TARGET_SERIES);
+
+    refused_in_flood = refused_requests;
+    for (int scrape = 0; scrape < LATER_SCRAPES; scrape++) {
+        scraped_us = next_scrape(scraped_us);
+        send_small("api", "same-job", scraped_us);
+        send_small("shop", "other-job", scraped_us);
+    }
+    send_scrape((struct target){"api", "mended", 0, FITTING_SERIES / 4, PADDING_BYTES}, scraped_us);
+    if (refused_requests > refused_in_flood)
+        sim_fail("the room has not come back after the flood: %s", last_refusal);
+    expect_samples("same-job",
+                   (CALM_SCRAPES + FLOOD_SCRAPES + LATER_SCRAPES) * SMALL_TARGET_SERIES);
+    expect_samples("other-job",
+                   (CALM_SCRAPES + FLOOD_SCRAPES + LATER_SCRAPES) * SMALL_TARGET_SERIES);
+}
+
+void floods_rollout(void)
+{
+    enum { SCRAPES = 5 };
+    const int64_t series = FITTING_SERIES * 80 / 100;
+    /* Users must be able to replace a third, and replacing all takes most memory. */
+    const int64_t replaced = swarm_is_on("the rollout replaces all", 50) ? series : series / 3;
+    /* The new series may also belong to another job than those that they replace. */
+    const char *new_job = swarm_is_on("the rollout renames the job", 50) ? "shop-2" : "shop";
+    int64_t scraped_us;
+
+    create();
+    scraped_us = sim_wall();
+    send_scrape((struct target){"shop", "pods", 0, series, PADDING_BYTES}, scraped_us);
+    for (int scrape = 1; scrape < SCRAPES; scrape++) {
+        scraped_us = next_scrape(scraped_us);
+        send_scrape((struct target){new_job, "pods", series, replaced, PADDING_BYTES}, scraped_us);
+        send_scrape((struct target){"shop", "pods", replaced, series - replaced, PADDING_BYTES},
+                    scraped_us);
+    }
+    if (refused_requests > 0)
+        sim_fail("a rollout is refused: %s", last_refusal);
+    expect_samples("pods", SCRAPES * series);
+}
