@@ -163,8 +163,7 @@ class Layout(unittest.TestCase):
         """The others would have to name the field `lock` in a call for a read-write lock. The flusher has one, too."""
         taking = r"pthread_rwlock_\w+\(\s*&(?![\w>-]*flusher->lock\b)[^,;]*(?:->|\.)lock\)"
         names = [name for name in files("ingester/src/*") if re.search(taking, read(name))]
-        allowed = ("ingester/src/shard/", "ingester/src/history/", "ingester/src/service/memory_admission.c")
-        self.assertEqual([name for name in names if not name.startswith(allowed)], [])
+        self.assertEqual([name for name in names if not name.startswith("ingester/src/shard/")], [])
         self.assertIn("ingester/src/shard/state_readers.c", names)
 
     def test_only_the_table_lists_promql_functions(self):

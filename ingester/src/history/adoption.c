@@ -63,23 +63,35 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
 
 /* ---- Rules and dashboards ---- */
 
+struct present_key {
+    struct tide_slice key;
+    enum tier tier;
+    uint64_t version; /* 0: the shard lacks the key. */
+    bool is_newer;    /* It has changed since the last manifest. */
+};
+
+static void find_key(void *context, const struct shard_state *state)
+{
+    struct present_key *present = context;
+    const struct kv_entry *entry = tide__kv_find(&state->kv, present->key);
+
+    present->version = entry == NULL ? 0 : entry->version;
+    present->is_newer =
+        entry != NULL && entry->version >= state->manifests[present->tier].log_index;
+}
+
 /* Writes a KV entry, or removes it if `entry` is NULL. Unless it `overwrites`, an own entry stays
  * that is newer than the shard's last manifest. That is decided for the version which the put
  * replaces, because clients go on writing during an adoption. */
 static enum tide_err propose_put(const struct adoption *adoption, struct tide_slice key,
                                  const struct kv_entry *entry, bool overwrites)
 {
-    struct shard_state *state = adoption->state;
     Store__Put put = STORE__PUT__INIT;
-    const struct kv_entry *present;
-    bool is_newer;
+    struct present_key present = {.key = key, .tier = adoption->tier};
 
-    pthread_rwlock_rdlock(&state->lock);
-    present = tide__kv_find(&state->kv, key);
-    put.seen = present == NULL ? 0 : present->version;
-    is_newer = present != NULL && present->version >= state->manifests[adoption->tier].log_index;
-    pthread_rwlock_unlock(&state->lock);
-    if ((is_newer && !overwrites) || (present == NULL && entry == NULL)) {
+    tide__state_read(adoption->state, find_key, &present);
+    put.seen = present.version;
+    if ((present.is_newer && !overwrites) || (present.version == 0 && entry == NULL)) {
         TIDE_CODE_PROBE("manifest: an adoption leaves a key alone");
         return TIDE_OK;
     }
@@ -235,9 +247,7 @@ static enum tide_err keeps_more(struct shard_state *state, const struct chain *c
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&state->lock);
-    *out = tide__shard_settings_keep_less(&state->settings, &stored);
-    pthread_rwlock_unlock(&state->lock);
+    *out = tide__state_keeps_more_than(state, &stored);
     tide__shard_settings_deinit(&stored);
     return TIDE_OK;
 }
@@ -284,24 +294,11 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
 
 static bool is_known(const struct adoption *adoption, const struct tide_manifest_object *object)
 {
-    struct tide_manifest_id known;
+    struct last_manifest known[TIERS];
 
-    pthread_rwlock_rdlock(&adoption->state->lock);
-    known = adoption->state->manifests[adoption->tier].id;
-    pthread_rwlock_unlock(&adoption->state->lock);
-    return object->shard == adoption->shard && tide_manifest_id_compare(object->id, known) <= 0;
-}
-
-/* Returns whether the shard has its settings. They must come first, so that its retention can be
- * compared with that of the manifest. */
-static bool has_settings(struct shard_state *state)
-{
-    bool has;
-
-    pthread_rwlock_rdlock(&state->lock);
-    has = state->settings.tenants_max != TIDE__TENANTS_MAX_NONE;
-    pthread_rwlock_unlock(&state->lock);
-    return has;
+    (void)tide__state_last_manifests(adoption->state, known);
+    return object->shard == adoption->shard &&
+           tide_manifest_id_compare(object->id, known[adoption->tier].id) <= 0;
 }
 
 enum tide_err tide__adopt(const struct adoption *adoption,
@@ -317,7 +314,7 @@ enum tide_err tide__adopt(const struct adoption *adoption,
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(manifests->count > 0);
-    if (store == NULL || !has_settings(adoption->state))
+    if (store == NULL || !tide__state_summary(adoption->state).has_settings)
         return TIDE_ERR_CONFLICT;
     last = choose(manifests, is_following);
     if (is_following && is_known(adoption, last))
@@ -371,9 +368,7 @@ static enum tide_err begin_empty(const struct adoption *adoption)
 
     tide__last_manifest_to_message(TIER_HOT, &none, &room);
     edit.adopted = &room.message;
-    pthread_rwlock_rdlock(&adoption->state->lock);
-    edit.seen = adoption->state->blocks.last;
-    pthread_rwlock_unlock(&adoption->state->lock);
+    edit.seen = tide__state_summary(adoption->state).catalog_index;
     err = tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_EDIT, &edit);
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester", "no store has a manifest of the shard; it begins empty",

@@ -161,13 +161,16 @@ static struct block_facts facts_locked(const struct gc_run *run, const struct gc
     return facts;
 }
 
+static void note_urgency(void *is_urgent, const struct shard_state *state)
+{
+    *(bool *)is_urgent = takes_much_space_locked(state);
+}
+
 bool tide__gc_is_urgent(struct shard_state *state)
 {
     bool is_urgent;
 
-    pthread_rwlock_rdlock(&state->lock);
-    is_urgent = takes_much_space_locked(state);
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(state, note_urgency, &is_urgent);
     return is_urgent;
 }
 
@@ -196,24 +199,26 @@ static enum tide_err change_marks(const struct gc_run *run, uint64_t seen,
 
 /* ---- From restorable to final ---- */
 
-enum tide_err tide__gc_finalize(struct gc_run *run)
-{
-    struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
-    struct gc_policy policy = policy_of(run);
-    const bool lacks_space = tide__tier_lacks_space(run->ingester, run->tier);
-    struct tide_buf changes = {0};
-    size_t count = 0, early_count = 0;
-    uint64_t seen;
-    enum tide_err err;
+struct final_marks {
+    struct gc_run *run;
+    struct gc_policy policy;
+    bool lacks_space;
 
-    if (state == NULL)
-        return TIDE_ERR_NOT_LEADER;
-    pthread_rwlock_rdlock(&state->lock);
-    seen = state->blocks.last;
-    policy.uptime_ms = state->blocks.uptime_ms;
+    struct tide_buf changes; /* They make the marks final. */
+    size_t count, early_count;
+    uint64_t seen; /* The catalog had this index. */
+};
+
+static void find_final(void *context, const struct shard_state *state)
+{
+    struct final_marks *found = context;
+    struct gc_run *run = found->run;
+
+    found->seen = state->blocks.last;
+    found->policy.uptime_ms = state->blocks.uptime_ms;
     /* No mark yields while that would free nothing, or while earlier ones may still free enough. */
     if (!run->has_more)
-        policy.yield_age_ms = yield_age_locked(run, state, lacks_space);
+        found->policy.yield_age_ms = yield_age_locked(run, state, found->lacks_space);
     for (size_t i = 0; i < state->marked.count; i++) {
         const struct block *block = state->marked.list[i];
         struct block_facts facts = tide__block_facts(block);
@@ -221,27 +226,63 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
 
         if (mark.state != MARK_RESTORABLE || !is_in_tier(block, run->tier))
             continue;
-        facts.is_delay_over = tide__gc_is_delay_over(&policy, mark);
-        if (count == tide_knobs.gc_batch_blocks || tide__block_decide(&facts) != BLOCK_FINALIZE) {
+        facts.is_delay_over = tide__gc_is_delay_over(&found->policy, mark);
+        if (found->count == tide_knobs.gc_batch_blocks ||
+            tide__block_decide(&facts) != BLOCK_FINALIZE) {
             run->restorable_bytes += tide_block_part(&block->entry, block->entry.bytes);
             continue;
         }
         mark.state = MARK_FINAL;
-        tide__changes_put_block(&changes, &block->entry, mark);
-        early_count +=
-            tide_wrapping_sub(policy.uptime_ms, mark.marked_ms) < policy.deletion_delay_ms;
-        count++;
+        tide__changes_put_block(&found->changes, &block->entry, mark);
+        found->early_count += tide_wrapping_sub(found->policy.uptime_ms, mark.marked_ms) <
+                              found->policy.deletion_delay_ms;
+        found->count++;
     }
-    pthread_rwlock_unlock(&state->lock);
+}
+
+enum tide_err tide__gc_finalize(struct gc_run *run)
+{
+    struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
+    struct final_marks found = {.run = run,
+                                .policy = policy_of(run),
+                                .lacks_space = tide__tier_lacks_space(run->ingester, run->tier)};
+    enum tide_err err;
+
+    if (state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    tide__state_read(state, find_final, &found);
     tide__state_unref(state);
-    err = change_marks(run, seen, &changes);
-    if (err == TIDE_OK && early_count > 0)
+    err = change_marks(run, found.seen, &found.changes);
+    if (err == TIDE_OK && found.early_count > 0)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "deleting marked blocks before blocks.deletion_delay is over",
-                 "shard=%u blocks=%zu cause=%s", run->shard, early_count,
-                 lacks_space ? "the disk is running out of space" : "there are too many marks");
-    tide_buf_deinit(&changes);
+                 "shard=%u blocks=%zu cause=%s", run->shard, found.early_count,
+                 found.lacks_space ? "the disk is running out of space"
+                                   : "there are too many marks");
+    tide_buf_deinit(&found.changes);
     return err;
+}
+
+struct one_mark {
+    struct tide_slice name;
+    bool is_restorable;
+    struct tide_buf changes; /* They make its mark final. */
+    uint64_t seen;           /* The catalog had this index. */
+};
+
+static void finalize_one(void *context, const struct shard_state *state)
+{
+    struct one_mark *one = context;
+    const struct block *block = tide__catalog_block(&state->marked, one->name);
+    struct mark mark;
+
+    one->seen = state->blocks.last;
+    one->is_restorable = block != NULL && block->mark.state == MARK_RESTORABLE;
+    if (!one->is_restorable)
+        return;
+    mark = block->mark;
+    mark.state = MARK_FINAL;
+    tide__changes_put_block(&one->changes, &block->entry, mark);
 }
 
 enum tide_err tide__gc_finalize_block(struct tide_ingester *ingester, uint32_t shard,
@@ -249,28 +290,16 @@ enum tide_err tide__gc_finalize_block(struct tide_ingester *ingester, uint32_t s
 {
     const struct gc_run run = {.ingester = ingester, .shard = shard};
     struct shard_state *state = tide__history_led_state(ingester, shard);
-    const struct block *block;
-    struct tide_buf changes = {0};
+    struct one_mark one = {.name = name};
     enum tide_err err = TIDE_ERR_NOT_FOUND;
-    uint64_t seen;
 
     if (state == NULL)
         return TIDE_ERR_NOT_LEADER;
-    pthread_rwlock_rdlock(&state->lock);
-    seen = state->blocks.last;
-    block = tide__catalog_block(&state->marked, name);
-    if (block != NULL && block->mark.state == MARK_RESTORABLE) {
-        struct mark mark = block->mark;
-
-        mark.state = MARK_FINAL;
-        tide__changes_put_block(&changes, &block->entry, mark);
-        err = TIDE_OK;
-    }
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(state, finalize_one, &one);
     tide__state_unref(state);
-    if (err == TIDE_OK)
-        err = change_marks(&run, seen, &changes);
-    tide_buf_deinit(&changes);
+    if (one.is_restorable)
+        err = change_marks(&run, one.seen, &one.changes);
+    tide_buf_deinit(&one.changes);
     return err;
 }
 
@@ -300,17 +329,23 @@ static bool is_deleted_mark_due(const struct gc_run *run, const struct block *bl
             tide_wrapping_sub(uptime_ms, block->mark.marked_ms) >= DELETED_KEPT_MS);
 }
 
-/* Copies the marked blocks that are due into `due`, and the facts about each to the same position
- * in due_facts, which has room for tide_knobs.gc_batch_blocks. */
-static enum tide_err find_due(struct gc_run *run, struct shard_state *state, struct catalog *due,
-                              struct block_facts *due_facts)
+struct due_search {
+    struct gc_run *run;
+    struct gc_policy policy;
+    bool is_hot_private, in_peerstore;
+    struct catalog *due;
+    struct block_facts *due_facts;
+    enum tide_err err;
+};
+
+static void add_due(void *context, const struct shard_state *state)
 {
-    const bool is_hot_private = tide__tier_is_private(run->ingester, TIER_HOT);
-    const bool in_peerstore = is_in_peerstore(run);
-    struct gc_policy policy = policy_of(run);
+    struct due_search *search = context;
+    struct gc_run *run = search->run;
+    struct gc_policy policy = search->policy;
+    struct catalog *due = search->due;
     enum tide_err err = TIDE_OK;
 
-    pthread_rwlock_rdlock(&state->lock);
     policy.uptime_ms = due->uptime_ms = state->blocks.uptime_ms;
     policy.takes_much_space = takes_much_space_locked(state);
     for (size_t i = 0;
@@ -322,7 +357,7 @@ static enum tide_err find_due(struct gc_run *run, struct shard_state *state, str
 
         if (block->mark.state == MARK_RESTORABLE || !is_in_tier(block, run->tier))
             continue;
-        facts = facts_locked(run, &policy, state, block, is_hot_private);
+        facts = facts_locked(run, &policy, state, block, search->is_hot_private);
         if (block->mark.state == MARK_DELETED) {
             is_due = is_deleted_mark_due(run, block, policy.uptime_ms);
         } else {
@@ -330,18 +365,34 @@ static enum tide_err find_due(struct gc_run *run, struct shard_state *state, str
             atomic_store(&block->is_due, is_due);
             if (!is_due && !facts.is_only_cold_copy && block->mark.reason != MARK_SPLIT)
                 run->has_more = true;
-            if (run->listing == NULL && may_be_shared(block, in_peerstore)) {
+            if (run->listing == NULL && may_be_shared(block, search->in_peerstore)) {
                 TIDE_CODE_PROBE("gc: a shared block waits for a sweep");
                 is_due = false; /* Only a sweep asks the other shards. */
             }
         }
         if (!is_due || tide__catalog_has(&state->blocks, block->entry.name))
             continue;
-        due_facts[due->count] = facts; /* Both lists are sorted by name, so this one is the last. */
+        /* Both lists are sorted by name, so this one is the last. */
+        search->due_facts[due->count] = facts;
         err = tide__catalog_put(due, &block->entry, block->mark);
     }
-    pthread_rwlock_unlock(&state->lock);
-    return err;
+    search->err = err;
+}
+
+/* Copies the marked blocks that are due into `due`, and the facts about each to the same position
+ * in due_facts, which has room for tide_knobs.gc_batch_blocks. */
+static enum tide_err find_due(struct gc_run *run, struct shard_state *state, struct catalog *due,
+                              struct block_facts *due_facts)
+{
+    struct due_search search = {.run = run,
+                                .policy = policy_of(run),
+                                .is_hot_private = tide__tier_is_private(run->ingester, TIER_HOT),
+                                .in_peerstore = is_in_peerstore(run),
+                                .due = due,
+                                .due_facts = due_facts};
+
+    tide__state_read(state, add_due, &search);
+    return search.err;
 }
 
 /* Deletes one block, and appends what becomes of its mark. */
@@ -410,9 +461,8 @@ enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
         done++;
     }
     run->has_more = run->has_more || done < due.count || due.count == tide_knobs.gc_batch_blocks;
-    pthread_rwlock_rdlock(&state->lock);
-    seen = state->blocks.last; /* A final mark stays one, whatever has changed meanwhile. */
-    pthread_rwlock_unlock(&state->lock);
+    /* A final mark stays one, whatever has changed meanwhile. */
+    seen = tide__state_summary(state).catalog_index;
     change_err = change_marks(run, seen, &changes);
     tide__state_unref(state);
     tide__catalog_deinit(&due);

@@ -82,19 +82,30 @@ static enum tide_err apply_kv(struct kv *kv, struct tide_slice bytes)
 
 /* ---- Whole histories ---- */
 
-enum tide_err tide__history_diff(const struct history *from, struct shard_state *state,
-                                 struct history_changes *out)
+struct state_diff {
+    const struct history *from;
+    struct history_changes *out;
+};
+
+static void diff_state(void *context, const struct shard_state *state)
 {
+    struct state_diff *diff = context;
+    const struct history *from = diff->from;
+    struct history_changes *out = diff->out;
     bool removes_live, removes_marked;
 
-    pthread_rwlock_rdlock(&state->lock);
     removes_live = tide__catalog_diff(&from->live, &state->blocks, &out->live);
     removes_marked = tide__catalog_diff(&from->marked, &state->marked, &out->marked);
     diff_kv(&from->kv, state, &out->kv);
     out->catalog_index = state->blocks.last;
     out->uptime_ms = state->blocks.uptime_ms;
-    pthread_rwlock_unlock(&state->lock);
     out->removes_tombstones = removes_live || removes_marked;
+}
+
+enum tide_err tide__history_diff(const struct history *from, struct shard_state *state,
+                                 struct history_changes *out)
+{
+    tide__state_read(state, diff_state, &(struct state_diff){from, out});
     return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -232,6 +243,21 @@ void tide__gc_list_pending(const struct shard_state *state, const struct tide_ca
     }
 }
 
+struct block_listing {
+    const struct tide_catalog_sink *live, *pending;
+    uint32_t *routing_epoch;
+};
+
+static void list_blocks(void *context, const struct shard_state *state)
+{
+    struct block_listing *listing = context;
+
+    tide__catalog_list(&state->blocks, listing->live);
+    if (listing->pending != NULL)
+        tide__gc_list_pending(state, listing->pending);
+    *listing->routing_epoch = tide__state_last_child(state);
+}
+
 enum tide_err tide__history_list_blocks(struct tide_ingester *ingester, uint32_t shard,
                                         const struct tide_catalog_sink *live,
                                         const struct tide_catalog_sink *pending,
@@ -253,12 +279,7 @@ enum tide_err tide__history_list_blocks(struct tide_ingester *ingester, uint32_t
     if (atomic_load(&state->is_attaching)) {
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is attaching", shard);
     } else {
-        pthread_rwlock_rdlock(&state->lock);
-        tide__catalog_list(&state->blocks, live);
-        if (pending != NULL)
-            tide__gc_list_pending(state, pending);
-        *routing_epoch = tide__state_last_child(state);
-        pthread_rwlock_unlock(&state->lock);
+        tide__state_read(state, list_blocks, &(struct block_listing){live, pending, routing_epoch});
     }
     tide__state_unref(state);
     return err;

@@ -584,6 +584,13 @@ void tide__sweep_end(struct sweep *sweep);
 
 /* ---- worker.c ---- */
 
+struct store_health {
+    enum tide_err err;       /* Why the object store cannot be used, or TIDE_OK. */
+    uint64_t blocks_missing; /* The stores lack so many blocks of shards that this node leads. */
+};
+/* Returns what the workers have found last. Threads: any. */
+struct store_health tide__history_health(const struct tide_ingester *ingester);
+
 /* Makes a worker for each tier; does nothing without an object store. Errors: TIDE_ERR_NO_MEMORY.
  */
 TIDE_CHECK_RESULT enum tide_err tide__history_new(struct tide_ingester *ingester);

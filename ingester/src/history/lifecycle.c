@@ -107,19 +107,19 @@ struct block_facts tide__block_facts(const struct block *block)
     return facts;
 }
 
-void tide__block_lookup(struct tide_ingester *ingester, uint32_t shard_id, const char *name,
-                        struct block_record *out)
-{
-    struct tide_shard *shard = tide__shard_use(ingester, shard_id);
-    const struct block *block;
-    struct shard_state *state;
+struct block_lookup {
+    const struct tide_shard *shard;
+    const char *name;
+    struct block_record *out;
+};
 
-    out->facts = (struct block_facts){.status = BLOCK_UNKNOWN};
-    out->has_entry = false;
-    if (shard == NULL)
-        return;
-    state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
+static void look_up(void *context, const struct shard_state *state)
+{
+    struct block_lookup *lookup = context;
+    const char *name = lookup->name;
+    struct block_record *out = lookup->out;
+    const struct block *block;
+
     block = tide__catalog_block(&state->blocks, tide_slice_str(name));
     if (block == NULL)
         block = tide__catalog_block(&state->marked, tide_slice_str(name));
@@ -130,10 +130,24 @@ void tide__block_lookup(struct tide_ingester *ingester, uint32_t shard_id, const
         tide_copy(out->tenant, block->entry.tenant.ptr, block->entry.tenant.len);
         out->entry.tenant.ptr = out->tenant;
         out->entry.name = tide_slice_str(name);
-    } else if (block == NULL && !shard->is_discarded && !atomic_load(&state->is_attaching)) {
+    } else if (block == NULL && !lookup->shard->is_discarded &&
+               !atomic_load(&state->is_attaching)) {
         out->facts.status = BLOCK_UNLISTED;
     }
-    pthread_rwlock_unlock(&state->lock);
+}
+
+void tide__block_lookup(struct tide_ingester *ingester, uint32_t shard_id, const char *name,
+                        struct block_record *out)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, shard_id);
+    struct shard_state *state;
+
+    out->facts = (struct block_facts){.status = BLOCK_UNKNOWN};
+    out->has_entry = false;
+    if (shard == NULL)
+        return;
+    state = tide__shard_state(shard);
+    tide__state_read(state, look_up, &(struct block_lookup){shard, name, out});
     tide__state_unref(state);
     tide__shard_release(shard);
 }
@@ -155,12 +169,22 @@ static void list_wanted(const struct catalog *list, tide__block_sink sink, void 
     }
 }
 
+struct wanted_listing {
+    tide__block_sink sink;
+    void *context;
+};
+
+static void list_all_wanted(void *context, const struct shard_state *state)
+{
+    struct wanted_listing *listing = context;
+
+    list_wanted(&state->blocks, listing->sink, listing->context);
+    list_wanted(&state->marked, listing->sink, listing->context);
+}
+
 void tide__blocks_list_wanted(struct shard_state *state, tide__block_sink sink, void *context)
 {
-    pthread_rwlock_rdlock(&state->lock);
-    list_wanted(&state->blocks, sink, context);
-    list_wanted(&state->marked, sink, context);
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(state, list_all_wanted, &(struct wanted_listing){sink, context});
 }
 
 /* ---- Deleting ---- */

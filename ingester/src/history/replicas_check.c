@@ -33,11 +33,11 @@ static bool is_state_fenced(const struct listed_store *store, uint32_t shard,
 {
     const struct tide_manifest_list manifests = tide_manifests_of_shard(&store->manifests, shard);
     const bool is_attaching = atomic_load(&state->is_attaching);
+    struct last_manifest last[TIERS];
     struct writer_facts facts;
 
-    pthread_rwlock_rdlock(&state->lock);
-    facts = tide__writer_facts(&store->claim, store->tier, state->manifests, &manifests);
-    pthread_rwlock_unlock(&state->lock);
+    (void)tide__state_last_manifests(state, last);
+    facts = tide__writer_facts(&store->claim, store->tier, last, &manifests);
     tide__state_unref(state);
     return !is_attaching && tide__writer_decide(&facts).role != WRITER_ACTIVE;
 }

@@ -29,22 +29,26 @@ static bool is_of_tenant(const struct attempt *attempt, struct tide_slice tenant
 
 /* ---- Undeleting ---- */
 
+/* Removes the blocks from a catalog that the retention in force would not keep. */
+static void remove_expired(void *blocks, const struct shard_state *state)
+{
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const struct expiry expiry = {.now_ms = now_ms, .newest_ms = now_ms, .range = &state->range};
+
+    tide__catalog_expire(blocks, &state->settings, &expiry);
+}
+
 /* Collects the wanted blocks that still exist, and that the retention would not remove again. */
 static enum tide_err find_restorable(struct attempt *attempt, struct catalog *out)
 {
     const struct catalog *marked = &attempt->before->marked;
-    struct shard_state *state = attempt->state;
-    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
-    const struct expiry expiry = {.now_ms = now_ms, .newest_ms = now_ms, .range = &state->range};
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
         if (tide__undelete_wants(attempt->before, attempt->request, marked->list[i]))
             err = tide__catalog_add(out, &marked->list[i]->entry);
     attempt->result.expired_blocks = out->count;
-    pthread_rwlock_rdlock(&state->lock);
-    tide__catalog_expire(out, &state->settings, &expiry);
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(attempt->state, remove_expired, out);
     attempt->result.expired_blocks -= out->count;
     for (size_t i = out->count; err == TIDE_OK && i-- > 0;) {
         const struct tide_slice name = tide__catalog_at(out, i)->name;
@@ -92,6 +96,18 @@ static enum tide_err purge(struct attempt *attempt)
     return TIDE_OK;
 }
 
+static void note_purged(void *context, const struct shard_state *state)
+{
+    const struct attempt *attempt = *(const struct attempt **)context;
+
+    for (size_t i = 0; i < state->marked.count; i++) {
+        struct block *block = state->marked.list[i];
+
+        if (block->mark.state == MARK_FINAL && is_of_tenant(attempt, block->entry.tenant))
+            atomic_store(&block->is_purged, true);
+    }
+}
+
 /* Tells this leader's garbage collection not to wait for the readers of the final marks. A query
  * begins again if a block that it reads is gone. */
 static void skip_readers(const struct attempt *attempt, uint32_t shard)
@@ -100,14 +116,7 @@ static void skip_readers(const struct attempt *attempt, uint32_t shard)
 
     if (state == NULL)
         return;
-    pthread_rwlock_rdlock(&state->lock);
-    for (size_t i = 0; i < state->marked.count; i++) {
-        struct block *block = state->marked.list[i];
-
-        if (block->mark.state == MARK_FINAL && is_of_tenant(attempt, block->entry.tenant))
-            atomic_store(&block->is_purged, true);
-    }
-    pthread_rwlock_unlock(&state->lock);
+    tide__state_read(state, note_purged, &attempt);
     tide__state_unref(state);
 }
 

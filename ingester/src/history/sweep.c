@@ -14,25 +14,14 @@
 /* Limit for the names of unlisted objects in memory. Further ones are not counted. */
 #define UNLISTED_BYTES_MAX ((size_t)16 << 20)
 
-/* Returns whether a state has a block of this name, live or marked. */
-static bool is_listed(struct shard_state *state, const char *name)
-{
-    bool listed;
-
-    pthread_rwlock_rdlock(&state->lock);
-    listed = tide__catalog_has(&state->blocks, tide_slice_str(name)) ||
-             tide__catalog_has(&state->marked, tide_slice_str(name));
-    pthread_rwlock_unlock(&state->lock);
-    return listed;
-}
-
 /* ---- Listing ---- */
 
 static void note_if_unlisted(struct sweep *sweep, uint32_t shard, const char *name)
 {
     struct shard_state *state = tide__history_led_state(sweep->ingester, shard);
 
-    if (state != NULL && !is_listed(state, name) && sweep->unlisted.len < UNLISTED_BYTES_MAX)
+    if (state != NULL && !tide__state_lists_block(state, tide_slice_str(name)) &&
+        sweep->unlisted.len < UNLISTED_BYTES_MAX)
         tide_buf_add(&sweep->unlisted, name, strlen(name) + 1);
     tide__state_unref(state);
 }
@@ -83,13 +72,20 @@ static bool is_in_peerstore(const struct sweep *sweep)
     return sweep->tier == TIER_HOT && tide_objects_is_peerstore(sweep->ingester->options.objects);
 }
 
+struct suspect_search {
+    const struct sweep *sweep;
+    struct catalog *suspects;
+};
+
 /* Copies the live blocks that the listing lacks. Without memory, some are left to the next sweep.
  */
-static void find_suspects(const struct sweep *sweep, struct shard_state *state, struct catalog *out)
+static void find_suspects(void *context, const struct shard_state *state)
 {
+    const struct suspect_search *search = context;
+    const struct sweep *sweep = search->sweep;
+    struct catalog *out = search->suspects;
     const bool has_links = is_in_peerstore(sweep);
 
-    pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < state->blocks.count && out->count < tide_knobs.sweep_suspects_max; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
         struct tide_slice object = entry->name;
@@ -103,7 +99,6 @@ static void find_suspects(const struct sweep *sweep, struct shard_state *state, 
             (void)!tide__catalog_add(out, entry);
         }
     }
-    pthread_rwlock_unlock(&state->lock);
 }
 
 static void count_missing(struct sweep *sweep, uint32_t shard, struct shard_state *state)
@@ -112,16 +107,15 @@ static void count_missing(struct sweep *sweep, uint32_t shard, struct shard_stat
     struct tide_slice first = {NULL, 0};
     uint64_t count = 0;
 
-    find_suspects(sweep, state, &suspects);
+    tide__state_read(state, find_suspects, &(struct suspect_search){sweep, &suspects});
     for (size_t i = 0; i < suspects.count; i++) {
         const struct tide_slice name = tide__catalog_at(&suspects, i)->name;
         bool exists, is_live;
 
         if (tide__block_exists(sweep->ingester, name, &exists, NULL) != TIDE_OK || exists)
             continue;
-        pthread_rwlock_rdlock(&state->lock); /* A compaction may have replaced it just now. */
-        is_live = tide__catalog_has(&state->blocks, name);
-        pthread_rwlock_unlock(&state->lock);
+        /* A compaction may have replaced it just now. */
+        is_live = tide__state_has_block(state, name);
         if (is_live && count++ == 0)
             first = name;
     }
@@ -144,9 +138,7 @@ static bool collect_upload(const struct sweep *sweep, struct shard_state *state,
     enum upload_state upload;
     enum tide_err err;
 
-    pthread_rwlock_rdlock(&state->lock);
-    upload = tide__uploads_state(&state->uploads, tide_upload_id_of(name));
-    pthread_rwlock_unlock(&state->lock);
+    upload = tide__state_upload(state, tide_upload_id_of(name));
     if (upload == UPLOAD_ABANDONED) {
         TIDE_CODE_PROBE("gc: an abandoned upload is found");
         facts.status = BLOCK_ABANDONED;
@@ -170,7 +162,8 @@ static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_sta
         uint32_t owner;
 
         at += strlen(name) + 1;
-        if (!tide_block_name_shard(name, &owner) || owner != shard || is_listed(state, name))
+        if (!tide_block_name_shard(name, &owner) || owner != shard ||
+            tide__state_lists_block(state, tide_slice_str(name)))
             continue;
         if (epoch != 0 && !is_in_peerstore(sweep) &&
             tide__links_find(sweep->listing.links, shard, epoch, name) != LINK_UNUSED)

@@ -58,10 +58,8 @@ static enum tide_err check_retention(struct tide_ingester *ingester, struct shar
     if (err == TIDE_OK)
         err = desired_settings(ingester, &desired);
     if (err == TIDE_OK) {
-        pthread_rwlock_rdlock(&state->lock);
-        keeps_less = tide__shard_settings_keep_less(&stored, &state->settings) ||
+        keeps_less = tide__state_keeps_less_than(state, &stored) ||
                      tide__shard_settings_keep_less(&stored, &desired);
-        pthread_rwlock_unlock(&state->lock);
     }
     if (keeps_less) {
         tide__retention_print(&stored, &text);

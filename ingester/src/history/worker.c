@@ -87,6 +87,11 @@ struct tier_worker {
 struct history_workers {
     struct tier_worker tiers[TIERS];
     _Atomic bool stop;
+
+    /* For reports. Relaxed: statistics. */
+    _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
+    /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
+    _Atomic uint64_t blocks_missing, cold_blocks_missing;
 };
 
 /* Returns NULL if there is no memory. */
@@ -125,10 +130,10 @@ static enum writer_role role_of(struct tide_ingester *ingester, enum tier tier, 
     } else if (!tide__tier_has_manifests(ingester, tier)) {
         role = WRITER_ACTIVE;
     } else if (shard != NULL) {
-        pthread_rwlock_rdlock(&state->lock);
-        if (atomic_load(&shard->writer.incarnation) == state->incarnation)
+        const uint64_t incarnation = tide__state_summary(state).incarnation;
+
+        if (atomic_load(&shard->writer.incarnation) == incarnation)
             role = (enum writer_role)atomic_load(&shard->writer.role);
-        pthread_rwlock_unlock(&state->lock);
     }
     tide__state_unref(state);
     return role == WRITER_READ_ONLY ? WRITER_UNKNOWN : role;
@@ -140,8 +145,8 @@ static enum writer_role role_of(struct tide_ingester *ingester, enum tier tier, 
 static void report_hot_store(struct tide_ingester *ingester, enum tide_err err,
                              const struct tide_diag *cause)
 {
-    const uint32_t before =
-        atomic_exchange_explicit(&ingester->store_err, (uint32_t)err, memory_order_relaxed);
+    const uint32_t before = atomic_exchange_explicit(&ingester->history->store_err, (uint32_t)err,
+                                                     memory_order_relaxed);
 
     tide_metric_set(&foreign, err == TIDE_ERR_EXISTS);
     tide_metric_set(&unusable, err != TIDE_OK);
@@ -439,8 +444,8 @@ static void sweep_store(struct tier_worker *worker)
 
     visit_shards(worker, err == TIDE_OK ? &sweep : NULL);
     if (err == TIDE_OK) {
-        atomic_store(worker->tier == TIER_HOT ? &ingester->blocks_missing
-                                              : &ingester->cold_blocks_missing,
+        atomic_store(worker->tier == TIER_HOT ? &ingester->history->blocks_missing
+                                              : &ingester->history->cold_blocks_missing,
                      sweep.missing);
         atomic_store(&worker->unreferenced, sweep.unreferenced);
     } else if (err != TIDE_ERR_CANCELED) {
@@ -477,7 +482,8 @@ static void set_metrics(const struct tide_ingester *ingester)
     const struct tier_worker *hot = &ingester->history->tiers[TIER_HOT];
     const struct tier_worker *cold = &ingester->history->tiers[TIER_COLD];
 
-    tide_metric_set(&missing, (int64_t)(ingester->blocks_missing + ingester->cold_blocks_missing));
+    tide_metric_set(&missing, (int64_t)(ingester->history->blocks_missing +
+                                        ingester->history->cold_blocks_missing));
     tide_metric_set(&unreferenced, (int64_t)(hot->unreferenced + cold->unreferenced));
     tide_metric_set(&restorable, (int64_t)(hot->restorable_bytes + cold->restorable_bytes));
     tide_metric_set(&fenced, (int64_t)(hot->fenced_count + cold->fenced_count));
@@ -750,6 +756,19 @@ void tide__history_sweep_soon(struct tide_ingester *ingester)
 }
 
 /* ---- Life ---- */
+
+struct store_health tide__history_health(const struct tide_ingester *ingester)
+{
+    const struct history_workers *history = ingester->history;
+
+    if (history == NULL)
+        return (struct store_health){.err = TIDE_OK};
+    return (struct store_health){
+        .err = (enum tide_err)atomic_load_explicit(&history->store_err, memory_order_relaxed),
+        .blocks_missing =
+            atomic_load_explicit(&history->blocks_missing, memory_order_relaxed) +
+            atomic_load_explicit(&history->cold_blocks_missing, memory_order_relaxed)};
+}
 
 enum tide_err tide__history_new(struct tide_ingester *ingester)
 {

@@ -51,10 +51,10 @@ struct comparison {
 
 static void read_state(struct comparison *comparison)
 {
-    pthread_rwlock_rdlock(&comparison->state->lock);
-    comparison->known = comparison->state->manifests[comparison->writer->tier];
-    comparison->incarnation = comparison->state->incarnation;
-    pthread_rwlock_unlock(&comparison->state->lock);
+    struct last_manifest last[TIERS];
+
+    comparison->incarnation = tide__state_last_manifests(comparison->state, last);
+    comparison->known = last[comparison->writer->tier];
 }
 
 static const struct tide_manifest_object *newest_of(const struct comparison *comparison)
@@ -116,13 +116,31 @@ static void copy_cluster_settings(const struct manifest_writer *writer, struct t
         tide__map_settings_write(writer->ingester, out);
 }
 
+struct describing {
+    const struct comparison *comparison;
+    History__Description description;
+    struct tide_arena *arena;
+    struct tide_buf *out;
+};
+
+static void write_description(void *context, const struct shard_state *state)
+{
+    struct describing *d = context;
+    const struct tide_routing routing = tide_ingester_routing(d->comparison->writer->ingester);
+
+    d->description.settings = tide__shard_settings_to_message(&state->settings, 1, d->arena);
+    if (d->description.settings == NULL)
+        d->out->failed = true;
+    else
+        tide__description_write(d->description, &routing, last_split(d->comparison, &routing),
+                                &state->range, d->out);
+}
+
 /* Appends the message history.Description of the shard. */
 static enum tide_err describe(const struct comparison *comparison, struct tide_buf *out)
 {
-    struct shard_state *state = comparison->state;
     struct tide_arena *arena = tide_arena_new(0);
     History__Description description = HISTORY__DESCRIPTION__INIT;
-    const struct tide_routing routing = tide_ingester_routing(comparison->writer->ingester);
     struct tide_buf settings = {0};
 
     if (arena == NULL)
@@ -131,13 +149,8 @@ static enum tide_err describe(const struct comparison *comparison, struct tide_b
     copy_cluster_settings(comparison->writer, &settings);
     description.cluster_settings = tide_proto_bytes(tide_buf_view(&settings));
     out->failed = settings.failed;
-    pthread_rwlock_rdlock(&state->lock);
-    description.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
-    if (description.settings != NULL)
-        tide__description_write(description, &routing, last_split(comparison, &routing),
-                                &state->range, out);
-    pthread_rwlock_unlock(&state->lock);
-    out->failed = out->failed || description.settings == NULL;
+    tide__state_read(comparison->state, write_description,
+                     &(struct describing){comparison, description, arena, out});
     tide_buf_deinit(&settings);
     tide_arena_free(arena);
     return tide_buf_ok(out);
@@ -346,12 +359,11 @@ static enum tide_err write_manifest(const struct comparison *comparison)
 }
 
 /* Tells garbage collection which final marks the manifests of this tier have. */
-static void note_published_marks(const struct comparison *comparison)
+static void note_published_marks(void *context, const struct shard_state *state)
 {
-    const struct catalog *published = &comparison->writer->published.marked;
-    struct shard_state *state = comparison->state;
+    const struct manifest_writer *writer = context;
+    const struct catalog *published = &writer->published.marked;
 
-    pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < published->count; i++) {
         struct block *block;
 
@@ -359,9 +371,8 @@ static void note_published_marks(const struct comparison *comparison)
             continue;
         block = tide__catalog_block(&state->marked, published->list[i]->entry.name);
         if (block != NULL)
-            atomic_store(&block->is_published[comparison->writer->tier], true);
+            atomic_store(&block->is_published[writer->tier], true);
     }
-    pthread_rwlock_unlock(&state->lock);
 }
 
 /* Returns the number of the oldest manifest that stays. A repair can fall back on earlier chains,
@@ -544,13 +555,13 @@ static enum tide_err handle_salvaged(struct comparison *comparison)
 /* Sets the decision from the listing and from the state. */
 static void decide(struct comparison *comparison, const struct writer_step *step)
 {
+    struct last_manifest last[TIERS];
     struct writer_facts facts;
 
     read_state(comparison);
-    pthread_rwlock_rdlock(&comparison->state->lock);
-    facts = tide__writer_facts(&comparison->claim, comparison->writer->tier,
-                               comparison->state->manifests, &comparison->manifests);
-    pthread_rwlock_unlock(&comparison->state->lock);
+    (void)tide__state_last_manifests(comparison->state, last);
+    facts = tide__writer_facts(&comparison->claim, comparison->writer->tier, last,
+                               &comparison->manifests);
     facts.is_other_shard_fenced = step->is_other_shard_fenced;
     comparison->decision = tide__writer_decide(&facts);
 }
@@ -624,7 +635,7 @@ static enum tide_err finish(const struct comparison *comparison)
 {
     if (comparison->writer->last.number == 0) /* The leader has changed twice meanwhile. */
         return TIDE_ERR_CONFLICT;
-    note_published_marks(comparison);
+    tide__state_read(comparison->state, note_published_marks, comparison->writer);
     prune(comparison);
     return TIDE_OK;
 }

@@ -36,10 +36,10 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
 static bool is_abandoned(struct tide_shard *shard, const char *name)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const bool has_failed = tide__state_upload_is_abandoned(state, tide_upload_id_of(name));
+    const enum upload_state upload = tide__state_upload(state, tide_upload_id_of(name));
 
     tide__state_unref(state);
-    return has_failed;
+    return upload == UPLOAD_ABANDONED;
 }
 
 /* Returns what the shard says about a file. A replica that is behind may not know it yet. */

@@ -156,6 +156,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
                                    Cluster__Report *out)
 {
     const enum tide_raft_fault fault = tide_raft_node_fault(ingester->node);
+    const struct store_health store = tide__history_health(ingester);
     uint32_t shard_count = atomic_load(&ingester->shard_count);
 
     out->fault = (char *)(uintptr_t)tide_raft_fault_name(fault);
@@ -197,12 +198,9 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
         if (report != NULL)
             out->shards[out->n_shards++] = report;
     }
-    out->store_failure = failure_text(
-        (enum tide_err)atomic_load_explicit(&ingester->store_err, memory_order_relaxed));
+    out->store_failure = failure_text(store.err);
     out->copy_failure = failure_text(tide__migration_error(ingester));
-    out->blocks_missing =
-        atomic_load_explicit(&ingester->blocks_missing, memory_order_relaxed) +
-        atomic_load_explicit(&ingester->cold_blocks_missing, memory_order_relaxed);
+    out->blocks_missing = store.blocks_missing;
     out->samples_deleted = atomic_load_explicit(&ingester->samples_deleted, memory_order_relaxed);
     tide__repair_report(ingester, out);
     out->memory_full_ms =

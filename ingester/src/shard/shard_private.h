@@ -388,10 +388,6 @@ struct tide_ingester {
     /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
     _Atomic bool is_fenced[TIERS][TIDE_SHARDS_MAX];
     pthread_mutex_t ownership_locks[TIERS]; /* Level 0. Held while a store is checked or claimed. */
-    /* For reports. Relaxed: statistics. */
-    _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
-    /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
-    _Atomic uint64_t blocks_missing, cold_blocks_missing;
 };
 
 /* Returns whether this node writes items of its own into the log of the shard. In a cluster only
@@ -888,11 +884,6 @@ void tide__uploads_publish(struct uploads *uploads, uint64_t id);
 void tide__uploads_advance(struct uploads *uploads, int64_t passed_ms);
 /* Notes that another copy of the shard may have published any upload on the list. */
 void tide__uploads_doubt(struct uploads *uploads);
-enum upload_state {
-    UPLOAD_UNKNOWN, /* The log cannot vouch for it. */
-    UPLOAD_RUNNING,
-    UPLOAD_ABANDONED /* It was not published, and never will be. */
-};
 enum upload_state tide__uploads_state(const struct uploads *uploads, uint64_t id);
 /* Appends the list as a part of a message history.State. */
 void tide__uploads_write(const struct uploads *uploads, struct tide_buf *out);

@@ -31,6 +31,37 @@ enum tide_err tide__state_each_head(struct shard_state *state,
     return err;
 }
 
+uint64_t tide__state_last_manifests(struct shard_state *state, struct last_manifest *out)
+{
+    uint64_t incarnation;
+
+    pthread_rwlock_rdlock(&state->lock);
+    memcpy(out, state->manifests, sizeof(state->manifests));
+    incarnation = state->incarnation;
+    pthread_rwlock_unlock(&state->lock);
+    return incarnation;
+}
+
+bool tide__state_keeps_more_than(struct shard_state *state, const struct shard_settings *other)
+{
+    bool keeps_more;
+
+    pthread_rwlock_rdlock(&state->lock);
+    keeps_more = tide__shard_settings_keep_less(&state->settings, other);
+    pthread_rwlock_unlock(&state->lock);
+    return keeps_more;
+}
+
+bool tide__state_keeps_less_than(struct shard_state *state, const struct shard_settings *other)
+{
+    bool keeps_less;
+
+    pthread_rwlock_rdlock(&state->lock);
+    keeps_less = tide__shard_settings_keep_less(other, &state->settings);
+    pthread_rwlock_unlock(&state->lock);
+    return keeps_less;
+}
+
 enum tide_err tide__state_list_heads(struct shard_state *state,
                                      bool (*is_wanted)(const void *context,
                                                        const struct head *head),
@@ -158,7 +189,8 @@ struct state_summary tide__state_summary(struct shard_state *state)
                                      .has_settings =
                                          state->settings.tenants_max != TIDE__TENANTS_MAX_NONE,
                                      .future_skew_ms_max = state->settings.future_skew_ms_max,
-                                     .incarnation = state->incarnation};
+                                     .incarnation = state->incarnation,
+                                     .catalog_index = state->blocks.last};
     pthread_rwlock_unlock(&state->lock);
     return summary;
 }
@@ -184,6 +216,16 @@ bool tide__state_has_block(struct shard_state *state, struct tide_slice name)
     return has_block;
 }
 
+bool tide__state_lists_block(struct shard_state *state, struct tide_slice name)
+{
+    bool is_listed;
+
+    pthread_rwlock_rdlock(&state->lock);
+    is_listed = tide__catalog_has(&state->blocks, name) || tide__catalog_has(&state->marked, name);
+    pthread_rwlock_unlock(&state->lock);
+    return is_listed;
+}
+
 size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id signal)
 {
     size_t count = 0;
@@ -195,14 +237,14 @@ size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id s
     return count;
 }
 
-bool tide__state_upload_is_abandoned(struct shard_state *state, uint64_t upload)
+enum upload_state tide__state_upload(struct shard_state *state, uint64_t id)
 {
-    bool is_abandoned;
+    enum upload_state upload;
 
     pthread_rwlock_rdlock(&state->lock);
-    is_abandoned = tide__uploads_state(&state->uploads, upload) == UPLOAD_ABANDONED;
+    upload = tide__uploads_state(&state->uploads, id);
     pthread_rwlock_unlock(&state->lock);
-    return is_abandoned;
+    return upload;
 }
 
 enum tide_err tide__state_kv_list(struct shard_state *state, struct tide_slice prefix,

@@ -12,6 +12,8 @@
 #include "store.pb-c.h"
 
 struct head;
+struct last_manifest;
+struct shard_settings;
 struct shard_state;
 
 /* Calls `read` once. It is for what needs several parts of the state at one moment, or the whole
@@ -68,6 +70,7 @@ struct state_summary {
     bool has_settings;  /* The log has had settings. */
     int64_t future_skew_ms_max;
     uint64_t incarnation;
+    uint64_t catalog_index; /* The last change of the catalog has this index. */
 };
 /* Takes constant time. */
 struct state_summary tide__state_summary(struct shard_state *state);
@@ -78,10 +81,26 @@ struct tide_slice tide__state_owner_label(struct shard_state *state, struct tide
                                           struct tide_arena *arena);
 /* Returns whether the catalog has a live block of this name. */
 bool tide__state_has_block(struct shard_state *state, struct tide_slice name);
+/* Returns whether it has a live or a marked one. */
+bool tide__state_lists_block(struct shard_state *state, struct tide_slice name);
 /* Returns the number of live blocks of a signal. It goes through the whole catalog. */
 size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id signal);
-/* Returns whether an upload was not published, and never will be. */
-bool tide__state_upload_is_abandoned(struct shard_state *state, uint64_t upload);
+
+enum upload_state {
+    UPLOAD_UNKNOWN, /* The log cannot vouch for it. */
+    UPLOAD_RUNNING,
+    UPLOAD_ABANDONED /* It was not published, and never will be. */
+};
+/* Returns what the log knows of an announced upload. */
+enum upload_state tide__state_upload(struct shard_state *state, uint64_t id);
+
+/* Copies the last manifest of each tier into `out`, and returns the incarnation that goes with
+ * them. */
+uint64_t tide__state_last_manifests(struct shard_state *state, struct last_manifest *out);
+/* These return what tide__shard_settings_keep_less() does for a change from and to the settings in
+ * force. */
+bool tide__state_keeps_more_than(struct shard_state *state, const struct shard_settings *other);
+bool tide__state_keeps_less_than(struct shard_state *state, const struct shard_settings *other);
 
 /* Does what tide__kv_list() does. Errors: TIDE_ERR_UNAVAILABLE, the shard is attaching. */
 TIDE_CHECK_RESULT enum tide_err
