@@ -255,9 +255,9 @@ static enum tide_err check_new_member(const struct tide_ingester *ingester, stru
 static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    char log_dir[4096], manifest[4096];
+    char log_dir[4096], segment_list[4096];
     struct tide_raft_options raft_options = {.dir = log_dir,
-                                             .manifest = manifest,
+                                             .segment_list = segment_list,
                                              .loop_threads = options->loop_threads,
                                              .disk_free_bytes_min = options->disk_free_bytes_min,
                                              .queue_bytes_max = 32u << 20,
@@ -283,7 +283,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
         return err;
     ingester->maintenance->settings_level = tide_format();
     snprintf(log_dir, sizeof(log_dir), "%s/log", ingester->data_dir);
-    snprintf(manifest, sizeof(manifest), "%s/segments", ingester->data_dir);
+    snprintf(segment_list, sizeof(segment_list), "%s/segments", ingester->data_dir);
     err = tide__throttle_start(ingester);
     if (err == TIDE_OK)
         err = tide__quotas_start(ingester);

@@ -97,7 +97,7 @@ static void touch(const char *dir, const char *name)
     fclose(file);
 }
 
-static void test_checkpoint__files_no_manifest_names_are_swept(void **state)
+static void test_checkpoint__files_no_descriptor_names_are_swept(void **state)
 {
     struct store *store = *state;
     char path[512];
@@ -230,22 +230,22 @@ static void bench_shard_deinit(struct bench_shard *b)
     tide__signals_close(&b->ingester);
 }
 
-static void manifest_write(struct tide_buf *out, uint64_t bytes, uint32_t crc)
+static void descriptor_write(struct tide_buf *out, uint64_t bytes, uint32_t crc)
 {
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
 
-    manifest.bytes = bytes;
-    manifest.crc = crc;
+    descriptor.bytes = bytes;
+    descriptor.crc = crc;
     out->len = 0;
-    tide_proto_write(&manifest, out);
+    tide_proto_write(&descriptor, out);
     assert_int_equal(tide_buf_ok(out), TIDE_OK);
 }
 
-/* Puts the bytes into the shard's folder with a manifest that agrees, and restores from them. */
+/* Puts the bytes into the shard's folder with a descriptor that agrees, and restores from them. */
 static enum tide_err restore_into(struct bench_shard *b, struct store *store, uint32_t id,
                                   uint64_t index, struct tide_slice bytes, struct tide_diag *diag)
 {
-    struct tide_buf manifest = {0};
+    struct tide_buf descriptor = {0};
     char path[512], name[TIDE__CHECKPOINT_NAME_BYTES];
     FILE *file;
     enum tide_err err;
@@ -256,11 +256,11 @@ static enum tide_err restore_into(struct bench_shard *b, struct store *store, ui
     assert_non_null(file);
     assert_int_equal(fwrite(bytes.ptr, 1, bytes.len, file), bytes.len);
     fclose(file);
-    manifest_write(&manifest, bytes.len, tide_crc32c(0, bytes));
+    descriptor_write(&descriptor, bytes.len, tide_crc32c(0, bytes));
     bench_shard_init(b, store, id);
     *diag = (struct tide_diag){{0}};
-    err = tide__checkpoint_restore(b->shard, index, tide_buf_view(&manifest), diag);
-    tide_buf_deinit(&manifest);
+    err = tide__checkpoint_restore(b->shard, index, tide_buf_view(&descriptor), diag);
+    tide_buf_deinit(&descriptor);
     unlink(path);
     return err;
 }
@@ -379,14 +379,14 @@ static void test_checkpoint__a_cleanup_spares_a_fetched_file_that_is_being_resto
 {
     const struct timespec pause = {0, 100000};
     struct store *store = *state;
-    struct tide_buf manifest = {0};
+    struct tide_buf descriptor = {0};
     char path[512], fetched[512];
     uint64_t index;
     uint32_t id;
     struct tide_buf bytes = some_checkpoint(store, &id, &index);
 
     shard_file(store, id, "checkpoint-", path, sizeof(path));
-    manifest_write(&manifest, bytes.len, tide_crc32c(0, tide_buf_view(&bytes)));
+    descriptor_write(&descriptor, bytes.len, tide_crc32c(0, tide_buf_view(&bytes)));
     for (int round = 0; round < 100; round++) {
         struct cleaner cleaner = {0};
         struct bench_shard b;
@@ -400,7 +400,7 @@ static void test_checkpoint__a_cleanup_spares_a_fetched_file_that_is_being_resto
         assert_int_equal(pthread_create(&thread, NULL, clean_until_stopped, &cleaner), 0);
         while (!atomic_load(&cleaner.has_begun))
             nanosleep(&pause, NULL);
-        err = tide__checkpoint_restore(b.shard, index, tide_buf_view(&manifest), NULL);
+        err = tide__checkpoint_restore(b.shard, index, tide_buf_view(&descriptor), NULL);
         atomic_store(&cleaner.must_stop, true);
         assert_int_equal(pthread_join(thread, NULL), 0);
         bench_shard_deinit(&b);
@@ -408,7 +408,7 @@ static void test_checkpoint__a_cleanup_spares_a_fetched_file_that_is_being_resto
         assert_int_equal(access(path, F_OK), 0);
     }
     tide_buf_deinit(&bytes);
-    tide_buf_deinit(&manifest);
+    tide_buf_deinit(&descriptor);
 }
 
 /* A cluster would replace the replica if the error were TIDE_ERR_CORRUPT. */
@@ -428,7 +428,7 @@ static void test_checkpoint__one_of_a_newer_version_is_not_damaged(void **state)
 
 static void test_checkpoint__an_unreadable_sector_is_damage(void **state)
 {
-    const Store__Manifest manifest = {.bytes = 100};
+    const Store__CheckpointDescriptor descriptor = {.bytes = 100};
     struct shard_state *restored = NULL;
     struct tide_diag diag = {{0}};
     struct bench_shard b;
@@ -436,38 +436,38 @@ static void test_checkpoint__an_unreadable_sector_is_damage(void **state)
     bench_shard_init(&b, *state, 0);
     /* A read of this file fails with EIO, because nothing is mapped at the address 0. */
     assert_int_equal(
-        tide__checkpoint_read(b.shard, 1, &manifest, "/proc/self/mem", &restored, &diag),
+        tide__checkpoint_read(b.shard, 1, &descriptor, "/proc/self/mem", &restored, &diag),
         TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, "cannot be read at byte 0"));
     bench_shard_deinit(&b);
 }
 
-static void test_checkpoint__a_damaged_manifest_is_refused(void **state)
+static void test_checkpoint__a_damaged_descriptor_is_refused(void **state)
 {
     struct store *store = *state;
-    struct tide_buf manifest = {0};
+    struct tide_buf descriptor = {0};
     struct tide_diag diag = {{0}};
     struct bench_shard b;
 
     bench_shard_init(&b, store, 0);
-    manifest_write(&manifest, 300, 1);
-    for (size_t len = 0; len < manifest.len; len++) {
-        const struct tide_slice cut = {manifest.ptr, len};
+    descriptor_write(&descriptor, 300, 1);
+    for (size_t len = 0; len < descriptor.len; len++) {
+        const struct tide_slice cut = {descriptor.ptr, len};
 
         assert_int_not_equal(tide__checkpoint_restore(b.shard, 1, cut, &diag), TIDE_OK);
     }
-    manifest_write(&manifest, 0, 1);
-    assert_int_equal(tide__checkpoint_restore(b.shard, 1, tide_buf_view(&manifest), &diag),
+    descriptor_write(&descriptor, 0, 1);
+    assert_int_equal(tide__checkpoint_restore(b.shard, 1, tide_buf_view(&descriptor), &diag),
                      TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, "shard 0"));
     bench_shard_deinit(&b);
-    tide_buf_deinit(&manifest);
+    tide_buf_deinit(&descriptor);
 }
 
 static void test_checkpoint__restoring_survives_each_failed_allocation(void **state)
 {
     struct store *store = *state;
-    struct tide_buf bytes, manifest = {0};
+    struct tide_buf bytes, descriptor = {0};
     struct tide_diag diag = {{0}};
     struct bench_shard b;
     uint64_t index;
@@ -475,14 +475,14 @@ static void test_checkpoint__restoring_survives_each_failed_allocation(void **st
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     bytes = some_checkpoint(store, &id, &index);
-    manifest_write(&manifest, bytes.len, tide_crc32c(0, tide_buf_view(&bytes)));
+    descriptor_write(&descriptor, bytes.len, tide_crc32c(0, tide_buf_view(&bytes)));
     for (int nth = 1; err != TIDE_OK; nth++) {
         long live;
 
         bench_shard_init(&b, store, id);
         live = tide_test_mem_live();
         tide_test_mem_fail_nth(nth);
-        err = tide__checkpoint_restore(b.shard, index, tide_buf_view(&manifest), &diag);
+        err = tide__checkpoint_restore(b.shard, index, tide_buf_view(&descriptor), &diag);
         if (tide_test_mem_fired())
             assert_int_equal(err, TIDE_ERR_NO_MEMORY);
         else
@@ -491,7 +491,7 @@ static void test_checkpoint__restoring_survives_each_failed_allocation(void **st
         bench_shard_deinit(&b);
     }
     tide_buf_deinit(&bytes);
-    tide_buf_deinit(&manifest);
+    tide_buf_deinit(&descriptor);
 }
 
 /* ---- Failing files ---- */
@@ -723,7 +723,7 @@ static void test_checkpoint__fragments_go_with_their_data(void **state)
 static void test_checkpoint__a_root_from_another_node_is_refused(void **state)
 {
     struct store *store = *state;
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     struct tide_fragment_reader *reader = NULL;
     struct shard_state *restored = NULL;
     struct tide_diag diag = {{0}};
@@ -739,16 +739,17 @@ static void test_checkpoint__a_root_from_another_node_is_refused(void **state)
         shard_file(store, --id, "fragment-", path, sizeof(path));
     shard_file(store, id, "checkpoint-", path, sizeof(path));
     assert_int_equal(tide_fragment_reader_open(path, &reader, NULL), TIDE_OK);
-    manifest.bytes = tide_fragment_reader_bytes(reader);
-    content = malloc(manifest.bytes);
-    assert_int_equal(tide_fragment_reader_read(reader, 0, content, manifest.bytes, NULL), TIDE_OK);
-    manifest.crc = tide_crc32c(0, (struct tide_slice){content, manifest.bytes});
+    descriptor.bytes = tide_fragment_reader_bytes(reader);
+    content = malloc(descriptor.bytes);
+    assert_int_equal(tide_fragment_reader_read(reader, 0, content, descriptor.bytes, NULL),
+                     TIDE_OK);
+    descriptor.crc = tide_crc32c(0, (struct tide_slice){content, descriptor.bytes});
     free(content);
     tide_fragment_reader_close(reader);
 
     bench_shard_init(&b, store, id);
     assert_int_equal(tide__checkpoint_read(b.shard, strtoull(strrchr(path, '-') + 1, NULL, 10),
-                                           &manifest, path, &restored, &diag),
+                                           &descriptor, path, &restored, &diag),
                      TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, "a list of fragments"));
     bench_shard_deinit(&b);
@@ -805,7 +806,7 @@ int main(void)
     cmocka_unit_test_setup_teardown(test_checkpoint__##name, store_setup, store_teardown)
         TEST(drops_the_log_and_the_file_before_it),
         TEST(is_taken_when_the_log_has_grown),
-        TEST(files_no_manifest_names_are_swept),
+        TEST(files_no_descriptor_names_are_swept),
         TEST(without_its_log_it_keeps_the_store_from_opening),
         TEST(a_damaged_or_missing_file_keeps_the_store_from_opening),
         TEST(restores_what_was_written),
@@ -814,7 +815,7 @@ int main(void)
         TEST(a_cleanup_spares_a_fetched_file_that_is_being_restored),
         TEST(one_of_a_newer_version_is_not_damaged),
         TEST(an_unreadable_sector_is_damage),
-        TEST(a_damaged_manifest_is_refused),
+        TEST(a_damaged_descriptor_is_refused),
         TEST(restoring_survives_each_failed_allocation),
         TEST(each_failed_file_call_loses_nothing),
         TEST(old_samples_are_not_written_again),

@@ -101,11 +101,11 @@ static void hook_fetch(void *context, struct tide__snapshot *snapshot)
 
 static void app_restore(struct sim_replica *replica, const struct tide__snapshot *snapshot)
 {
-    replica->value_count = snapshot->manifest.len / sizeof(uint64_t);
+    replica->value_count = snapshot->descriptor.len / sizeof(uint64_t);
     replica->values =
         sim_grow(replica->values, &replica->value_capacity, replica->value_count, sizeof(uint64_t));
     if (replica->value_count > 0)
-        memcpy(replica->values, snapshot->manifest.ptr, snapshot->manifest.len);
+        memcpy(replica->values, snapshot->descriptor.ptr, snapshot->descriptor.len);
     replica->applied = snapshot->index;
     sim_check_restored(replica, snapshot->index);
 }
@@ -311,8 +311,8 @@ void sim_reopen(struct sim_replica *replica)
 void sim_maybe_snapshot(struct sim_replica *replica)
 {
     struct tide__group_status status;
-    struct tide_slice manifest = {(const uint8_t *)replica->values,
-                                  replica->value_count * sizeof(uint64_t)};
+    struct tide_slice descriptor = {(const uint8_t *)replica->values,
+                                    replica->value_count * sizeof(uint64_t)};
 
     if (replica->core == NULL || replica->dead)
         return;
@@ -321,7 +321,7 @@ void sim_maybe_snapshot(struct sim_replica *replica)
         return;
     /* Refused while one is under way. */
     enum tide_err err =
-        tide__group_snapshot(replica->core, replica->applied, manifest, SNAPSHOT_TRAILING);
+        tide__group_snapshot(replica->core, replica->applied, descriptor, SNAPSHOT_TRAILING);
 
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_BUSY);
 }

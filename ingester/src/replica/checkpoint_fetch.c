@@ -17,16 +17,16 @@
 #define FAILED_PAUSE_MS 500
 
 void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
-                       struct tide_slice manifest)
+                       struct tide_slice descriptor)
 {
     struct tide_shard *shard = context;
     struct replicas *replicas = shard->ingester->replicas;
 
     pthread_mutex_lock(&replicas->fetch_lock);
     shard->replica_part->fetch = (struct fetch){.ticket = ticket, .from = from, .index = index};
-    if (manifest.len > 0 && manifest.len <= sizeof(shard->replica_part->fetch.manifest)) {
-        memcpy(shard->replica_part->fetch.manifest, manifest.ptr, manifest.len);
-        shard->replica_part->fetch.manifest_bytes = manifest.len;
+    if (descriptor.len > 0 && descriptor.len <= sizeof(shard->replica_part->fetch.descriptor)) {
+        memcpy(shard->replica_part->fetch.descriptor, descriptor.ptr, descriptor.len);
+        shard->replica_part->fetch.descriptor_bytes = descriptor.len;
     }
     replicas->fetches_wanted += !shard->replica_part->fetch_wanted;
     shard->replica_part->fetch_wanted = true;
@@ -86,14 +86,14 @@ static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fe
 {
     const struct tide_ingester_cluster *cluster = &shard->ingester->cluster;
     struct shard_state *state = NULL;
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
-    enum tide_err err =
-        tide__manifest_read((struct tide_slice){fetch->manifest, fetch->manifest_bytes}, &manifest);
+    enum tide_err err = tide__descriptor_read(
+        (struct tide_slice){fetch->descriptor, fetch->descriptor_bytes}, &descriptor);
 
     if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "the manifest of a checkpoint is corrupted");
-    err = check_disk_space(shard->ingester, manifest.bytes, diag);
+        return tide_diag_err(diag, err, "the descriptor of a checkpoint is corrupted");
+    err = check_disk_space(shard->ingester, descriptor.bytes, diag);
     if (err != TIDE_OK)
         return err;
     tide__checkpoint_name(fetch->index, name);
@@ -101,12 +101,12 @@ static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fe
     err = cluster->fetch(cluster->context, TIDE_RAFT_NODE_OF(fetch->from), shard->id, name, path,
                          &shard->replica_part->fetch_stop, diag);
     if (err == TIDE_OK)
-        err = tide__checkpoint_read(shard, fetch->index, &manifest, path, &state, diag);
+        err = tide__checkpoint_read(shard, fetch->index, &descriptor, path, &state, diag);
     if (err != TIDE_OK) {
         unlink(path);
         return err;
     }
-    prepare(shard, fetch, manifest.crc, state);
+    prepare(shard, fetch, descriptor.crc, state);
     return TIDE_OK;
 }
 

@@ -101,23 +101,23 @@ static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, 
 }
 
 /* Stores the first state of a new shard like a checkpoint that was fetched, and appends its
- * manifest. */
+ * descriptor. */
 static enum tide_err first_state_save(struct tide_shard *shard, struct shard_state *state,
                                       struct tide_buf *out, struct tide_diag *diag)
 {
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     char path[4096];
     enum tide_err err;
 
     tide__fetched_path(shard, TIDE_RAFT_FIRST_CHECKPOINT, path, sizeof(path));
-    err = tide__checkpoint_save(state, shard->id, TIDE_RAFT_FIRST_CHECKPOINT, NULL, path, &manifest,
-                                diag);
+    err = tide__checkpoint_save(state, shard->id, TIDE_RAFT_FIRST_CHECKPOINT, NULL, path,
+                                &descriptor, diag);
     if (err != TIDE_OK)
         return err;
     shard->prepared = tide__state_ref(state);
     shard->prepared_index = TIDE_RAFT_FIRST_CHECKPOINT;
-    shard->prepared_crc = manifest.crc;
-    tide_proto_write(&manifest, out);
+    shard->prepared_crc = descriptor.crc;
+    tide_proto_write(&descriptor, out);
     return tide_buf_ok(out);
 }
 
@@ -148,30 +148,30 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
 {
     struct tide_raft_group_options options = {
         .id = shard->id + 1, .replica = shard->replica, .app = tide__shard_app(shard)};
-    struct tide_buf manifest = {0};
+    struct tide_buf descriptor = {0};
     enum tide_err err = TIDE_OK;
 
     options.app.fetch = tide__shard_fetch;
     options.app.leadership = tide__shard_leadership;
     if (slot->attach_routing != 0 && slot->held == 0 && is_initial(slot, shard->replica)) {
-        err = attaching_state_save(shard, slot, &manifest, diag);
+        err = attaching_state_save(shard, slot, &descriptor, diag);
     } else if (slot->first_state != NULL && slot->held == 0) {
         TIDE_CODE_PROBE("split: a new shard opens with its half");
         /* A recovery has repeated a complete split. No other replica builds this state. */
         if (slot->initial_count == 1 && shard->id < shard->ingester->complete_count)
             tide__state_invalidate_refs(slot->first_state);
-        err = first_state_save(shard, slot->first_state, &manifest, diag);
+        err = first_state_save(shard, slot->first_state, &descriptor, diag);
     }
     /* A shard from a split never begins empty. Without its first state, a replica fetches it. */
     if (is_initial(slot, shard->replica) &&
-        (shard->id < shard->ingester->initial_count || manifest.len > 0)) {
+        (shard->id < shard->ingester->initial_count || descriptor.len > 0)) {
         options.voters = slot->initial;
         options.voter_count = slot->initial_count;
-        options.manifest = tide_buf_view(&manifest);
+        options.descriptor = tide_buf_view(&descriptor);
     }
     if (err == TIDE_OK)
         err = tide_raft_group_open(shard->ingester->node, &options, &shard->group, diag);
-    tide_buf_deinit(&manifest);
+    tide_buf_deinit(&descriptor);
     return err;
 }
 

@@ -130,8 +130,8 @@ struct fetch {
     uint64_t ticket;
     uint64_t from; /* A replica. */
     uint64_t index;
-    uint8_t manifest[TIDE__MANIFEST_BYTES_MAX];
-    size_t manifest_bytes; /* 0: it was too long. */
+    uint8_t descriptor[TIDE__DESCRIPTOR_BYTES_MAX];
+    size_t descriptor_bytes; /* 0: it was too long. */
 };
 
 /* What this folder keeps for each replica. */
@@ -206,7 +206,7 @@ bool tide__clocks_were_set(struct tide_ingester *ingester);
 
 /* Implements tide_raft_app.fetch; context is the shard. */
 void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
-                       struct tide_slice manifest);
+                       struct tide_slice descriptor);
 /* Cancels the fetch for a shard, because it is no longer needed. */
 void tide__shard_fetch_cancel(struct tide_shard *shard);
 int64_t tide__fetch_turn(void *context);

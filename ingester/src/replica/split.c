@@ -369,17 +369,18 @@ static bool half_build(void *context, size_t upper)
     struct shard_state *whole = halves->whole, **half = upper ? &halves->upper : &halves->lower;
     const struct tide_shard_range range = tide__split_range(whole, whole->split_position, upper);
     struct tide_diag *diag = &halves->diags[upper];
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     char path[4096];
     enum tide_err err;
 
     tide__shard_path(shard, upper ? TIDE__FETCHED_PREFIX "upper" : TIDE__FETCHED_PREFIX "lower",
                      path, sizeof(path));
     pthread_mutex_lock(&shard->freeze_lock);
-    err = tide__checkpoint_save(whole, shard->id, whole->next_index, &range, path, &manifest, diag);
+    err =
+        tide__checkpoint_save(whole, shard->id, whole->next_index, &range, path, &descriptor, diag);
     pthread_mutex_unlock(&shard->freeze_lock);
     if (err == TIDE_OK)
-        err = tide__checkpoint_read(shard, whole->next_index, &manifest, path, half, diag);
+        err = tide__checkpoint_read(shard, whole->next_index, &descriptor, path, half, diag);
     unlink(path);
     if (err == TIDE_OK)
         err = tide__split_copies_take(halves->copies, upper, *half);

@@ -199,21 +199,21 @@ static enum tide_err read_file(const struct tide_shard *shard, uint64_t index, c
 }
 
 enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t index,
-                                    const Store__Manifest *manifest, const char *path,
+                                    const Store__CheckpointDescriptor *descriptor, const char *path,
                                     struct shard_state **out, struct tide_diag *diag)
 {
     const struct tide_fragments_load load = {
-        .bytes = manifest->bytes, .crc = manifest->crc, .must_be_plain = true};
+        .bytes = descriptor->bytes, .crc = descriptor->crc, .must_be_plain = true};
 
     return read_file(shard, index, path, &load, out, diag);
 }
 
 /* Reads a checkpoint under its final name, the only one under which it may have fragments. */
 static enum tide_err read_own(const struct tide_shard *shard, uint64_t index,
-                              const Store__Manifest *manifest, const char *path,
+                              const Store__CheckpointDescriptor *descriptor, const char *path,
                               struct shard_state **out, struct tide_diag *diag)
 {
-    struct tide_fragments_load load = {.bytes = manifest->bytes, .crc = manifest->crc};
+    struct tide_fragments_load load = {.bytes = descriptor->bytes, .crc = descriptor->crc};
     struct tide_memory_consumer memory;
     enum tide_err err;
 
@@ -252,7 +252,7 @@ static struct shard_state *take_prepared(struct tide_shard *shard, uint64_t inde
 /* Reads the checkpoint that the log names. It is at path, or still has the name of a fetched file:
  * also if the process ended after the log had named it. Sets *is_fetched in that case. */
 static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
-                                const Store__Manifest *manifest, const char *path,
+                                const Store__CheckpointDescriptor *descriptor, const char *path,
                                 struct shard_state **out, bool *is_fetched, struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
@@ -260,17 +260,17 @@ static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
     enum tide_err err;
 
     *is_fetched = true;
-    *out = take_prepared(shard, index, manifest->crc);
+    *out = take_prepared(shard, index, descriptor->crc);
     if (*out != NULL)
         return TIDE_OK;
     tide__fetched_path(shard, index, fetched, sizeof(fetched));
     err = access(fetched, F_OK) != 0
               ? TIDE_ERR_NOT_FOUND
-              : tide__checkpoint_read(shard, index, manifest, fetched, out, &cause);
+              : tide__checkpoint_read(shard, index, descriptor, fetched, out, &cause);
     if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT) {
         TIDE_CODE_PROBE("checkpoint: no fetched file matches");
         *is_fetched = false;
-        return read_own(shard, index, manifest, path, out, diag);
+        return read_own(shard, index, descriptor, path, out, diag);
     }
     /* After other errors it may be the right file, so the replica must not count as damaged. */
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
@@ -300,18 +300,20 @@ static enum tide_err make_last(struct tide_shard *shard, uint64_t index, uint64_
     return err;
 }
 
-enum tide_err tide__manifest_read(struct tide_slice bytes, Store__Manifest *out)
+enum tide_err tide__descriptor_read(struct tide_slice bytes, Store__CheckpointDescriptor *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = TIDE_ERR_NO_MEMORY;
-    const Store__Manifest *manifest =
-        arena == NULL ? NULL : tide_proto_read(&store__manifest__descriptor, bytes, arena, &err);
+    const Store__CheckpointDescriptor *descriptor =
+        arena == NULL
+            ? NULL
+            : tide_proto_read(&store__checkpoint_descriptor__descriptor, bytes, arena, &err);
 
-    if (manifest != NULL) {
-        err = manifest->bytes == 0 ? TIDE_ERR_CORRUPT : TIDE_OK;
-        store__manifest__init(out);
-        out->bytes = manifest->bytes;
-        out->crc = manifest->crc;
+    if (descriptor != NULL) {
+        err = descriptor->bytes == 0 ? TIDE_ERR_CORRUPT : TIDE_OK;
+        store__checkpoint_descriptor__init(out);
+        out->bytes = descriptor->bytes;
+        out->crc = descriptor->crc;
     }
     tide_arena_free(arena);
     return err;
@@ -322,21 +324,22 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
 {
     struct tide_shard *shard = context;
     struct shard_state *state = NULL;
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     bool is_fetched = false;
     char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
     enum tide_err err;
 
     if (shard->is_discarded)
         return TIDE_OK;
-    err = tide__manifest_read(bytes, &manifest);
+    err = tide__descriptor_read(bytes, &descriptor);
     if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "shard %u: its checkpoint manifest is damaged", shard->id);
+        return tide_diag_err(diag, err, "shard %u: its checkpoint descriptor is damaged",
+                             shard->id);
     tide__checkpoint_name(index, name);
     tide__shard_path(shard, name, path, sizeof(path));
-    err = find_state(shard, index, &manifest, path, &state, &is_fetched, diag);
+    err = find_state(shard, index, &descriptor, path, &state, &is_fetched, diag);
     if (err == TIDE_OK)
-        err = make_last(shard, index, manifest.bytes, path, is_fetched, diag);
+        err = make_last(shard, index, descriptor.bytes, path, is_fetched, diag);
     if (err != TIDE_OK) {
         tide__state_unref(state);
         return err;

@@ -1,12 +1,12 @@
 /* Writes checkpoint files: the state of one shard at one log index (docs/format/checkpoint.md).
  *
  * A file is written under a temporary name, synced and renamed. Then the log stores its size and
- * CRC-32C as the manifest of the shard, in the same batch that deletes the log before it. So after
- * a crash there is the old manifest with the whole log, or the new one. The next start removes
- * files that no manifest names.
+ * CRC-32C as the descriptor of the shard, in the same batch that deletes the log before it. So
+ * after a crash there is the old descriptor with the whole log, or the new one. The next start
+ * removes files that no descriptor names.
  *
  * A large checkpoint is stored in fragments, which it shares with the one before it. That changes
- * neither its content nor its manifest (docs/design/checkpoints.md). */
+ * neither its content nor its descriptor (docs/design/checkpoints.md). */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -241,7 +241,7 @@ static enum tide_err write_content(void *context, struct tide_file_writer *write
 }
 
 static enum tide_err write_plain(struct frozen_shard *frozen, const char *path,
-                                 Store__Manifest *manifest, struct tide_diag *diag)
+                                 Store__CheckpointDescriptor *descriptor, struct tide_diag *diag)
 {
     struct tide_file_writer *writer;
     enum tide_err err = tide_file_writer_begin(path, &writer, diag);
@@ -253,14 +253,15 @@ static enum tide_err write_plain(struct frozen_shard *frozen, const char *path,
         tide_file_writer_abort(writer);
         return err;
     }
-    manifest->bytes = frozen->written_bytes = tide_file_writer_bytes(writer);
-    manifest->crc = tide_file_writer_crc(writer);
+    descriptor->bytes = frozen->written_bytes = tide_file_writer_bytes(writer);
+    descriptor->crc = tide_file_writer_crc(writer);
     return frozen->half != NULL ? tide_file_writer_rename(writer, diag)
                                 : tide_file_writer_commit(writer, diag);
 }
 
 static enum tide_err write_fragments(struct frozen_shard *frozen, const char *path,
-                                     Store__Manifest *manifest, struct tide_diag *diag)
+                                     Store__CheckpointDescriptor *descriptor,
+                                     struct tide_diag *diag)
 {
     const uint64_t threshold = frozen->shard->ingester->options.checkpoint_log_bytes;
     struct tide_fragments_saved saved = {0};
@@ -268,8 +269,8 @@ static enum tide_err write_fragments(struct frozen_shard *frozen, const char *pa
         tide_fragments_save(path, (size_t)(threshold / FRAGMENT_PART_OF_THRESHOLD), write_content,
                             frozen, &saved, diag);
 
-    manifest->bytes = saved.bytes;
-    manifest->crc = saved.crc;
+    descriptor->bytes = saved.bytes;
+    descriptor->crc = saved.crc;
     frozen->written_bytes = saved.written_bytes;
     frozen->reused_bytes = saved.reused_bytes;
     return err;
@@ -277,13 +278,13 @@ static enum tide_err write_fragments(struct frozen_shard *frozen, const char *pa
 
 enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard, uint64_t index,
                                     const struct tide_shard_range *half, const char *path,
-                                    Store__Manifest *manifest, struct tide_diag *diag)
+                                    Store__CheckpointDescriptor *descriptor, struct tide_diag *diag)
 {
     struct frozen_shard frozen = {.half = half};
     enum tide_err err;
 
     freeze_state(&frozen, state, shard, index);
-    err = frozen.err == TIDE_OK ? write_plain(&frozen, path, manifest, diag) : frozen.err;
+    err = frozen.err == TIDE_OK ? write_plain(&frozen, path, descriptor, diag) : frozen.err;
     frozen_free(&frozen);
     return err;
 }
@@ -297,16 +298,16 @@ static void checkpoint_path(const struct tide_shard *shard, uint64_t index, char
     tide__shard_path(shard, name, path, path_bytes);
 }
 
-/* Stores the manifest in the log and removes what only earlier checkpoints need. */
+/* Stores the descriptor in the log and removes what only earlier checkpoints need. */
 static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
-                           const Store__Manifest *manifest)
+                           const Store__CheckpointDescriptor *descriptor)
 {
     struct tide_buf bytes = {0};
     char path[4096];
     enum tide_err err;
 
-    TIDE_ASSERT(index > 0 && manifest->bytes > 0); /* The log is about to be cut at this file. */
-    tide_proto_write(manifest, &bytes);
+    TIDE_ASSERT(index > 0 && descriptor->bytes > 0); /* The log is about to be cut at this file. */
+    tide_proto_write(descriptor, &bytes);
     err = tide_buf_ok(&bytes);
     if (err == TIDE_OK)
         err = tide_raft_checkpoint(shard->group, index, tide_buf_view(&bytes));
@@ -322,7 +323,7 @@ static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
             unlink(path);
         }
         shard->checkpoint_index = index;
-        shard->checkpoint_bytes = manifest->bytes;
+        shard->checkpoint_bytes = descriptor->bytes;
     }
     pthread_mutex_unlock(&shard->files_lock);
     tide__checkpoint_cleanup(shard, false);
@@ -332,7 +333,7 @@ static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
 static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
                           struct tide_diag *diag)
 {
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     char path[4096];
     bool taken;
     enum tide_err err = tide_raft_group_call(shard->group, freeze, frozen);
@@ -347,11 +348,11 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
     if (taken)
         return TIDE_OK; /* The log has no new entries since the last checkpoint. */
     checkpoint_path(shard, frozen->index, path, sizeof(path));
-    err = write_fragments(frozen, path, &manifest, diag);
+    err = write_fragments(frozen, path, &descriptor, diag);
     /* The log has not heard of this file, so a cleanup may go on, and free space for a retry. */
     if (err != TIDE_OK)
         return err;
-    err = adopt(shard, frozen->index, &manifest);
+    err = adopt(shard, frozen->index, &descriptor);
     if (err != TIDE_OK) {
         pthread_mutex_lock(&shard->files_lock);
         shard->unsure = true;

@@ -391,7 +391,7 @@ enum tide_err tide_ingester_convert_dir(const char *dir, const struct tide_clust
                                         struct tide_diag *diag)
 {
     uint64_t *replicas = tide_mem_array(map->shard_count, sizeof(*replicas));
-    char log_dir[4096], manifest[4096];
+    char log_dir[4096], segment_list[4096];
     enum tide_err err;
 
     TIDE_ASSERT(map->node_count == 1);
@@ -400,9 +400,10 @@ enum tide_err tide_ingester_convert_dir(const char *dir, const struct tide_clust
     for (uint32_t i = 0; i < map->shard_count; i++)
         replicas[i] = map->shards[i].replicas[0].id;
     snprintf(log_dir, sizeof(log_dir), "%s/log", dir);
-    snprintf(manifest, sizeof(manifest), "%s/segments", dir);
-    err = tide_raft_log_adopt(&(struct tide_raft_options){.dir = log_dir, .manifest = manifest},
-                              replicas, map->shard_count, diag);
+    snprintf(segment_list, sizeof(segment_list), "%s/segments", dir);
+    err = tide_raft_log_adopt(
+        &(struct tide_raft_options){.dir = log_dir, .segment_list = segment_list}, replicas,
+        map->shard_count, diag);
     tide_mem_free(replicas);
     return err == TIDE_OK ? store_write(dir, true, map->nodes[0].id, map->identity_seed, diag)
                           : err;

@@ -197,8 +197,8 @@ static inline uint32_t tide__state_last_child(const struct shard_state *state)
 
 #define TIDE__CHECKPOINT_NAME_BYTES 64u
 
-/* A manifest takes 16 bytes; newer programs may write more into it. */
-#define TIDE__MANIFEST_BYTES_MAX 128u
+/* The descriptor of a checkpoint takes 16 bytes; newer programs may write more into it. */
+#define TIDE__DESCRIPTOR_BYTES_MAX 128u
 
 /* One replica of a shard, on this node. */
 struct tide_shard {
@@ -941,14 +941,13 @@ uint64_t tide__repack_memory_bytes(const struct head *head);
  * applier. */
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
                        struct tide_slice history, struct tide_buf *out);
-/* Writes a checkpoint file of a state that does not change meanwhile, and fills its manifest.
+/* Writes a checkpoint file of a state that does not change meanwhile, and fills its descriptor.
  * half is NULL, or one half of a split. The file then lacks the heads that are marked as copied,
  * may lack other keys, and is not synced. */
-TIDE_CHECK_RESULT enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard,
-                                                      uint64_t index,
-                                                      const struct tide_shard_range *half,
-                                                      const char *path, Store__Manifest *manifest,
-                                                      struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+tide__checkpoint_save(struct shard_state *state, uint32_t shard, uint64_t index,
+                      const struct tide_shard_range *half, const char *path,
+                      Store__CheckpointDescriptor *descriptor, struct tide_diag *diag);
 /* Writes a checkpoint of the shard's state at its applied index and drops the log before it. Does
  * nothing while the shard is being split. Returns TIDE_ERR_BUSY during a vacuum. Under
  * ingester->lock. */
@@ -957,11 +956,12 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_take(struct tide_shard *shard,
 
 /* ---- checkpoint_read.c ---- */
 
-/* Reads a manifest. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__manifest_read(struct tide_slice bytes, Store__Manifest *out);
+/* Reads the descriptor of a checkpoint. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__descriptor_read(struct tide_slice bytes,
+                                                      Store__CheckpointDescriptor *out);
 
 /* Implements tide_raft_app.restore; context is the shard. */
-enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tide_slice manifest,
+enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                        struct tide_diag *diag);
 /* Returns TIDE_ERR_CORRUPT if there is a checkpoint that is newer than the end of the log: then the
  * log has lost entries. Must run before the sweep, which would delete the file. */
@@ -971,12 +971,12 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_check(const struct tide_shard *
 /* Writes the path of a fetched checkpoint, which it has until the log names it. */
 void tide__fetched_path(const struct tide_shard *shard, uint64_t index, char *path,
                         size_t path_bytes);
-/* Reads the plain file at path into a new state, if it fits the manifest. Errors with diag:
+/* Reads the plain file at path into a new state, if it fits the descriptor. Errors with diag:
  * TIDE_ERR_CORRUPT, also for an unreadable sector; TIDE_ERR_NEWER, it is intact, but has an unknown
  * version or signal; TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_read(const struct tide_shard *shard,
                                                       uint64_t index,
-                                                      const Store__Manifest *manifest,
+                                                      const Store__CheckpointDescriptor *descriptor,
                                                       const char *path, struct shard_state **out,
                                                       struct tide_diag *diag);
 /* Removes checkpoint files that the log does not name, and their fragments: a crash or a newer

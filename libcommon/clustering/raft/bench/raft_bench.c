@@ -71,10 +71,10 @@ static void on_applied(void *context, uint64_t index)
     pthread_cond_signal(&bench->room);
 }
 
-static enum tide_err on_restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err on_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                 struct tide_diag *diag)
 {
-    (void)context, (void)index, (void)manifest, (void)diag;
+    (void)context, (void)index, (void)descriptor, (void)diag;
     return TIDE_OK;
 }
 

@@ -123,19 +123,19 @@ static void on_failed(void *context, void *token, enum tide_err err)
     tide_mem_free(token);
 }
 
-static enum tide_err on_restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err on_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                 struct tide_diag *diag)
 {
-    (void)context, (void)index, (void)manifest, (void)diag;
+    (void)context, (void)index, (void)descriptor, (void)diag;
     return TIDE_OK;
 }
 
 static void on_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
-                     struct tide_slice manifest)
+                     struct tide_slice descriptor)
 {
     struct replica *replica = context;
 
-    (void)from, (void)index, (void)manifest;
+    (void)from, (void)index, (void)descriptor;
     tide_raft_fetched(replica->group, ticket, TIDE_OK);
 }
 

@@ -58,8 +58,8 @@ static void check_snapshot(struct tide_slice key, struct tide_slice value)
     tide__snapshot_put(&again, key, snapshot);
     TIDE_ASSERT(tide__snapshot_get(key, tide_buf_view(&again), &read_again) == TIDE_OK);
     TIDE_ASSERT(read_again->index == snapshot->index);
-    TIDE_ASSERT(
-        tide_slice_eq(tide_buf_view(&read_again->manifest), tide_buf_view(&snapshot->manifest)));
+    TIDE_ASSERT(tide_slice_eq(tide_buf_view(&read_again->descriptor),
+                              tide_buf_view(&snapshot->descriptor)));
     check_conf(tide_buf_view(&snapshot->conf));
     tide__snapshot_unref(read_again);
     tide__snapshot_unref(snapshot);

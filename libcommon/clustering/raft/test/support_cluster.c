@@ -241,7 +241,7 @@ static void app_failed(void *context, void *token, enum tide_err err)
     outcome_set(token, err, 0);
 }
 
-static enum tide_err app_restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err app_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                  struct tide_diag *diag)
 {
     struct cluster_app *app = context;
@@ -249,8 +249,8 @@ static enum tide_err app_restore(void *context, uint64_t index, struct tide_slic
     size_t number;
 
     (void)diag;
-    assert_int_equal(manifest.len, sizeof(number));
-    memcpy(&number, manifest.ptr, sizeof(number));
+    assert_int_equal(descriptor.len, sizeof(number));
+    memcpy(&number, descriptor.ptr, sizeof(number));
     pthread_mutex_lock(&app->cluster->lock);
     checkpoint = &app->cluster->checkpoints[number];
     pthread_mutex_unlock(&app->cluster->lock);
@@ -268,14 +268,14 @@ static enum tide_err app_restore(void *context, uint64_t index, struct tide_slic
 
 /* The named files already exist, because all nodes are in this process. */
 static void app_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
-                      struct tide_slice manifest)
+                      struct tide_slice descriptor)
 {
     struct cluster_app *app = context;
     enum tide_err err = TIDE_OK;
     bool held;
 
     (void)index;
-    assert_int_equal(manifest.len, sizeof(size_t));
+    assert_int_equal(descriptor.len, sizeof(size_t));
     assert_int_not_equal(from, 0);
     pthread_mutex_lock(&app->lock);
     app->fetches++;
@@ -553,13 +553,13 @@ enum tide_err cluster_checkpoint_try(struct cluster *cluster, uint32_t node, uin
 {
     struct tide_raft_group *handle = cluster->groups[node][group];
     size_t number = cluster->checkpoint_count;
-    struct tide_slice manifest = {(const uint8_t *)&number, sizeof(number)};
+    struct tide_slice descriptor = {(const uint8_t *)&number, sizeof(number)};
     enum tide_err err = tide_raft_group_call(handle, take_checkpoint, &cluster->apps[node][group]);
 
     if (err != TIDE_OK)
         return err;
     cluster->checkpoint_count++;
-    return tide_raft_checkpoint(handle, cluster->apps[node][group].checkpoint_index, manifest);
+    return tide_raft_checkpoint(handle, cluster->apps[node][group].checkpoint_index, descriptor);
 }
 
 void cluster_checkpoint(struct cluster *cluster, uint32_t node, uint32_t group)

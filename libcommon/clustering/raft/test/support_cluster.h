@@ -28,7 +28,7 @@ struct cluster_app {
     uint64_t reads_below; /* Greater numbers are of a newer version; 0: it reads all. */
 };
 
-/* The data that a manifest names. In a real store these are files. */
+/* The data that a descriptor names. In a real store these are files. */
 struct cluster_checkpoint {
     uint64_t *values;
     size_t count;

@@ -57,7 +57,7 @@ void test_app_deinit(struct test_app *app)
     pthread_cond_destroy(&app->changed);
     free(app->values);
     free(app->indexes);
-    tide_buf_deinit(&app->restored_manifest);
+    tide_buf_deinit(&app->restored_descriptor);
 }
 
 static enum tide_err app_apply(void *context, uint64_t index, struct tide_slice item, void *token)
@@ -93,14 +93,14 @@ static void app_applied(void *context, uint64_t index)
     pthread_mutex_unlock(&app->lock);
 }
 
-static enum tide_err app_restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err app_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                  struct tide_diag *diag)
 {
     struct test_app *app = context;
 
     (void)diag;
     app->restored_index = index;
-    tide_buf_slice(&app->restored_manifest, manifest);
+    tide_buf_slice(&app->restored_descriptor, descriptor);
     return TIDE_OK;
 }
 

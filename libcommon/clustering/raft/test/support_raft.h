@@ -25,7 +25,7 @@ struct test_app {
     size_t batches;   /* Calls of applied. */
     uint64_t applied; /* The last reported value. */
     uint64_t restored_index;
-    struct tide_buf restored_manifest;
+    struct tide_buf restored_descriptor;
     bool blocked; /* apply waits while this is set. */
 };
 

@@ -58,13 +58,13 @@ static enum tide_err counter_apply(void *context, uint64_t index, struct tide_sl
     return TIDE_OK;
 }
 
-static enum tide_err counter_restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err counter_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                      struct tide_diag *diag)
 {
     struct counter *counter = context;
 
     (void)diag;
-    memcpy(&counter->next, manifest.ptr, sizeof(counter->next));
+    memcpy(&counter->next, descriptor.ptr, sizeof(counter->next));
     counter->index = index;
     return TIDE_OK;
 }
@@ -120,9 +120,9 @@ static enum tide_err checkpoint(struct counter *counter)
 {
     struct cut cut = {.counter = counter};
     enum tide_err err = tide_raft_group_call(counter->group, cut_here, &cut);
-    struct tide_slice manifest = {(const uint8_t *)&cut.next, sizeof(cut.next)};
+    struct tide_slice descriptor = {(const uint8_t *)&cut.next, sizeof(cut.next)};
 
-    return err != TIDE_OK ? err : tide_raft_checkpoint(counter->group, cut.index, manifest);
+    return err != TIDE_OK ? err : tide_raft_checkpoint(counter->group, cut.index, descriptor);
 }
 
 static void propose_next(struct counter *counter, uint64_t *next)

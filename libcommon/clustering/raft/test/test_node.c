@@ -164,7 +164,7 @@ static void test_node__starts_from_its_checkpoint(void **state)
     assert_int_equal(stats.checkpoint_index, index);
     assert_int_equal(stats.log_bytes, 0);
     assert_int_equal(tide_raft_checkpoint(group, index - 1, TIDE_SLICE("x")), TIDE_ERR_INVALID);
-    /* The same index again only changes the manifest. */
+    /* The same index again only changes the descriptor. */
     assert_int_equal(tide_raft_checkpoint(group, index, TIDE_SLICE("two")), TIDE_OK);
     for (uint64_t i = 100; i < 150; i++)
         test_propose(group, i, 10);
@@ -177,7 +177,7 @@ static void test_node__starts_from_its_checkpoint(void **state)
         node = test_node_open(dir, 2);
         group = test_group_open(node, 7, &app);
         assert_int_equal(app.restored_index, index);
-        assert_memory_equal(app.restored_manifest.ptr, "two", 3);
+        assert_memory_equal(app.restored_descriptor.ptr, "two", 3);
         assert_values(&app, 100, 50);
         tide_raft_node_close(node);
     }
@@ -403,10 +403,10 @@ static void test_node__refuses_what_it_cannot_open(void **state)
     test_dir_remove(dir);
 }
 
-static enum tide_err refuse_restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err refuse_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                     struct tide_diag *diag)
 {
-    (void)context, (void)index, (void)manifest;
+    (void)context, (void)index, (void)descriptor;
     return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the checkpoint is gone");
 }
 

@@ -125,7 +125,7 @@ static void test_wire__brings_every_kind_of_message(void **state)
     sent[count].log_index = 100;
     sent[count].log_term = 6;
     sent[count].snapshot =
-        tide__snapshot_new(100, 6, 99, entries[2].payload->parts[0], TIDE_SLICE("a manifest"));
+        tide__snapshot_new(100, 6, 99, entries[2].payload->parts[0], TIDE_SLICE("a descriptor"));
     assert_non_null(sent[count].snapshot);
     count++;
     sent[count] = base(TIDE__TIMEOUT_NOW);
@@ -164,8 +164,8 @@ static void test_wire__brings_every_kind_of_message(void **state)
     assert_null(at);
     at = list->next->next->next->next;
     assert_int_equal(at->message.snapshot->conf_index, 99);
-    assert_true(
-        tide_slice_eq(tide_buf_view(&at->message.snapshot->manifest), TIDE_SLICE("a manifest")));
+    assert_true(tide_slice_eq(tide_buf_view(&at->message.snapshot->descriptor),
+                              TIDE_SLICE("a descriptor")));
     /* A large payload stays in the frame, without a copy. */
     assert_non_null(list->message.entries[1].payload->in);
     assert_null(list->message.entries[0].payload->in);

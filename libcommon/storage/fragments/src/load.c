@@ -18,7 +18,7 @@
 static enum tide_err mismatch(const struct tide_fragment_reader *reader, struct tide_diag *diag)
 {
     return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                         "%s: size or CRC-32C does not match the manifest (%llu bytes)",
+                         "%s: size or CRC-32C does not match the descriptor (%llu bytes)",
                          reader->path, (unsigned long long)reader->bytes);
 }
 

@@ -102,18 +102,18 @@ static void test_signal__two_signals_share_a_shard(void **state)
 static struct shard_state *read_checkpoint(struct store *store)
 {
     const struct tide_shard *shard = store->ingester->shards[0];
-    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     struct tide_buf bytes = {0};
     struct shard_state *copy;
     char path[512];
 
     shard_file(store, 0, TIDE__CHECKPOINT_PREFIX, path, sizeof(path));
     assert_int_equal(tide_file_read(path, 1u << 20, &bytes, NULL), TIDE_OK);
-    manifest.bytes = bytes.len;
-    manifest.crc = tide_crc32c(0, tide_buf_view(&bytes));
+    descriptor.bytes = bytes.len;
+    descriptor.crc = tide_crc32c(0, tide_buf_view(&bytes));
     tide_buf_deinit(&bytes);
     assert_int_equal(
-        tide__checkpoint_read(shard, shard->checkpoint_index, &manifest, path, &copy, NULL),
+        tide__checkpoint_read(shard, shard->checkpoint_index, &descriptor, path, &copy, NULL),
         TIDE_OK);
     return copy;
 }

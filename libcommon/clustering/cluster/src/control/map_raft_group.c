@@ -134,12 +134,12 @@ static enum tide_err apply(void *context, uint64_t index, struct tide_slice item
     return TIDE_OK;
 }
 
-static enum tide_err restore(void *context, uint64_t index, struct tide_slice manifest,
+static enum tide_err restore(void *context, uint64_t index, struct tide_slice descriptor,
                              struct tide_diag *diag)
 {
     struct tide__group0 *group = context;
     struct tide_cluster_map *map;
-    enum tide_err err = tide_cluster_map_decode(manifest, &map, diag);
+    enum tide_err err = tide_cluster_map_decode(descriptor, &map, diag);
 
     (void)index;
     if (err == TIDE_OK)
@@ -153,14 +153,14 @@ static void failed(void *context, void *token, enum tide_err err)
     proposal_end(token, err == TIDE_ERR_NOT_LEADER ? err : TIDE_ERR_UNAVAILABLE);
 }
 
-/* Takes note of a checkpoint to fetch. Its manifest is the map, so there are no files to bring. The
- * reconciler thread completes the fetch, since it has the handle of the group. */
+/* Takes note of a checkpoint to fetch. Its descriptor is the map, so there are no files to bring.
+ * The reconciler thread completes the fetch, since it has the handle of the group. */
 static void fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
-                  struct tide_slice manifest)
+                  struct tide_slice descriptor)
 {
     struct tide__group0 *group = context;
 
-    (void)from, (void)index, (void)manifest;
+    (void)from, (void)index, (void)descriptor;
     pthread_mutex_lock(&group->lock);
     group->fetching = true;
     group->ticket = ticket;

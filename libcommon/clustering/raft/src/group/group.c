@@ -145,7 +145,7 @@ fail:
 static enum tide_err start_install(struct tide__group *group, struct raft_update *update)
 {
     struct raft_snapshot_metadata *metadata = &update->snapshot.metadata;
-    struct tide_slice manifest = {update->snapshot.chunk.base, update->snapshot.chunk.len};
+    struct tide_slice descriptor = {update->snapshot.chunk.base, update->snapshot.chunk.len};
     struct tide__snapshot *snapshot = NULL;
     struct raft_buffer conf;
     int code = raft_configuration_encode(&metadata->configuration, &conf);
@@ -154,7 +154,7 @@ static enum tide_err start_install(struct tide__group *group, struct raft_update
         struct tide_slice conf_bytes = {conf.base, conf.len};
 
         snapshot = tide__snapshot_new(metadata->index, metadata->term,
-                                      metadata->configuration_index, conf_bytes, manifest);
+                                      metadata->configuration_index, conf_bytes, descriptor);
         raft_free(conf.base);
     }
     raft_configuration_close(&metadata->configuration);
@@ -691,7 +691,7 @@ static void receive_snapshot(struct tide__group *group, const struct tide__messa
     struct raft_event event = {.type = RAFT_RECEIVE};
     char address[TIDE__ADDRESS_BYTES];
     struct raft_message converted;
-    size_t len = snapshot->manifest.len;
+    size_t len = snapshot->descriptor.len;
 
     if (group->installing)
         return; /* Dropped, because libraft would leak its memory. The leader will repeat it. */
@@ -701,7 +701,7 @@ static void receive_snapshot(struct tide__group *group, const struct tide__messa
     converted.install_snapshot.data.len = len;
     if (converted.install_snapshot.data.base == NULL)
         return;
-    tide_copy(converted.install_snapshot.data.base, snapshot->manifest.ptr, len);
+    tide_copy(converted.install_snapshot.data.base, snapshot->descriptor.ptr, len);
     if (tide__conf_to_raft(tide_buf_view(&snapshot->conf), &converted.install_snapshot.conf) != 0) {
         raft_free(converted.install_snapshot.data.base);
         return;
@@ -838,7 +838,7 @@ static void snapshot_persisted(struct tide__group *group, const struct tide__op 
     group->snapshot = tide__snapshot_ref(snapshot);
     tide__confs_drop_before(group, snapshot->index);
     if (snapshot->index == group->raft.snapshot_index)
-        return; /* Only the manifest is new. */
+        return; /* Only the descriptor is new. */
     if (tide__metadata_set(snapshot, &event.snapshot.metadata) != TIDE_OK) {
         group_kill(group, TIDE_ERR_NO_MEMORY, "a configuration cannot be decoded");
         return;
@@ -901,7 +901,7 @@ void tide__group_persisted(struct tide__group *group, const struct tide__op *op,
 }
 
 enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
-                                   struct tide_slice manifest, uint64_t trailing)
+                                   struct tide_slice descriptor, uint64_t trailing)
 {
     uint64_t first = group->raft.first_index;
     const struct tide__conf_at *conf = NULL;
@@ -924,7 +924,7 @@ enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
     if (op == NULL)
         return TIDE_ERR_NO_MEMORY;
     op->snapshot = tide__snapshot_new(index, tide__group_term_of(group, index), conf->index,
-                                      conf->conf->parts[0], manifest);
+                                      conf->conf->parts[0], descriptor);
     if (op->snapshot == NULL) {
         tide__op_free(op);
         return TIDE_ERR_NO_MEMORY;

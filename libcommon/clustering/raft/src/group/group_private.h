@@ -51,19 +51,19 @@ const struct tide__member *tide__members_find(const struct tide__members *member
 
 /* ---- Snapshots ---- */
 
-/* Describes a snapshot. Immutable and reference-counted. The data is stored elsewhere; the manifest
- * says where. */
+/* Describes a snapshot. Immutable and reference-counted. The data is stored elsewhere; the
+ * descriptor says where. */
 struct tide__snapshot {
     atomic_uint_fast32_t refs;
     uint64_t index; /* Index and term of the last entry that the snapshot covers. */
     uint64_t term;
     uint64_t conf_index; /* Index of the entry that contained conf, the configuration at `index`. */
     struct tide_buf conf;
-    struct tide_buf manifest;
+    struct tide_buf descriptor;
 };
 
 struct tide__snapshot *tide__snapshot_new(uint64_t index, uint64_t term, uint64_t conf_index,
-                                          struct tide_slice conf, struct tide_slice manifest);
+                                          struct tide_slice conf, struct tide_slice descriptor);
 struct tide__snapshot *tide__snapshot_ref(struct tide__snapshot *snapshot);
 void tide__snapshot_unref(struct tide__snapshot *snapshot); /* NULL is allowed. */
 
@@ -95,7 +95,7 @@ struct tide__stored {
 void tide__stored_deinit(struct tide__stored *stored);
 /* Makes the snapshot with which a new group begins. Returns NULL if there is no memory. */
 struct tide__snapshot *tide__snapshot_first(const struct tide__members *voters,
-                                            struct tide_slice manifest);
+                                            struct tide_slice descriptor);
 /* Returns whether all entries are certain to be committed, because this replica has been the only
  * member for all of them. */
 bool tide__stored_is_committed(const struct tide__stored *stored, uint64_t replica);
@@ -294,7 +294,8 @@ TIDE_CHECK_RESULT enum tide_err tide__group_submit(struct tide__group *group,
  * index is not applied yet or older than the last snapshot; TIDE_ERR_BUSY, another one is in
  * progress. */
 TIDE_CHECK_RESULT enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
-                                                     struct tide_slice manifest, uint64_t trailing);
+                                                     struct tide_slice descriptor,
+                                                     uint64_t trailing);
 /* Reports that the data of a fetched snapshot is complete and durable. Takes over the reference. */
 void tide__group_fetched(struct tide__group *group, struct tide__snapshot *snapshot);
 

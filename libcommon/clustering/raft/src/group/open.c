@@ -89,14 +89,14 @@ static enum tide_err bootstrap_persist(struct tide__group *group, const struct t
 }
 
 struct tide__snapshot *tide__snapshot_first(const struct tide__members *voters,
-                                            struct tide_slice manifest)
+                                            struct tide_slice descriptor)
 {
     struct tide__snapshot *snapshot = NULL;
     struct tide_buf conf = {0};
 
     if (tide__conf_encode(voters, &conf) == TIDE_OK)
         snapshot = tide__snapshot_new(TIDE_RAFT_FIRST_CHECKPOINT, 1, TIDE_RAFT_FIRST_CHECKPOINT,
-                                      tide_buf_view(&conf), manifest);
+                                      tide_buf_view(&conf), descriptor);
     tide_buf_deinit(&conf);
     return snapshot;
 }

@@ -4,7 +4,7 @@
 #include "tide/base/mem.h"
 
 struct tide__snapshot *tide__snapshot_new(uint64_t index, uint64_t term, uint64_t conf_index,
-                                          struct tide_slice conf, struct tide_slice manifest)
+                                          struct tide_slice conf, struct tide_slice descriptor)
 {
     struct tide__snapshot *snapshot = tide_mem_new(sizeof(*snapshot));
 
@@ -15,8 +15,8 @@ struct tide__snapshot *tide__snapshot_new(uint64_t index, uint64_t term, uint64_
     snapshot->term = term;
     snapshot->conf_index = conf_index;
     tide_buf_slice(&snapshot->conf, conf);
-    tide_buf_slice(&snapshot->manifest, manifest);
-    if (tide_buf_ok(&snapshot->conf) != TIDE_OK || tide_buf_ok(&snapshot->manifest) != TIDE_OK) {
+    tide_buf_slice(&snapshot->descriptor, descriptor);
+    if (tide_buf_ok(&snapshot->conf) != TIDE_OK || tide_buf_ok(&snapshot->descriptor) != TIDE_OK) {
         tide__snapshot_unref(snapshot);
         return NULL;
     }
@@ -36,7 +36,7 @@ void tide__snapshot_unref(struct tide__snapshot *snapshot)
     if (snapshot == NULL || atomic_fetch_sub_explicit(&snapshot->refs, 1, memory_order_acq_rel) > 1)
         return;
     tide_buf_deinit(&snapshot->conf);
-    tide_buf_deinit(&snapshot->manifest);
+    tide_buf_deinit(&snapshot->descriptor);
     tide_mem_free(snapshot);
 }
 

@@ -43,8 +43,8 @@ static enum tide_err replay(void *context, const struct tide__batch_view *batch,
                                           (unsigned)batch->segment, tide_err_text(err));
 }
 
-enum tide_err tide__db_open(const char *dir, const char *manifest, bool sync, struct tide__db **out,
-                            struct tide_diag *diag)
+enum tide_err tide__db_open(const char *dir, const char *segment_list, bool sync,
+                            struct tide__db **out, struct tide_diag *diag)
 {
     struct tide__db *db = tide_mem_new(sizeof(*db));
     const struct tide__segments_replay to = {db, replay};
@@ -53,7 +53,7 @@ enum tide_err tide__db_open(const char *dir, const char *manifest, bool sync, st
     if (db == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&db->lock, NULL);
-    err = tide__segments_open(dir, manifest, sync, &to, &db->segments, diag);
+    err = tide__segments_open(dir, segment_list, sync, &to, &db->segments, diag);
     if (err != TIDE_OK) {
         tide__db_close(db);
         return err;

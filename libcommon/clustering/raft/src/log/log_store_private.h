@@ -7,11 +7,11 @@
 
 struct tide__db;
 
-/* Opens the logs in dir, and creates the folder if necessary. manifest: see tide_raft_options.
+/* Opens the logs in dir, and creates the folder if necessary. segment_list: see tide_raft_options.
  * Errors, with the reason in diag: TIDE_ERR_CORRUPT, TIDE_ERR_DISK_FULL, TIDE_ERR_IO;
  * TIDE_ERR_UNSUPPORTED, the files have another version; TIDE_ERR_BUSY, another process uses them.
  */
-TIDE_CHECK_RESULT enum tide_err tide__db_open(const char *dir, const char *manifest, bool sync,
+TIDE_CHECK_RESULT enum tide_err tide__db_open(const char *dir, const char *segment_list, bool sync,
                                               struct tide__db **out, struct tide_diag *diag);
 void tide__db_close(struct tide__db *db); /* NULL is allowed. */
 

@@ -167,7 +167,7 @@ void tide__snapshot_put(struct tide_buf *out, struct tide_slice key,
     tide_buf_u64(out, snapshot->term);
     tide_buf_u64(out, snapshot->conf_index);
     tide_buf_bytes(out, tide_buf_view(&snapshot->conf));
-    tide_buf_bytes(out, tide_buf_view(&snapshot->manifest));
+    tide_buf_bytes(out, tide_buf_view(&snapshot->descriptor));
     if (tide_buf_ok(out) == TIDE_OK)
         crc_put(out->ptr + start, key, out->len - start - CRC_BYTES);
 }
@@ -176,7 +176,7 @@ enum tide_err tide__snapshot_get(struct tide_slice key, struct tide_slice value,
                                  struct tide__snapshot **out)
 {
     struct tide__snapshot *snapshot;
-    struct tide_slice conf, manifest;
+    struct tide_slice conf, descriptor;
     struct tide_reader body;
     uint64_t index, term, conf_index;
     enum tide_err err = value_open(key, value, &body);
@@ -187,11 +187,11 @@ enum tide_err tide__snapshot_get(struct tide_slice key, struct tide_slice value,
     term = tide_get_u64(&body);
     conf_index = tide_get_u64(&body);
     conf = tide_get_bytes(&body);
-    manifest = tide_get_bytes(&body);
+    descriptor = tide_get_bytes(&body);
     if (tide_get_end(&body) != TIDE_OK || index == 0 || term == 0 || conf_index == 0 ||
         conf_index > index || !tide__conf_is_valid(conf))
         return TIDE_ERR_CORRUPT;
-    snapshot = tide__snapshot_new(index, term, conf_index, conf, manifest);
+    snapshot = tide__snapshot_new(index, term, conf_index, conf, descriptor);
     if (snapshot == NULL)
         return TIDE_ERR_NO_MEMORY;
     *out = snapshot;

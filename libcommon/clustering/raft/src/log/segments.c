@@ -112,10 +112,10 @@ static enum tide_err find_segments(struct tide__segments *segments, struct tide_
                              "raft log: files are missing between %s/%010u"
                              ".log and %010u.log",
                              segments->dir, (unsigned)least, (unsigned)most);
-    if (segments->manifest.last > 0 && least > segments->manifest.first)
-        return lost(segments, segments->manifest.first, diag);
-    if (most < segments->manifest.last)
-        return lost(segments, segments->manifest.last, diag);
+    if (segments->segment_list.last > 0 && least > segments->segment_list.first)
+        return lost(segments, segments->segment_list.first, diag);
+    if (most < segments->segment_list.last)
+        return lost(segments, segments->segment_list.last, diag);
     segments->list = tide_mem_array((size_t)count + 1, sizeof(*segments->list));
     if (segments->list == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -189,14 +189,14 @@ static enum tide_err finish_last(struct tide__segments *segments, const char *pa
                                  struct tide_slice file, size_t start, size_t end,
                                  struct tide_diag *diag)
 {
-    if (start == 0 && segments->first + segments->count - 1 <= segments->manifest.last)
-        return lost(segments, segments->manifest.last, diag);
-    if (segments->seq < segments->manifest.seq)
+    if (start == 0 && segments->first + segments->count - 1 <= segments->segment_list.last)
+        return lost(segments, segments->segment_list.last, diag);
+    if (segments->seq < segments->segment_list.seq)
         return tide_diag_err(
             diag, TIDE_ERR_CORRUPT,
             "raft log: %s is truncated or damaged at byte %zu, and acknowledged writes "
             "followed: put it back, or remove %s to start without them",
-            path, end, segments->manifest.path);
+            path, end, segments->segment_list.path);
     if (end < file.len) {
         TIDE_CODE_PROBE("wal: an incomplete batch is truncated");
         tide_log(TIDE_LOG_WARN, "raft", "truncated an incomplete batch at the end of the Raft log",
@@ -289,13 +289,14 @@ static enum tide_err replay_segment(struct tide__segments *segments, size_t i,
     return err;
 }
 
-enum tide_err tide__segments_open(const char *dir, const char *manifest, bool sync,
+enum tide_err tide__segments_open(const char *dir, const char *segment_list, bool sync,
                                   const struct tide__segments_replay *replay,
                                   struct tide__segments *out, struct tide_diag *diag)
 {
     enum tide_err err;
 
-    *out = (struct tide__segments){.sync = sync, .lock = -1, .fd = -1, .seq = 1, .manifest.fd = -1};
+    *out = (struct tide__segments){
+        .sync = sync, .lock = -1, .fd = -1, .seq = 1, .segment_list.fd = -1};
     out->dir = tide_strdup(dir);
     if (out->dir == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -303,7 +304,7 @@ enum tide_err tide__segments_open(const char *dir, const char *manifest, bool sy
     if (err == TIDE_OK)
         err = tide_file_lock(dir, &out->lock, diag);
     if (err == TIDE_OK)
-        err = tide__manifest_open(manifest, &out->manifest, diag);
+        err = tide__segment_list_open(segment_list, &out->segment_list, diag);
     if (err == TIDE_OK)
         err = find_segments(out, diag);
     for (size_t i = 0; err == TIDE_OK && i < out->count; i++)
@@ -315,7 +316,7 @@ void tide__segments_close(struct tide__segments *segments)
 {
     if (segments->fd >= 0)
         (void)close(segments->fd);
-    tide__manifest_close(&segments->manifest);
+    tide__segment_list_close(&segments->segment_list);
     if (segments->lock >= 0)
         tide_file_unlock(segments->lock);
     tide_mem_free(segments->dir);
@@ -446,8 +447,8 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
         return tide_file_failure(diag, "write the log in", segments->dir, errno);
     tide_memory_spill_verify();
     /* After the batch is durable, and before it is acknowledged. */
-    err = tide__manifest_set(&segments->manifest, segments->first, number, segments->seq + 1,
-                             segments->sync, diag);
+    err = tide__segment_list_set(&segments->segment_list, segments->first, number,
+                                 segments->seq + 1, segments->sync, diag);
     if (err != TIDE_OK)
         return err;
     *out = (struct tide__batch_view){
@@ -466,8 +467,9 @@ enum tide_err tide__segments_drop_first(struct tide__segments *segments, struct 
     enum tide_err err;
 
     TIDE_ASSERT(segments->count > 1);
-    err = tide__manifest_set(&segments->manifest, segments->first + 1, segments->manifest.last,
-                             segments->manifest.seq, segments->sync, diag);
+    err = tide__segment_list_set(&segments->segment_list, segments->first + 1,
+                                 segments->segment_list.last, segments->segment_list.seq,
+                                 segments->sync, diag);
     if (err != TIDE_OK)
         return err;
     path_of(segments->dir, segments->first, path);

@@ -4,7 +4,7 @@
 #ifndef TIDE_RAFT_LOG_SEGMENTS_PRIVATE_H
 #define TIDE_RAFT_LOG_SEGMENTS_PRIVATE_H
 
-#include "manifest_private.h"
+#include "segment_list_private.h"
 
 #include "tide/base/slice.h"
 
@@ -24,7 +24,7 @@ struct tide__segments {
     uint32_t first;
     struct tide__segment *list;
     size_t count, capacity;
-    struct tide__manifest manifest;
+    struct tide__segment_list segment_list;
 };
 
 /* A batch that is being made. Both buffers are kept for the next one. */
@@ -50,11 +50,11 @@ struct tide__segments_replay {
 
 /* Opens the segments in dir, and replays them. An incomplete batch at the very end is removed,
  * because it was never acknowledged. out->list is complete before the first batch is replayed. The
- * caller closes *out also after an error. manifest may be NULL. Errors, with the reason in diag:
- * TIDE_ERR_CORRUPT, also if the manifest names segments or batches that are missing;
+ * caller closes *out also after an error. segment_list may be NULL. Errors, with the reason in
+ * diag: TIDE_ERR_CORRUPT, also if the segment list names segments or batches that are missing;
  * TIDE_ERR_UNSUPPORTED, the format has another version; TIDE_ERR_BUSY, another process uses dir;
  * those of the file system. */
-TIDE_CHECK_RESULT enum tide_err tide__segments_open(const char *dir, const char *manifest,
+TIDE_CHECK_RESULT enum tide_err tide__segments_open(const char *dir, const char *segment_list,
                                                     bool sync,
                                                     const struct tide__segments_replay *replay,
                                                     struct tide__segments *out,

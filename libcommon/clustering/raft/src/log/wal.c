@@ -37,7 +37,7 @@ TIDE_GAUGE(file_bytes, "tide_raft_log_file_bytes", "",
 
 struct tide__wal {
     char dir[PATH_BYTES];
-    char manifest[PATH_BYTES]; /* Empty: there is none. */
+    char segment_list[PATH_BYTES]; /* Empty: there is none. */
     bool sync;
     uint64_t disk_free_bytes_min;
     struct tide__wal_hooks hooks;
@@ -107,8 +107,8 @@ static enum tide_err open_db(struct tide__wal *wal, struct tide_diag *diag)
         return tide_diag_err(
             diag, TIDE_ERR_DISK_FULL, "raft log: %llu bytes are free in %s, opening it needs %llu",
             (unsigned long long)free_bytes, wal->dir, (unsigned long long)OPEN_BYTES_MIN);
-    err = tide__db_open(wal->dir, wal->manifest[0] != '\0' ? wal->manifest : NULL, wal->sync,
-                        &wal->db, diag);
+    err = tide__db_open(wal->dir, wal->segment_list[0] != '\0' ? wal->segment_list : NULL,
+                        wal->sync, &wal->db, diag);
     if (err == TIDE_OK)
         ballast_make(wal);
     return err;
@@ -364,7 +364,7 @@ enum tide_err tide__wal_open(const struct tide__wal_options *options, struct tid
     enum tide_err err;
 
     if (strlen(options->dir) >= PATH_BYTES ||
-        (options->manifest != NULL && strlen(options->manifest) >= PATH_BYTES))
+        (options->segment_list != NULL && strlen(options->segment_list) >= PATH_BYTES))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "raft log: the directory's name is too long");
     err = tide_file_mkdirs(options->dir, diag);
     if (err != TIDE_OK)
@@ -373,8 +373,8 @@ enum tide_err tide__wal_open(const struct tide__wal_options *options, struct tid
     if (wal == NULL)
         return TIDE_ERR_NO_MEMORY;
     snprintf(wal->dir, sizeof(wal->dir), "%s", options->dir);
-    if (options->manifest != NULL)
-        snprintf(wal->manifest, sizeof(wal->manifest), "%s", options->manifest);
+    if (options->segment_list != NULL)
+        snprintf(wal->segment_list, sizeof(wal->segment_list), "%s", options->segment_list);
     wal->sync = options->sync;
     wal->disk_free_bytes_min = options->disk_free_bytes_min;
     wal->hooks = options->hooks;

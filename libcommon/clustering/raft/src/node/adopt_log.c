@@ -37,7 +37,7 @@ enum tide_err tide_raft_log_adopt(const struct tide_raft_options *options, const
                                   uint32_t group_count, struct tide_diag *diag)
 {
     struct tide__db *db = NULL;
-    enum tide_err err = tide__db_open(options->dir, options->manifest, true, &db, diag);
+    enum tide_err err = tide__db_open(options->dir, options->segment_list, true, &db, diag);
 
     for (uint32_t i = 0; err == TIDE_OK && i < group_count; i++) {
         struct tide__stored stored = {0};

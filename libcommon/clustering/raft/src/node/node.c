@@ -12,7 +12,7 @@
 #define ELECTION_TIMEOUT_MS_MAX 60000
 #define QUEUE_BYTES_MAX_DEFAULT ((uint64_t)32 << 20)
 #define GROUP_ID_MAX (1u << 20)
-#define MANIFEST_BYTES_MAX ((size_t)256 << 10)
+#define DESCRIPTOR_BYTES_MAX ((size_t)256 << 10)
 /* A single process cannot start without a group, so it waits this long for a log that has failed.
  * A cluster opens the group again later. */
 #define RECOVERY_WAIT_MS 30000
@@ -44,7 +44,7 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
                                   struct tide_raft_node **out, struct tide_diag *diag)
 {
     struct tide__wal_options wal_options = {.dir = options->dir,
-                                            .manifest = options->manifest,
+                                            .segment_list = options->segment_list,
                                             .sync = options->sync,
                                             .disk_free_bytes_min = options->disk_free_bytes_min,
                                             .hooks = tide__loop_wal_hooks};
@@ -58,7 +58,7 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
         return TIDE_ERR_NO_MEMORY;
     node->options = *options;
     /* Borrowed from the caller; the log has its own copies. */
-    node->options.dir = node->options.manifest = NULL;
+    node->options.dir = node->options.segment_list = NULL;
     if (node->options.queue_bytes_max == 0)
         node->options.queue_bytes_max = QUEUE_BYTES_MAX_DEFAULT;
     if (node->options.election_timeout_ms == 0)
@@ -240,8 +240,8 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
                             (unsigned long long)group->replica);
         goto fail;
     }
-    if (options->manifest.len > 0) {
-        group->first_snapshot = tide__snapshot_first(&group->voters, options->manifest);
+    if (options->descriptor.len > 0) {
+        group->first_snapshot = tide__snapshot_first(&group->voters, options->descriptor);
         if (group->first_snapshot == NULL) {
             err = TIDE_ERR_NO_MEMORY;
             goto fail;
@@ -254,7 +254,7 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
         /* Waits for memory, because the entries that follow in the log do so as well. */
         tide_mem_nofail(true);
         err = group->app.restore(group->app.context, stored.snapshot->index,
-                                 tide_buf_view(&stored.snapshot->manifest), diag);
+                                 tide_buf_view(&stored.snapshot->descriptor), diag);
         tide_mem_nofail(false);
         if (err != TIDE_OK)
             goto fail;
@@ -523,12 +523,12 @@ enum tide_err tide_raft_group_call(struct tide_raft_group *group,
 }
 
 enum tide_err tide_raft_checkpoint(struct tide_raft_group *group, uint64_t index,
-                                   struct tide_slice manifest)
+                                   struct tide_slice descriptor)
 {
     struct tide__call call = {
-        .kind = TIDE__CALL_CHECKPOINT, .group = group, .index = index, .manifest = manifest};
+        .kind = TIDE__CALL_CHECKPOINT, .group = group, .index = index, .descriptor = descriptor};
 
-    if (manifest.len > MANIFEST_BYTES_MAX)
+    if (descriptor.len > DESCRIPTOR_BYTES_MAX)
         return TIDE_ERR_TOO_LARGE;
     return tide__loop_call(group->loop, &call);
 }

@@ -43,7 +43,7 @@ struct tide__call {
     void (*fn)(void *context, uint64_t applied); /* RUN. */
     void *context;
     uint64_t index; /* CHECKPOINT. */
-    struct tide_slice manifest;
+    struct tide_slice descriptor;
     const struct tide__stored *stored; /* ATTACH. */
     struct tide_raft_group **out;      /* Set before the first callback. */
     struct tide_diag *diag;

@@ -195,14 +195,14 @@ static void hook_fetch(void *context, struct tide__snapshot *snapshot)
              (unsigned long long)snapshot->index, (unsigned long long)status.leader);
     TIDE_ASSERT(group->app.fetch != NULL);
     group->app.fetch(group->app.context, group->ticket, status.leader, snapshot->index,
-                     tide_buf_view(&snapshot->manifest));
+                     tide_buf_view(&snapshot->descriptor));
 }
 
 static enum tide_err restore(struct tide_raft_group *group, const struct tide__snapshot *snapshot)
 {
     struct tide_diag diag = {""};
     enum tide_err err = group->app.restore(group->app.context, snapshot->index,
-                                           tide_buf_view(&snapshot->manifest), &diag);
+                                           tide_buf_view(&snapshot->descriptor), &diag);
 
     if (err != TIDE_OK) {
         tide_log(TIDE_LOG_ERROR, "raft", "failed to restore a checkpoint",
@@ -820,7 +820,7 @@ enum tide_err tide__replica_checkpoint(struct tide_raft_group *group, struct tid
         return TIDE_ERR_UNAVAILABLE;
     if (group->checkpoint != NULL)
         return TIDE_ERR_BUSY;
-    err = tide__group_snapshot(group->core, call->index, call->manifest,
+    err = tide__group_snapshot(group->core, call->index, call->descriptor,
                                trailing(group, call->index));
     if (err == TIDE_OK)
         group->checkpoint = call; /* Ends when the checkpoint is durable. */

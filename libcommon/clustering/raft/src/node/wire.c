@@ -77,7 +77,7 @@ static void put_body(struct tide_buf *out, const struct tide__message *message, 
         tide_buf_u64(out, message->snapshot->term);
         tide_buf_u64(out, message->snapshot->conf_index);
         tide_buf_bytes(out, tide_buf_view(&message->snapshot->conf));
-        tide_buf_bytes(out, tide_buf_view(&message->snapshot->manifest));
+        tide_buf_bytes(out, tide_buf_view(&message->snapshot->descriptor));
         break;
     case TIDE__READ_REQUEST:
     case TIDE__READ_RESPONSE:
@@ -202,17 +202,17 @@ static enum tide_err read_entries(struct tide_reader *reader, struct tide__paylo
 
 static enum tide_err read_snapshot(struct tide_reader *reader, struct tide__message *message)
 {
-    struct tide_slice conf, manifest;
+    struct tide_slice conf, descriptor;
     uint64_t conf_index;
 
     get_u64s(reader, (uint64_t *[]){&message->log_index, &message->log_term, &conf_index}, 3);
     conf = tide_get_bytes(reader);
-    manifest = tide_get_bytes(reader);
+    descriptor = tide_get_bytes(reader);
     if (reader->failed || message->log_index == 0 || message->log_term == 0 || conf_index == 0 ||
         conf_index > message->log_index || !tide__conf_is_valid(conf))
         return TIDE_ERR_CORRUPT;
     message->snapshot =
-        tide__snapshot_new(message->log_index, message->log_term, conf_index, conf, manifest);
+        tide__snapshot_new(message->log_index, message->log_term, conf_index, conf, descriptor);
     return message->snapshot == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 

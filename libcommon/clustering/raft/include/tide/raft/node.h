@@ -29,7 +29,7 @@ struct tide_raft_options {
     const char *dir;             /* Folder of the log. Created if necessary. */
     /* Path of a file outside dir that says which segments the log has, so that it is not opened
      * after some or all of them were lost. Created if necessary. NULL: there is none. */
-    const char *manifest;
+    const char *segment_list;
     uint32_t loop_threads; /* 1 to 16. A group runs on the thread (id modulo this). */
     /* Proposals fail with TIDE_ERR_DISK_FULL if the leader has less free space, or a follower that
      * it needs for a quorum. */
@@ -67,22 +67,22 @@ struct tide_raft_app {
     /* Called after the last apply of a batch, when it is a good time to send responses. May be
      * NULL. */
     void (*applied)(void *context, uint64_t index);
-    /* Restores the state from a checkpoint. manifest was passed to tide_raft_checkpoint() on this
+    /* Restores the state from a checkpoint. descriptor was passed to tide_raft_checkpoint() on this
      * node, or on the one that the checkpoint was fetched from. Called by tide_raft_group_open() if
      * there is a checkpoint, before any apply, and possibly on the opening thread. Called again on
      * the loop thread when a fetched checkpoint is durable; it then replaces everything that was
      * applied. */
-    enum tide_err (*restore)(void *context, uint64_t index, struct tide_slice manifest,
+    enum tide_err (*restore)(void *context, uint64_t index, struct tide_slice descriptor,
                              struct tide_diag *diag);
     /* The proposal with this token will not be applied, or its outcome is unknown.
      * TIDE_ERR_NOT_LEADER means that it was not accepted. */
     void (*failed)(void *context, void *token, enum tide_err err);
     /* Fetches a checkpoint from another replica, because this one is too far behind. `from` is the
-     * leader. Must fetch what manifest describes on a thread of its own, and then call
-     * tide_raft_fetched() with the ticket. manifest is borrowed. May be NULL only if there are no
+     * leader. Must fetch what descriptor describes on a thread of its own, and then call
+     * tide_raft_fetched() with the ticket. descriptor is borrowed. May be NULL only if there are no
      * other nodes. */
     void (*fetch)(void *context, uint64_t ticket, uint64_t from, uint64_t index,
-                  struct tide_slice manifest);
+                  struct tide_slice descriptor);
     /* Called when leadership changes. leads is true once an entry of the new term has been applied.
      * term is the highest of an applied entry, so it never falls. leader is the replica that leads,
      * or 0 if unknown. May be NULL. */
@@ -102,7 +102,7 @@ struct tide_raft_app {
  * send it to an empty replica. */
 #define TIDE_RAFT_FIRST_CHECKPOINT 2u
 
-/* Options for opening a group. voters and manifest matter only if the log does not have the group
+/* Options for opening a group. voters and descriptor matter only if the log does not have the group
  * yet. */
 struct tide_raft_group_options {
     uint32_t id;      /* 0 to 2^20. */
@@ -114,7 +114,7 @@ struct tide_raft_group_options {
     /* Unless it is empty, the initial voters begin with this checkpoint, and hold an election at
      * once. All must have the same state in it. One that lacks the state is opened without voters,
      * and fetches it. */
-    struct tide_slice manifest;
+    struct tide_slice descriptor;
     struct tide_raft_app app;
 };
 
@@ -185,10 +185,10 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_group_call(struct tide_raft_group *gro
                                                      void (*fn)(void *context, uint64_t applied),
                                                      void *context);
 /* Records a checkpoint: the application has stored its state up to index elsewhere, durably, and
- * manifest (at most 256 KiB) describes it. Waits until the manifest is durable, and removes the log
- * up to index. */
+ * descriptor (at most 256 KiB) describes it. Waits until the descriptor is durable, and removes the
+ * log up to index. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_checkpoint(struct tide_raft_group *group, uint64_t index,
-                                                     struct tide_slice manifest);
+                                                     struct tide_slice descriptor);
 
 /* A checkpoint keeps some entries before it, for replicas that lag. From this call on, none keeps
  * those that have been applied so far. Threads: any. */
@@ -304,7 +304,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_recover(struct tide_raft_node *node, u
 
 /* Makes the log of a single process that of a node in a cluster. No node may have it open. The
  * groups 1 to group_count get these replica ids, and each replica is the only voter of its group.
- * Only `dir` and `manifest` of the options are used. May be repeated after a crash. Errors with
+ * Only `dir` and `segment_list` of the options are used. May be repeated after a crash. Errors with
  * diag: TIDE_ERR_EXISTS, a group has the id of another replica; those of the log. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_log_adopt(const struct tide_raft_options *options,
                                                     const uint64_t *replicas, uint32_t group_count,

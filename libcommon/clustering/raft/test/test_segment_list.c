@@ -17,7 +17,7 @@
 #define PATH_BYTES (TEST_PATH_BYTES + 32)
 
 struct log {
-    char top[TEST_PATH_BYTES], dir[TEST_PATH_BYTES + 8], manifest[PATH_BYTES];
+    char top[TEST_PATH_BYTES], dir[TEST_PATH_BYTES + 8], segment_list[PATH_BYTES];
     struct tide__segments segments;
     struct tide_diag diag;
 };
@@ -37,7 +37,8 @@ static enum tide_err log_open(struct log *log)
     const struct tide__segments_replay replay = {NULL, take};
 
     log->diag.text[0] = '\0';
-    return tide__segments_open(log->dir, log->manifest, false, &replay, &log->segments, &log->diag);
+    return tide__segments_open(log->dir, log->segment_list, false, &replay, &log->segments,
+                               &log->diag);
 }
 
 static enum tide_err try_open(struct log *log)
@@ -65,7 +66,7 @@ static int setup(void **state)
 
     test_dir_make(log.top);
     snprintf(log.dir, sizeof(log.dir), "%s/log", log.top);
-    snprintf(log.manifest, sizeof(log.manifest), "%s/segments", log.top);
+    snprintf(log.segment_list, sizeof(log.segment_list), "%s/segments", log.top);
     assert_int_equal(log_open(&log), TIDE_OK);
     for (int i = 0; i < 4; i++) {
         assert_int_equal(tide__segments_begin(&log.segments, NULL), TIDE_OK);
@@ -95,7 +96,7 @@ static void assert_lost(struct log *log, unsigned number)
     }
 }
 
-static void test_manifest__misses_the_first_and_the_last_segment(void **state)
+static void test_segment_list__misses_the_first_and_the_last_segment(void **state)
 {
     struct log *log = *state;
     char aside[PATH_BYTES];
@@ -109,7 +110,7 @@ static void test_manifest__misses_the_first_and_the_last_segment(void **state)
     }
 }
 
-static void test_manifest__misses_the_batches_of_an_emptied_segment(void **state)
+static void test_segment_list__misses_the_batches_of_an_emptied_segment(void **state)
 {
     for (off_t bytes = 30; bytes >= 0; bytes -= 10) {
         assert_int_equal(truncate(segment(*state, 4), bytes), 0);
@@ -117,7 +118,7 @@ static void test_manifest__misses_the_batches_of_an_emptied_segment(void **state
     }
 }
 
-static void test_manifest__tells_a_cut_segment_from_a_torn_write(void **state)
+static void test_segment_list__tells_a_cut_segment_from_a_torn_write(void **state)
 {
     const off_t header = 20, each = 20; /* Sizes of a segment's header and of an empty batch. */
     struct log *log = *state;
@@ -138,11 +139,11 @@ static void test_manifest__tells_a_cut_segment_from_a_torn_write(void **state)
         assert_int_equal(truncate(segment(log, 5), bytes), 0);
         assert_lost(log, 5);
     }
-    assert_int_equal(unlink(log->manifest), 0);
+    assert_int_equal(unlink(log->segment_list), 0);
     assert_int_equal(try_open(log), TIDE_OK);
 }
 
-static void test_manifest__misses_the_whole_folder(void **state)
+static void test_segment_list__misses_the_whole_folder(void **state)
 {
     struct log *log = *state;
 
@@ -150,21 +151,21 @@ static void test_manifest__misses_the_whole_folder(void **state)
     assert_lost(log, 2);
 }
 
-static void test_manifest__has_the_documented_bytes(void **state)
+static void test_segment_list__has_the_documented_bytes(void **state)
 {
     struct log *log = *state;
     struct tide_buf bytes = {0};
 
-    assert_int_equal(tide_file_read(log->manifest, 100, &bytes, NULL), TIDE_OK);
+    assert_int_equal(tide_file_read(log->segment_list, 100, &bytes, NULL), TIDE_OK);
     assert_int_equal(bytes.len, 28);
     assert_memory_equal(bytes.ptr, "TMSEGS\0\2\2\0\0\0\4\0\0\0\5\0\0\0\0\0\0\0", 24);
     bytes.ptr[12] = 3;
-    assert_int_equal(tide_file_save(log->manifest, tide_buf_view(&bytes), NULL), TIDE_OK);
+    assert_int_equal(tide_file_save(log->segment_list, tide_buf_view(&bytes), NULL), TIDE_OK);
     assert_int_equal(try_open(log), TIDE_ERR_CORRUPT);
     tide_buf_deinit(&bytes);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(test_manifest__##name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(test_segment_list__##name, setup, teardown)
 
 int main(void)
 {

@@ -1,4 +1,4 @@
-#include "manifest_private.h"
+#include "segment_list_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
@@ -10,7 +10,7 @@
 
 #define MAGIC TIDE_SLICE("TMSEGS\0\2")
 /* Far less than a sector, which disks write as a whole or not at all. */
-#define MANIFEST_BYTES 28
+#define SEGMENT_LIST_BYTES 28
 
 static void encode(uint32_t first, uint32_t last, uint64_t seq, struct tide_buf *out)
 {
@@ -22,7 +22,7 @@ static void encode(uint32_t first, uint32_t last, uint64_t seq, struct tide_buf 
     tide_buf_u32(out, tide_crc32c(0, tide_buf_view(out)));
 }
 
-static enum tide_err decode(struct tide_slice bytes, struct tide__manifest *out,
+static enum tide_err decode(struct tide_slice bytes, struct tide__segment_list *out,
                             struct tide_diag *diag)
 {
     struct tide_reader reader = tide_reader(bytes);
@@ -31,9 +31,9 @@ static enum tide_err decode(struct tide_slice bytes, struct tide__manifest *out,
     out->first = tide_get_u32(&reader);
     out->last = tide_get_u32(&reader);
     out->seq = tide_get_u64(&reader);
-    if (bytes.len != MANIFEST_BYTES || !tide_slice_eq(magic, MAGIC) ||
+    if (bytes.len != SEGMENT_LIST_BYTES || !tide_slice_eq(magic, MAGIC) ||
         tide_get_u32(&reader) !=
-            tide_crc32c(0, (struct tide_slice){bytes.ptr, MANIFEST_BYTES - sizeof(uint32_t)}))
+            tide_crc32c(0, (struct tide_slice){bytes.ptr, SEGMENT_LIST_BYTES - sizeof(uint32_t)}))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                              "raft log: %s is damaged or of another version: remove it if the log "
                              "itself is complete",
@@ -41,13 +41,13 @@ static enum tide_err decode(struct tide_slice bytes, struct tide__manifest *out,
     return TIDE_OK;
 }
 
-enum tide_err tide__manifest_open(const char *path, struct tide__manifest *out,
-                                  struct tide_diag *diag)
+enum tide_err tide__segment_list_open(const char *path, struct tide__segment_list *out,
+                                      struct tide_diag *diag)
 {
     struct tide_buf *bytes = &out->bytes;
     enum tide_err err;
 
-    *out = (struct tide__manifest){.fd = -1, .path = path};
+    *out = (struct tide__segment_list){.fd = -1, .path = path};
     if (path == NULL)
         return TIDE_OK;
     if (access(path, F_OK) == 0 || errno != ENOENT) {
@@ -66,27 +66,29 @@ enum tide_err tide__manifest_open(const char *path, struct tide__manifest *out,
     return out->fd < 0 ? tide_file_failure(diag, "open", path, errno) : TIDE_OK;
 }
 
-void tide__manifest_close(struct tide__manifest *manifest)
+void tide__segment_list_close(struct tide__segment_list *segment_list)
 {
-    if (manifest->fd >= 0)
-        (void)close(manifest->fd);
-    tide_buf_deinit(&manifest->bytes);
+    if (segment_list->fd >= 0)
+        (void)close(segment_list->fd);
+    tide_buf_deinit(&segment_list->bytes);
 }
 
-enum tide_err tide__manifest_set(struct tide__manifest *manifest, uint32_t first, uint32_t last,
-                                 uint64_t seq, bool sync, struct tide_diag *diag)
+enum tide_err tide__segment_list_set(struct tide__segment_list *segment_list, uint32_t first,
+                                     uint32_t last, uint64_t seq, bool sync, struct tide_diag *diag)
 {
-    const bool syncs = sync && (first != manifest->first || last != manifest->last);
+    const bool syncs = sync && (first != segment_list->first || last != segment_list->last);
 
-    if (manifest->fd < 0)
+    if (segment_list->fd < 0)
         return TIDE_OK;
-    encode(first, last, seq, &manifest->bytes);
-    TIDE_ASSERT(manifest->bytes.len == MANIFEST_BYTES); /* It has held a manifest before. */
-    if (pwrite(manifest->fd, manifest->bytes.ptr, MANIFEST_BYTES, 0) != MANIFEST_BYTES ||
-        (syncs && fdatasync(manifest->fd) != 0))
-        return tide_file_failure(diag, "write", manifest->path, errno);
-    manifest->first = first;
-    manifest->last = last;
-    manifest->seq = seq;
+    encode(first, last, seq, &segment_list->bytes);
+    TIDE_ASSERT(segment_list->bytes.len ==
+                SEGMENT_LIST_BYTES); /* It has held a segment list before. */
+    if (pwrite(segment_list->fd, segment_list->bytes.ptr, SEGMENT_LIST_BYTES, 0) !=
+            SEGMENT_LIST_BYTES ||
+        (syncs && fdatasync(segment_list->fd) != 0))
+        return tide_file_failure(diag, "write", segment_list->path, errno);
+    segment_list->first = first;
+    segment_list->last = last;
+    segment_list->seq = seq;
     return TIDE_OK;
 }
