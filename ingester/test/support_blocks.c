@@ -17,14 +17,14 @@
 
 static struct tide_objects *store; /* All blocks that were ever made. */
 static char store_dir[64];
-static _Atomic uint64_t store_mark; /* 0 until a node has marked the store. */
+static _Atomic uint64_t store_id; /* 0 until a node has claimed the store. */
 
 static enum tide_err mark(void *context, uint64_t proposed, uint64_t *out, struct tide_diag *diag)
 {
     (void)context;
     (void)diag;
     *out = 0;
-    if (atomic_compare_exchange_strong(&store_mark, out, proposed))
+    if (atomic_compare_exchange_strong(&store_id, out, proposed))
         *out = proposed;
     return TIDE_OK;
 }
@@ -61,7 +61,7 @@ void blocks_init(struct cluster *c)
     snprintf(store_dir, sizeof(store_dir), "/tmp/tidemark-blocks-XXXXXX");
     assert_non_null(mkdtemp(store_dir));
     store = open_folder(store_dir);
-    store_mark = 0;
+    store_id = 0;
     tide_buf_str(&c->map.settings, "blocks.store=cluster\n");
     for (uint32_t i = 0; i < CLUSTER_NODES; i++) {
         struct member *m = &c->members[i];
@@ -70,7 +70,7 @@ void blocks_init(struct cluster *c)
         m->blocks = open_folder(path);
         m->self.own_blocks = m->blocks;
         m->self.blocks_status = held;
-        m->self.store_mark = mark;
+        m->self.store_id = mark;
         m->options.objects = store;
         m->options.flush_delay_ms = INT64_C(3600000);
         m->options.deletion_delay_ms = INT64_C(3600000);

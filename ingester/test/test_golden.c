@@ -1,5 +1,5 @@
 /* Opens a data directory that this version must read, as every later one must: the text files, the
- * log, checkpoints, blocks and the mark in the block store. A later version gets a golden
+ * log, checkpoints, blocks and the store ID in the block store. A later version gets a golden
  * directory of its own beside this one.
  *
  * Made by this test in 0.1.0, with TIDE_GOLDEN_MAKE=test/golden/store. */
@@ -13,7 +13,7 @@
 #include "support_ingester.h"
 
 #include "tide/block/block.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -148,9 +148,9 @@ static void test_golden__a_data_directory_is_read(void **state)
     struct counts counts = {.golden = &g};
     const struct tide_catalog_sink sink = {&counts, count_block, count_tombstone};
     const struct tide_catalog *catalog;
-    struct tide_objects_owner owner = {0};
+    struct tide_objects_claim claim = {0};
     struct tide_diag diag = {{0}};
-    uint64_t index, version, mark;
+    uint64_t index, version, store_id;
 
     (void)state;
     golden_init(&g);
@@ -166,9 +166,9 @@ static void test_golden__a_data_directory_is_read(void **state)
     assert_true(counts.tombstones > 0);
     assert_int_equal(tide__map_version_read(g.store.ingester, &version, &diag), TIDE_OK);
     assert_int_equal(version, 17);
-    assert_int_equal(tide_ingester_store_mark(g.store.ingester, &owner.mark, &diag), TIDE_OK);
-    owner.identity = tide_ingester_identity_seed(g.store.ingester);
-    assert_int_equal(tide_objects_check_owner(g.objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_ingester_store_id(g.store.ingester, &claim.store_id, &diag), TIDE_OK);
+    claim.identity = tide_ingester_identity_seed(g.store.ingester);
+    assert_int_equal(tide_objects_check_claim(g.objects, &claim, &store_id, &diag), TIDE_OK);
     golden_deinit(&g);
 }
 

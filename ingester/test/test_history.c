@@ -56,7 +56,7 @@ static void test_gc__blocks_wait_for_the_queries_of_other_nodes(void **state)
 static struct writer_facts facts_of_writer(void)
 {
     return (struct writer_facts){
-        .claim = {.id = 7, .record = {true, 2, 7}}, .own_epoch = 2, .manifest_epoch = 2};
+        .candidate = {.id = 7, .record = {true, 2, 7}}, .own_epoch = 2, .manifest_epoch = 2};
 }
 
 static void test_fencing__a_shard_stops_with_any_other_one_of_its_node(void **state)
@@ -80,7 +80,7 @@ static void test_fencing__a_recovery_goes_on_only_in_the_own_epochs(void **state
     facts.is_store_ahead = true;
     assert_int_equal(tide__writer_decide(&facts).action, WRITER_ADOPT);
     assert_int_equal(tide__writer_decide(&facts).epoch, 2);
-    facts.claim.record.id = 8;
+    facts.candidate.record.id = 8;
     assert_int_equal(tide__writer_decide(&facts).role, WRITER_SUPERSEDED);
 }
 
@@ -90,11 +90,12 @@ static void test_fencing__a_reader_becomes_the_writer_only_by_a_takeover(void **
 
     (void)state;
     facts.origin = MANIFEST_FOLLOWED;
-    facts.claim.take_over = 2; /* It was left in the configuration that the reader has copied. */
+    facts.candidate.take_over =
+        2; /* It was left in the configuration that the reader has copied. */
     assert_int_equal(tide__writer_decide(&facts).action, WRITER_STOP);
-    facts.claim.take_over = 3;
+    facts.candidate.take_over = 3;
     assert_int_equal(tide__writer_decide(&facts).action, WRITER_DECLARE);
-    facts.claim.record.epoch = 3;
+    facts.candidate.record.epoch = 3;
     assert_int_equal(tide__writer_decide(&facts).action, WRITER_ADOPT);
 }
 
@@ -103,8 +104,8 @@ static void test_fencing__of_two_takeovers_with_one_epoch_one_loses(void **state
     struct writer_facts facts = facts_of_writer();
 
     (void)state;
-    facts.claim.take_over = 3;
-    facts.claim.record = (struct tide_writer_record){true, 3, 8};
+    facts.candidate.take_over = 3;
+    facts.candidate.record = (struct tide_writer_record){true, 3, 8};
     assert_int_equal(tide__writer_decide(&facts).role, WRITER_SUPERSEDED);
 }
 
@@ -113,7 +114,7 @@ static void test_fencing__a_lost_record_is_stored_again_only_by_the_writer(void 
     struct writer_facts facts = facts_of_writer();
 
     (void)state;
-    facts.claim.record = (struct tide_writer_record){.exists = false};
+    facts.candidate.record = (struct tide_writer_record){.exists = false};
     assert_int_equal(tide__writer_decide(&facts).action, WRITER_DECLARE);
     facts.is_store_ahead = true;
     assert_int_equal(tide__writer_decide(&facts).action, WRITER_STOP);

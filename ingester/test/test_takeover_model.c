@@ -216,10 +216,10 @@ static void check_store(struct world *world)
 
 static struct writer_decision decide(struct world *world, const struct volume *volume)
 {
-    const struct writer_claim claim = {volume->id, volume->take_over, world->record};
+    const struct writer_candidate candidate = {volume->id, volume->take_over, world->record};
     const struct tide_manifest_list manifests = listing_of(world);
     const struct writer_facts facts =
-        tide__writer_facts(&claim, TIER_HOT, volume->known, &manifests);
+        tide__writer_facts(&candidate, TIER_HOT, volume->known, &manifests);
 
     return tide__writer_decide(&facts);
 }

@@ -163,7 +163,7 @@ static bool is_command_done(const struct tide_cluster_command *order,
     case TIDE_CLUSTER_SPLIT_AGAIN:
     case TIDE_CLUSTER_RECREATE_SHARD:
     case TIDE_CLUSTER_SET:
-    case TIDE_CLUSTER_MARK:
+    case TIDE_CLUSTER_SET_STORE_ID:
         return true; /* The new map has the change already. */
     }
     return false;

@@ -5,7 +5,7 @@
 #include "tide/cluster/settings.h"
 #include "tide/ingester/attach.h"
 #include "tide/ingester/data_dir.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 #include <stdio.h>
 

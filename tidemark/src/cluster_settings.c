@@ -40,8 +40,8 @@ struct cluster_settings {
     struct tide_buf given;    /* The shared settings that the configuration gives, as last read. */
     struct tide_buf settings; /* The cluster's settings. */
     uint8_t cluster_id[16];
-    uint64_t version;             /* Version of the cluster map that the settings are from. */
-    uint64_t previous_store_mark; /* As in the map. */
+    uint64_t version;           /* Version of the cluster map that the settings are from. */
+    uint64_t previous_store_id; /* As in the map. */
     uint32_t replication;
     struct tide_split_table *splits;
     struct tide_routing routing; /* That of the newest map. */
@@ -92,11 +92,11 @@ static enum tide_err cache_open(struct tide_objects *objects, const struct tide_
     return err;
 }
 
-/* Uses the store of c, and the previous store in the settings previous_store; previous_store_mark
+/* Uses the store of c, and the previous store in the settings previous_store; previous_store_id
  * is 0 if there is none. own may have the credentials of both. */
 static enum tide_err store_set(struct cluster_settings *cluster_settings,
                                const struct tide_config *own, const struct tide_config *c,
-                               struct tide_slice previous_store, uint64_t previous_store_mark,
+                               struct tide_slice previous_store, uint64_t previous_store_id,
                                struct tide_diag *diag)
 {
     const struct tide_objects_options newest = tide_config_store(c);
@@ -104,7 +104,7 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings,
     struct tide_config before;
     enum tide_err err;
 
-    if (previous_store_mark == 0)
+    if (previous_store_id == 0)
         return tide_objects_migration_set(cluster_settings->objects, &newest, &previous, 0);
     err = tide_config_with_settings(own, previous_store, &before, diag);
     if (err != TIDE_OK)
@@ -112,14 +112,14 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings,
     previous = tide_config_store(&before);
     previous.is_read_only = newest.is_read_only;
     err = tide_objects_migration_set(cluster_settings->objects, &newest, &previous,
-                                     previous_store_mark);
+                                     previous_store_id);
     tide_config_deinit(&before);
     return err;
 }
 
 /* ---- Without a cluster ---- */
 
-/* Opens the stores in locations. Their marks are equal, since no other process can write to the
+/* Opens the stores in locations. Their store IDs are equal, since no other process can write to the
  * previous one, so a counter identifies each migration. */
 static enum tide_err locations_open_locked(struct cluster_settings *cluster_settings,
                                            const struct tide_config *config, struct tide_diag *diag)
@@ -156,14 +156,15 @@ static void locations_update(struct cluster_settings *cluster_settings,
 {
     struct store_locations next = {{0}, {0}};
     struct tide_diag diag = {{0}};
-    uint64_t mark = 0;
-    enum tide_err err = tide_ingester_store_mark(cluster_settings->ingester, &mark, &diag),
+    uint64_t store_id = 0;
+    enum tide_err err = tide_ingester_store_id(cluster_settings->ingester, &store_id, &diag),
                   use_err = TIDE_OK;
 
     pthread_mutex_lock(&cluster_settings->locations_lock);
     if (err == TIDE_OK)
-        err = store_standalone_select(
-            config, tide_ingester_identity_seed(cluster_settings->ingester), mark, &next, &diag);
+        err =
+            store_standalone_select(config, tide_ingester_identity_seed(cluster_settings->ingester),
+                                    store_id, &next, &diag);
     reopen = reopen || !same_locations(&cluster_settings->locations, &next);
     store_locations_deinit(&cluster_settings->locations);
     cluster_settings->locations = next;
@@ -177,7 +178,7 @@ static void locations_update(struct cluster_settings *cluster_settings,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
-void cluster_settings_store_migrated(void *context, uint64_t mark)
+void cluster_settings_store_migrated(void *context, uint64_t store_id)
 {
     const struct tide_objects_options none = {.url = NULL};
     struct cluster_settings *cluster_settings = context;
@@ -185,7 +186,7 @@ void cluster_settings_store_migrated(void *context, uint64_t mark)
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&cluster_settings->locations_lock);
-    if (mark == cluster_settings->changes && cluster_settings->locations.previous.len > 0) {
+    if (store_id == cluster_settings->changes && cluster_settings->locations.previous.len > 0) {
         err = store_standalone_migrated(cluster_settings->own->data_dir,
                                         &cluster_settings->locations, &diag);
         if (err == TIDE_OK)
@@ -312,10 +313,10 @@ static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
         err =
             tide_config_with_settings(cluster_settings->own, tide_buf_view(&settings), &next, diag);
     if (err == TIDE_OK && (!cluster_settings->owned ||
-                           cluster_settings->previous_store_mark != map->previous_store_mark ||
+                           cluster_settings->previous_store_id != map->previous_store_id ||
                            !same_store(&cluster_settings->now, &next))) {
         err = store_set(cluster_settings, cluster_settings->own, &next,
-                        tide_buf_view(&map->previous_store), map->previous_store_mark, diag);
+                        tide_buf_view(&map->previous_store), map->previous_store_id, diag);
         if (err != TIDE_OK)
             tide_config_deinit(&next);
     }
@@ -329,7 +330,7 @@ static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
     cluster_settings->settings = settings;
     memcpy(cluster_settings->cluster_id, map->cluster_id, sizeof(cluster_settings->cluster_id));
     cluster_settings->version = map->version;
-    cluster_settings->previous_store_mark = map->previous_store_mark;
+    cluster_settings->previous_store_id = map->previous_store_id;
     cluster_settings->replication = map->replication;
     return TIDE_OK;
 }
@@ -345,7 +346,7 @@ static bool has_new_settings_locked(const struct cluster_settings *cluster_setti
         map->version <= cluster_settings->version)
         return false;
     return cluster_settings->replication != map->replication ||
-           cluster_settings->previous_store_mark != map->previous_store_mark ||
+           cluster_settings->previous_store_id != map->previous_store_id ||
            !tide_slice_eq(tide_buf_view(&cluster_settings->settings),
                           tide_buf_view(&map->settings));
 }
@@ -592,7 +593,7 @@ enum tide_err cluster_settings_stores(struct cluster_settings *cluster_settings,
     copy_text(out->cold.endpoint, sizeof(out->cold.endpoint), now->cold_store.endpoint);
     if (in_cluster) {
         copy_hot_store(now, out);
-        out->is_migrating = cluster_settings->previous_store_mark != 0;
+        out->is_migrating = cluster_settings->previous_store_id != 0;
     }
     pthread_mutex_unlock(&cluster_settings->lock);
     return in_cluster ? TIDE_OK : copy_standalone_store(cluster_settings, out, diag);

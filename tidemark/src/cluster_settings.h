@@ -33,7 +33,7 @@ TIDE_CHECK_RESULT enum tide_err cluster_settings_reload(struct cluster_settings 
                                                         struct tide_config *next);
 
 /* Implements tide_ingester_options.store_copied; context is the cluster_settings. */
-void cluster_settings_store_migrated(void *context, uint64_t mark);
+void cluster_settings_store_migrated(void *context, uint64_t store_id);
 
 /* Returns the block store. It follows blocks.store, and may be unreachable. Lives as long as
  * cluster_settings. */

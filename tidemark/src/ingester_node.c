@@ -158,14 +158,14 @@ static uint32_t leader(void *context, uint32_t shard)
 
 static enum tide_err list_blocks(void *context, uint32_t shard,
                                  const struct tide_catalog_sink *sink,
-                                 const struct tide_catalog_sink *marks, uint32_t *routing_epoch,
+                                 const struct tide_catalog_sink *claims, uint32_t *routing_epoch,
                                  struct tide_diag *diag)
 {
     const struct node *self = context;
     const struct tide_cluster_catalog from = {.view = self->view};
     uint64_t index;
 
-    return tide_cluster_catalog_list(&from, shard, sink, marks, &index, routing_epoch, diag);
+    return tide_cluster_catalog_list(&from, shard, sink, claims, &index, routing_epoch, diag);
 }
 
 static enum tide_err quotas(void *context, uint32_t node, bool more,
@@ -215,22 +215,23 @@ static void receive(void *context, uint32_t from, struct tide_buf *frame)
         tide_log(TIDE_LOG_WARN, "tidemark", "dropped an unreadable Raft frame", "from=%u", from);
 }
 
-/* Implements tide_ingester_cluster.store_mark: all ingesters of the cluster agree on one store by
+/* Implements tide_ingester_cluster.store_id: all ingesters of the cluster agree on one store by
  * its map. */
-static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark,
-                                struct tide_diag *diag)
+static enum tide_err store_id(void *context, uint64_t proposed, uint64_t *store_id,
+                              struct tide_diag *diag)
 {
     struct node *self = context;
-    const struct tide_cluster_command order = {.what = TIDE_CLUSTER_MARK, .mark = proposed};
+    const struct tide_cluster_command order = {.what = TIDE_CLUSTER_SET_STORE_ID,
+                                               .store_id = proposed};
     const int64_t deadline_ms = tide_clock_mono_ms() + MARK_MS;
     enum tide_err err = TIDE_OK;
 
     while (true) {
         const struct tide_cluster_map *map = tide_cluster_view_saved_map(self->view);
 
-        *mark = map->store_mark;
+        *store_id = map->store_id;
         tide_cluster_view_release(self->view, map);
-        if (*mark != 0 || proposed == 0)
+        if (*store_id != 0 || proposed == 0)
             return TIDE_OK;
         err = tide_cluster_command(self->view, &order, MARK_MS, diag);
         if (err != TIDE_OK)
@@ -372,7 +373,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
         .own_blocks = tide_peerstore_local(self->blocks),
         .blocks_status = blocks_status,
         .clock_of = clock_of,
-        .store_mark = store_mark,
+        .store_id = store_id,
         .leader = leader,
         .list_blocks = list_blocks,
         .quotas = quotas,

@@ -4,7 +4,7 @@
 #include "tide/base/log.h"
 #include "tide/cluster/conversion.h"
 #include "tide/ingester/data_dir.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 #include <stdio.h>
 
@@ -38,7 +38,7 @@ static enum tide_err store_open(const struct tide_config *shared, struct block_s
 
 /* Checks that the cluster will find all blocks. */
 static enum tide_err store_check(const struct tide_config *config,
-                                 const struct tide_objects_owner *owner, struct block_store *out,
+                                 const struct tide_objects_claim *claim, struct block_store *out,
                                  struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
@@ -55,7 +55,7 @@ static enum tide_err store_check(const struct tide_config *config,
     tide_config_deinit(&shared);
     if (err != TIDE_OK)
         return err;
-    err = tide_objects_check_owner(out->objects, owner, &found, &cause);
+    err = tide_objects_check_claim(out->objects, claim, &found, &cause);
     if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_EXISTS)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "blocks.store is not the store that has its blocks: %s", cause.text);
@@ -78,24 +78,23 @@ static enum tide_err convert(const struct tide_config *c, const struct tide_stan
                                                        .shard_count = dir->shard_count,
                                                        .format_level = dir->format_level,
                                                        .identity_seed = dir->identity_seed,
-                                                       .store_mark = dir->store_mark,
+                                                       .store_id = dir->store_id,
                                                        .writer_id = dir->writer_id};
-    const struct tide_objects_owner owner = {dir->identity_seed, dir->store_mark};
+    const struct tide_objects_claim claim = {dir->identity_seed, dir->store_id};
     struct block_store store = {.objects = NULL};
     struct tide_cluster_map *map = NULL;
-    enum tide_err err = owner.mark == 0 ? TIDE_OK : store_check(c, &owner, &store, diag);
+    enum tide_err err = claim.store_id == 0 ? TIDE_OK : store_check(c, &claim, &store, diag);
 
     if (err == TIDE_OK)
         err = tide_cluster_convert(&conversion, stop, &map, diag);
     if (err == TIDE_OK)
         err = tide_ingester_convert_dir(c->data_dir, map, diag);
-    /* The folder of a peer store has no ownership marker. One that stays only keeps the blocks in
+    /* The folder of a peer store has no claim. One that stays only keeps the blocks in
      * it from being removed after a migration. */
     if (err == TIDE_OK && store.is_local &&
-        tide_objects_release(store.objects, &owner, NULL) != TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "tidemark",
-                 "failed to remove the ownership marker; remove it by hand", "path=%s/blocks/store",
-                 c->data_dir);
+        tide_objects_release(store.objects, &claim, NULL) != TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "tidemark", "failed to remove the claim; remove it by hand",
+                 "path=%s/blocks/store", c->data_dir);
     if (store.objects != NULL)
         tide_objects_close(store.objects);
     tide_cluster_map_free(map);

@@ -111,10 +111,10 @@ static bool same(const struct tide_buf *a, const struct tide_buf *b)
 }
 
 enum tide_err store_standalone_select(const struct tide_config *config, uint64_t identity,
-                                      uint64_t mark, struct store_locations *out,
+                                      uint64_t store_id, struct store_locations *out,
                                       struct tide_diag *diag)
 {
-    const struct tide_objects_owner owner = {identity, mark};
+    const struct tide_objects_claim claim = {identity, store_id};
     struct tide_buf wanted = {0}, unused = {0};
     bool changes;
     enum tide_err err;
@@ -124,7 +124,7 @@ enum tide_err store_standalone_select(const struct tide_config *config, uint64_t
     err = tide_buf_ok(&wanted);
     if (err == TIDE_OK)
         err = load(config->data_dir, out, diag);
-    if (mark == 0) /* The store was never used, or was given up. */
+    if (store_id == 0) /* The store was never used, or was given up. */
         store_locations_deinit(out);
     changes = err == TIDE_OK && wanted.len > 0 && !same(&wanted, &out->store);
     if (changes && out->store.len > 0) {
@@ -132,7 +132,7 @@ enum tide_err store_standalone_select(const struct tide_config *config, uint64_t
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "the previous block store migration is not complete");
         if (err == TIDE_OK)
-            err = store_prepare(config, tide_buf_view(&wanted), &owner, diag);
+            err = store_prepare(config, tide_buf_view(&wanted), &claim, diag);
         if (err == TIDE_OK) {
             unused = out->previous;
             out->previous = out->store;

@@ -31,7 +31,7 @@ static struct tide_slice store_of(struct tide_slice settings)
 /* Checks that the folder for blocks of a cluster's own store is not another store, such as the old
  * one: ingesters remove blocks from it that others have. */
 static enum tide_err check_folder(const struct tide_config *own,
-                                  const struct tide_objects_owner *owner, struct tide_diag *diag)
+                                  const struct tide_objects_claim *claim, struct tide_diag *diag)
 {
     char path[4200];
     const struct tide_objects_options options = {.url = path, .skip_check = true};
@@ -43,7 +43,7 @@ static enum tide_err check_folder(const struct tide_config *own,
     err = tide_objects_open(&options, &objects, diag);
     if (err != TIDE_OK)
         return err;
-    err = tide_objects_check_owner(objects, owner, &found, NULL);
+    err = tide_objects_check_claim(objects, claim, &found, NULL);
     tide_objects_close(objects);
     return err == TIDE_ERR_NOT_FOUND ? TIDE_OK
                                      : tide_diag_err(diag, TIDE_ERR_EXISTS,
@@ -53,9 +53,9 @@ static enum tide_err check_folder(const struct tide_config *own,
 }
 
 enum tide_err store_prepare(const struct tide_config *own, struct tide_slice settings,
-                            const struct tide_objects_owner *owner, struct tide_diag *diag)
+                            const struct tide_objects_claim *claim, struct tide_diag *diag)
 {
-    const struct tide_objects_owner anybody = {.identity = owner->identity};
+    const struct tide_objects_claim anybody = {.identity = claim->identity};
     struct tide_objects_options options;
     struct tide_objects *objects = NULL;
     struct tide_diag cause = {{0}};
@@ -75,15 +75,15 @@ enum tide_err store_prepare(const struct tide_config *own, struct tide_slice set
     if (err == TIDE_OK)
         err = tide_objects_is_peerstore(objects)
                   ? check_folder(own, &anybody, &cause)
-                  : tide_objects_check_owner(objects, &anybody, &found, &cause);
+                  : tide_objects_check_claim(objects, &anybody, &found, &cause);
     /* Without blocks, the store need not be available yet. */
-    if (err == TIDE_ERR_NOT_FOUND || (err != TIDE_ERR_EXISTS && owner->mark == 0)) {
+    if (err == TIDE_ERR_NOT_FOUND || (err != TIDE_ERR_EXISTS && claim->store_id == 0)) {
         err = TIDE_OK;
         cause.text[0] = '\0'; /* The first text would hide that of a later error. */
     }
-    if (err == TIDE_OK && owner->mark != 0) {
+    if (err == TIDE_OK && claim->store_id != 0) {
         snprintf(path, sizeof(path), "%s/archive/new-mark", own->data_dir);
-        err = tide_objects_claim(objects, owner, path, &cause);
+        err = tide_objects_claim(objects, claim, path, &cause);
     }
     tide_objects_close(objects);
     tide_config_deinit(&config);
@@ -101,19 +101,18 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
     const struct tide_slice previous = tide_buf_view(&map->previous_store);
 
     /* Going back is possible at any time, since all blocks are in one of the two. */
-    if (map->previous_store_mark != 0 && !tide_slice_eq(wanted, previous))
+    if (map->previous_store_id != 0 && !tide_slice_eq(wanted, previous))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "blocks.store: blocks are still being copied from %.*s: wait for that "
                              "migration to complete, or switch back to that store first",
                              TIDE_SLICE_ARGS(store_of(previous)));
     next->previous_store.len = 0;
     tide_buf_slice(&next->previous_store, now);
-    next->previous_store_mark = map->store_mark;
-    /* The previous store lacks the new mark, unless both addresses lead to the same store. */
-    next->store_mark = 0;
-    while (next->store_mark == 0) {
-        const enum tide_err err =
-            tide_random_bytes(&next->store_mark, sizeof(next->store_mark), diag);
+    next->previous_store_id = map->store_id;
+    /* The previous store lacks the new store ID, unless both addresses lead to the same store. */
+    next->store_id = 0;
+    while (next->store_id == 0) {
+        const enum tide_err err = tide_random_bytes(&next->store_id, sizeof(next->store_id), diag);
 
         if (err != TIDE_OK)
             return err;
@@ -126,7 +125,8 @@ enum tide_err store_migration_plan(const struct tide_config *own,
                                    struct tide_cluster_map *next, struct tide_diag *diag)
 {
     const struct tide_slice store = store_of(tide_buf_view(&next->settings));
-    const bool copied = map->store_mark != 0 && !force; /* A store without a mark has no blocks. */
+    const bool copied =
+        map->store_id != 0 && !force; /* A store without a store ID has no blocks. */
     struct tide_buf now = {0}, wanted = {0};
     enum tide_err err;
 
@@ -141,10 +141,10 @@ enum tide_err store_migration_plan(const struct tide_config *own,
         else if (copied)
             err = leave(map, tide_buf_view(&now), tide_buf_view(&wanted), next, diag);
         if (err == TIDE_OK && store.len > 0) {
-            const struct tide_objects_owner owner = {next->identity_seed, next->store_mark};
+            const struct tide_objects_claim claim = {next->identity_seed, next->store_id};
 
             /* After other errors the command would be retried. */
-            if (store_prepare(own, tide_buf_view(&next->settings), &owner, diag) != TIDE_OK)
+            if (store_prepare(own, tide_buf_view(&next->settings), &claim, diag) != TIDE_OK)
                 err = TIDE_ERR_INVALID;
         }
     }

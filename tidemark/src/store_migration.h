@@ -7,7 +7,7 @@
 #include "tide/config/config.h"
 
 #include "tide/cluster/map.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 /* Completes next, the map that results from applying a command to map. If its settings name another
  * block store, the old one becomes the previous store, and the new one is marked as the cluster's
@@ -19,13 +19,13 @@ TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct tide_config *o
                                                      const struct tide_cluster_map *map, bool force,
                                                      struct tide_cluster_map *next,
                                                      struct tide_diag *diag);
-/* Checks that the store in settings does not belong to another Tidemark, and puts the owner's mark
+/* Checks that the store in settings does not belong to another Tidemark, and puts the claim
  * there, unless that is 0: then the store need not be available. own may have the credentials of
  * the store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of
  * the store. Blocks for some seconds if the store does not respond. */
 TIDE_CHECK_RESULT enum tide_err store_prepare(const struct tide_config *own,
                                               struct tide_slice settings,
-                                              const struct tide_objects_owner *owner,
+                                              const struct tide_objects_claim *claim,
                                               struct tide_diag *diag);
 
 #endif

@@ -73,9 +73,9 @@ struct blocks_part {
 
     /* These are for reports while the object store is being changed. */
     struct {
-        _Atomic uint64_t counted; /* The previous store's marker when the next two were counted. */
+        _Atomic uint64_t counted; /* The previous store's ID when the next two were counted. */
         _Atomic uint64_t blocks_left, bytes_left;
-        _Atomic uint64_t done; /* The marker of the last store that is no longer needed. */
+        _Atomic uint64_t done; /* The ID of the last store that is no longer needed. */
     } migration;
 };
 

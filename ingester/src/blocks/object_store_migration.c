@@ -15,7 +15,7 @@
 #include "tide/object/migration.h"
 
 #include "cluster.pb-c.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,9 +38,9 @@ TIDE_COUNTER(failures, "tide_ingester_store_migration_failures_total", "",
 struct migration {
     struct tide_ingester *ingester;
     struct tide_objects *previous, *newest;
-    uint64_t mark;   /* The ownership marker of the previous store. */
-    uint64_t closed; /* The ownership marker of the last previous store that no node can write
-                        blocks to. */
+    uint64_t store_id;            /* The store ID of the previous store. */
+    uint64_t closed;              /* The store ID of the last previous store that no node can write
+                                     blocks to. */
     struct tide_cluster_map *map; /* The one that names the change; NULL without a cluster. */
     struct tide_worker *worker;
     struct tide_mover mover;
@@ -192,9 +192,9 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
         atomic_store(&shard->blocks_part->migration.counted, 0);
         atomic_store(&shard->blocks_part->migration.blocks_left, pass->pending_count - first);
         atomic_store(&shard->blocks_part->migration.bytes_left, bytes);
-        atomic_store(&shard->blocks_part->migration.counted, migration->mark);
-        if (pass->pending_count == first && migration->closed == migration->mark)
-            atomic_store(&shard->blocks_part->migration.done, migration->mark);
+        atomic_store(&shard->blocks_part->migration.counted, migration->store_id);
+        if (pass->pending_count == first && migration->closed == migration->store_id)
+            atomic_store(&shard->blocks_part->migration.done, migration->store_id);
         tide__shard_changed(shard);
     }
     tide_pinned_release(&pinned);
@@ -207,7 +207,7 @@ static bool is_open(const struct migration *migration, const struct tide_shard *
 {
     return shard != NULL && tide__shard_proposes(shard) &&
            (migration->map == NULL || shard->id < migration->map->shard_count) &&
-           atomic_load(&shard->blocks_part->migration.done) != migration->mark;
+           atomic_load(&shard->blocks_part->migration.done) != migration->store_id;
 }
 
 static bool any_open(const struct migration *migration)
@@ -349,13 +349,14 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
 
 /* ---- The thread ---- */
 
-/* Removes the ownership marker of the previous store. A node that has not heard of the change can
+/* Removes the claim of the previous store. A node that has not heard of the change can
  * then publish no block there. If the store is out of reach, no node can do so anyway. Without a
- * cluster there is no other node, and both stores have the same mark. A fenced cluster that moves
- * to a store of its own leaves the marker to the writer. */
+ * cluster there is no other node, and both stores have the same store ID. A fenced cluster that
+ * moves to a store of its own leaves the marker to the writer. */
 static void close_previous(struct migration *migration)
 {
-    const struct tide_objects_owner owner = {migration->ingester->identity_seed, migration->mark};
+    const struct tide_objects_claim claim = {migration->ingester->identity_seed,
+                                             migration->store_id};
     enum replicas_verdict verdict = REPLICAS_CURRENT;
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
@@ -364,13 +365,12 @@ static void close_previous(struct migration *migration)
         err = tide__replicas_compare(migration->ingester, TIER_HOT, migration->previous, &verdict,
                                      &diag);
         if (err == TIDE_OK && verdict == REPLICAS_CURRENT)
-            err = tide_objects_release(migration->previous, &owner, &diag);
+            err = tide_objects_release(migration->previous, &claim, &diag);
     }
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "failed to remove the ownership marker of the previous object store", "error=%s",
-                 diag.text);
-    migration->closed = migration->mark;
+                 "failed to remove the claim of the previous object store", "error=%s", diag.text);
+    migration->closed = migration->store_id;
 }
 
 /* Copies what is missing. Sets *again if another pass must look whether that was all. */
@@ -398,8 +398,8 @@ static enum tide_err run_pass(struct migration *migration, bool *again)
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     if (err == TIDE_OK)
         err = copy_all(migration, &pass);
-    *again = pass.pending_count > 0 || migration->closed != migration->mark;
-    if (err == TIDE_OK && migration->closed != migration->mark)
+    *again = pass.pending_count > 0 || migration->closed != migration->store_id;
+    if (err == TIDE_OK && migration->closed != migration->store_id)
         close_previous(migration);
     tide_mem_free(pass.listed);
     tide_mem_free(pass.pending);
@@ -407,7 +407,8 @@ static enum tide_err run_pass(struct migration *migration, bool *again)
     return err;
 }
 
-/* Forgets which shards were done with the last previous store. The next one may have the same mark.
+/* Forgets which shards were done with the last previous store. The next one may have the same store
+ * ID.
  */
 static void forget(struct migration *migration)
 {
@@ -429,10 +430,10 @@ static void forget(struct migration *migration)
 static bool find_previous(struct migration *migration)
 {
     const struct tide_ingester *ingester = migration->ingester;
-    const uint64_t last_mark = migration->mark;
+    const uint64_t last_mark = migration->store_id;
 
-    migration->previous = tide_objects_previous(ingester->options.objects, &migration->mark);
-    if (migration->previous == NULL || migration->mark != last_mark)
+    migration->previous = tide_objects_previous(ingester->options.objects, &migration->store_id);
+    if (migration->previous == NULL || migration->store_id != last_mark)
         tide_mover_note_result(&migration->mover,
                                TIDE_OK); /* The failures were of another store. */
     if (migration->previous == NULL && migration->remembers)
@@ -442,7 +443,7 @@ static bool find_previous(struct migration *migration)
     tide_cluster_map_free(migration->map);
     migration->map = tide__map_newer(migration->ingester, NULL);
     migration->on_ingesters = tide_objects_is_peerstore(migration->newest);
-    return migration->map != NULL && migration->map->previous_store_mark == migration->mark;
+    return migration->map != NULL && migration->map->previous_store_id == migration->store_id;
 }
 
 static int64_t migrate(struct migration *migration)
@@ -461,7 +462,7 @@ static int64_t migrate(struct migration *migration)
         tide_metric_set(&blocks_left, 0);
         tide_metric_set(&bytes_left, 0);
         if (migration->previous != NULL && options->store_copied != NULL)
-            options->store_copied(options->store_context, migration->mark);
+            options->store_copied(options->store_context, migration->store_id);
     }
     atomic_store_explicit(&migration->ingester->blocks->copy_err,
                           (uint32_t)(err == TIDE_ERR_CANCELED ? TIDE_OK : err),
@@ -527,8 +528,8 @@ void tide__migration_report_shard(const struct tide_shard *shard, Cluster__Shard
 {
     const struct blocks_part *part = shard->blocks_part;
 
-    out->previous_store_mark = atomic_load(&part->migration.counted);
+    out->previous_store_id = atomic_load(&part->migration.counted);
     out->blocks_left = atomic_load(&part->migration.blocks_left);
     out->bytes_left = atomic_load(&part->migration.bytes_left);
-    out->store_done = atomic_load(&part->migration.done) == out->previous_store_mark;
+    out->store_done = atomic_load(&part->migration.done) == out->previous_store_id;
 }

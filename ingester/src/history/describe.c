@@ -5,7 +5,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/manifest/backups.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 #include <stdio.h>
 
@@ -149,9 +149,9 @@ static enum tide_err check_new(struct tide_objects *store, struct tide_diag *dia
 static enum tide_err find_mark(struct tide_objects *hot, struct tide_store_description *out,
                                struct tide_diag *diag)
 {
-    const struct tide_objects_owner owner = {.identity = out->identity_seed};
+    const struct tide_objects_claim claim = {.identity = out->identity_seed};
     struct tide_diag why = {{0}};
-    const enum tide_err err = tide_objects_check_owner(hot, &owner, &out->store_mark, &why);
+    const enum tide_err err = tide_objects_check_claim(hot, &claim, &out->store_id, &why);
 
     return err == TIDE_OK || err == TIDE_ERR_NOT_FOUND ? TIDE_OK
                                                        : tide_diag_err(diag, err, "%s", why.text);
@@ -179,7 +179,7 @@ static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
             err = find_mark(store, out, diag);
         if (err == TIDE_OK)
             err = check_complete(store, &manifests,
-                                 tier == TIER_HOT && out->store_mark == 0 &&
+                                 tier == TIER_HOT && out->store_id == 0 &&
                                      !tide_objects_is_remote(store),
                                  out, diag);
         if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)

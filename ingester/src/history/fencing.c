@@ -99,12 +99,12 @@ struct last_manifest tide__last_manifest_next(const struct tide_manifest_list *m
     return next;
 }
 
-struct writer_facts tide__writer_facts(const struct writer_claim *claim, enum tier tier,
+struct writer_facts tide__writer_facts(const struct writer_candidate *candidate, enum tier tier,
                                        const struct last_manifest known[TIERS],
                                        const struct tide_manifest_list *manifests)
 {
     const struct tide_manifest_object *newest = tide_manifests_last(manifests);
-    struct writer_facts facts = {.claim = *claim,
+    struct writer_facts facts = {.candidate = *candidate,
                                  .origin = known[tier].origin,
                                  .own_epoch = known[tier].epoch,
                                  .is_store_ahead = tide__store_is_ahead(manifests, &known[tier]),
@@ -113,7 +113,7 @@ struct writer_facts tide__writer_facts(const struct writer_claim *claim, enum ti
 
     /* A cold store that was away during a takeover, or was added later, gets the same epoch. */
     if (tier == TIER_COLD && known[TIER_HOT].origin == MANIFEST_WRITTEN)
-        facts.claim.take_over = higher(claim->take_over, known[TIER_HOT].epoch);
+        facts.candidate.take_over = higher(candidate->take_over, known[TIER_HOT].epoch);
     return facts;
 }
 
@@ -121,35 +121,35 @@ struct writer_facts tide__writer_facts(const struct writer_claim *claim, enum ti
 
 static bool has_own_record(const struct writer_facts *facts, uint32_t epoch)
 {
-    const struct tide_writer_record record = facts->claim.record;
+    const struct tide_writer_record record = facts->candidate.record;
 
-    return record.exists && record.epoch == epoch && record.id == facts->claim.id;
+    return record.exists && record.epoch == epoch && record.id == facts->candidate.id;
 }
 
 /* An epoch can be taken once. So a setting that stays in the configuration, or is copied with it,
  * does nothing after any copy of the shard has written in that epoch. */
 static bool may_take_over(const struct writer_facts *facts)
 {
-    const uint32_t epoch = facts->claim.take_over;
+    const uint32_t epoch = facts->candidate.take_over;
 
     return epoch > facts->own_epoch && epoch > facts->manifest_epoch &&
-           (epoch > facts->claim.record.epoch || has_own_record(facts, epoch));
+           (epoch > facts->candidate.record.epoch || has_own_record(facts, epoch));
 }
 
 /* Returns the epoch of a shard that does not take over. One that is recovering has lost a part of
  * its log, which may have had a takeover by its own installation. */
 static uint32_t present_epoch(const struct writer_facts *facts)
 {
-    const struct tide_writer_record record = facts->claim.record;
+    const struct tide_writer_record record = facts->candidate.record;
 
-    if (facts->origin != MANIFEST_RECOVERING || (record.exists && record.id != facts->claim.id))
+    if (facts->origin != MANIFEST_RECOVERING || (record.exists && record.id != facts->candidate.id))
         return facts->own_epoch;
     return higher(facts->own_epoch, higher(facts->manifest_epoch, record.epoch));
 }
 
 static enum writer_role role_in(const struct writer_facts *facts, uint32_t epoch)
 {
-    const struct tide_writer_record record = facts->claim.record;
+    const struct tide_writer_record record = facts->candidate.record;
 
     if (record.exists && record.epoch >= epoch && !has_own_record(facts, epoch))
         return record.id == TIDE_WRITER_NONE ? WRITER_RELEASED : WRITER_SUPERSEDED;
@@ -172,10 +172,10 @@ static enum writer_action action_in(const struct writer_facts *facts, uint32_t e
 
 struct writer_decision tide__writer_decide(const struct writer_facts *facts)
 {
-    const struct tide_writer_record record = facts->claim.record;
+    const struct tide_writer_record record = facts->candidate.record;
     struct writer_decision decision = {.action = WRITER_STOP, .is_takeover = may_take_over(facts)};
 
-    decision.epoch = decision.is_takeover ? facts->claim.take_over : present_epoch(facts);
+    decision.epoch = decision.is_takeover ? facts->candidate.take_over : present_epoch(facts);
     decision.role = decision.is_takeover ? WRITER_ACTIVE : role_in(facts, decision.epoch);
     if (decision.role == WRITER_ACTIVE && facts->is_other_shard_fenced)
         decision.role = WRITER_BEHIND;

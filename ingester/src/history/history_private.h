@@ -55,7 +55,7 @@ TIDE_CHECK_RESULT enum tide_err tide__block_exists(const struct tide_ingester *i
 /* ---- object_store_ownership.c ---- */
 
 /* The cold store needs no random mark, because the catalogs show whether one was used before. */
-#define TIDE__COLD_MARK 0xc01du
+#define TIDE__COLD_STORE_ID 0xc01du
 
 /* Checks that the store of a tier is ours and the one that was used before. A store that was never
  * used becomes ours; for the cold store, the leader of shard 0 does that. Errors with diag:
@@ -240,7 +240,7 @@ static inline bool tide__role_is_fenced(enum writer_role role)
 }
 
 /* Who an installation is, what its operator has asked for, and whom the store names. */
-struct writer_claim {
+struct writer_candidate {
     uint64_t id;
     uint32_t take_over; /* See tide_ingester_options. */
     struct tide_writer_record record;
@@ -260,7 +260,7 @@ struct last_manifest tide__last_manifest_next(const struct tide_manifest_list *m
                                               struct tide_manifest_id id);
 
 struct writer_facts {
-    struct writer_claim claim;
+    struct writer_candidate candidate;
     enum manifest_origin origin; /* These two are of the shard's last manifest. */
     uint32_t own_epoch;
     bool is_store_ahead;
@@ -268,8 +268,8 @@ struct writer_facts {
     bool is_other_shard_fenced; /* A replica on this node is. */
 };
 /* Returns the facts that follow from a shard's last manifests, and from a listing of its manifests
- * in one tier. The listing and the claim must have been read before the state of the shard. */
-struct writer_facts tide__writer_facts(const struct writer_claim *claim, enum tier tier,
+ * in one tier. The listing and the candidate must have been read before the state of the shard. */
+struct writer_facts tide__writer_facts(const struct writer_candidate *candidate, enum tier tier,
                                        const struct last_manifest known[TIERS],
                                        const struct tide_manifest_list *manifests);
 
@@ -294,10 +294,10 @@ struct writer_decision tide__writer_decide(const struct writer_facts *facts);
 /* Returns tide_ingester_options.take_over as it is now. */
 uint32_t tide__take_over_epoch(struct tide_ingester *ingester);
 /* Errors with diag: those of the store. */
-TIDE_CHECK_RESULT enum tide_err tide__writer_claim_read(struct tide_ingester *ingester,
-                                                        struct tide_objects *store,
-                                                        struct writer_claim *out,
-                                                        struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__writer_candidate_read(struct tide_ingester *ingester,
+                                                            struct tide_objects *store,
+                                                            struct writer_candidate *out,
+                                                            struct tide_diag *diag);
 /* Checks that a shard may take over from the manifest with this description. Errors with diag:
  * TIDE_ERR_EXISTS, its retention keeps less, or it does not know all shards; those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide__takeover_check(struct tide_ingester *ingester,

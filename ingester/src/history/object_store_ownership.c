@@ -1,40 +1,40 @@
-/* Checks that the object store is ours and the one that was used before (tide/object/owner.h).
- * The mark that proves it is remembered in the data directory, or in the map of a cluster. Without
- * it nothing is put into the store or removed there, and samples stay in memory. */
+/* Checks that the object store is ours and the one that was used before (tide/object/claim.h).
+ * The store ID that proves it is remembered in the data directory, or in the map of a cluster.
+ * Without it nothing is put into the store or removed there, and samples stay in memory. */
 #include "history_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/random.h"
+#include "tide/object/claim.h"
 #include "tide/object/migration.h"
-#include "tide/object/owner.h"
 
 #include <stdio.h>
 
 /* When the store of a cluster is changed, this node may hear of it only after others have removed
- * the ownership marker of the previous store. So a store without the mark is looked at again for
+ * the store ID of the previous store. So a store without the store ID is looked at again for
  * this long. */
 #define FOLLOW_MS 2000
 #define FOLLOW_POLL_MS 50
 
-/* Gets the remembered mark, 0 for none. Then proposed is remembered, unless it is 0. */
+/* Gets the remembered store ID, 0 for none. Then proposed is remembered, unless it is 0. */
 static enum tide_err remember(const struct tide_ingester *ingester, uint64_t proposed,
-                              uint64_t *mark, struct tide_diag *diag)
+                              uint64_t *store_id, struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = &ingester->cluster;
     enum tide_err err;
 
     if (ingester->replicas != NULL)
-        return cluster->store_mark(cluster->context, proposed, mark, diag);
-    err = tide_ingester_store_mark(ingester, mark, diag);
-    if (err != TIDE_OK || *mark != 0 || proposed == 0)
+        return cluster->store_id(cluster->context, proposed, store_id, diag);
+    err = tide_ingester_store_id(ingester, store_id, diag);
+    if (err != TIDE_OK || *store_id != 0 || proposed == 0)
         return err;
-    *mark = proposed;
-    return tide__store_mark_write(ingester, proposed, diag);
+    *store_id = proposed;
+    return tide__store_id_write(ingester, proposed, diag);
 }
 
-/* Marks a store that was not used before. It may have a mark already, if this process or another
- * one of the cluster ended before the mark was remembered. */
-static enum tide_err begin(const struct tide_ingester *ingester, struct tide_objects_owner *owner,
+/* Claims a store that was not used before. It may have a store ID already, if this process or
+ * another one of the cluster ended before the store ID was remembered. */
+static enum tide_err begin(const struct tide_ingester *ingester, struct tide_objects_claim *claim,
                            uint64_t found, struct tide_diag *diag)
 {
     char path[4200];
@@ -43,33 +43,33 @@ static enum tide_err begin(const struct tide_ingester *ingester, struct tide_obj
     if (found == 0 && tide__stores_are_read_only(ingester))
         return tide_diag_err(diag, TIDE_ERR_IO,
                              "the object store lacks its identity, see `tidemark store check`");
-    owner->mark = found;
+    claim->store_id = found;
     if (found == 0) {
-        err = tide_random_bytes(&owner->mark, sizeof(owner->mark), diag);
-        owner->mark += owner->mark == 0;
+        err = tide_random_bytes(&claim->store_id, sizeof(claim->store_id), diag);
+        claim->store_id += claim->store_id == 0;
         snprintf(path, sizeof(path), "%s/archive/identity", ingester->data_dir);
         if (err == TIDE_OK)
-            err = tide_objects_claim(tide_objects_current(ingester->options.objects), owner, path,
+            err = tide_objects_claim(tide_objects_current(ingester->options.objects), claim, path,
                                      diag);
     }
-    return err == TIDE_OK ? remember(ingester, owner->mark, &owner->mark, diag) : err;
+    return err == TIDE_OK ? remember(ingester, claim->store_id, &claim->store_id, diag) : err;
 }
 
 static enum tide_err check_once(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
     struct tide_objects *newest = tide_objects_current(ingester->options.objects);
-    struct tide_objects_owner owner = {.identity = ingester->identity_seed};
+    struct tide_objects_claim claim = {.identity = ingester->identity_seed};
     struct tide_diag unused = {{0}};
     uint64_t found = 0;
-    enum tide_err err = remember(ingester, 0, &owner.mark, diag);
+    enum tide_err err = remember(ingester, 0, &claim.store_id, diag);
 
-    if (err == TIDE_OK && owner.mark == 0) {
-        err = tide_objects_check_owner(newest, &owner, &found, &unused);
+    if (err == TIDE_OK && claim.store_id == 0) {
+        err = tide_objects_check_claim(newest, &claim, &found, &unused);
         if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
             return tide_diag_err(diag, err, "%s", unused.text);
-        err = begin(ingester, &owner, found, diag);
+        err = begin(ingester, &claim, found, diag);
     }
-    return err == TIDE_OK ? tide_objects_check_owner(newest, &owner, &found, diag) : err;
+    return err == TIDE_OK ? tide_objects_check_claim(newest, &claim, &found, diag) : err;
 }
 
 static enum tide_err check_hot(const struct tide_ingester *ingester, struct tide_diag *diag)
@@ -129,18 +129,18 @@ static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found
 /* Only one node claims the store, so that no other uses a directory that they do not share. */
 static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    const struct tide_objects_owner owner = {ingester->identity_seed, TIDE__COLD_MARK};
+    const struct tide_objects_claim claim = {ingester->identity_seed, TIDE__COLD_STORE_ID};
     const uint64_t generation = tide_objects_generation(ingester->options.objects);
     struct tide_objects *cold = tide_objects_cold(ingester->options.objects);
     struct tide_diag why = {{0}};
     bool was_used = false;
     char path[4200];
-    uint64_t mark;
+    uint64_t store_id;
     enum tide_err err;
 
     if (cold == NULL)
         return tide_diag_err(diag, TIDE_ERR_IO, "tiering.store is not set");
-    err = tide_objects_check_owner(cold, &owner, &mark, &why);
+    err = tide_objects_check_claim(cold, &claim, &store_id, &why);
     if (err == TIDE_OK)
         return TIDE_OK;
     if (err == TIDE_ERR_NOT_FOUND)
@@ -150,8 +150,8 @@ static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag
     if (generation != tide_objects_generation(ingester->options.objects))
         return tide_diag_err(diag, TIDE_ERR_CANCELED, "tiering.store has just been changed");
     snprintf(path, sizeof(path), "%s/archive/cold-identity", ingester->data_dir);
-    err = tide_objects_claim(cold, &owner, path, diag);
-    return err == TIDE_OK ? tide_objects_check_owner(cold, &owner, &mark, diag) : err;
+    err = tide_objects_claim(cold, &claim, path, diag);
+    return err == TIDE_OK ? tide_objects_check_claim(cold, &claim, &store_id, diag) : err;
 }
 
 /* ---- Both ---- */
@@ -170,7 +170,7 @@ enum tide_err tide__ownership_check(struct tide_ingester *ingester, enum tier ti
 enum tide_err tide__ownership_renew(struct tide_ingester *ingester, enum tier tier,
                                     struct tide_diag *diag)
 {
-    struct tide_objects_owner owner = {ingester->identity_seed, TIDE__COLD_MARK};
+    struct tide_objects_claim claim = {ingester->identity_seed, TIDE__COLD_STORE_ID};
     struct tide_objects *store = tide__tier_store(ingester, tier);
     char path[4200];
     enum tide_err err = store == NULL ? TIDE_ERR_CANCELED : TIDE_OK;
@@ -179,12 +179,12 @@ enum tide_err tide__ownership_renew(struct tide_ingester *ingester, enum tier ti
              tier == TIER_HOT ? "identity" : "cold-identity");
     pthread_mutex_lock(&ingester->ownership_locks[tier]);
     if (err == TIDE_OK && tier == TIER_HOT)
-        err = remember(ingester, 0, &owner.mark, diag);
+        err = remember(ingester, 0, &claim.store_id, diag);
     /* The store may have been changed since it was checked. */
     if (err == TIDE_OK)
-        err = tide_objects_check_owner(store, &owner, &owner.mark, diag);
+        err = tide_objects_check_claim(store, &claim, &claim.store_id, diag);
     if (err == TIDE_OK)
-        err = tide_objects_claim(store, &owner, path, diag);
+        err = tide_objects_claim(store, &claim, path, diag);
     pthread_mutex_unlock(&ingester->ownership_locks[tier]);
     return err;
 }

@@ -23,7 +23,7 @@
 /* A store as it was listed, before any state was read. */
 struct listed_store {
     enum tier tier;
-    struct writer_claim claim;
+    struct writer_candidate candidate;
     struct tide_manifest_list manifests;
 };
 
@@ -37,7 +37,7 @@ static bool is_state_fenced(const struct listed_store *store, uint32_t shard,
     struct writer_facts facts;
 
     (void)tide__state_last_manifests(state, last);
-    facts = tide__writer_facts(&store->claim, store->tier, last, &manifests);
+    facts = tide__writer_facts(&store->candidate, store->tier, last, &manifests);
     tide__state_unref(state);
     return !is_attaching && tide__writer_decide(&facts).role != WRITER_ACTIVE;
 }
@@ -71,7 +71,7 @@ enum tide_err tide__replicas_compare(struct tide_ingester *ingester, enum tier t
                                      struct tide_diag *diag)
 {
     struct listed_store listed = {.tier = tier};
-    enum tide_err err = tide__writer_claim_read(ingester, store, &listed.claim, diag);
+    enum tide_err err = tide__writer_candidate_read(ingester, store, &listed.candidate, diag);
     int64_t until_ms;
 
     if (err == TIDE_OK)

@@ -30,19 +30,19 @@ bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier ti
 
 bool tide__tier_is_migrating(const struct tide_ingester *ingester)
 {
-    uint64_t mark;
+    uint64_t store_id;
 
     return ingester->options.objects != NULL &&
-           tide_objects_previous(ingester->options.objects, &mark) != NULL;
+           tide_objects_previous(ingester->options.objects, &store_id) != NULL;
 }
 
 bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier)
 {
     struct tide_objects *previous = NULL;
-    uint64_t mark;
+    uint64_t store_id;
 
     if (tier == TIER_HOT && ingester->options.objects != NULL)
-        previous = tide_objects_previous(ingester->options.objects, &mark);
+        previous = tide_objects_previous(ingester->options.objects, &store_id);
     return previous != NULL && tide_objects_is_peerstore(previous);
 }
 

@@ -8,8 +8,9 @@
 
 #define DURATION_BYTES 65u /* See tide_duration_format(). */
 
-enum tide_err tide__writer_claim_read(struct tide_ingester *ingester, struct tide_objects *store,
-                                      struct writer_claim *out, struct tide_diag *diag)
+enum tide_err tide__writer_candidate_read(struct tide_ingester *ingester,
+                                          struct tide_objects *store, struct writer_candidate *out,
+                                          struct tide_diag *diag)
 {
     out->id = ingester->writer_id;
     out->take_over = tide__take_over_epoch(ingester);

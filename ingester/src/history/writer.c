@@ -42,7 +42,7 @@ struct comparison {
     struct shard_state *state;
     struct last_manifest known; /* These two are from the state. */
     uint64_t incarnation;
-    struct writer_claim claim;
+    struct writer_candidate candidate;
     struct writer_decision decision;
     bool is_replicated; /* The store is the folder of this node. */
     bool is_follower;
@@ -90,7 +90,7 @@ static const char *temp_path(const struct manifest_writer *writer, char out[PATH
 static enum tide_err put_record(const struct comparison *comparison)
 {
     const struct tide_writer_record record = {true, comparison->decision.epoch,
-                                              comparison->claim.id};
+                                              comparison->candidate.id};
     char path[PATH_BYTES];
 
     return tide_writer_record_put(comparison->store, record, temp_path(comparison->writer, path),
@@ -517,7 +517,7 @@ static enum tide_err declare_takeover(const struct comparison *comparison,
                  : "took over the object store",
              "store=%s epoch=%u writer=%016llx last_active_minutes_ago=%lld",
              comparison->writer->tier == TIER_HOT ? "hot" : "cold", comparison->decision.epoch,
-             (unsigned long long)comparison->claim.id,
+             (unsigned long long)comparison->candidate.id,
              (long long)((tide_clock_wall_ms() - before.active_ms) / 60000));
     return TIDE_OK;
 }
@@ -560,7 +560,7 @@ static void decide(struct comparison *comparison, const struct writer_step *step
 
     read_state(comparison);
     (void)tide__state_last_manifests(comparison->state, last);
-    facts = tide__writer_facts(&comparison->claim, comparison->writer->tier, last,
+    facts = tide__writer_facts(&comparison->candidate, comparison->writer->tier, last,
                                &comparison->manifests);
     facts.is_other_shard_fenced = step->is_other_shard_fenced;
     comparison->decision = tide__writer_decide(&facts);
@@ -577,8 +577,8 @@ static enum tide_err compare(struct comparison *comparison, const struct writer_
     comparison->state = NULL;
     comparison->manifests.count = 0;
     if (!comparison->is_replicated && !tide__stores_are_read_only(writer->ingester))
-        err = tide__writer_claim_read(writer->ingester, comparison->store, &comparison->claim,
-                                      comparison->diag);
+        err = tide__writer_candidate_read(writer->ingester, comparison->store,
+                                          &comparison->candidate, comparison->diag);
     if (err == TIDE_OK)
         err = tide__store_manifests(writer->ingester, comparison->store, writer->shard,
                                     &comparison->manifests, comparison->diag);

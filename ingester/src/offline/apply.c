@@ -252,17 +252,17 @@ static enum tide_err set_surplus_aside(const struct repair_run *run, struct tide
     return err;
 }
 
-static enum tide_err claim(const struct repair_run *run, struct tide_diag *diag)
+static enum tide_err claim_store(const struct repair_run *run, struct tide_diag *diag)
 {
     const struct survey *survey = run->survey;
-    struct tide_objects_owner owner = {survey->identity_seed, survey->owner.mark};
+    struct tide_objects_claim claim = {survey->identity_seed, survey->claim.store_id};
     enum tide_err err = TIDE_OK;
 
     if (survey->tier == TIER_COLD)
-        owner.mark = TIDE__COLD_MARK;
-    while (err == TIDE_OK && owner.mark == 0)
-        err = tide_random_bytes(&owner.mark, sizeof(owner.mark), diag);
-    return err == TIDE_OK ? tide_objects_claim(run->store, &owner, run->path, diag) : err;
+        claim.store_id = TIDE__COLD_STORE_ID;
+    while (err == TIDE_OK && claim.store_id == 0)
+        err = tide_random_bytes(&claim.store_id, sizeof(claim.store_id), diag);
+    return err == TIDE_OK ? tide_objects_claim(run->store, &claim, run->path, diag) : err;
 }
 
 static enum tide_err repair_store(struct repair_run *run, struct tide_diag *diag)
@@ -272,7 +272,7 @@ static enum tide_err repair_store(struct repair_run *run, struct tide_diag *diag
 
     /* The identity keeps a new seed, in case the rest has to be repeated. */
     if (err == TIDE_OK)
-        err = claim(run, diag);
+        err = claim_store(run, diag);
     if (err == TIDE_OK)
         err = rewrite_all(run, diag);
     /* Children come first, because until then only their parents have their keys. */

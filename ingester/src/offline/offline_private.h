@@ -6,7 +6,7 @@
 #include "history/history_private.h"
 
 #include "tide/ingester/offline.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 #include "tide/signal/block_ops.h"
 
 enum object_health {
@@ -51,7 +51,7 @@ struct survey {
     struct tide_map blocks; /* struct stored_block */
     struct tide_manifest_list manifests;
     struct tide_writer_status writer;
-    struct tide_objects_owner owner; /* The mark is 0 if the store has no identity. */
+    struct tide_objects_claim claim; /* The store ID is 0 if the store has no identity. */
     uint32_t format_level;           /* The highest one of the snapshots. 0: there are none. */
 
     bool has_description; /* Without one, the seed and the routing are new. */

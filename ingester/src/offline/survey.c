@@ -114,7 +114,7 @@ struct listing {
     enum tier tier;
     bool has_history;
     bool has_legacy_backups;
-    struct tide_objects_owner owner;
+    struct tide_objects_claim claim;
     enum tide_err err;
 };
 
@@ -150,7 +150,7 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     } else if (tide_slice_starts(text, TIDE_SLICE(TIDE_OBJECTS_BACKUPS))) {
         listing->has_legacy_backups = true;
     } else {
-        (void)tide_objects_parse_owner(name, &listing->owner);
+        (void)tide_objects_parse_claim(name, &listing->claim);
     }
     return listing->err == TIDE_OK;
 }
@@ -174,11 +174,11 @@ static enum tide_err list_stores(struct survey *survey, struct tide_diag *diag)
             continue;
         survey->tier = tier;
         survey->store = stores[tier];
-        survey->owner = listing.owner;
+        survey->claim = listing.claim;
         err = tide_objects_holds_backups(survey->store, &survey->holds_backups, diag);
         if (err != TIDE_OK)
             return err;
-        if (!survey->holds_backups && listing.has_legacy_backups && listing.owner.mark == 0)
+        if (!survey->holds_backups && listing.has_legacy_backups && listing.claim.store_id == 0)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "the store holds backups of 0.2.0: use `tidemark restore`");
     }
@@ -348,12 +348,12 @@ static enum tide_err invent_routing(struct survey *survey, struct tide_diag *dia
         count = shard >= count ? shard + 1 : count;
     }
     survey->routing = tide_routing_initial(count);
-    survey->identity_seed = survey->owner.identity;
+    survey->identity_seed = survey->claim.identity;
     tide__survey_damage(survey,
                         "missing: all snapshots, and with them the retention, the rules and "
                         "the dashboards");
-    return survey->owner.mark != 0 ? TIDE_OK
-                                   : tide_random_identity_seed(&survey->identity_seed, diag);
+    return survey->claim.store_id != 0 ? TIDE_OK
+                                       : tide_random_identity_seed(&survey->identity_seed, diag);
 }
 
 /* Returns the nearest of a shard and its ancestors whose manifests have all of its keys, or NULL.
@@ -426,10 +426,10 @@ static enum tide_err check_markers(struct survey *survey, struct tide_diag *diag
 
     if (survey->holds_backups || survey->options->is_of_ingester)
         return TIDE_OK;
-    if (survey->owner.mark != 0 && survey->owner.identity != survey->identity_seed)
+    if (survey->claim.store_id != 0 && survey->claim.identity != survey->identity_seed)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the identity and the manifests are of different installations");
-    if (survey->owner.mark == 0)
+    if (survey->claim.store_id == 0)
         tide__survey_damage(survey, "missing: store/identity-%016" PRIx64 "-…",
                             survey->identity_seed);
     if (survey->format_level < FORMAT_WITH_RECORDS)

@@ -184,12 +184,12 @@ static bool follow_map(struct repair *repair)
         return false;
     now = is_cluster(tide_buf_view(&repair->map->settings));
     atomic_store_explicit(&repair->here, now, memory_order_relaxed);
-    before = repair->map->previous_store_mark != 0 &&
+    before = repair->map->previous_store_id != 0 &&
              is_cluster(tide_buf_view(&repair->map->previous_store));
     pthread_mutex_lock(&repair->lock);
     repair->clearing = !now && !before;
     pthread_mutex_unlock(&repair->lock);
-    paused = !now || repair->map->previous_store_mark != 0;
+    paused = !now || repair->map->previous_store_id != 0;
     if (atomic_exchange_explicit(&repair->paused, paused, memory_order_relaxed) != paused)
         report_again(repair);
     if (now || before)

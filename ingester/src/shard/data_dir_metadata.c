@@ -291,9 +291,9 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
     return ingester->is_attached ? attached_read(ingester, diag) : TIDE_OK;
 }
 
-/* ---- The ownership marker of the object store ---- */
+/* ---- The store ID of the object store ---- */
 
-static enum tide_err store_mark_read(const char *dir, uint64_t *mark, struct tide_diag *diag)
+static enum tide_err store_id_read(const char *dir, uint64_t *store_id, struct tide_diag *diag)
 {
     unsigned long long value = 0;
     char lines[TIDE__TEXT_BYTES];
@@ -303,28 +303,28 @@ static enum tide_err store_mark_read(const char *dir, uint64_t *mark, struct tid
     if (err == TIDE_OK && lines[0] != '\0' &&
         (sscanf(lines, "mark %16llx\n", &value) != 1 || value == 0))
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/blocks-mark: the mark is missing", dir);
-    *mark = value;
+    *store_id = value;
     return err;
 }
 
-enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester, uint64_t *mark,
-                                       struct tide_diag *diag)
+enum tide_err tide_ingester_store_id(const struct tide_ingester *ingester, uint64_t *store_id,
+                                     struct tide_diag *diag)
 {
-    return store_mark_read(ingester->data_dir, mark, diag);
+    return store_id_read(ingester->data_dir, store_id, diag);
 }
 
-static enum tide_err store_mark_write(const char *dir, uint64_t mark, struct tide_diag *diag)
+static enum tide_err store_id_write(const char *dir, uint64_t store_id, struct tide_diag *diag)
 {
     char lines[32];
 
-    snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)mark);
+    snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)store_id);
     return tide__text_write(dir, "blocks-mark", lines, diag);
 }
 
-enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint64_t mark,
-                                     struct tide_diag *diag)
+enum tide_err tide__store_id_write(const struct tide_ingester *ingester, uint64_t store_id,
+                                   struct tide_diag *diag)
 {
-    return store_mark_write(ingester->data_dir, mark, diag);
+    return store_id_write(ingester->data_dir, store_id, diag);
 }
 
 /* ---- Starting on an existing object store ---- */
@@ -342,8 +342,8 @@ enum tide_err tide_ingester_attach_dir(const char *dir,
                              "have %u: start with --seeds",
                              description->shard_count, TIDE__SHARDS_MAX_STANDALONE);
     err = attached_write(dir, description, diag);
-    if (err == TIDE_OK && description->store_mark != 0)
-        err = store_mark_write(dir, description->store_mark, diag);
+    if (err == TIDE_OK && description->store_id != 0)
+        err = store_id_write(dir, description->store_id, diag);
     if (err == TIDE_OK)
         err = store_write(dir, false, description->shard_count, description->identity_seed, diag);
     return err;
@@ -382,7 +382,7 @@ enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_
                                         .is_attached = has_file(dir, "attached"),
                                         .has_splits = has_splits(dir)};
     if (err == TIDE_OK || err == TIDE_END)
-        err = store_mark_read(dir, &out->store_mark, diag);
+        err = store_id_read(dir, &out->store_id, diag);
     return err == TIDE_OK ? writer_id_read(dir, &out->writer_id, diag) : err;
 }
 

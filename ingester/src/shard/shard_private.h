@@ -438,9 +438,9 @@ TIDE_CHECK_RESULT enum tide_err tide__format_read(const char *dir, struct tide_f
  * is missing. Errors with diag: TIDE_ERR_CORRUPT; those of files. */
 TIDE_CHECK_RESULT enum tide_err tide__writer_id_open(struct tide_ingester *ingester,
                                                      struct tide_diag *diag);
-/* Remembers the ownership marker of the object store that a process without a cluster uses. */
-TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingester *ingester,
-                                                       uint64_t mark, struct tide_diag *diag);
+/* Remembers the store ID of the object store that a process without a cluster uses. */
+TIDE_CHECK_RESULT enum tide_err tide__store_id_write(const struct tide_ingester *ingester,
+                                                     uint64_t store_id, struct tide_diag *diag);
 
 /* Writes the path of a file in the folder of the shard. */
 void tide__shard_path(const struct tide_shard *shard, const char *name, char *path,

@@ -113,7 +113,7 @@ static enum tide_err check_status(struct wait *wait, const struct tide_cluster_s
         return note_busy(wait, 0, "the control group has no leader");
     if (!tide_cluster_is_stable(status, &problems))
         return note_busy(wait, 0, problems.text);
-    if (status->map->previous_store_mark != 0)
+    if (status->map->previous_store_id != 0)
         return note_busy(wait, 0, "blocks are being migrated to another object store");
     for (size_t i = 0; i < status->known->n_nodes; i++) {
         const Cluster__NodeStatus *node = status->known->nodes[i];

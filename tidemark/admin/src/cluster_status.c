@@ -298,7 +298,7 @@ struct tide__store_migration tide__store_migration(const struct tide_cluster_sta
     const struct tide_cluster_map *map = status->map;
     const struct tide_slice key = TIDE_SLICE("blocks.store");
     struct tide__store_migration out = {
-        .some = map->previous_store_mark != 0,
+        .some = map->previous_store_id != 0,
         .from = tide_settings_get(tide_buf_view(&map->previous_store), key),
         .to = tide_settings_get(tide_buf_view(&map->settings), key),
         .failure = ""};
@@ -306,8 +306,7 @@ struct tide__store_migration tide__store_migration(const struct tide_cluster_sta
     for (uint32_t shard = 0; shard < map->shard_count && out.some; shard++) {
         const struct tide_shard_state state = tide_shard_state(status, shard);
         const Cluster__ShardReport *report = tide__report_of(status, state.leader, shard);
-        const bool counted =
-            report != NULL && report->previous_store_mark == map->previous_store_mark;
+        const bool counted = report != NULL && report->previous_store_id == map->previous_store_id;
 
         out.shards_left += !counted || !report->store_done;
         out.blocks_left += counted ? report->blocks_left : 0;

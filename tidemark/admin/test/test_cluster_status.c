@@ -404,7 +404,7 @@ static void test_cluster_status__tells_how_many_blocks_the_new_store_lacks(void 
 
     (void)state;
     tide_buf_str(&map.previous_store, "blocks.store=/before\n");
-    map.previous_store_mark = shard_reports[0].previous_store_mark = 7;
+    map.previous_store_id = shard_reports[0].previous_store_id = 7;
     shard_reports[0].blocks_left = 12;
     shard_reports[0].bytes_left = 3456;
     tide_cluster_status_json(&status, &json);

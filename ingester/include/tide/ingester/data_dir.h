@@ -13,9 +13,9 @@ struct tide_standalone_dir {
     uint32_t shard_count; /* 0: the directory is new, or that of a member of a cluster. */
     uint32_t format_level;
     uint64_t identity_seed;
-    uint64_t store_mark; /* 0: it has never used a block store. */
-    uint64_t writer_id;  /* See tide/manifest/writers.h. 0: it has none yet. */
-    bool is_new;         /* No process has used it yet. */
+    uint64_t store_id;  /* 0: it has never used a block store. */
+    uint64_t writer_id; /* See tide/manifest/writers.h. 0: it has none yet. */
+    bool is_new;        /* No process has used it yet. */
     bool is_attached; /* It began on an existing object store, which has decided its shard count. */
     bool has_splits;  /* Some of the shards in that store had been split. */
 };

@@ -90,10 +90,10 @@ struct tide_ingester_cluster {
     /* Gets the current wall clock time of a node, which may be this one. Returns false if it is
      * unknown. Threads: any. */
     bool (*clock_of)(void *context, uint32_t node, int64_t *clock_ms);
-    /* Gets the ownership marker of the cluster's object store (tide/object/owner.h). If there is
+    /* Gets the store ID of the cluster's object store (tide/object/claim.h). If there is
      * none yet, `proposed` becomes the marker; it may be 0. Blocks. */
-    enum tide_err (*store_mark)(void *context, uint64_t proposed, uint64_t *mark,
-                                struct tide_diag *diag);
+    enum tide_err (*store_id)(void *context, uint64_t proposed, uint64_t *store_id,
+                              struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
     uint32_t (*leader)(void *context, uint32_t shard);
     /* Lists the catalog of a shard at its leader, and gets the routing epoch that the shard had
@@ -175,9 +175,9 @@ struct tide_ingester_options {
     uint64_t copy_bytes_per_s;    /* Rate limit for repair and scrubbing. 0: 32 MiB. */
     /* Returns what the memory policy has decided. NULL: memory has no limit. Threads: any. */
     struct tide_memory_decision (*memory)(void);
-    /* Without a cluster: called with the ownership marker of the previous object store when its
+    /* Without a cluster: called with the store ID of the previous object store when its
      * migration (tide/object/migration.h) is complete. It may block. May be NULL. */
-    void (*store_copied)(void *context, uint64_t mark);
+    void (*store_copied)(void *context, uint64_t store_id);
     void *store_context;
 };
 
@@ -201,10 +201,10 @@ void tide_ingester_close(struct tide_ingester *ingester);
 
 /* Returns the seed for hashing series: a random number that is fixed when the store is created. */
 uint64_t tide_ingester_identity_seed(const struct tide_ingester *ingester);
-/* Returns the ownership marker of the object store that a process without a cluster uses, or 0 if
+/* Returns the store ID of the object store that a process without a cluster uses, or 0 if
  * it has used none. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_IO. */
-TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester,
-                                                         uint64_t *mark, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_ingester_store_id(const struct tide_ingester *ingester,
+                                                       uint64_t *store_id, struct tide_diag *diag);
 /* Returns the sink for the pushes of all signals, which lives as long as the ingester. In a cluster
  * it fails with TIDE_ERR_NOT_LEADER for a shard that another node leads. Threads: any. */
 const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester);

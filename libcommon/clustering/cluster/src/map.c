@@ -234,7 +234,7 @@ enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct
     if (fault == NULL && !tide_settings_valid(tide_buf_view(&map->settings)))
         fault = "its settings are malformed";
     if (fault == NULL && (!tide_settings_valid(tide_buf_view(&map->previous_store)) ||
-                          (map->previous_store.len == 0) != (map->previous_store_mark == 0)))
+                          (map->previous_store.len == 0) != (map->previous_store_id == 0)))
         fault = "the settings of its previous object store are malformed";
     if (fault == NULL && (map->format.waited_ms < 0 ||
                           (map->format.next != 0 && map->format.next <= map->format.level)))
@@ -396,7 +396,7 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.replication = map->replication;
     message.next_node = map->next_node;
     message.next_replica = map->next_replica;
-    message.store_mark = map->store_mark;
+    message.store_id = map->store_id;
     message.split_count = map->split_count;
     message.is_splitting = map->is_splitting;
     message.planned_split = map->planned_split;
@@ -404,7 +404,7 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.planned_position = map->planned.position;
     message.settings = tide_proto_bytes(tide_buf_view(&map->settings));
     message.previous_store = tide_proto_bytes(tide_buf_view(&map->previous_store));
-    message.previous_store_mark = map->previous_store_mark;
+    message.previous_store_id = map->previous_store_id;
     message.format = map->format.level;
     message.format_next = map->format.next;
     message.format_waited_ms = (uint64_t)map->format.waited_ms;
@@ -496,14 +496,14 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     map->replication = from->replication;
     map->next_node = from->next_node;
     map->next_replica = from->next_replica;
-    map->store_mark = from->store_mark;
+    map->store_id = from->store_id;
     map->split_count = from->split_count;
     map->is_splitting = from->is_splitting;
     map->planned_split = from->planned_split;
     map->planned = (struct tide_split){from->planned_parent, from->planned_position};
     tide_buf_slice(&map->settings, tide_proto_slice(from->settings));
     tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
-    map->previous_store_mark = from->previous_store_mark;
+    map->previous_store_id = from->previous_store_id;
     map->format = (struct tide_format_state){.level = from->format,
                                              .next = from->format_next,
                                              .waited_ms = (int64_t)from->format_waited_ms};

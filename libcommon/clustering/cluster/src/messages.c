@@ -42,7 +42,7 @@ void tide__command_write(const struct tide_cluster_command *command, struct tide
     message.shard = command->shard;
     message.force = command->force;
     message.replication = command->replication;
-    message.mark = command->mark;
+    message.store_id = command->store_id;
     message.settings = tide_proto_bytes(command->settings);
     tide_proto_write(&message, out);
 }
@@ -56,7 +56,7 @@ bool tide__command_read(const Cluster__Command *message, struct tide_cluster_com
                                          .shard = message->shard,
                                          .force = message->force,
                                          .replication = message->replication,
-                                         .mark = message->mark,
+                                         .store_id = message->store_id,
                                          .settings = tide_proto_slice(message->settings)};
     return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__RECREATE_SHARD &&
            tide_settings_valid(out->settings);

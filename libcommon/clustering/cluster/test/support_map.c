@@ -60,12 +60,12 @@ struct tide_cluster_map *support_map(uint64_t seed)
     map->version = 1 + support_random(&state, UINT64_MAX - 1);
     map->identity_seed = support_random(&state, UINT64_MAX);
     map->replication = 1 + (uint32_t)support_random(&state, 5);
-    map->store_mark = support_random(&state, UINT64_MAX);
+    map->store_id = support_random(&state, UINT64_MAX);
     if (support_random(&state, 2) == 0)
         tide_buf_str(&map->settings, "blocks.store=/mnt/blocks\nretention=30d\n");
     if (support_random(&state, 3) == 0) {
         tide_buf_str(&map->previous_store, "blocks.store=s3://before\n");
-        map->previous_store_mark = 1 + support_random(&state, 1000);
+        map->previous_store_id = 1 + support_random(&state, 1000);
     }
     map->next_node = 1;
     map->next_replica = 1 + (uint32_t)support_random(&state, 100000);

@@ -47,12 +47,12 @@ static void test_map_decode__gives_back_what_was_encoded(void **state)
         if (tide_cluster_map_decode(tide_buf_view(&bytes), &decoded, &diag) != TIDE_OK)
             fail_msg("seed %u: %s", (unsigned)seed, diag.text);
         assert_int_equal(decoded->version, map->version);
-        assert_true(decoded->store_mark == map->store_mark);
+        assert_true(decoded->store_id == map->store_id);
         assert_true(
             tide_slice_eq(tide_buf_view(&decoded->settings), tide_buf_view(&map->settings)));
         assert_true(tide_slice_eq(tide_buf_view(&decoded->previous_store),
                                   tide_buf_view(&map->previous_store)));
-        assert_int_equal(decoded->previous_store_mark, map->previous_store_mark);
+        assert_int_equal(decoded->previous_store_id, map->previous_store_id);
         assert_int_equal(decoded->node_count, map->node_count);
         assert_int_equal(decoded->shard_count, map->shard_count);
         for (uint32_t i = 0; i < map->node_count; i++)
@@ -394,7 +394,7 @@ static void test_map_load__reads_the_first_map(void **state)
     assert_memory_equal(map->cluster_id, "\1\2\3\0\0\0\0\0\0\0\0\0\0\0\0\0", 16);
     assert_int_equal(map->identity_seed, 99);
     assert_int_equal(map->replication, 3);
-    assert_int_equal(map->store_mark, 0x1234567890abcdef);
+    assert_int_equal(map->store_id, 0x1234567890abcdef);
     assert_true(tide_slice_eq(tide_buf_view(&map->settings), TIDE_SLICE("retention=30d\n")));
     assert_int_equal(map->node_count, 3);
     assert_string_equal(map->nodes[2].address, "c:1");

@@ -52,7 +52,7 @@ static void test_command__comes_back_and_unknown_ones_are_refused(void **state)
                                                  .to_node = 2,
                                                  .force = true,
                                                  .replication = 5,
-                                                 .mark = UINT64_MAX,
+                                                 .store_id = UINT64_MAX,
                                                  .settings = TIDE_SLICE("a=1\n")};
     struct tide_cluster_command out;
     struct tide_buf bytes = {0};
@@ -70,7 +70,7 @@ static void test_command__comes_back_and_unknown_ones_are_refused(void **state)
     assert_int_equal(out.to_node, 2);
     assert_int_equal(out.force, true);
     assert_int_equal(out.replication, 5);
-    assert_true(out.mark == UINT64_MAX);
+    assert_true(out.store_id == UINT64_MAX);
     assert_true(tide_slice_eq(out.settings, command.settings));
     message->what = (Cluster__Command__What)17;
     assert_false(tide__command_read(message, &out));

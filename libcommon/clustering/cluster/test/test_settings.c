@@ -127,23 +127,23 @@ static void test_set__changes_the_map_once_and_refuses_nonsense(void **state)
 static void test_mark__the_first_counts_until_it_is_given_up(void **state)
 {
     struct tide_cluster_map *map = new_map(), *next = NULL;
-    struct tide_cluster_command command = {.what = TIDE_CLUSTER_MARK, .mark = 77};
+    struct tide_cluster_command command = {.what = TIDE_CLUSTER_SET_STORE_ID, .store_id = 77};
 
     (void)state;
     assert_int_equal(tide__command_apply(map, &command, NULL, NULL, &next, NULL), TIDE_OK);
-    assert_true(next->store_mark == 77);
+    assert_true(next->store_id == 77);
     tide_cluster_map_free(map);
     map = next;
-    command.mark = 78;
+    command.store_id = 78;
     next = NULL;
     assert_int_equal(tide__command_apply(map, &command, NULL, NULL, &next, NULL), TIDE_OK);
     assert_null(next);
     command = (struct tide_cluster_command){.what = TIDE_CLUSTER_SET, .settings = text("a=2\n")};
     assert_int_equal(set(&map, &command), TIDE_OK);
-    assert_true(map->store_mark == 77);
+    assert_true(map->store_id == 77);
     command.force = true;
     assert_int_equal(set(&map, &command), TIDE_OK);
-    assert_true(map->store_mark == 0);
+    assert_true(map->store_id == 0);
     tide_cluster_map_free(map);
 }
 
@@ -167,23 +167,23 @@ static void test_store_change__ends_when_every_leader_is_done(void **state)
     assert_null(next);
 
     tide_buf_str(&map->previous_store, "blocks.store=/before\n");
-    map->previous_store_mark = 7;
-    shard.previous_store_mark = 6; /* It was done with the store before that. */
+    map->previous_store_id = 7;
+    shard.previous_store_id = 6; /* It was done with the store before that. */
     assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_null(next);
-    shard.previous_store_mark = 7;
+    shard.previous_store_id = 7;
     shard.store_done = false;
     assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_null(next);
     shard.store_done = true;
     assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_true(next->version == map->version + 1);
-    assert_true(next->previous_store_mark == 0 && next->previous_store.len == 0);
+    assert_true(next->previous_store_id == 0 && next->previous_store.len == 0);
     tide_cluster_map_free(next);
 
     /* An operator gives up what is in the previous store. */
     assert_int_equal(set(&map, &command), TIDE_OK);
-    assert_true(map->previous_store_mark == 0 && map->previous_store.len == 0);
+    assert_true(map->previous_store_id == 0 && map->previous_store.len == 0);
     tide_cluster_map_free(map);
 }
 

@@ -3,7 +3,7 @@
 
 #include "tide/base/hash.h"
 #include "tide/base/number.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 #include "tide/proto/proto.h"
 
 #include "backup.pb-c.h"

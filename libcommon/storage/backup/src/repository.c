@@ -8,7 +8,7 @@
 #include "tide/base/random.h"
 #include "tide/manifest/backups.h"
 #include "tide/object/backend.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 
@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* The marks of a running Tidemark's store begin with this: see tide/object/owner.h. */
+/* The claims of a running Tidemark's store begin with this: see tide/object/claim.h. */
 #define IDENTITY_PREFIX "store/identity-"
 
 /* ---- Opening and closing ---- */

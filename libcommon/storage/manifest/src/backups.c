@@ -3,7 +3,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 #include <inttypes.h>
 #include <stdio.h>

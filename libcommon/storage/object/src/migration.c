@@ -12,8 +12,8 @@ struct migration {
     struct tide_disk_cache *cache;                  /* May be NULL. */
     bool caches_current;
     _Atomic uint64_t cold_sets;
-    /* The mark of the previous store. 0: there is none, or the stores are being set. */
-    _Atomic uint64_t mark;
+    /* The store ID of the previous store. 0: there is none, or the stores are being set. */
+    _Atomic uint64_t store_id;
     _Atomic uint64_t sets; /* Raised before and after the stores are set, so it is odd meanwhile. */
 };
 
@@ -241,19 +241,20 @@ enum tide_err tide_objects_migration(struct tide_objects **out)
 
 enum tide_err tide_objects_migration_set(struct tide_objects *objects,
                                          const struct tide_objects_options *current,
-                                         const struct tide_objects_options *previous, uint64_t mark)
+                                         const struct tide_objects_options *previous,
+                                         uint64_t store_id)
 {
     struct migration *migration = migration_of(objects);
     enum tide_err err;
 
-    atomic_store(&migration->mark, 0);
+    atomic_store(&migration->store_id, 0);
     atomic_fetch_add(&migration->sets, 1);
     err = tide_objects_lazy_set(migration->previous, previous);
     if (err == TIDE_OK && current != NULL)
         err = tide_objects_lazy_set(migration->current, current);
     atomic_fetch_add(&migration->sets, 1);
     if (err == TIDE_OK)
-        atomic_store(&migration->mark, mark);
+        atomic_store(&migration->store_id, store_id);
     return err;
 }
 
@@ -303,12 +304,12 @@ struct tide_objects *tide_objects_current(struct tide_objects *objects)
     return objects->kind == &migration_kind ? migration_of(objects)->current : objects;
 }
 
-struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark)
+struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *store_id)
 {
     if (objects->kind != &migration_kind)
         return NULL;
-    *mark = atomic_load(&migration_of(objects)->mark);
-    return *mark != 0 ? migration_of(objects)->previous : NULL;
+    *store_id = atomic_load(&migration_of(objects)->store_id);
+    return *store_id != 0 ? migration_of(objects)->previous : NULL;
 }
 
 struct tide_objects *tide_objects_cold(struct tide_objects *objects)

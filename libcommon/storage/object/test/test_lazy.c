@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "tide/base/file.h"
-#include "tide/object/owner.h"
+#include "tide/object/claim.h"
 
 static char folder[64], mounted[96], away[96], temp[96];
 
@@ -76,9 +76,9 @@ static void test_lazy__serves_from_the_moment_it_can(void **state)
 
 static void test_lazy__a_cluster_has_a_store_of_its_own(void **state)
 {
-    const struct tide_objects_owner owner = {.identity = 0xabc};
+    const struct tide_objects_claim claim = {.identity = 0xabc};
     struct tide_objects *objects, *cluster;
-    uint64_t mark = 0;
+    uint64_t store_id = 0;
     struct tide_diag diag = {""};
     struct tide_blob blob;
 
@@ -88,9 +88,9 @@ static void test_lazy__a_cluster_has_a_store_of_its_own(void **state)
         tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = TIDE_OBJECTS_CLUSTER}),
         TIDE_OK);
     assert_true(tide_objects_is_configured(objects) && tide_objects_is_peerstore(objects));
-    /* No other cluster can use such a store, so it needs no mark. */
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, NULL), TIDE_OK);
-    assert_int_not_equal(mark, 0);
+    /* No other cluster can use such a store, so it needs no store ID. */
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, NULL), TIDE_OK);
+    assert_int_not_equal(store_id, 0);
     assert_int_equal(tide_objects_get(objects, "a", &blob, &diag), TIDE_ERR_IO);
     assert_non_null(strstr(diag.text, "cluster"));
     assert_int_equal(tide_objects_open(&(struct tide_objects_options){.url = away}, &cluster, NULL),
@@ -110,36 +110,40 @@ static void test_lazy__a_cluster_has_a_store_of_its_own(void **state)
 
 static void test_mark__only_the_store_that_was_used_before(void **state)
 {
-    struct tide_objects_owner owner = {.identity = 0xabc}, other = {.identity = 0xdef, .mark = 5};
+    struct tide_objects_claim claim = {.identity = 0xabc},
+                              other = {.identity = 0xdef, .store_id = 5};
     struct tide_objects_options options = {.url = mounted};
     struct tide_diag diag = {""};
     struct tide_objects *objects;
-    uint64_t mark = 0;
+    uint64_t store_id = 0;
 
     (void)state;
     assert_int_equal(tide_objects_open(&options, &objects, &diag), TIDE_OK);
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_ERR_NOT_FOUND);
-    owner.mark = 9;
-    assert_int_equal(tide_objects_claim(objects, &owner, temp, &diag), TIDE_OK);
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
-    /* Another ingester began at the same time: an owner that remembers no mark takes the lowest. */
-    owner.mark = 3;
-    assert_int_equal(tide_objects_claim(objects, &owner, temp, &diag), TIDE_OK);
-    owner.mark = 0;
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
-    assert_true(mark == 3);
-    owner.mark = 9;
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
-    assert_true(mark == 9);
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, &diag),
+                     TIDE_ERR_NOT_FOUND);
+    claim.store_id = 9;
+    assert_int_equal(tide_objects_claim(objects, &claim, temp, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, &diag), TIDE_OK);
+    /* Another ingester began at the same time: an installation that remembers no store ID takes the
+     * lowest. */
+    claim.store_id = 3;
+    assert_int_equal(tide_objects_claim(objects, &claim, temp, &diag), TIDE_OK);
+    claim.store_id = 0;
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, &diag), TIDE_OK);
+    assert_true(store_id == 3);
+    claim.store_id = 9;
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, &diag), TIDE_OK);
+    assert_true(store_id == 9);
     /* The mount is gone. */
     assert_int_equal(rename(mounted, away), 0);
     diag.text[0] = 0;
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, &diag),
+                     TIDE_ERR_NOT_FOUND);
     assert_non_null(strstr(diag.text, "mounted?"));
     assert_int_equal(rename(away, mounted), 0);
-    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_claim(objects, &claim, &store_id, &diag), TIDE_OK);
     diag.text[0] = 0;
-    assert_int_equal(tide_objects_check_owner(objects, &other, &mark, &diag), TIDE_ERR_EXISTS);
+    assert_int_equal(tide_objects_check_claim(objects, &other, &store_id, &diag), TIDE_ERR_EXISTS);
     assert_non_null(strstr(diag.text, mounted));
     tide_objects_close(objects);
 }

@@ -39,11 +39,11 @@ static int teardown(void **state)
     return system(line);
 }
 
-static void set(const char *current, const char *previous, uint64_t mark)
+static void set(const char *current, const char *previous, uint64_t store_id)
 {
     assert_int_equal(
         tide_objects_migration_set(migration, &(struct tide_objects_options){.url = current},
-                                   &(struct tide_objects_options){.url = previous}, mark),
+                                   &(struct tide_objects_options){.url = previous}, store_id),
         TIDE_OK);
 }
 
@@ -80,7 +80,7 @@ static size_t listed(void)
 
 static void test_migration__has_what_either_store_has(void **state)
 {
-    uint64_t mark = 0;
+    uint64_t store_id = 0;
 
     (void)state;
     assert_false(tide_objects_is_configured(migration));
@@ -88,11 +88,11 @@ static void test_migration__has_what_either_store_has(void **state)
     assert_true(tide_objects_is_configured(migration));
     put("a/1");
     put("a/2");
-    assert_null(tide_objects_previous(migration, &mark));
+    assert_null(tide_objects_previous(migration, &store_id));
 
     set(after, before, 7);
-    assert_non_null(tide_objects_previous(migration, &mark));
-    assert_int_equal(mark, 7);
+    assert_non_null(tide_objects_previous(migration, &store_id));
+    assert_int_equal(store_id, 7);
     put("a/3");
     assert_int_equal(get("a/1"), TIDE_OK);
     assert_int_equal(get("a/3"), TIDE_OK);

@@ -223,16 +223,17 @@ static enum tide_err recreate_shard(struct tide_cluster_map *map,
     return replace_replicas(map, command, map->shard_count, changed, diag);
 }
 
-/* Sets the mark of the object store. The first one counts, and later ones change nothing. */
-static enum tide_err mark(struct tide_cluster_map *map, const struct tide_cluster_command *command,
-                          bool *changed, struct tide_diag *diag)
+/* Sets the store ID of the object store. The first one counts, and later ones change nothing. */
+static enum tide_err store_id(struct tide_cluster_map *map,
+                              const struct tide_cluster_command *command, bool *changed,
+                              struct tide_diag *diag)
 {
-    if (command->mark == 0)
+    if (command->store_id == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the identity of an object store must not be 0");
-    if (map->store_mark != 0)
+    if (map->store_id != 0)
         return TIDE_OK;
-    map->store_mark = command->mark;
+    map->store_id = command->store_id;
     *changed = true;
     return TIDE_OK;
 }
@@ -256,7 +257,7 @@ enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
     next->replication = command->replication > 0 ? command->replication : map->replication;
     next->version++;
     if (command->force) {
-        next->store_mark = next->previous_store_mark = 0;
+        next->store_id = next->previous_store_id = 0;
         next->previous_store.len = 0;
     }
     err = tide_buf_ok(&next->settings);
@@ -266,8 +267,8 @@ enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the settings take more than %zu KiB",
                             TIDE_SETTINGS_BYTES_MAX >> 10);
     if (err != TIDE_OK ||
-        (next->replication == map->replication && next->store_mark == map->store_mark &&
-         next->previous_store_mark == map->previous_store_mark &&
+        (next->replication == map->replication && next->store_id == map->store_id &&
+         next->previous_store_id == map->previous_store_id &&
          tide_slice_eq(tide_buf_view(&next->settings), tide_buf_view(&map->settings)))) {
         tide_cluster_map_free(next);
         next = NULL;
@@ -313,8 +314,8 @@ enum tide_err tide__command_apply(const struct tide_cluster_map *map,
     case TIDE_CLUSTER_RECREATE_SHARD:
         err = recreate_shard(next, command, &changed, diag);
         break;
-    case TIDE_CLUSTER_MARK:
-        err = mark(next, command, &changed, diag);
+    case TIDE_CLUSTER_SET_STORE_ID:
+        err = store_id(next, command, &changed, diag);
         break;
     default:
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "unknown command");

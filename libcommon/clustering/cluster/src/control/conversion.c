@@ -106,7 +106,7 @@ static enum tide_err first_map(const struct tide_cluster_conversion *conversion,
                                      conversion->identity_seed, out);
     if (err != TIDE_OK)
         return err;
-    (*out)->store_mark = conversion->store_mark;
+    (*out)->store_id = conversion->store_id;
     tide__format_begin(*out, (struct tide_format_state){.level = conversion->format_level});
     tide_buf_slice(&(*out)->settings, conversion->settings);
     return tide_buf_ok(&(*out)->settings);

@@ -368,7 +368,7 @@ static enum tide_err attach(struct tide_cluster_map *map,
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "the object store has manifests, which one of the seeds cannot read: "
                              "upgrade it");
-    map->store_mark = store->store_mark;
+    map->store_id = store->store_id;
     map->split_count = store->shard_count - store->initial_count;
     for (uint32_t i = 0; i < map->shard_count; i++) {
         map->shards[i].attach_routing = map->shard_count;

@@ -292,7 +292,7 @@ static int64_t step(struct tide_control *control)
         if (map->is_splitting && !next->is_splitting)
             tide_log(TIDE_LOG_INFO, "cluster", "split a shard", "shard=%u new_shard=%u",
                      next->shards[next->shard_count - 1].split.parent, next->shard_count - 1);
-        if (map->previous_store_mark != 0 && next->previous_store_mark == 0)
+        if (map->previous_store_id != 0 && next->previous_store_id == 0)
             tide_log(TIDE_LOG_INFO, "cluster",
                      "object store migration complete; the previous store is no longer used",
                      "former=%.*s",

@@ -24,12 +24,12 @@ enum tide_err tide__store_migration_decide(const struct tide_cluster_map *map,
 {
     enum tide_err err;
 
-    if (map->previous_store_mark == 0)
+    if (map->previous_store_id == 0)
         return TIDE_OK;
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
         const Cluster__ShardReport *leader = leader_of(map, known, shard);
 
-        if (leader == NULL || leader->previous_store_mark != map->previous_store_mark ||
+        if (leader == NULL || leader->previous_store_id != map->previous_store_id ||
             !leader->store_done)
             return TIDE_OK;
     }
@@ -37,7 +37,7 @@ enum tide_err tide__store_migration_decide(const struct tide_cluster_map *map,
     if (err != TIDE_OK)
         return err;
     (*out)->version++;
-    (*out)->previous_store_mark = 0;
+    (*out)->previous_store_id = 0;
     (*out)->previous_store.len = 0;
     return TIDE_OK;
 }

@@ -65,7 +65,7 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
         return "the format level of the cluster is too low";
     if (map->is_splitting || map->planned_split != 0)
         return "another split is under way";
-    if (map->previous_store_mark != 0)
+    if (map->previous_store_id != 0)
         return "the object store is being changed";
     if (leader == NULL)
         return "it has no leader";
@@ -186,7 +186,7 @@ static bool must_cancel(const struct reports *reports)
             (own != NULL && (own->failed_split == map->planned_split || own->too_large_to_split)))
             return true;
     }
-    return map->previous_store_mark != 0 ||
+    return map->previous_store_id != 0 ||
            map->next_replica > UINT32_MAX - TIDE_CLUSTER_REPLICAS_MAX;
 }
 

@@ -34,9 +34,10 @@ enum tide_cluster_command_type {
                                   set. */
     TIDE_CLUSTER_MOVE,         /* Moves the replica of shard from node to to_node. */
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
-    TIDE_CLUSTER_SET,   /* Changes settings and replication. With force it also forgets which object
-                           store is in use, and the previous one, and abandons the blocks in them. */
-    TIDE_CLUSTER_MARK,  /* Records the identity of the object store, unless the map has one. */
+    TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which object
+                         store is in use, and the previous one, and abandons the blocks in them. */
+    TIDE_CLUSTER_SET_STORE_ID, /* Records the identity of the object store, unless the map has one.
+                                */
     TIDE_CLUSTER_SPLIT, /* Splits shard, unless that was done since the map had shard_count shards.
                          */
     TIDE_CLUSTER_CANCEL_SPLIT, /* Cancels the split of shard while it is being prepared. */
@@ -49,7 +50,7 @@ struct tide_cluster_command {
     uint32_t node, to_node, shard, shard_count;
     bool force;
     uint32_t replication; /* 0: no change. */
-    uint64_t mark;        /* Not 0. */
+    uint64_t store_id;    /* Not 0. */
     /* The changes to settings, in the form that settings.h describes; borrowed. An empty value
      * removes its key. */
     struct tide_slice settings;
@@ -74,7 +75,7 @@ struct tide_control_options {
                                     struct tide_diag *diag);
     /* Checks the settings of next, the map that results from applying a command to map, and
      * normalizes them. If the command changes the object store, this also sets previous_store and
-     * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the
+     * previous_store_id. NULL: all settings are accepted as they are. Errors with diag: the
      * command is refused. Threads: one at a time. It may block for some seconds. */
     enum tide_err (*validate_settings)(void *context, const struct tide_cluster_map *map,
                                        const struct tide_cluster_command *command,

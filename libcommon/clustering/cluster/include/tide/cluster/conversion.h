@@ -22,7 +22,7 @@ struct tide_cluster_conversion {
     struct tide_slice settings;
     /* What the cluster takes over from the directory. */
     uint32_t shard_count, format_level;
-    uint64_t identity_seed, store_mark;
+    uint64_t identity_seed, store_id;
     uint64_t writer_id; /* See tide_cluster_writer_id(). 0: the directory has none. */
 };
 

@@ -89,16 +89,16 @@ struct tide_cluster_map {
     uint32_t replication;   /* Replicas wanted for each shard. */
     uint32_t next_node;
     uint32_t next_replica; /* The number of the next new replica. Numbers are never used twice. */
-    uint64_t store_mark;   /* Identifies the object store that the cluster uses; 0: none yet. A
-                              store with another mark belongs to another cluster. */
+    uint64_t store_id;     /* Identifies the object store that the cluster uses; 0: none yet. A
+                                store with another store ID belongs to another cluster. */
     struct tide_format_state format;
     char
         format_program[TIDE_CLUSTER_PROGRAM_BYTES]; /* Version of a program that reads its level. */
     struct tide_buf settings; /* Settings that all processes share: see settings.h. */
     /* While the object store is being changed: the settings of the store that blocks are copied
-     * from, and its mark, which also identifies the change. Else empty and 0. */
+     * from, and its store ID, which also identifies the change. Else empty and 0. */
     struct tide_buf previous_store;
-    uint64_t previous_store_mark;
+    uint64_t previous_store_id;
     uint32_t node_count;
     struct tide_cluster_node *nodes; /* In rising order of their ids. */
     uint32_t shard_count;            /* It only rises. */

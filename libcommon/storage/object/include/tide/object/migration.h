@@ -20,12 +20,12 @@
  * current store alone: no object in the previous store is ever changed or deleted. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_migration(struct tide_objects **out);
 /* Sets the addresses and other options of both stores. A url of NULL means that there is none. If
- * current is NULL, that store stays as it is. mark is that of the previous store
- * (tide/object/owner.h), or 0 if there is none. Calls in progress finish with the old stores.
+ * current is NULL, that store stays as it is. store_id is that of the previous store
+ * (tide/object/claim.h), or 0 if there is none. Calls in progress finish with the old stores.
  * Errors: TIDE_ERR_NO_MEMORY; then the caller sets them again. Threads: one at a time. */
 TIDE_CHECK_RESULT enum tide_err
 tide_objects_migration_set(struct tide_objects *objects, const struct tide_objects_options *current,
-                           const struct tide_objects_options *previous, uint64_t mark);
+                           const struct tide_objects_options *previous, uint64_t store_id);
 
 /* Sets the cold store in the same way. */
 TIDE_CHECK_RESULT enum tide_err
@@ -44,9 +44,9 @@ void tide_objects_migration_set_peerstore(struct tide_objects *objects,
 /* Returns the current store of a migrating store, and any other store itself. It lives as long as
  * objects. */
 struct tide_objects *tide_objects_current(struct tide_objects *objects);
-/* Returns the previous store of a migrating store and sets *mark; NULL if there is none, and for
- * any other store. It lives as long as objects. */
-struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark);
+/* Returns the previous store of a migrating store and sets *store_id; NULL if there is none, and
+ * for any other store. It lives as long as objects. */
+struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *store_id);
 /* Returns the cold store of a migrating store; NULL if it has no address, and for any other store.
  * It lives as long as objects. */
 struct tide_objects *tide_objects_cold(struct tide_objects *objects);

@@ -1,7 +1,7 @@
-/* The object is named "store/identity-IDENTITY-MARK". When several processes with the same identity
- * start at the same time, such as the ingesters of a new cluster, each may put its own mark. They
- * all use the one that the cluster remembers; the others do no harm. */
-#include "tide/object/owner.h"
+/* The object is named "store/identity-IDENTITY-ID". When several processes with the same identity
+ * start at the same time, such as the ingesters of a new cluster, each may put its own store ID.
+ * They all use the one that the cluster remembers; the others do no harm. */
+#include "tide/object/claim.h"
 
 #include "tide/base/file.h"
 
@@ -10,69 +10,70 @@
 
 #define PREFIX "store/identity-"
 #define HEX_DIGITS 16u
-/* The mark of a cluster's own store, or of backups, if no other is remembered. */
-#define OWN_MARK 1u
+/* The store ID of a cluster's own store, or of backups, if no other is remembered. */
+#define OWN_STORE_ID 1u
 #define NAME_BYTES (sizeof(PREFIX) + (size_t)2 * HEX_DIGITS + 1)
 
-struct marks {
+struct claims {
     char own[sizeof(PREFIX) + HEX_DIGITS + 1]; /* Includes the '-' after the identity. */
     uint64_t wanted;
-    /* The wanted mark if it exists, otherwise the lowest one; 0 if there is none. */
+    /* The wanted store ID if it exists, otherwise the lowest one; 0 if there is none. */
     uint64_t found;
-    /* Name of an object that belongs to another owner, or "". */
+    /* Name of an object that belongs to another installation, or "". */
     char another[TIDE_OBJECT_NAME_BYTES_MAX + 1];
 };
 
-static void mark_name(const struct tide_objects_owner *owner, char out[NAME_BYTES])
+static void claim_name(const struct tide_objects_claim *claim, char out[NAME_BYTES])
 {
-    snprintf(out, NAME_BYTES, PREFIX "%016" PRIx64 "-%016" PRIx64, owner->identity, owner->mark);
+    snprintf(out, NAME_BYTES, PREFIX "%016" PRIx64 "-%016" PRIx64, claim->identity,
+             claim->store_id);
 }
 
-bool tide_objects_parse_owner(const char *name, struct tide_objects_owner *out)
+bool tide_objects_parse_claim(const char *name, struct tide_objects_claim *out)
 {
-    struct tide_objects_owner owner;
+    struct tide_objects_claim claim;
 
     /* NOLINTNEXTLINE(cert-err34-c): 16 hexadecimal digits cannot overflow. */
-    if (sscanf(name, PREFIX "%16" SCNx64 "-%16" SCNx64, &owner.identity, &owner.mark) != 2 ||
-        owner.mark == 0)
+    if (sscanf(name, PREFIX "%16" SCNx64 "-%16" SCNx64, &claim.identity, &claim.store_id) != 2 ||
+        claim.store_id == 0)
         return false;
-    *out = owner;
+    *out = claim;
     return true;
 }
 
 static bool visit_marker(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
-    struct marks *marks = context;
-    const size_t own_len = strlen(marks->own);
-    uint64_t mark = 0;
+    struct claims *claims = context;
+    const size_t own_len = strlen(claims->own);
+    uint64_t store_id = 0;
 
     (void)size;
     (void)modified_ms;
-    if (strncmp(name, marks->own, own_len) != 0) {
-        snprintf(marks->another, sizeof(marks->another), "%s", name);
+    if (strncmp(name, claims->own, own_len) != 0) {
+        snprintf(claims->another, sizeof(claims->another), "%s", name);
         return true;
     }
     /* NOLINTNEXTLINE(cert-err34-c): anything but a number leaves 0. */
-    if (sscanf(name + own_len, "%16" SCNx64, &mark) != 1 || mark == 0)
+    if (sscanf(name + own_len, "%16" SCNx64, &store_id) != 1 || store_id == 0)
         return true;
-    if (mark == marks->wanted || marks->found == 0 ||
-        (marks->found != marks->wanted && mark < marks->found))
-        marks->found = mark;
+    if (store_id == claims->wanted || claims->found == 0 ||
+        (claims->found != claims->wanted && store_id < claims->found))
+        claims->found = store_id;
     return true;
 }
 
-static enum tide_err belongs_to_another(struct tide_objects *objects, const struct marks *marks,
+static enum tide_err belongs_to_another(struct tide_objects *objects, const struct claims *claims,
                                         struct tide_diag *diag)
 {
     struct tide_blob blob;
 
     /* The full name shows operators which store this is. */
-    if (tide_objects_get(objects, marks->another, &blob, NULL) != TIDE_OK)
+    if (tide_objects_get(objects, claims->another, &blob, NULL) != TIDE_OK)
         blob = (struct tide_blob){.name = NULL};
     tide_diag_set(diag,
                   "the object store belongs to another Tidemark: %s is there, and this one's "
                   "begins with %s (docs/explanation/storage.md, \"Object store identity\")",
-                  blob.name != NULL ? blob.name : marks->another, marks->own);
+                  blob.name != NULL ? blob.name : claims->another, claims->own);
     tide_blob_close(&blob);
     return TIDE_ERR_EXISTS;
 }
@@ -106,11 +107,11 @@ static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag
     return err;
 }
 
-enum tide_err tide_objects_check_owner(struct tide_objects *objects,
-                                       const struct tide_objects_owner *owner, uint64_t *mark,
+enum tide_err tide_objects_check_claim(struct tide_objects *objects,
+                                       const struct tide_objects_claim *claim, uint64_t *store_id,
                                        struct tide_diag *diag)
 {
-    struct marks marks = {.wanted = owner->mark};
+    struct claims claims = {.wanted = claim->store_id};
     bool reads_backups = false;
     enum tide_err err = TIDE_OK;
 
@@ -119,32 +120,32 @@ enum tide_err tide_objects_check_owner(struct tide_objects *objects,
     if (err != TIDE_OK)
         return err;
     if (reads_backups || tide_objects_is_peerstore(objects)) {
-        *mark = owner->mark != 0 ? owner->mark : OWN_MARK;
+        *store_id = claim->store_id != 0 ? claim->store_id : OWN_STORE_ID;
         return TIDE_OK;
     }
-    snprintf(marks.own, sizeof(marks.own), PREFIX "%016" PRIx64 "-", owner->identity);
-    err = tide_objects_list(objects, PREFIX, visit_marker, &marks, diag);
+    snprintf(claims.own, sizeof(claims.own), PREFIX "%016" PRIx64 "-", claim->identity);
+    err = tide_objects_list(objects, PREFIX, visit_marker, &claims, diag);
     if (err != TIDE_OK)
         return err;
-    if (marks.another[0] != '\0')
-        return belongs_to_another(objects, &marks, diag);
-    if (marks.found == 0 && (err = check_unused(objects, diag)) != TIDE_OK)
+    if (claims.another[0] != '\0')
+        return belongs_to_another(objects, &claims, diag);
+    if (claims.found == 0 && (err = check_unused(objects, diag)) != TIDE_OK)
         return err;
-    if (owner->mark != 0 && marks.found != owner->mark)
+    if (claim->store_id != 0 && claims.found != claim->store_id)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "the object store is not the one that was used before: it lacks "
                              "%s%016" PRIx64
                              "; is it mounted? (docs/explanation/storage.md, \"Object store "
                              "identity\")",
-                             marks.own, owner->mark);
-    if (marks.found == 0)
+                             claims.own, claim->store_id);
+    if (claims.found == 0)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the object store was never used");
-    *mark = marks.found;
+    *store_id = claims.found;
     return TIDE_OK;
 }
 
 enum tide_err tide_objects_claim(struct tide_objects *objects,
-                                 const struct tide_objects_owner *owner, const char *temp_path,
+                                 const struct tide_objects_claim *claim, const char *temp_path,
                                  struct tide_diag *diag)
 {
     char name[NAME_BYTES];
@@ -155,17 +156,17 @@ enum tide_err tide_objects_claim(struct tide_objects *objects,
     err = tide_file_save(
         temp_path,
         TIDE_SLICE("The Tidemark that this object is named after keeps its blocks here.\n"), diag);
-    mark_name(owner, name);
+    claim_name(claim, name);
     return err == TIDE_OK ? tide_objects_put(objects, name, temp_path, diag) : err;
 }
 
 enum tide_err tide_objects_release(struct tide_objects *objects,
-                                   const struct tide_objects_owner *owner, struct tide_diag *diag)
+                                   const struct tide_objects_claim *claim, struct tide_diag *diag)
 {
     char name[NAME_BYTES];
 
     if (tide_objects_is_peerstore(objects))
         return TIDE_OK;
-    mark_name(owner, name);
+    claim_name(claim, name);
     return tide_objects_remove(objects, name, diag);
 }
