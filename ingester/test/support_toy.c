@@ -122,13 +122,13 @@ struct toy_head {
     struct tide_buf deferred; /* Copies of those before the cut that came after the seal. */
 };
 
-static enum tide_err head_new(const struct tide_head_owner *owner, void **out)
+static enum tide_err head_new(const struct tide_head_spec *spec, void **out)
 {
     struct toy_head *head = tide_mem_new(sizeof(*head));
 
     if (head == NULL)
         return TIDE_ERR_NO_MEMORY;
-    head->tenant = owner->tenant;
+    head->tenant = spec->tenant;
     pthread_mutex_init(&head->lock, NULL);
     *out = head;
     return TIDE_OK;
@@ -327,7 +327,7 @@ static enum tide_err checkpoint_write(const void *section, struct tide_file_writ
     return err == TIDE_OK ? tide_file_writer_add(writer, tide_buf_view(section), diag) : err;
 }
 
-static enum tide_err checkpoint_read(const struct tide_head_owner *owner, struct tide_reader *r,
+static enum tide_err checkpoint_read(const struct tide_head_spec *spec, struct tide_reader *r,
                                      void **out, struct tide_diag *diag)
 {
     const struct tide_slice records = tide_get_bytes(r), deferred = tide_get_bytes(r);
@@ -335,7 +335,7 @@ static enum tide_err checkpoint_read(const struct tide_head_owner *owner, struct
 
     if (r->failed || records.len % RECORD_BYTES != 0 || deferred.len % RECORD_BYTES != 0)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid toy head");
-    err = head_new(owner, out);
+    err = head_new(spec, out);
     if (err == TIDE_OK) {
         tide_buf_slice(&((struct toy_head *)*out)->records, records);
         tide_buf_slice(&((struct toy_head *)*out)->deferred, deferred);

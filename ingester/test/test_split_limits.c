@@ -23,9 +23,9 @@ static struct tide_shard parent, child;
 
 /* ---- States ---- */
 
-static enum tide_err head_new(const struct tide_head_owner *owner, void **out)
+static enum tide_err head_new(const struct tide_head_spec *spec, void **out)
 {
-    (void)owner;
+    (void)spec;
     *out = tide_mem_new(sizeof(uint32_t));
     return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }

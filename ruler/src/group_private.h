@@ -90,7 +90,7 @@ struct tide__group_state {
     uint64_t version;     /* The version of its KV entry. */
     bool series_restored; /* The outputs of the rules are those of the last evaluation time. */
     int64_t loaded_ms;    /* Wall clock: when it was read from the KV store; 0: it was not. */
-    uint64_t owner;       /* The ruler that has evaluated the group last. */
+    uint64_t evaluator;   /* The ruler that has evaluated the group last. */
     bool is_retired;      /* The group was removed after its last evaluation time. */
     /* Times in which senders may not have reached the store, the newest first. */
     struct tide__time_range outages[TIDE__OUTAGES_MAX];

@@ -96,7 +96,7 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, bool
     message.eval_time_ns = state->eval_time_ns;
     message.evaluated_ns = state->evaluated_ns;
     message.took_ns = state->took_ns;
-    message.owner = state->owner;
+    message.evaluator = state->evaluator;
     message.interval_ms = group->interval_ms;
     message.offset_ms = group->offset_ms;
     message.is_managed = group->is_managed;
@@ -152,7 +152,7 @@ void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group
     state->eval_time_ns = message->eval_time_ns;
     state->evaluated_ns = message->evaluated_ns;
     state->took_ns = message->took_ns;
-    state->owner = message->owner;
+    state->evaluator = message->evaluator;
     state->is_retired = message->is_retired;
     state->backfill.times =
         (struct tide__time_range){message->backfill_from_ms, message->backfill_to_ms};

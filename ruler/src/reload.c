@@ -414,23 +414,23 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
                                 struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    const bool is_follower = ruler->sharding != NULL && !publishes_files(ruler, settings);
+    const bool takes_shared_files = ruler->sharding != NULL && !publishes_files(ruler, settings);
     Ruler__Files files;
     enum tide_err err =
         arena == NULL ? TIDE_ERR_NO_MEMORY : tide__rule_files_gather(settings, arena, &files, diag);
 
-    if (err != TIDE_OK && err != TIDE_ERR_NO_MEMORY && is_follower) {
+    if (err != TIDE_OK && err != TIDE_ERR_NO_MEMORY && takes_shared_files) {
         files.n_files = 0;
         err = TIDE_OK;
     }
     if (err == TIDE_OK && ruler->sharding != NULL)
         err = check_size(&files, diag);
-    /* A follower shows its own files only until it has those of the cluster. */
+    /* Such a ruler shows its own files only until it has those of the cluster. */
     if (err == TIDE_OK)
-        err = tide__ruler_apply(ruler, is_follower && ruler->runs != NULL ? NULL : &files, NULL,
-                                settings, diag);
+        err = tide__ruler_apply(ruler, takes_shared_files && ruler->runs != NULL ? NULL : &files,
+                                NULL, settings, diag);
     if (err == TIDE_OK && ruler->sharding != NULL)
-        tide__sharding_publish(ruler->sharding, is_follower ? NULL : &files);
+        tide__sharding_publish(ruler->sharding, takes_shared_files ? NULL : &files);
     if (err == TIDE_OK && ruler->options.evaluates)
         tide__rule_files_warn_unmatched(settings);
     if (err == TIDE_OK && tide_slice_eq(settings->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))

@@ -138,7 +138,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
         run->state.series_restored = run->state.eval_time_ns == 0;
         run->state.eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
         run->state.is_retired = false;
-        run->state.owner = ruler->id;
+        run->state.evaluator = ruler->id;
     }
     run->state.loaded_ms = tide_clock_wall_ms();
     /* It is unknown which alerts the previous ruler sent, so all alerts are sent again. */
@@ -375,7 +375,7 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     if (err == TIDE_OK)
         err = tide__rule_group_evaluate(&run->state, &env, eval_time_ns, diag);
     if (err == TIDE_OK) {
-        run->state.owner = ruler->id;
+        run->state.evaluator = ruler->id;
         note_partial_response(run, tide__rule_lacks_shards(&env));
     }
     tide__quarantine_end(ruler, run);
@@ -638,7 +638,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
 
 /* ---- Threads ---- */
 
-/* Stops sending the alerts of a group that has another owner. */
+/* Stops sending the alerts of a group that another ruler evaluates. */
 static void leave(const struct tide_ruler *ruler, struct tide__run *run)
 {
     tide__notifier_forget(ruler->notifier, group_id(run->state.group));

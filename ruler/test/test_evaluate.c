@@ -523,7 +523,7 @@ static void test_outage__a_group_that_is_always_slow_does_not_wait_for_ever(void
 
     send_samples(w, "m", -5, OUTAGE + 1, 1);
     begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: m}]}]");
-    w->run.state.owner = w->ruler.id;
+    w->run.state.evaluator = w->ruler.id;
     for (int i = OUTAGE; i < OUTAGE + GRACE + 5; i++) {
         (void)evaluate_until(w, i);
         w->run.tried_ns = tide_clock_mono_ns() - 2 * INTERVAL_MS * 1000000;

@@ -234,7 +234,7 @@ TIDE_CHECK_RESULT enum tide_err tide__markers_of_removed(const struct tide__scra
                                                          struct tide__appender *a,
                                                          struct tide_arena *arena);
 /* Call this when the first scrape of a target with these labels is queued. The series that only its
- * previous owner had get their markers once the store has that scrape. */
+ * previous scraper had get their markers once the store has that scrape. */
 void tide__takeover_add(const struct tide__scrape *scrape, struct tide_labels labels);
 int64_t tide__mark_takeovers(void *scraper); /* A tide_worker_fn. */
 /* Returns the time of the oldest marker for which rules wait, or INT64_MAX. */

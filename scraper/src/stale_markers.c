@@ -14,7 +14,7 @@
 #include "tide/formats/write_encode.h"
 #include "tide/model/series_visitor.h"
 
-/* How far back the samples of a previous owner can be, beyond two intervals. */
+/* How far back the samples of a previous scraper can be, beyond two intervals. */
 #define TAKEOVER_MS 60000
 /* The read for a removed target holds up other scrapes. After a failure, it is not tried for a
  * while. */

@@ -98,7 +98,7 @@ static struct gc_policy policy_of(const struct gc_run *run)
     struct tide_ingester *ingester = run->ingester;
     struct tide_objects *store = tide__tier_store(ingester, run->tier);
     const bool is_peerstore = store != NULL && tide_objects_is_peerstore(store);
-    /* A bucket may have read-only followers. */
+    /* A bucket may have readers. */
     const bool is_shared =
         ingester->replicas != NULL || (store != NULL && tide_objects_is_remote(store));
     struct gc_policy policy = {.yield_age_ms = INT64_MAX,

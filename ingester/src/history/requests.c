@@ -242,10 +242,10 @@ enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester, uint32_t
                                         const char *name, struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + PUBLISH_WAIT_MS;
-    uint32_t owner;
+    uint32_t named_shard;
     enum tide_err err;
 
-    if (!tide_block_name_shard(name, &owner) || owner != shard)
+    if (!tide_block_name_shard(name, &named_shard) || named_shard != shard)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not a block of shard %u", name, shard);
     /* To a fenced shard, all new blocks of the writer would seem unreferenced. */
     err = tide__history_sync(ingester, tide__tier_of(tide_slice_str(name)), shard, diag);

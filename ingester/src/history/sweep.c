@@ -159,10 +159,10 @@ static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_sta
 
     for (size_t at = 0; at < sweep->unlisted.len;) {
         const char *name = (const char *)sweep->unlisted.ptr + at;
-        uint32_t owner;
+        uint32_t named_shard;
 
         at += strlen(name) + 1;
-        if (!tide_block_name_shard(name, &owner) || owner != shard ||
+        if (!tide_block_name_shard(name, &named_shard) || named_shard != shard ||
             tide__state_lists_block(state, tide_slice_str(name)))
             continue;
         if (epoch != 0 && !is_in_peerstore(sweep) &&

@@ -82,9 +82,9 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
                               struct tide_diag *diag)
 {
     struct head *head = tide_mem_new(sizeof(*head) + tenant.len);
-    struct tide_head_owner owner = {.context = state->ingester->contexts[signal->id],
-                                    .ref_base = ref_base,
-                                    .keys = tide__state_keys(state, tenant)};
+    struct tide_head_spec spec = {.context = state->ingester->contexts[signal->id],
+                                  .ref_base = ref_base,
+                                  .keys = tide__state_keys(state, tenant)};
     enum tide_err err;
 
     TIDE_ASSERT(tenant.len > 0);
@@ -93,13 +93,13 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
     if (head == NULL)
         return TIDE_ERR_NO_MEMORY;
     memcpy(head + 1, tenant.ptr, tenant.len);
-    head->tenant = owner.tenant = (struct tide_slice){(const uint8_t *)(head + 1), tenant.len};
+    head->tenant = spec.tenant = (struct tide_slice){(const uint8_t *)(head + 1), tenant.len};
     if (checkpoint != NULL)
-        err = signal->checkpoints->checkpoint_read(&owner, checkpoint, &head->data, diag);
+        err = signal->checkpoints->checkpoint_read(&spec, checkpoint, &head->data, diag);
     else if (copy != NULL)
-        err = signal->split_copies->copy_take(copy, &owner, &head->data);
+        err = signal->split_copies->copy_take(copy, &spec, &head->data);
     else
-        err = signal->heads->head_new(&owner, &head->data);
+        err = signal->heads->head_new(&spec, &head->data);
     if (err != TIDE_OK) {
         tide_mem_free(head);
         return err;

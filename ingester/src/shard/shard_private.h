@@ -37,7 +37,7 @@ struct head {
     struct tide_slice tenant;
     void *data;                 /* The signal's. */
     struct tide_owners *owners; /* The table of its tenant, or NULL. For the applier alone. */
-    uint32_t ref_base;          /* See struct tide_head_owner. */
+    uint32_t ref_base;          /* See struct tide_head_spec. */
     uint32_t bucket;
     struct head *next; /* In its bucket. */
     bool is_copied;    /* In a retired state: the halves of the split do not need its checkpoint. */

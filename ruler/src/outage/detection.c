@@ -49,7 +49,7 @@ static bool has_stalled(const struct tide_ruler *ruler, const struct tide__run *
 
     /* The monotonic clock stands still while the machine sleeps. */
     return tide_clock_mono_ns() - run->tried_ns > usual_ns ||
-           (run->state.owner == ruler->id && !run->waits_for_inputs &&
+           (run->state.evaluator == ruler->id && !run->waits_for_inputs &&
             now_ns - run->state.evaluated_ns > usual_ns);
 }
 
@@ -80,7 +80,7 @@ void tide__outage_detect(struct tide_ruler *ruler, struct tide__run *run, int64_
         run->stalls = is_stalled ? run->stalls + 1 : 0;
     if (is_stalled)
         run->stalled_ns = state->eval_time_ns;
-    if (state->owner != ruler->id && !is_handover(ruler, state, now_ns / NS_MS))
+    if (state->evaluator != ruler->id && !is_handover(ruler, state, now_ns / NS_MS))
         tide__outage_note(state, INT64_MAX, state->loaded_ms);
     if (is_stalled && late_ns > OUTAGE_NS && run->stalls <= STALLS_MAX)
         tide__outage_note(state, INT64_MAX, now_ns / NS_MS);

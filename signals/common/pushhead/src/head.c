@@ -20,9 +20,9 @@ static void count_locked(struct tide_push_head *head, const struct tide_push_rec
     atomic_fetch_add_explicit(&head->heads->items, factor * record->items, memory_order_relaxed);
 }
 
-void tide_push_head_init(struct tide_push_head *head, const struct tide_head_owner *owner)
+void tide_push_head_init(struct tide_push_head *head, const struct tide_head_spec *spec)
 {
-    *head = (struct tide_push_head){.heads = owner->context, .tenant = owner->tenant};
+    *head = (struct tide_push_head){.heads = spec->context, .tenant = spec->tenant};
     pthread_mutex_init(&head->lock, NULL);
     tide_changes_init(&head->changes);
 }

@@ -116,13 +116,13 @@ static enum tide_err check(void *context, struct tide_slice push, struct tide_pu
 
 /* ---- Heads ---- */
 
-static enum tide_err head_new(const struct tide_head_owner *owner, void **out)
+static enum tide_err head_new(const struct tide_head_spec *spec, void **out)
 {
     struct tide_push_head *head = tide_mem_alloc(sizeof(*head));
 
     if (head == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_push_head_init(head, owner);
+    tide_push_head_init(head, spec);
     *out = head;
     return TIDE_OK;
 }
@@ -134,11 +134,11 @@ static void head_free(void *head)
     tide_mem_free(head);
 }
 
-static enum tide_err checkpoint_read(const struct tide_head_owner *owner,
-                                     struct tide_reader *reader, void **out, struct tide_diag *diag)
+static enum tide_err checkpoint_read(const struct tide_head_spec *spec, struct tide_reader *reader,
+                                     void **out, struct tide_diag *diag)
 {
     void *head = NULL;
-    enum tide_err err = head_new(owner, &head);
+    enum tide_err err = head_new(spec, &head);
 
     if (err == TIDE_OK)
         err = tide_push_head_restore(head, reader, diag);

@@ -521,7 +521,7 @@ static void test_logingest__is_split_at_a_key(void **state)
 /* The file has a checksum. This is about a peer that sends nonsense with the right one. */
 static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
 {
-    const struct tide_head_owner owner = {logs_state(), TIDE_SLICE("a"), 0, TIDE_KEYS_ALL};
+    const struct tide_head_spec spec = {logs_state(), TIDE_SLICE("a"), 0, TIDE_KEYS_ALL};
     struct shard_state *shard = tide__shard_state(store.ingester->shards[0]);
     struct tide_file_writer *writer;
     struct tide_file_map file;
@@ -552,10 +552,10 @@ static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
         void *restored;
 
         assert_int_equal(
-            tide_logs_signal.checkpoints->checkpoint_read(&owner, &cut, &restored, NULL),
+            tide_logs_signal.checkpoints->checkpoint_read(&spec, &cut, &restored, NULL),
             TIDE_ERR_CORRUPT);
         bytes.ptr[i] ^= 0x41;
-        if (tide_logs_signal.checkpoints->checkpoint_read(&owner, &changed, &restored, NULL) ==
+        if (tide_logs_signal.checkpoints->checkpoint_read(&spec, &changed, &restored, NULL) ==
             TIDE_OK)
             tide_logs_signal.heads->head_free(restored);
         bytes.ptr[i] ^= 0x41;

@@ -190,12 +190,12 @@ static enum tide_err restore_stores(struct tenant *tenant, struct tide_slice exe
     return err;
 }
 
-enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct tide_reader *r,
+enum tide_err tide__tenant_restore(const struct tide_head_spec *spec, struct tide_reader *r,
                                    void **out, struct tide_diag *diag)
 {
-    const struct tide_head_options options = tide__ingest_head_options(owner->context);
+    const struct tide_head_options options = tide__ingest_head_options(spec->context);
     const struct tide_slice exemplars = tide_get_bytes(r), metadata = tide_get_bytes(r);
-    struct tenant *tenant = tide__tenant_alloc(owner);
+    struct tenant *tenant = tide__tenant_alloc(spec);
     enum tide_err err = tide_get_ok(r);
 
     if (tenant == NULL)
@@ -302,10 +302,10 @@ static enum tide_err copy_stores(struct tenant *from, struct tenant *to)
     return err;
 }
 
-enum tide_err tide__copy_take(void *context, const struct tide_head_owner *owner, void **out)
+enum tide_err tide__copy_take(void *context, const struct tide_head_spec *spec, void **out)
 {
     const struct copy *copy = context;
-    struct tenant *tenant = tide__tenant_alloc(owner);
+    struct tenant *tenant = tide__tenant_alloc(spec);
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(copy->original->deferred == NULL); /* A split ends a flush. */

@@ -132,18 +132,18 @@ static inline bool tide__is_truncating(const struct tenant *tenant)
 
 struct tide_head_options tide__ingest_head_options(const struct ingest *ingest);
 /* Returns a tenant whose `head` the caller must set, or NULL if there is no memory. */
-struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner);
+struct tenant *tide__tenant_alloc(const struct tide_head_spec *spec);
 /* Get a store of a tenant, and create it if necessary. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__tenant_exemplars(struct tenant *tenant,
                                                        struct tide_exemplars **out);
 TIDE_CHECK_RESULT enum tide_err tide__tenant_metadata(struct tenant *tenant,
                                                       struct tide_metadata_table **out);
 
-enum tide_err tide__tenant_new(const struct tide_head_owner *owner, void **out); /* head_new */
-void tide__tenant_free(void *head);                                              /* head_free */
-enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper);          /* split */
-enum tide_err tide__tenant_digest(void *head, struct tide_hash128 *out);         /* digest */
-void tide__ingest_collect(void *context, struct tide_buf *out);                  /* collect */
+enum tide_err tide__tenant_new(const struct tide_head_spec *spec, void **out); /* head_new */
+void tide__tenant_free(void *head);                                            /* head_free */
+enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper);        /* split */
+enum tide_err tide__tenant_digest(void *head, struct tide_hash128 *out);       /* digest */
+void tide__ingest_collect(void *context, struct tide_buf *out);                /* collect */
 
 /* ---- push_validation.c ---- */
 
@@ -460,13 +460,13 @@ void tide__frozen_free(void *context);
 enum tide_err tide__frozen_restrict(void *context, struct tide_key_range keys);
 enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *writer,
                                  struct tide_diag *diag); /* checkpoint_write */
-enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct tide_reader *r,
+enum tide_err tide__tenant_restore(const struct tide_head_spec *spec, struct tide_reader *r,
                                    void **out, struct tide_diag *diag); /* checkpoint_read */
 
 enum tide_err tide__copy_new(void *head, const struct tide_copy_request *request, void **out,
                              struct tide_diag *diag);
 enum tide_err tide__copy_update(void *context);
-enum tide_err tide__copy_take(void *context, const struct tide_head_owner *owner, void **out);
+enum tide_err tide__copy_take(void *context, const struct tide_head_spec *spec, void **out);
 void tide__copy_free(void *context);
 
 /* ---- delete.c, delete_regex.c ---- */

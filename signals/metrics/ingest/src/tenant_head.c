@@ -13,16 +13,16 @@ struct tide_head_options tide__ingest_head_options(const struct ingest *ingest)
     return options;
 }
 
-struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
+struct tenant *tide__tenant_alloc(const struct tide_head_spec *spec)
 {
     struct tenant *tenant = tide_mem_new(sizeof(*tenant));
 
     if (tenant == NULL)
         return NULL;
-    tenant->ingest = owner->context;
-    tenant->name = owner->tenant;
-    tenant->ref_base = owner->ref_base;
-    tenant->keys = owner->keys;
+    tenant->ingest = spec->context;
+    tenant->name = spec->tenant;
+    tenant->ref_base = spec->ref_base;
+    tenant->keys = spec->keys;
     tenant->tables[TABLE_HA].type = &tide__ha_series_type;
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
@@ -32,10 +32,10 @@ struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
     return tenant;
 }
 
-enum tide_err tide__tenant_new(const struct tide_head_owner *owner, void **out)
+enum tide_err tide__tenant_new(const struct tide_head_spec *spec, void **out)
 {
-    const struct tide_head_options options = tide__ingest_head_options(owner->context);
-    struct tenant *tenant = tide__tenant_alloc(owner);
+    const struct tide_head_options options = tide__ingest_head_options(spec->context);
+    struct tenant *tenant = tide__tenant_alloc(spec);
     const enum tide_err err =
         tenant == NULL ? TIDE_ERR_NO_MEMORY : tide_head_new(&options, &tenant->head);
 

@@ -179,15 +179,15 @@ static enum tide_err set_clock(struct tide_buf *push, int64_t clock_ms)
 
 /* ---- Heads ---- */
 
-static enum tide_err head_new(const struct tide_head_owner *owner, void **out)
+static enum tide_err head_new(const struct tide_head_spec *spec, void **out)
 {
     struct trace_head *head = tide_mem_new(sizeof(*head));
 
-    if (head == NULL || (head->span_metrics = tide_span_metrics_new(owner->tenant)) == NULL) {
+    if (head == NULL || (head->span_metrics = tide_span_metrics_new(spec->tenant)) == NULL) {
         tide_mem_free(head);
         return TIDE_ERR_NO_MEMORY;
     }
-    tide_push_head_init(&head->pushes, owner);
+    tide_push_head_init(&head->pushes, spec);
     *out = head;
     return TIDE_OK;
 }
@@ -202,11 +202,11 @@ static void head_free(void *context)
     tide_mem_free(head);
 }
 
-static enum tide_err checkpoint_read(const struct tide_head_owner *owner,
-                                     struct tide_reader *reader, void **out, struct tide_diag *diag)
+static enum tide_err checkpoint_read(const struct tide_head_spec *spec, struct tide_reader *reader,
+                                     void **out, struct tide_diag *diag)
 {
     void *head = NULL;
-    enum tide_err err = head_new(owner, &head);
+    enum tide_err err = head_new(spec, &head);
 
     if (err == TIDE_OK)
         err = tide_push_head_restore(head, reader, diag);

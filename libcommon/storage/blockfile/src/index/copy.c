@@ -68,7 +68,7 @@ enum tide_err tide_block_index_base_next(struct tide_block_index_base *base, uin
     enum tide_err err;
 
     base->is_match = false;
-    if (base->followers == 0 || base->matched == index->series_count ||
+    if (base->copying_writers == 0 || base->matched == index->series_count ||
         index->pair_count > tide_knobs.block_index_copy_pairs_max)
         return TIDE_OK;
     err = tide__base_series(base, base->matched, &own_key, &own_labels, diag);

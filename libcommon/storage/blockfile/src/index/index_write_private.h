@@ -62,9 +62,9 @@ TIDE_CHECK_RESULT enum tide_err tide__index_merge(struct tide__index_runs *runs,
 
 struct tide_block_index_base {
     struct tide_block_labels labels;
-    uint32_t matched;   /* How many of its series have been announced. */
-    bool is_match;      /* The series that was announced last is the last of these. */
-    uint32_t followers; /* Writers that may still copy it. */
+    uint32_t matched;         /* How many of its series have been announced. */
+    bool is_match;            /* The series that was announced last is the last of these. */
+    uint32_t copying_writers; /* Writers that may still copy it. */
 };
 
 /* Gets a series. The labels are valid until the next call with this base. */

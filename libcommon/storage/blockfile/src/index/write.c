@@ -304,7 +304,7 @@ void tide_block_index_writer_follow(struct tide_block_index_writer *w,
     if (base->labels.reader.block->index.seed_check != tide_block_index_seed_check(w->runs.seed))
         return;
     w->base = base;
-    base->followers++;
+    base->copying_writers++;
 }
 
 /* Records the times of the current series, if there is one. */
@@ -336,7 +336,7 @@ static enum tide_err base_leave(struct tide_block_index_writer *w, struct tide_d
             err = tide_spill_get(w->runs.spill, &w->followed_times, diag);
         w->times = tide__time_range_get(&w->followed_times.rest);
     }
-    w->base->followers--;
+    w->base->copying_writers--;
     w->base = NULL;
     return err;
 }

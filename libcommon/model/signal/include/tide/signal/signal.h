@@ -73,7 +73,8 @@ struct tide_apply {
 
 /* ---- Heads ---- */
 
-struct tide_head_owner {
+/* What a new head is for. */
+struct tide_head_spec {
     void *context;            /* From `open`. */
     struct tide_slice tenant; /* Valid until the head is freed. */
     /* Clients may cache references that a head gives out. They start here, above those of any
@@ -199,7 +200,7 @@ struct tide_push_ops {
 /* Creates, measures and splits heads. Threads: any, unless the operation changes the head. */
 struct tide_head_ops {
     /* Errors: TIDE_ERR_NO_MEMORY. */
-    enum tide_err (*head_new)(const struct tide_head_owner *owner, void **head);
+    enum tide_err (*head_new)(const struct tide_head_spec *spec, void **head);
     void (*head_free)(void *head);
     void (*usage)(void *head, struct tide_head_usage *out);
     /* Returns whether nothing is left, so that the head may be removed. Metadata counts only if
@@ -245,9 +246,8 @@ struct tide_checkpoint_ops {
                                       struct tide_diag *diag);
     /* Reads exactly what `checkpoint_write` wrote into a new head. Errors: TIDE_ERR_CORRUPT, which
      * may have diag; TIDE_ERR_NO_MEMORY. */
-    enum tide_err (*checkpoint_read)(const struct tide_head_owner *owner,
-                                     struct tide_reader *reader, void **head,
-                                     struct tide_diag *diag);
+    enum tide_err (*checkpoint_read)(const struct tide_head_spec *spec, struct tide_reader *reader,
+                                     void **head, struct tide_diag *diag);
 };
 
 /* Moves the items of a head into blocks. */
@@ -288,7 +288,7 @@ struct tide_reference_ops {
      * TIDE_ERR_NO_MEMORY. On the applier. */
     enum tide_err (*decompress)(void *context, void *head, struct tide_slice compressed,
                                 struct tide_buf *out);
-    /* Replaces the ref_base of the head's owner. On the applier. */
+    /* Replaces the ref_base of the head's spec. On the applier. */
     void (*set_ref_base)(void *head, uint32_t ref_base);
 };
 
@@ -366,7 +366,7 @@ struct tide_split_copy_ops {
     /* Makes what `checkpoint_read` would make of a restricted snapshot. The head must not have
      * changed since the last update. Afterwards the copy can only be freed. Errors:
      * TIDE_ERR_NO_MEMORY. */
-    enum tide_err (*copy_take)(void *copy, const struct tide_head_owner *owner, void **head);
+    enum tide_err (*copy_take)(void *copy, const struct tide_head_spec *spec, void **head);
     void (*copy_free)(void *copy);
     /* Lets a snapshot from `freeze` leave out items with other keys, to save time. The head that is
      * read from it is then split to these keys. Errors: TIDE_ERR_NO_MEMORY. */

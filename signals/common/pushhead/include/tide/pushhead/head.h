@@ -40,7 +40,7 @@ struct tide_push_head {
     int64_t late_lost_ms;
 };
 
-void tide_push_head_init(struct tide_push_head *head, const struct tide_head_owner *owner);
+void tide_push_head_init(struct tide_push_head *head, const struct tide_head_spec *spec);
 void tide_push_head_deinit(struct tide_push_head *head);
 
 /* ---- Pushes ---- */
