@@ -9,7 +9,7 @@
 struct selecting {
     struct tide_logs_selection *selection;
     int64_t min_ns, max_ns;
-    int64_t first_ms, last_ms; /* Of the streams. */
+    int64_t first_ms, last_ms; /* The streams are within these times. */
 };
 
 void tide_logs_selection_deinit(struct tide_logs_selection *selection)

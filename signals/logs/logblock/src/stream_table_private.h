@@ -33,7 +33,7 @@ struct tide__logs_stream_table {
     struct tide_map current;
     struct tide_arena *arena;
     struct tide_buf packed;
-    uint64_t label_bytes;                /* Of all generations. */
+    uint64_t label_bytes;                /* The labels of all generations have this size. */
     struct tide__logs_generation *ended; /* The current one will have the index ended_count. */
     size_t ended_count, ended_capacity;
 };

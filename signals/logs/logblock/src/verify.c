@@ -9,7 +9,7 @@ struct check {
     struct tide_logs_decoder *decoder;
     struct tide_bloom_items terms;
     uint64_t entries;
-    uint64_t end; /* Of the last chunk in the file. */
+    uint64_t end; /* The last chunk ends here in the file. */
     int64_t min_ns, max_ns;
 };
 

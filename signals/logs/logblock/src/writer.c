@@ -73,7 +73,7 @@ struct tide_logs_writer {
      */
     struct tide_spill_stream runs;
     uint64_t run_count;
-    struct tide_bloom_items terms; /* Of the chunks from filtered_count on. */
+    struct tide_bloom_items terms; /* These are the terms of the chunks from filtered_count on. */
     size_t filtered_count;
 };
 

@@ -13,8 +13,8 @@
 struct row {
     int64_t time_ns;
     uint32_t stream;
-    uint32_t order;  /* Of arrival. */
-    uint32_t offset; /* Of the line in `text`. The metadata follows it. */
+    uint32_t order;  /* This is the order of arrival. */
+    uint32_t offset; /* The line begins here in `text`. The metadata follows it. */
     uint32_t line_bytes, metadata_bytes;
     bool is_duplicate;
 };

@@ -7,7 +7,7 @@
 #include "tide/base/arena.h"
 #include "tide/base/knobs.h"
 
-/* Of a template's number as a uvarint. */
+/* A template's number takes at most so much as a uvarint. */
 #define NUMBER_BYTES_MAX 3u
 
 /* ---- Writing ---- */

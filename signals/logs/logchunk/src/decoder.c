@@ -22,7 +22,8 @@ struct tide_logs_decoder {
     bool has_packed;
     struct tide__logs_packed packed;
     struct tide__logs_groups groups;
-    struct tide_logs_batch undecided; /* Of the last batch with groups. */
+    /* This is what the last batch with groups has left undecided. */
+    struct tide_logs_batch undecided;
     struct tide__logs_levels levels;
     struct tide__logs_counter counter;
     uint64_t opened; /* The number of chunks so far, for the sequences of representatives. */

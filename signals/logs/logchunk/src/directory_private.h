@@ -32,7 +32,7 @@ enum tide__logs_part {
 /* The lines, the metadata values of one name, or the packed metadata without columns. */
 struct tide__logs_column {
     struct tide_slice name; /* Empty for the lines and for packed metadata. */
-    uint32_t count, bytes;  /* Of the values. */
+    uint32_t count, bytes;  /* These are the number and the size of the values. */
     bool has_templates;
     /* A run of this many hexadecimal digits with a letter occurs only in ids. 0: it is unknown. */
     uint8_t id_part_digits;
@@ -73,7 +73,7 @@ struct tide__logs_input {
     struct tide_slice chunk; /* Without the pages of the pager. */
     struct tide_pager pager;
     size_t sections_offset;
-    struct tide_diag *diag; /* Of the current call. */
+    struct tide_diag *diag; /* The current call explains its errors here. */
     struct tide__logs_directory directory;
     const int64_t *times_ns; /* NULL until they are read. */
     const uint8_t *syntaxes; /* The same. */

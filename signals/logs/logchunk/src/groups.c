@@ -59,7 +59,8 @@ struct grouper {
     struct tide_frame_reader *reader;
     const struct tide_logs_hints *hints;
     size_t entries;
-    uint8_t syntaxes[SYNTAXES_MAX]; /* Of the first groups, with only the bits that matter. */
+    /* The first groups have these syntaxes, with only the bits that matter. */
+    uint8_t syntaxes[SYNTAXES_MAX];
     struct dictionary dictionaries[2 * TIDE_LOGS_GROUP_NAMES_MAX]; /* Sorted by name. */
     size_t dictionary_count;
     uint16_t *numbers; /* The group of each entry. A group may have no entries. */
@@ -299,8 +300,8 @@ static unsigned required_names(const struct tide_logs_hints *hints, uint8_t synt
     const bool is_uncovered = (syntax & hints->parsers) != 0;
     unsigned required = 0;
 
-    /* Of the lines that a parser must read, only an object with a = has all its fields in columns.
-     */
+    /* Among the lines that a parser must read, only an object with a = has all its fields in
+     * columns. */
     if (is_uncovered && ((syntax & TIDE__LOGS_IS_OBJECT) == 0 || (syntax & TIDE_LOGS_JSON) != 0 ||
                          hints->uses == NULL))
         return NEVER;

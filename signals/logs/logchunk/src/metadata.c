@@ -5,7 +5,7 @@
 
 /* Longer names stay in the packed column, because the directory is not compressed. */
 #define NAME_BYTES_MAX 127u
-/* Of a length up to TIDE_LOGS_CHUNK_BYTES_MAX, as a uvarint. */
+/* A length up to TIDE_LOGS_CHUNK_BYTES_MAX takes at most so much as a uvarint. */
 #define LENGTH_BYTES_MAX 4u
 /* While columns are written, this is the number of the packed one. */
 #define PACKED TIDE__LOGS_NAMED_COLUMNS_MAX

@@ -13,7 +13,8 @@ struct tide__logs_selector {
     struct tide_logs_text_filter filter; /* Its function may be NULL. */
     bool *candidates;                    /* By entry. */
     bool *scratch;
-    struct tide__logs_leaf_result *results; /* Of the leaves that were tested so far. */
+    /* The leaves that were tested so far have their results here. */
+    struct tide__logs_leaf_result *results;
     size_t result_count;
     const bool *escaped; /* For each byte: a parser may make it of something else in a line. */
 };

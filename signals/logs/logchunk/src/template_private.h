@@ -67,8 +67,8 @@ static inline uint64_t tide__logs_unix_time(int64_t time_ns, size_t digits)
  * time, and each further clock at the same distance from the one before it. This covers time zones,
  * and timestamps that a collector took later. Clocks count in units of their last digit. */
 struct tide__logs_clocks {
-    uint64_t reference_ns;    /* A time of day. */
-    size_t index;             /* Of the next clock in the value; later ones share the last. */
+    uint64_t reference_ns; /* A time of day. */
+    size_t index; /* The next clock in the value has this index; later ones share the last. */
     uint64_t distances_ns[4]; /* Below a day. */
 };
 
@@ -124,7 +124,8 @@ struct tide__logs_variables {
     struct tide_buf id_references;
     struct tide_buf decimals; /* Their digits as an integer. */
     struct tide_buf decimal_references;
-    struct tide_buf time_errors; /* Of clocks and Unix times: actual minus predicted, in zigzag. */
+    /* Clocks and Unix times have their actual minus their predicted value here, in zigzag. */
+    struct tide_buf time_errors;
 };
 
 struct tide__logs_templates {

@@ -19,7 +19,8 @@ struct tide__job {
     struct tide_diag *diag;
     struct tide_query_memory memory;
     struct tide_logql query;
-    struct tide_policy policy; /* Of the request's tenant. It has at most one selector. */
+    /* The request's tenant has this policy, with at most one selector. */
+    struct tide_policy policy;
     struct tide_logs_select select;
     const struct tide_logql_pipeline *pipeline;
     unsigned threads;         /* From 1 to TIDE_SCAN_THREADS_MAX. */

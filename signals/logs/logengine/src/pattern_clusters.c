@@ -14,7 +14,7 @@
 struct member {
     const struct tide__template *template;
     size_t leader;
-    struct tide__wildcards wildcards; /* Of a leader. */
+    struct tide__wildcards wildcards; /* Only a leader has these. */
 };
 
 static int most_lines_first(const void *a, const void *b)

@@ -9,7 +9,7 @@
 /* Twice the longest pause between two polls. Expired pushes are freed by the next flush. */
 #define KEEP_MS 10000
 #define BYTES_MAX ((size_t)16 << 20)
-/* Of one flush, so that a busy head does not displace all others. */
+/* Limits what one flush adds, so that a busy head does not displace all others. */
 #define FLUSH_BYTES_MAX (BYTES_MAX / 8)
 /* A tail finds the entries in blocks that were less late than this, by their timestamps. */
 #define LATE_MS 2000

@@ -20,7 +20,7 @@ struct entry_key {
 };
 
 struct tide__entry_slot {
-    struct tide_hash128 hash;          /* Of an entry_key. */
+    struct tide_hash128 hash;          /* This hashes an entry_key. */
     const struct tide__overlap *first; /* The earliest known run that has it. NULL: free. */
 };
 

@@ -45,7 +45,7 @@ struct tide__scan {
     struct tide__chunk **loaded;
     size_t loaded_count, loaded_capacity;
     size_t part_bytes;
-    size_t compared_bytes; /* Of the chunks of other parts that overlap the last one. */
+    size_t compared_bytes; /* The chunks of other parts that overlap the last one have this size. */
     struct tide_query_memory memory;
 };
 

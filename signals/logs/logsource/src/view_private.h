@@ -18,7 +18,7 @@ struct tide_logs_view {
     struct tide_logs_select select;
     struct tide_catalog_sink sink;
     struct tide_arena *arena;
-    enum tide_err err;               /* Of filling. */
+    enum tide_err err;               /* This is the result of filling the view. */
     struct tide_block_entry *blocks; /* Names are NUL-terminated. */
     size_t block_count, block_capacity;
     struct tide_logs_head_push *pushes;
@@ -106,7 +106,7 @@ struct tide__chunk {
     struct tide__read_block *block; /* NULL for a push. */
     const struct tide_logs_chunk_info *info;
     const struct tide_logs_head_push *push;
-    struct tide_slice encoded; /* Of a push. */
+    struct tide_slice encoded; /* Only the chunk of a push has this. */
     struct tide__time_span span;
     size_t bytes;                    /* Its size, with the runs that are not selected. */
     bool is_whole;                   /* All its entries are selected. */
@@ -126,7 +126,7 @@ struct tide__read {
     bool (*needs_chunks)(const struct tide__read *read, const struct tide__read_block *block);
     size_t open_ahead; /* Blocks that are opened at once. */
     struct tide_arena *arena;
-    struct tide__run *runs; /* Of the chunk that is being loaded. */
+    struct tide__run *runs; /* The chunk that is being loaded has these runs. */
     size_t run_capacity;
     struct tide_query_memory memory;
 };

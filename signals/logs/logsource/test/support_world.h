@@ -21,7 +21,7 @@
 struct record {
     uint32_t stream;
     struct tide_logs_entry entry;
-    uint64_t sequence, row; /* Of a result. */
+    uint64_t sequence, row; /* Only a result has these. */
 };
 
 struct records {

@@ -10,7 +10,7 @@
 struct tide__exemplars_writer {
     struct tide__table_writer table;
     struct tide_buf page, list;
-    struct tide__table_entry entry; /* Of the open page. */
+    struct tide__table_entry entry; /* This describes the open page. */
 };
 
 /* Adds the exemplars of a series that comes after all before, and has samples from first_ms to
@@ -32,7 +32,7 @@ void tide__exemplars_writer_deinit(struct tide__exemplars_writer *w);
 struct tide__exemplars_reader {
     struct tide__table_cursor table;
     struct tide_cached_page *page; /* May be NULL. */
-    uint64_t offset;               /* Of the page. */
+    uint64_t offset;               /* The page begins here. */
     struct tide_slice rest;        /* The series of the page that have not been passed. */
 };
 

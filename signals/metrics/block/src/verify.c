@@ -14,7 +14,7 @@ struct check {
     uint32_t series;    /* The one that is being checked. */
     uint32_t ahead_end; /* Series before it have been prefetched. */
     uint32_t numbers[TIDE__PREFETCH_SERIES_MAX];
-    bool has_samples; /* Of the series so far, */
+    bool has_samples; /* The series has had samples so far, */
     int64_t last_ms;  /* and the last of them. */
     struct tide_block_info sums;
 };

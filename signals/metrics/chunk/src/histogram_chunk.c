@@ -274,10 +274,10 @@ static inline uint64_t get_xor(struct tide_reader *r)
 struct decoder {
     struct tide_reader r;
     struct tide_arena *arena;
-    size_t index; /* Of the next sample. */
+    size_t index; /* The next sample has this index. */
     int64_t time_ms, delta_ms;
     struct tide_histogram layout;
-    size_t length; /* Of its rows. 0 if there is no layout yet. */
+    size_t length; /* Its rows have this length. 0 if there is no layout yet. */
     uint8_t flags;
     uint64_t sum_bits;
     double *row;      /* The counts of the last sample that was no stale marker. */

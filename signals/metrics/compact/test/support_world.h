@@ -60,7 +60,7 @@ struct world {
     struct tide_objects *objects;
     uint64_t random;
     bool downsamples;                       /* Its compactors. */
-    unsigned threads;                       /* Of its compactors. */
+    unsigned threads;                       /* Its compactors have so many threads. */
     uint64_t model[TENANTS][SERIES][TICKS]; /* Bits; 0: no sample. */
 };
 

@@ -211,7 +211,7 @@ static void remove_empty_replicas(struct tide_head *head, uint32_t series, int64
 static enum tide_err truncate_replicas(struct tide_head *head,
                                        const struct tide_head_truncated *series)
 {
-    int64_t newest_ms = -TIDE_HEAD_TIME_MS_MAX; /* Of the tails. */
+    int64_t newest_ms = -TIDE_HEAD_TIME_MS_MAX; /* The newest of the tails has this time. */
     enum tide_err err = update_tail(head, series->ref, remains_of(series->remains, series->ref));
 
     for (uint32_t ref = tide__first_replica(head->replicas, series->ref);

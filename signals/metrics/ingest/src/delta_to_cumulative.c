@@ -30,13 +30,13 @@ TIDE_COUNTER(repeated_deltas, "tide_ingester_delta_points_deduplicated_total", "
 /* Identifies a group of deltas that was added. */
 struct fingerprint {
     uint32_t time; /* The low bits of its timestamp. */
-    uint32_t hash; /* Of their values, start timestamps and ids. */
+    uint32_t hash; /* This hashes their values, start timestamps and ids. */
 };
 
 /* The newest sample of a series when its samples were flushed. */
 struct saved_sum {
     int64_t ts_ms, start_ms;
-    uint64_t bits; /* Of a float, or of a stale marker; 0 for a histogram. */
+    uint64_t bits; /* These are the bits of a float or of a stale marker; 0 for a histogram. */
     size_t histogram_bytes;
     uint8_t histogram[]; /* Encoded. */
 };

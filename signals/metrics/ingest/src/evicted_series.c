@@ -20,7 +20,7 @@ struct evicted {
     struct tide_map_node node;
     struct tide_hash128 identity; /* The key. */
     int64_t newest_ms, expires_ms;
-    uint32_t name_hash; /* Of its metric name, so that most deletions can be ruled out. */
+    uint32_t name_hash; /* This hashes its metric name, so that most deletions can be ruled out. */
     uint32_t flushes;   /* Evicting flushes that have found it among many. */
     uint32_t state_bytes;
     uint8_t state[]; /* See tide__series_state_encode(). */

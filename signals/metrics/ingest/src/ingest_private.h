@@ -28,7 +28,7 @@
 struct ingest {
     struct tide_ingester *ingester;
     uint64_t identity_seed;
-    uint32_t exemplars_max;             /* Of one tenant in all shards. */
+    uint32_t exemplars_max;             /* This limits one tenant in all shards. */
     struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
     struct tide_source source;
     struct tide__ha_counters ha_counters;

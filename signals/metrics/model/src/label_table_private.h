@@ -38,7 +38,7 @@ struct tide__label_reader {
     struct tide_arena *arena; /* Borrowed. Holds the texts of the table. */
     struct tide_buf table;    /* struct tide_label[] */
     size_t donor_bytes;
-    size_t label_bytes; /* Of all labels that were read. */
+    size_t label_bytes; /* All labels that were read have this size. */
 };
 
 /* Reads the labels of a series. Their array is in `scratch`, and they are not checked. Errors:

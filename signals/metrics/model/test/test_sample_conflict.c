@@ -1,4 +1,4 @@
-/* Of any two samples, one wins regardless of their order. The winner of three samples does not
+/* Between any two samples, one wins regardless of their order. The winner of three samples does not
  * depend on the order either. */
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"

@@ -8,8 +8,8 @@ struct support_result {
     enum tide_err err;
     struct tide_diag diag;
     struct tide_engine_result *result; /* NULL after an error. */
-    /* Of the counter reset hints, only that of gauges is compared with this result. The others
-     * depend on whether the sample before the first window was read. */
+    /* Only the counter reset hint of gauges is compared with this result. The others depend on
+     * whether the sample before the first window was read. */
     bool ignores_reset_hints;
     /* Equal subexpressions were evaluated each, so an annotation may be there for each of them. */
     bool repeats_annotations;

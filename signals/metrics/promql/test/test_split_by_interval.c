@@ -99,7 +99,7 @@ static void expect_same(struct tide_slice expr, const struct support_result *a,
 {
     struct tide_buf difference = {0};
 
-    /* Of several errors, a split query reports one of its first interval that has any. */
+    /* If there are several errors, a split query reports one of its first interval that has any. */
     if (a->err == TIDE_ERR_EXECUTION && b->err == TIDE_ERR_EXECUTION)
         return;
     support_results_compare(a, b, &difference);

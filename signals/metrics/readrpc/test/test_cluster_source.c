@@ -22,7 +22,7 @@
 #define SHARDS 8u
 #define SERIES 3000u
 
-static size_t series_count = SERIES; /* Of the nodes that are started next. */
+static size_t series_count = SERIES; /* The nodes that are started next have so many. */
 
 /* ---- Liveness probes ---- */
 

@@ -58,7 +58,7 @@ static double cpu_ns(void)
 
 struct data {
     size_t series;
-    size_t samples; /* Of each. */
+    size_t samples; /* Each series has so many samples. */
     double *values;
 };
 

@@ -4,7 +4,8 @@
 #include "tide/source/block_merge.h"
 
 struct exemplars {
-    struct tide_select select; /* Of the blocks: without the time that has expired. */
+    /* The blocks are read with this, which lacks the time that has expired. */
+    struct tide_select select;
     struct tide__block_query query;
     pthread_mutex_t lock; /* Guards the rest while several threads work. */
     struct tide_response_sink sink;

@@ -17,7 +17,7 @@ struct plain_set {
     const struct plain_input *input;
     struct tide_query_limits *limits;
     _Atomic long *live;
-    size_t numbers[SERIES_MAX]; /* Of its series in the world. */
+    size_t numbers[SERIES_MAX]; /* Its series have these numbers in the world. */
 };
 
 /* Timestamps that stay from read to read. */

@@ -96,9 +96,9 @@ static bool is_live(const struct tide_series_samples *s, size_t i)
 /* ---- What windows have ---- */
 
 struct window {
-    double count, sum, least, most; /* Of floats. */
+    double count, sum, least, most; /* These are for floats. */
     double histograms, histogram_sum;
-    double growth, last; /* Of floats, for who knows what a reset is. */
+    double growth, last; /* These are for floats, for a reader that knows what a reset is. */
     int64_t last_ms;
     bool stale; /* It ends so. */
 };

@@ -12,7 +12,7 @@
 
 #define SERIES 3000u
 #define SHARDS 4u
-#define BLOCKS 7u /* Of each shard. */
+#define BLOCKS 7u /* Each shard has so many blocks. */
 #define HEAD (SHARDS * BLOCKS)
 #define INPUTS (HEAD + 1)
 

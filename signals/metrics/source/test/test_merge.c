@@ -13,7 +13,7 @@
 
 static struct world world;
 static _Atomic long live;
-/* Of the sets that are merged. Tests that do not set it hold for each order. */
+/* The sets that are merged have this order. Tests that do not set it hold for each order. */
 static enum tide_merge_order order;
 
 /* In any order, the first input stands for a head. */

@@ -129,7 +129,8 @@ static enum tide_err add_client(const struct counting *c, uint64_t id, struct ti
         const struct generation *generation = &c->state->calls.generations[i];
         const struct call_end *first = end_find(generation, key);
 
-        if (first != NULL && first->waiting == 0) /* Of clients with one id, the first counts. */
+        /* If several clients have one id, the first counts. */
+        if (first != NULL && first->waiting == 0)
             return err;
         for (uint32_t n = 0; first != NULL && n < first->waiting && err == TIDE_OK; n++) {
             const struct call_end *server = end_find(generation, call_key(c, id, n));

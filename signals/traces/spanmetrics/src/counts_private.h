@@ -92,7 +92,7 @@ struct label_set {
 struct counts {
     struct tide_map label_sets, services;
     size_t cell_count, key_bytes;
-    uint64_t bytes; /* Of the label sets and their cells. */
+    uint64_t bytes; /* The label sets and their cells have this size. */
 };
 
 void tide__counts_clear(struct counts *counts);
@@ -123,7 +123,7 @@ struct encoded_label_set {
     int64_t last_ms;
     struct exemplar exemplar;
     struct tide_reader cells;
-    int64_t time_ms; /* Of the last cell that was read. */
+    int64_t time_ms; /* The last cell that was read has this time. */
 };
 
 void tide__label_set_write(const struct label_set *set, struct tide_buf *out);

@@ -11,7 +11,7 @@ struct tide_slice tide__name_pack(struct tide_slice name, uint8_t room[TIDE__NAM
     if (name.len > TIDE__NAME_BYTES_MAX) {
         const struct tide_slice cut = tide_slice_cut_utf8(name, TIDE__NAME_BYTES_MAX);
 
-        /* Of invalid UTF-8 nothing may be left, but an empty service would mean the overflow. */
+        /* Nothing may be left of invalid UTF-8, but an empty service would mean the overflow. */
         name.len = cut.len > 0 ? cut.len : TIDE__NAME_BYTES_MAX;
     }
     tide_copy(room, name.ptr, name.len);

@@ -16,7 +16,8 @@ enum part { PART_SUM = TIDE__BUCKETS, PART_COUNT, PART_COUNTER, PART_NATIVE };
 /* The sums of the cells of a label set up to some time. */
 struct sums {
     uint64_t counts[TIDE__SLOTS];
-    uint64_t sums_us[2]; /* Of the first histogram, and of the client's, as the next two. */
+    /* The first histogram and that of the client each have one, as in the next two. */
+    uint64_t sums_us[2];
     uint64_t native_counts[2][TIDE__NATIVE_BUCKETS], native_sums_us[2];
 };
 

@@ -30,8 +30,8 @@ struct tide_span_metrics {
     pthread_mutex_t lock; /* Level 4 in docs/design/locks.md. Guards the rest. */
 
     /* In every shard. */
-    uint32_t interval_ms, label_sets_max; /* Of the last push of spans. */
-    /* Of the last push that had extended settings. 0: there was none. */
+    uint32_t interval_ms, label_sets_max; /* The last push of spans had these settings. */
+    /* The last push with extended settings had these. 0: there was none. */
     uint32_t service_label_sets_max, spans_remembered;
     struct window spans, calls;
     struct tide_buf deferred; /* Ends of calls that are paired later: calls.c. */
@@ -42,7 +42,7 @@ struct tide_span_metrics {
     int64_t sequence;
 
     /* Only in the tenant's aggregating shard. */
-    uint32_t totals_interval_ms; /* Of the last batch. */
+    uint32_t totals_interval_ms; /* The last batch had this interval. */
     struct counts totals;
     /* Cells up to this time were folded early, for lack of memory. Older samples are final. */
     int64_t folded_ms;
@@ -95,7 +95,7 @@ struct command {
     struct tide_slice tenant;
     int64_t clock_ms;
     enum command_kind kind;
-    int64_t sequence; /* Of the batch. Not for COMMAND_SEAL. */
+    int64_t sequence; /* The batch has this number. Not for COMMAND_SEAL. */
     /* Only for COMMAND_ADD: */
     uint32_t source; /* The shard that numbers the batch: source_of() in generator.c. */
     uint32_t interval_ms, label_sets_max, service_label_sets_max;

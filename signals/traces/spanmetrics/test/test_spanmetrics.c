@@ -25,7 +25,7 @@
 #define MS_NS INT64_C(1000000)
 #define INTERVAL_MS INT64_C(15000)
 #define BEGIN_MS INT64_C(1800000000000)
-#define STEPS 800 /* Of samples, from BEGIN_MS on. */
+#define STEPS 800 /* There are so many steps of samples, from BEGIN_MS on. */
 #define SERIES_MAX 4000
 
 /* ---- A store that loses, repeats and delays pushes ---- */
@@ -35,7 +35,7 @@ struct series {
     uint32_t ref;
     bool has[STEPS];
     double values[STEPS];
-    double highest;    /* Of a native histogram: the upper bound of its last bucket. */
+    double highest;    /* The last bucket of a native histogram has this upper bound. */
     char exemplar[80]; /* The last one. */
 };
 

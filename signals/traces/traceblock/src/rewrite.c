@@ -28,7 +28,8 @@
 /* A fragment in the plan. */
 struct item {
     struct tide_trace_id id;
-    int64_t start_ns; /* Of the fragment, and after the first sort of its trace. */
+    /* The fragment starts then. After the first sort, this is the start of its trace. */
+    int64_t start_ns;
     uint32_t shard;
     uint32_t source, index; /* Its chunk, and its place there. */
     uint32_t bytes;

@@ -23,7 +23,7 @@
 
 struct policy {
     int64_t slow_ms;
-    int64_t keys_kept; /* Of the 2^32 hashes of ids, so many of the lowest. */
+    int64_t keys_kept; /* So many of the 2^32 hashes of ids are kept, the lowest ones. */
     int64_t until_ms;  /* It applies to traces that begin at this time or before. */
 };
 
@@ -74,7 +74,8 @@ struct tide__sampler {
     uint64_t *filter;
     size_t filter_words;
     struct evidence next;
-    enum tide_err err; /* Of adding an exemplar, and later of reading `next`. */
+    /* Adding an exemplar reports its error here, and later reading `next` does. */
+    enum tide_err err;
     struct tide_diag *diag;
 };
 

@@ -40,7 +40,8 @@ struct tide__sources {
     struct tide__source_block *blocks;
     struct tide__source_chunk *chunks;
     size_t chunk_capacity;
-    struct tide__source_block *block; /* Of the chunk that was loaded last. NULL for a push. */
+    /* The chunk that was loaded last is in this block. NULL for a push. */
+    struct tide__source_block *block;
     struct tide_traces_chunk_pages pages;
     struct tide_arena *partitioned; /* Holds `pushes` after they were replaced. May be NULL. */
 };

@@ -10,7 +10,7 @@ struct check {
     struct tide_bloom_items items;
     struct tide_buf ranges;
     struct tide_block_entry found; /* Its counts and times. */
-    uint64_t end;                  /* Of the last chunk in the file. */
+    uint64_t end;                  /* The last chunk ends here in the file. */
 };
 
 static enum tide_err chunk_expect(const struct check *c, const struct tide_traces_chunk_info *chunk,

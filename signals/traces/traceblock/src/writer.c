@@ -22,8 +22,8 @@ struct tide__traces_writer {
     struct tide_traces_decoder *decoder; /* Gives the distinct values of a new chunk. */
     struct tide_traces_chunk_info *chunks;
     size_t chunk_count, chunk_capacity;
-    struct tide_bloom_items items; /* Of the chunks from filtered_count on. */
-    struct tide_buf ranges;        /* Of the same chunks. */
+    struct tide_bloom_items items; /* These are the items of the chunks from filtered_count on. */
+    struct tide_buf ranges;        /* These are the ranges of the same chunks. */
     size_t filtered_count;
     size_t resourced_count; /* The chunks whose table of resources is written. */
     struct tide__operations operations;

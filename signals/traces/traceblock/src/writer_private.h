@@ -27,7 +27,7 @@ void tide__traces_writer_free(struct tide__traces_writer *writer);
 struct tide__trace_queue {
     const struct tide_trace *traces;
     size_t count;
-    size_t spans_written; /* Of the first trace. */
+    size_t spans_written; /* So many spans of the first trace have been written. */
     bool is_piece;        /* There is one trace, and it has more spans before or after these. */
     bool is_one_chunk;    /* They are not cut. They must fit into a chunk. */
 };

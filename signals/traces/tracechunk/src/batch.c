@@ -83,7 +83,7 @@ static void refine_by_attributes(struct tide_traces_decoder *d, bool all, struct
     for (uint32_t i = 0; i < a->count; i++)
         if (p->has_column[i] && tide__column_rows(d, &a->columns[i]))
             refine(c, a->columns[i].values.rows, a->columns[i].values.count);
-    /* Of several attributes with one key, the first counts. */
+    /* If several attributes have one key, the first counts. */
     if (p->rows != NULL && d->resource_table != NULL && tide__section_decode(d, TIDE__SCHEMAS))
         refine(c, a->schemas.rows, a->schemas.count);
 }

@@ -29,13 +29,13 @@ struct tide__projection {
     bool has_column[TIDE__COLUMNS_MAX];
     const struct tide__texts *only; /* If one column has the results as they are. */
     struct tide_slice *rows;        /* Otherwise the results so far; a NULL ptr for the others. */
-    size_t bytes;                   /* Of these. */
+    size_t bytes;                   /* These results have this size. */
 };
 
 struct tide__attributes {
     struct tide__column *columns;
     uint32_t count;
-    size_t text_bytes;          /* Of the columns that are decoded. */
+    size_t text_bytes;          /* The columns that are decoded have so much text. */
     struct tide__texts schemas; /* Its `rows` are NULL until they are decoded. */
     const struct tide_slice *keys;
     size_t key_count;
@@ -55,11 +55,13 @@ struct tide_traces_decoder {
     struct tide_frame_reader reader;
     struct tide_traces_table table;
     struct tide_trace_fragment *fragments;
-    uint32_t *first_rows; /* Of each fragment, and then the number of spans. */
+    /* Each fragment has its first row here, and the number of spans follows. */
+    uint32_t *first_rows;
     struct tide_slice first_page;
     struct tide_pager pager;
-    size_t offsets[TIDE__SECTIONS + 1]; /* Of each section, and then of the end. */
-    unsigned decoded;                   /* A bit for each section. */
+    /* Each section has its offset here, and that of the end follows. */
+    size_t offsets[TIDE__SECTIONS + 1];
+    unsigned decoded; /* A bit for each section. */
 
     struct tide__texts columns[TIDE__TEXT_SECTIONS];
     struct tide__attributes attributes;
@@ -76,7 +78,7 @@ struct tide_traces_decoder {
     bool *marks;    /* Room for the arrays of a match; NULL before the first. */
     uint32_t epoch; /* Counts the chunks. */
 
-    struct tide_span *spans; /* Of the last trace. On the heap. */
+    struct tide_span *spans; /* These are the spans of the last trace, on the heap. */
     size_t span_capacity;
 };
 

@@ -37,14 +37,14 @@ struct field {
 struct pending_resource {
     struct tide_map_node node; /* Its key is its attributes. */
     size_t step;
-    uint64_t counts[2]; /* Of the baseline and of the selection. */
+    uint64_t counts[2]; /* The baseline and the selection each have a count. */
 };
 
 /* The spans with a text of trace->coded that are not in the rows yet. */
 struct tally {
-    uint64_t counts[2]; /* Of the baseline and of the selection. */
+    uint64_t counts[2]; /* The baseline and the selection each have a count. */
     uint32_t step;
-    uint32_t end; /* Of the copy of its text, which follows that of the previous tally. */
+    uint32_t end; /* The copy of its text ends here. It follows that of the previous tally. */
 };
 
 /* The cells of a value and of its total. */

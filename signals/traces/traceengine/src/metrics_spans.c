@@ -44,7 +44,7 @@ struct observation {
     struct tide__traces_row *row; /* NULL if it depends on the duration. */
     const struct group *group;    /* NULL: the span does not count. */
     uint64_t count;               /* As in a cell. 0 for a class without spans. */
-    double value;                 /* Of the argument, unless that is the duration. */
+    double value;                 /* The argument has this value, unless it is the duration. */
 };
 
 struct observer {
@@ -58,7 +58,8 @@ struct observer {
     struct group_key key_mask;
     uint64_t generation; /* Counts the changes of the epoch. */
     struct bucket_slot *bucket_slots;
-    uint64_t mantissas[RESOLUTION_MAX]; /* Of the bounds of buckets, ascending from 0. */
+    /* The bounds of buckets have these mantissas, ascending from 0. */
+    uint64_t mantissas[RESOLUTION_MAX];
     bool is_of_durations;
     uint32_t epoch;
     enum tide_err err;

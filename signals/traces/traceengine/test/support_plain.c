@@ -26,8 +26,9 @@ struct part {
 struct span {
     int id, parent_id, parent, duration_ms, kind, status, left, right;
     const char *name, *service, *message;
-    struct value attributes[3][KEYS]; /* Of the span, its resource and its scope. */
-    struct part parts[2][2];          /* Events, links. */
+    /* The span, its resource and its scope each have attributes. */
+    struct value attributes[3][KEYS];
+    struct part parts[2][2]; /* Events, links. */
     int part_counts[2];
 };
 

@@ -20,7 +20,7 @@
 struct block_set {
     struct tide_map_node node;
     uint32_t shard;
-    struct tide_map blocks; /* Of struct named_block, by tide_block_name_hot(). */
+    struct tide_map blocks; /* Its entries are struct named_block, by tide_block_name_hot(). */
     uint64_t digest;        /* The sum of tide__name_hash() of those with a number. */
 };
 

@@ -29,7 +29,7 @@ struct tide_traceql_evaluator {
         const struct tide__nested *nested;
         uint32_t *marks; /* For each span, and one for the parent of roots. All 0 between uses. */
         struct tide__matched *matched; /* For each span. NULL: none has any. */
-        bool has_totals;               /* Of the next two. */
+        bool has_totals;               /* The next two fields are set. */
         const struct tide_span *root;
         int64_t duration_ns;
     } known;

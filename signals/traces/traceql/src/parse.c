@@ -6,7 +6,7 @@
 
 #include <ctype.h>
 
-#define FIELDS_MAX 64u /* Of a select() or a grouping. */
+#define FIELDS_MAX 64u /* Limits the fields of a select() or a grouping. */
 #define QUANTILES_MAX 16u
 #define COMPARE_VALUES 10
 #define COMPARE_VALUES_MAX 1000

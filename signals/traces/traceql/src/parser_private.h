@@ -29,7 +29,7 @@ struct tide__parser {
     struct tide_diag *diag;
     struct tide_traceql query;
     struct tide__token token; /* The next one. */
-    size_t previous_end;      /* Of the token before it. */
+    size_t previous_end;      /* The token before it ends here. */
     unsigned depth;
     size_t regex_count, regex_instructions;
     enum tide_err err;

@@ -180,7 +180,8 @@ struct counter {
     const struct tide__request *request;
     struct tide__template_table *tables; /* One for each thread. */
     struct tide__sampler sampler;
-    uint32_t strata[TIDE_SCAN_THREADS_MAX]; /* Of each thread's part. Tables have them as steps. */
+    /* Each thread's part is in one stratum. Tables have them as steps. */
+    uint32_t strata[TIDE_SCAN_THREADS_MAX];
 };
 
 static enum tide_err next_sampled(void *context, struct tide__worker *worker,

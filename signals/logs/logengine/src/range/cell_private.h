@@ -42,14 +42,14 @@ static inline bool tide__state_is_list(enum tide__state state)
 
 struct tide__cell {
     uint32_t pane;
-    uint32_t capacity; /* Of a list. */
+    uint32_t capacity; /* Only a list has a capacity. */
     uint64_t count;    /* Entries. */
     union {
         uint64_t bytes;
         double extreme;
         struct tide_exact *sums;   /* One or two, in the arena. */
         struct tide__sample *edge; /* In the arena. */
-        void *list;                /* Of doubles or samples, on the heap. */
+        void *list;                /* This is an array of doubles or samples, on the heap. */
     } u;
 };
 

@@ -34,7 +34,7 @@ struct tide__parser {
     struct tide_slice text; /* A copy in the arena. */
     size_t at;              /* Behind the current token. */
     struct tide__token token;
-    size_t depth; /* Of the recursion. */
+    size_t depth; /* The recursion is so deep. */
     unsigned flags;
     struct tide_arena *arena;
     const struct tide_query_limits *limits;

@@ -39,7 +39,7 @@ static bool suits_groups(const struct tide_logql_stage *stage, bool sees_stored_
 struct uses {
     struct tide_slice name;
     size_t count;
-    double threshold;                      /* Of a comparison with a number, or NaN. */
+    double threshold; /* A comparison with a number has this threshold; otherwise it is NaN. */
     const struct tide_logql_stage *unwrap; /* May be NULL. */
 };
 

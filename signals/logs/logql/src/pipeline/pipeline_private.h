@@ -29,7 +29,8 @@ struct tide_logql_pipeline {
     const struct tide_predicate *window_predicate;
     const struct tide_logql_stage **stages; /* All others, in their order. */
     size_t stage_count;
-    struct tide_logql_grouping grouping; /* Of the output. Its labels are sorted and distinct. */
+    /* The output is grouped so. Its labels are sorted and distinct. */
+    struct tide_logql_grouping grouping;
     bool reads_clock;
 
     /* The labels that the output or a stage may read, sorted. No others are extracted. */

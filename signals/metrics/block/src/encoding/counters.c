@@ -38,7 +38,7 @@
 struct list {
     size_t count;
     uint64_t max;
-    size_t high_bits; /* Of all integers. */
+    size_t high_bits; /* All integers together have so many. */
     size_t bytes;
     unsigned width; /* Low bits of each integer. */
     bool is_sparse; /* It lists the step of each increase by 1, not the growth up to each step. */

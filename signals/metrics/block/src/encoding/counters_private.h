@@ -13,7 +13,7 @@ void tide__counter_encode(const uint64_t *values, size_t count, struct tide_buf 
 
 /* The rows to decode, the same for many columns. */
 struct tide__counter_picks {
-    uint16_t row_count; /* Of the columns: 2 to TIDE_VALUES_MAX. */
+    uint16_t row_count; /* The columns have so many rows: 2 to TIDE_VALUES_MAX. */
     uint16_t count;
     uint16_t rows[TIDE_VALUES_MAX];   /* They rise. */
     uint16_t before[TIDE_VALUES_MAX]; /* For each row, the number of picks before it. */

@@ -214,7 +214,7 @@ struct chosen_values {
     double *values;
     bool *keeps_all; /* For each range, whether all its samples are needed. */
     size_t more;     /* The samples that these ranges add. */
-    double sum;      /* Of all values so far, for TIDE_WINDOW_SUM. */
+    double sum;      /* This adds up all values so far, for TIDE_WINDOW_SUM. */
     bool is_rounded; /* That sum is not exact, so it cannot be added up from runs. */
 };
 

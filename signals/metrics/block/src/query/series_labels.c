@@ -236,7 +236,7 @@ static enum tide_err pairs_get(struct tide__label_reader *lr, const struct tide_
                                uint32_t *items, size_t count)
 {
     const struct tide_packed *column = NULL;
-    uint64_t end = 0; /* Of the leaf that `column` is in. */
+    uint64_t end = 0; /* The leaf that `column` is in ends here. */
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {

@@ -17,7 +17,7 @@ TIDE_CHECK_RESULT enum tide_err tide__set_new(struct tide_block *block, struct t
 struct tide__label_reader {
     struct tide_block_labels base;
     const struct tide__block_set *set;
-    size_t position; /* Of the current series, in the set. */
+    size_t position; /* The current series has this position in the set. */
     uint32_t name;   /* The only name that is read, or TIDE_BLOCK_INDEX_NONE. */
 };
 void tide__label_reader_init(struct tide__label_reader *lr, const struct tide__block_set *set,

@@ -110,7 +110,7 @@ void tide__summary_decode_column(const struct tide__series_summary *summary,
 struct tide__summary_cursor {
     struct tide__table_cursor table;
     struct tide__summary_page *page; /* May be NULL. */
-    uint64_t offset;                 /* Of the page. */
+    uint64_t offset;                 /* The page begins here. */
     size_t next;                     /* The index after the summary that was found last. */
     /* If not NULL, pages are read together with those for this set from `position` on. */
     const struct tide__block_set *set;
@@ -132,7 +132,7 @@ struct tide__new_chunk;
 /* Zero it at first. One thread. */
 struct tide__summaries_writer {
     struct tide__table_writer table;
-    struct tide__table_entry entry; /* Of the open page. */
+    struct tide__table_entry entry; /* This describes the open page. */
     struct tide_buf staged, body, page;
     size_t page_count; /* Summaries in the open page, */
     uint32_t series;   /* and the last of them. */

@@ -22,7 +22,7 @@
 struct tide__samples_writer {
     struct tide_page_writer *writer;
     struct tide_block_info *info;
-    int64_t last_ms; /* Of the last series. */
+    int64_t last_ms; /* The last series ends at this time. */
 
     /* The group. */
     uint32_t first_series, series;

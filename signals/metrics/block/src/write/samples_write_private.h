@@ -70,11 +70,11 @@ void tide__columns_writer_deinit(struct tide__columns_writer *w);
 struct tide__new_chunk {
     int64_t slice;
     int64_t min_ms, max_ms;
-    uint64_t step_ms; /* Of a regular column; otherwise 0. */
+    uint64_t step_ms; /* A regular column has this step; otherwise it is 0. */
     size_t at;        /* Offset of the bytes in the content of the group. */
     uint32_t len;
     uint32_t series; /* Index in the group. */
-    uint32_t ref;    /* Of a stored column; otherwise 0. */
+    uint32_t ref;    /* A stored column has this reference; otherwise it is 0. */
     uint16_t count;
     uint8_t kind;
 };

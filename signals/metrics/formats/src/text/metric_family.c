@@ -27,7 +27,7 @@ struct printer {
     bool is_gauge_histogram;
     const struct tide_family_text_sink *sink; /* NULL: all text stays in `out`. */
     size_t metric_bytes_max;                  /* With a sink. */
-    enum tide_err err;                        /* Of native histograms, and of the sink. */
+    enum tide_err err; /* Native histograms and the sink report their errors here. */
 };
 
 static bool add_label(struct printer *p, struct tide_slice message, struct tide_buf *out)

@@ -35,7 +35,7 @@ enum aggregate { COUNT, SUM, MINIMUM, MAXIMUM, COUNTER, AGGREGATES };
 
 struct chunk {
     struct tide_series_samples parts[AGGREGATES];
-    size_t count; /* Of windows. */
+    size_t count; /* It has so many windows. */
     int64_t resolution_ms;
     /* Floats: the counter at the end of each window, or NULL if the chunk has no usable one. */
     const double *counter;

@@ -14,7 +14,8 @@
 
 struct search {
     const struct tide_tsdb_location *location;
-    struct tide_map names; /* Of all meta.json files and marks, relative to the location. */
+    /* It holds the names of all meta.json files and Thanos' markers, relative to the location. */
+    struct tide_map names;
     struct tide_tsdb_folders folders;
     _Atomic bool is_out_of_memory; /* Several threads read the blocks of a bucket. */
 };

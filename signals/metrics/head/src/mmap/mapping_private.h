@@ -18,7 +18,7 @@ struct tide__pending {
 struct tide__map_queue {
     struct tide__pending *items;
     size_t count, capacity;
-    uint64_t bytes;  /* Of the chunks. */
+    uint64_t bytes;  /* The chunks have this size together. */
     bool has_failed; /* For tide__map_ahead(). */
 };
 

@@ -8,7 +8,7 @@ struct listing {
     struct tide_head *head;
     const struct tide_select *select;
     struct tide_query_limits *limits;
-    uint64_t flushes; /* Of the head, when the listing began. */
+    uint64_t flushes; /* The head had seen so many flushes when the listing began. */
     struct tide_label_collector *collector;
     /* struct tide_slice, borrowed from the index. The sink of the collector may wait for another
      * process, so it gets them only after the lock is released. */

@@ -117,7 +117,7 @@ size_t tide__tail_points(const struct tide__tail *tail,
     const int64_t earlier_ms = tail->last_ms - tail->last_distance_ms;
     size_t count = 0;
 
-    /* Of the first point, only the time is ever looked at. */
+    /* Only the time of the first point is ever looked at. */
     if (tail->earlier_distance_ms > 0)
         out[count++] = (struct tide__point){.ts_ms = earlier_ms - tail->earlier_distance_ms,
                                             .index = TIDE__POINT_FLUSHED};

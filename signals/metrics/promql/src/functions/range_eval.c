@@ -6,7 +6,7 @@
  * sample is in this many of them. */
 #define SLIDE_WINDOW_MIN 64u
 #define SLIDE_OVERLAP_MIN 4u
-/* Of many windows, only each of this many is looked at for that decision. */
+/* If there are many windows, that decision looks at only one in so many. */
 #define SLIDE_STRIDE ((size_t)16)
 
 const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,

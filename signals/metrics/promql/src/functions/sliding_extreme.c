@@ -18,8 +18,9 @@ struct run {
 
 struct queue {
     const double *values;
-    double sign;     /* 1 for the maximum, -1 for the minimum. */
-    bool finds_time; /* Of equal values the last one counts. Otherwise the first: it may be -0. */
+    double sign; /* 1 for the maximum, -1 for the minimum. */
+    /* Among equal values the last one counts. Otherwise the first: it may be -0. */
+    bool finds_time;
     struct run *runs;
     size_t head, tail;
 };

@@ -72,8 +72,9 @@ struct tide__node {
     struct tide__node **inputs; /* In the order of tide_expr_child(). */
     /* Its parameters, type and position. Never parentheses. A wrapper has that of its input. */
     const struct tide_expr *expr;
-    struct tide__scan *scan;  /* SCAN. INFO has one without a selector, for the info series. */
-    struct tide_hash128 hash; /* Of all that the value depends on, except steps and filters. */
+    struct tide__scan *scan; /* SCAN. INFO has one without a selector, for the info series. */
+    /* This hashes all that the value depends on, except steps and filters. */
+    struct tide_hash128 hash;
     /* Why it is not pushed down. A static text, or NULL if it is, or if an input is the reason. */
     const char *reason;
     unsigned passes;        /* Bit i is set if pass i of enum tide_pass has changed or made it. */

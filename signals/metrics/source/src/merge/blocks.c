@@ -19,7 +19,7 @@ struct input {
     const struct tide_block_merge_source *source;
     struct tide_select select; /* The cursor borrows it. */
     struct tide_block_cursor *cursor;
-    struct tide_labels labels; /* Of the series that the cursor is at. */
+    struct tide_labels labels; /* The series that the cursor is at has these labels. */
     struct tide_block_series series;
     struct input *same; /* Another input that is at the same series. */
 };

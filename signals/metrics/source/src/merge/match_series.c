@@ -53,8 +53,8 @@ struct probe {
 
 /* A word of two blocked Bloom filters of fingerprints. */
 struct filter_word {
-    uint64_t seen;   /* Of all series. */
-    uint64_t shared; /* Of those that had been seen before. */
+    uint64_t seen;   /* This filter has all series. */
+    uint64_t shared; /* This one has those that had been seen before. */
 };
 
 /* What is known of an input while the table is written. */
@@ -82,7 +82,7 @@ struct match {
     size_t filter_words;
     struct tide_query_memory filter_memory;
 
-    size_t series; /* Of the merged set, so far. */
+    size_t series; /* The merged set has so many series so far. */
     struct progress *progress;
     uint32_t *touched; /* The inputs with a series in the current word. */
     size_t touched_count;

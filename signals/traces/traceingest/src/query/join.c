@@ -132,7 +132,7 @@ static enum tide_err join_batch(struct reader *reader, const struct reference *r
 struct large_trace {
     size_t span_count; /* In the builder. */
     int64_t last_ns;   /* Later spans are beyond the limits. */
-    int64_t first_ns;  /* Of the first span so far. Set with is_truncated. */
+    int64_t first_ns;  /* The first span so far has this time. Set with is_truncated. */
     bool is_selected, is_truncated;
 };
 

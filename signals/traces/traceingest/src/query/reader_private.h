@@ -24,7 +24,7 @@
 
 struct planned_trace {
     uint64_t owner;       /* The order of the place at which it was found. */
-    uint64_t bytes;       /* Of the fragments that were found. */
+    uint64_t bytes;       /* The fragments that were found have this size. */
     uint32_t place_count; /* Its number of references. */
     uint32_t unmet;       /* A bit for each condition that no fragment has met so far. */
     uint32_t batch;
@@ -40,7 +40,7 @@ struct reference {
     uint32_t trace;    /* The position in reader.traces. */
     uint32_t fragment; /* The position in the chunk, or NO_FRAGMENT. */
     uint32_t batch;
-    int64_t min_ns, max_ns; /* Of the fragment. */
+    int64_t min_ns, max_ns; /* The fragment is within these times. */
 };
 
 /* The chunk that a reader is at. */

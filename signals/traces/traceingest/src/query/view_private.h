@@ -117,7 +117,7 @@ struct part {
     int64_t bound_ns;
     const struct shard_view *shard;
     struct place place;   /* The first. */
-    uint32_t count;       /* Of records in the head; else 1. */
+    uint32_t count;       /* This counts its records in the head; else it is 1. */
     uint64_t fragments;   /* At most. */
     struct id_table *ids; /* A reference, or NULL. */
 };

@@ -105,7 +105,7 @@ typedef void (*tide_predicate_narrower)(void *context, const struct tide_predica
 #define TIDE_PREDICATE_SCRATCH_ARRAYS 8u
 
 struct tide_predicate_selector {
-    size_t count;  /* Of the subjects. */
+    size_t count;  /* There are so many subjects. */
     bool *scratch; /* Room for TIDE_PREDICATE_SCRATCH_ARRAYS * count items. */
     tide_predicate_narrower narrow;
     void *context;

@@ -84,7 +84,7 @@ struct tide_push_snapshot {
     struct tide_push_record **records;
     size_t count;
     uint64_t last_sequence, deferred_sequence;
-    /* Of two complete snapshots of a head with the same generation, one begins with the other. */
+    /* If two complete snapshots of a head have the same generation, one begins with the other. */
     uint64_t generation;
 };
 

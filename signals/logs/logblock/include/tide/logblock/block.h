@@ -29,8 +29,8 @@ struct tide_logs_chunk_info {
     uint32_t bytes;            /* Its size, as tide/logchunk/chunk.h defines it. */
     int64_t min_ns, max_ns;    /* Both inclusive. */
     struct tide_range streams; /* Its runs belong to some of these. */
-    uint64_t offset;           /* Of its first page. The others follow it. */
-    /* Of the frame of each page, or 0. The first may have the whole chunk. */
+    uint64_t offset;           /* Its first page begins here. The others follow it. */
+    /* The frame of each page has this size, or 0. The first may have the whole chunk. */
     uint32_t frame_bytes[TIDE_LOGS_PAGES];
     struct tide_extent runs;
     struct tide_bloom_filter filter; /* Shared with some neighbouring chunks. */

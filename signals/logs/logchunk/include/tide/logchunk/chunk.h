@@ -24,7 +24,7 @@
 struct tide_logs_run_stats {
     uint32_t stream;
     uint32_t count;         /* Above 0. */
-    uint32_t bytes;         /* Of lines and packed metadata. */
+    uint32_t bytes;         /* The lines and their packed metadata have this size. */
     int64_t min_ns, max_ns; /* Both inclusive. */
 };
 

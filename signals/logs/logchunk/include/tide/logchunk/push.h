@@ -16,7 +16,7 @@ struct tide_logs_push_stream {
     struct tide_slice labels; /* From tide_labels_pack(); at least one pair. */
     /* Encoding ignores the following, and takes them from the entries. */
     uint32_t count;         /* Above 0. */
-    uint32_t bytes;         /* Of lines and packed metadata. */
+    uint32_t bytes;         /* The lines and their packed metadata have this size. */
     int64_t min_ns, max_ns; /* Both inclusive. */
 };
 

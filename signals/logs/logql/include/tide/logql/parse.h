@@ -17,7 +17,8 @@ struct tide_logql_resource;
 struct tide_logql {
     struct tide_logql_expr *root;
     struct tide_logql_resource *resources; /* What tide_logql_release() frees. */
-    size_t regex_instructions; /* Of its regular expressions: a measure of the time to parse it. */
+    /* Its regular expressions have so many: a measure of the time to parse it. */
+    size_t regex_instructions;
 };
 
 /* Parses a log query or a metric query, and compiles its regular expressions, patterns and

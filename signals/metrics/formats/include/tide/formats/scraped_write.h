@@ -53,7 +53,7 @@ struct tide_scrape_demand {
      * are within the owner's share of the limit, the scrape is admitted whatever others have used.
      */
     double smaller_per_s;
-    struct tide_slice owner; /* Of its job. Empty: it has none. */
+    struct tide_slice owner; /* Its job has this owner, or none if this is empty. */
 };
 
 /* Threads: any. */

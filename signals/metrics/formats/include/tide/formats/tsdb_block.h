@@ -107,7 +107,7 @@ TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *
  * is derived from them and from Thanos' counter: see docs/how-to/importing.md. */
 struct tide_tsdb_window {
     int64_t time_ms;           /* Thanos' timestamp, which is in the window. */
-    int64_t first_ms, last_ms; /* Of its first and last sample. Both are after t. */
+    int64_t first_ms, last_ms; /* Its first and last sample have these times. Both are after t. */
     int64_t count;             /* At least 1. */
     double first, last, min, max, sum;
     double lost; /* The sum of the values after which the series drops within the window. */

@@ -45,7 +45,8 @@ struct tide_traces_chunk_info {
     uint32_t ranges_start;
     struct tide_extent resources, ranges;
     struct tide_extent table;
-    uint32_t frame_bytes[TIDE_CHUNK_PAGES_MAX]; /* Of its columns, which follow the table. */
+    /* These are the sizes of its columns, which follow the table. */
+    uint32_t frame_bytes[TIDE_CHUNK_PAGES_MAX];
     struct tide_bloom_filter filter;
 };
 

@@ -164,7 +164,8 @@ struct tide_traces_sample {
 struct tide_traces_exemplar {
     struct tide_trace_id trace_id;
     int64_t time_ms;
-    double value; /* Of the span; for rates and counts that of the series at this time. */
+    /* This is the span's value; for rates and counts that of the series at this time. */
+    double value;
 };
 
 struct tide_traces_series {
@@ -180,8 +181,8 @@ struct tide_traces_series {
 struct tide_traces_stats {
     uint64_t parts; /* Parts of scans that were read. */
     uint64_t traces, spans;
-    uint64_t bytes;          /* Of the names, attributes, events and links of these spans. */
-    uint64_t truncated;      /* Traces that were cut by a limit. */
+    uint64_t bytes;     /* The names, attributes, events and links of these spans have this size. */
+    uint64_t truncated; /* Traces that were cut by a limit. */
     uint64_t damaged_blocks; /* Those that tide_traces_operations() has skipped. */
 };
 

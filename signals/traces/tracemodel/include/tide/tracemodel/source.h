@@ -15,8 +15,8 @@ enum tide_span_column {
     TIDE_SPAN_COLUMN_LINKS = 4,
     TIDE_SPAN_COLUMN_REST = 8, /* Status message, trace state, flags and dropped counts. */
     TIDE_SPAN_COLUMNS_ALL = 15,
-    /* Of the attributes of the span, those with the keys of the hints. TIDE_SPAN_COLUMN_ATTRIBUTES
-       includes them. */
+    /* These are the attributes of the span that have the keys of the hints.
+       TIDE_SPAN_COLUMN_ATTRIBUTES includes them. */
     TIDE_SPAN_COLUMN_NAMED = 16,
     /* With TIDE_SPAN_COLUMN_ATTRIBUTES: they may be in tide_trace.coded instead. Its spans then
        have only the named ones. */
@@ -46,7 +46,7 @@ enum tide_batch_part {
     TIDE_BATCH_OPERATION = 1, /* Name, kind, status and scope. */
     TIDE_BATCH_RESOURCE = 2,
     TIDE_BATCH_DURATIONS = 4,
-    TIDE_BATCH_SERVICE = 8, /* Of the resource, only this. */
+    TIDE_BATCH_SERVICE = 8, /* The batch has only this part of the resource. */
 };
 
 /* Which attributes a query lists. */

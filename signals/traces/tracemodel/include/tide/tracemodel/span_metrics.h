@@ -8,9 +8,10 @@
 /* Any numbers are valid: shards clamp them. */
 struct tide_span_metrics_settings {
     uint32_t interval_ms;      /* Between two samples. 0: the spans are not counted. */
-    uint32_t label_sets_max;   /* Of the tenant, in all shards together. */
+    uint32_t label_sets_max;   /* This limits the tenant, in all shards together. */
     uint32_t spans_remembered; /* In each shard, to recognise retries. */
-    /* Of one service. 0: the spans are counted as in 0.1.0, and the next two are not set. */
+    /* This limits one service. 0: the spans are counted as in 0.1.0, and the next two are not set.
+     */
     uint32_t service_label_sets_max;
     bool extrapolates;            /* A span counts with tide_span_adjusted_count(). */
     struct tide_slice dimensions; /* Borrowed: keys, each written by tide_buf_bytes(). */

@@ -14,7 +14,7 @@ struct tide_matcher;
 /* Where a value comes from. */
 enum tide_traceql_source {
     /* Attributes. */
-    TIDE_TRACEQL_UNSCOPED, /* Of the span, or else of its resource. */
+    TIDE_TRACEQL_UNSCOPED, /* The value is that of the span, or else of its resource. */
     TIDE_TRACEQL_RESOURCE,
     TIDE_TRACEQL_SPAN,
     TIDE_TRACEQL_EVENT,
@@ -48,7 +48,7 @@ enum tide_traceql_source {
 
 struct tide_traceql_field {
     enum tide_traceql_source source;
-    struct tide_slice key; /* Of an attribute. */
+    struct tide_slice key; /* Only an attribute has a key. */
 };
 
 static inline bool tide_traceql_is_attribute(enum tide_traceql_source source)
@@ -157,7 +157,7 @@ enum tide_traceql_join {
 struct tide_traceql_node {
     enum tide_traceql_op op, inner;
     const struct tide_traceql_node *left, *right;
-    enum tide_traceql_type type; /* Of a value, as far as the parser knows it. */
+    enum tide_traceql_type type; /* A value has this type, as far as the parser knows it. */
     enum tide_traceql_function function;
     enum tide_traceql_relation relation;
     enum tide_traceql_join join;

@@ -16,7 +16,7 @@ struct tide_traceql {
     size_t metric_count;
     int64_t exemplars_max;                   /* From with(exemplars=…), or -1. */
     bool extrapolates;                       /* From with(extrapolate=true). */
-    size_t body_bytes;                       /* Of the text before with(…). */
+    size_t body_bytes;                       /* The text before with(…) has this length. */
     struct tide_traceql_resource *resources; /* What tide_traceql_release() frees. */
 };
 

@@ -15,7 +15,8 @@ enum tide_traceql_type {
     TIDE_TRACEQL_STATUS,
     TIDE_TRACEQL_KIND,
     TIDE_TRACEQL_ARRAY,
-    TIDE_TRACEQL_ID, /* Of a span or trace. In a query it is a string of hexadecimal digits. */
+    /* This is the id of a span or trace. In a query it is a string of hexadecimal digits. */
+    TIDE_TRACEQL_ID,
     TIDE_TRACEQL_ANY /* No value has this type: it is that of attributes in a syntax tree. */
 };
 
