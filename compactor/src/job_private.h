@@ -83,7 +83,8 @@ struct tide__job {
     size_t tombstone_count;
     uint64_t bytes;
     enum tide_compaction_kind kind;
-    uint64_t compacted_index; /* Of the last compaction of its tenant and signal; 0: none. */
+    /* The last compaction of its tenant and signal had this index; 0: none. */
+    uint64_t compacted_index;
 };
 /* The work in a shard. Initialise it with zeros. */
 struct tide__work {

@@ -22,7 +22,7 @@ struct shard {
     int64_t hidden_until_ms;
     uint64_t setting; /* The lower part of the tombstone's index. */
     bool is_others;   /* The tombstone is for another tenant. */
-    uint32_t share;   /* Of the block. */
+    uint32_t share;   /* The block has this share. */
     struct tide__planner planner;
     struct tide__work work;
 };

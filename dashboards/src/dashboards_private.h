@@ -15,7 +15,7 @@ struct tide__dashboard_summary {
     struct tide_slice uid, title;
     struct tide_slice tags[TIDE__DASHBOARD_TAGS_MAX];
     size_t tag_count;
-    uint64_t version; /* Of the KV entry. 0: the dashboard is not uploaded. */
+    uint64_t version; /* The KV entry has this version. 0: the dashboard is not uploaded. */
 };
 
 /* ---- model.c ---- */

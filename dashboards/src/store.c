@@ -117,7 +117,7 @@ enum tide_err tide__dashboard_store_get(const struct tide_kv *kv, struct tide_sl
 /* What all dashboards would take after one of them is written. */
 struct usage {
     struct tide_slice key, tenant_prefix;
-    uint64_t version; /* Of the entry `key`; 0: there is none. */
+    uint64_t version; /* The entry `key` has this version; 0: there is none. */
     size_t tenant_count, tenant_bytes, all_count, all_bytes;
 };
 

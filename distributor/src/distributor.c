@@ -10,8 +10,8 @@
 
 #define IN_FLIGHT_BYTES_MAX_DEFAULT ((uint64_t)64 << 20)
 #define RECLAIM_MS 1000
-/* Of all tenants together, at about 100 bytes each. Only tenants with a limit on streams have
- * theirs remembered. */
+/* Limits the streams of all tenants together, at about 100 bytes each. Only tenants with a limit on
+ * streams have theirs remembered. */
 #define ACTIVE_STREAMS_MAX 1000000u
 #define UNDATED_DOCUMENTS_MAX 100000u
 

@@ -19,7 +19,7 @@ struct tide_distributor {
     struct tide_ref_cache *cache;
     struct tide__stagers *stagers;
     struct tide__inflight *inflight[TIDE_SIGNALS];
-    struct tide_memory_consumer memory; /* Of all requests. */
+    struct tide_memory_consumer memory; /* All requests reserve their memory here. */
     struct tide__client_error_log error_log;
     struct tide__sender_stats *senders;
     struct tide__accounting accounting;

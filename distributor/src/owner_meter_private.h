@@ -15,7 +15,7 @@
 struct tide__metered_item {
     uint32_t
         index; /* For tide__owner_meter_reject(); it never falls. TIDE__NO_ITEM: it has none. */
-    uint32_t count; /* Of its samples. It is 1 for the others. */
+    uint32_t count; /* A series has this many samples. It is 1 for the others. */
     uint64_t amount;
     int64_t time_ms;
     bool spans_minutes; /* No single minute can be charged for it, so it waits. */
@@ -34,7 +34,7 @@ struct tide__owner_meter {
     bool has_read_label;
     struct tide_buf label;
     int64_t now_ms, now_minute;
-    struct tide_map accounts; /* Of each owner and minute. */
+    struct tide_map accounts; /* It has one account for each owner and minute. */
     struct tide__owner_meter_account *last;
     struct tide_buf key;
     struct tide_buf items;    /* The account of each index. */

@@ -15,7 +15,7 @@
 static struct world {
     struct tide_push_result results[SHARDS];
     uint32_t push_count[SHARDS];
-    uint8_t kind; /* Of the last push. */
+    uint8_t kind; /* The last push was of this kind. */
     struct tide_push_sink shards;
     struct tide_distributor_options options;
     struct tide_distributor *distributor;

@@ -33,7 +33,7 @@ static struct world {
     struct tide_distributor *distributor;
     unsigned stale, looks; /* Rejected pushes, and looks at the routing since the first. */
     unsigned pushes[SHARDS_MAX], stored[ITEMS], labels;
-    uint32_t keys[ITEMS];   /* Of each series. Its reference is its number. */
+    uint32_t keys[ITEMS];   /* Each series has a key. Its reference is its number. */
     bool is_dropped[ITEMS]; /* Its reference is unknown until its labels come again. */
     uint64_t written;
     char token[TIDE_TOKEN_BYTES_MAX + 1];

@@ -32,8 +32,9 @@ struct cluster {
     struct member members[CLUSTER_NODES];
     struct tide_cluster_node nodes[CLUSTER_NODES];
     struct tide_cluster_shard shards[CLUSTER_SHARDS];
-    struct tide_cluster_map map; /* Of the two above. Changed by the test, then given to members. */
-    struct tide_arena *reports;  /* Holds the last one. */
+    /* It has the two lists above. The test changes it, and then gives it to members. */
+    struct tide_cluster_map map;
+    struct tide_arena *reports; /* Holds the last one. */
 };
 
 /* Folders for all; the map has each shard on nodes 1 to 3, as first voters. */

@@ -448,7 +448,7 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
 {
     const struct {
         struct tide_signal_retention retention;
-        int64_t late_max_ms; /* Of block 6, which is raw and not downsampled. */
+        int64_t late_max_ms; /* Block 6, which is raw and not downsampled, ends here. */
         const char *kept;
     } cases[] = {
         {{50, 0, {0, TIDE_RETENTION_FOREVER}}, 300, "256"},

@@ -192,7 +192,7 @@ static void test_split_limits__quotas_of_rounds_are_divided_or_moved(void **unus
     assert_int_equal(quota(&child, "t", ALL), 250);
     with_u = tide_keys_count(tide__state_keys(child.state, TIDE_SLICE("u"))) > 0 ? &child : &parent;
     without_u = with_u == &child ? &parent : &child;
-    step(without_u, STORE__QUOTAS__STEP__GIVE, "u", 50); /* Of a round that the split overtook. */
+    step(without_u, STORE__QUOTAS__STEP__GIVE, "u", 50); /* The split has overtaken this round. */
     assert_int_equal(quota(with_u, "u", ALL), 7);
     assert_int_equal(quota(without_u, "u", ALL), 0);
 }

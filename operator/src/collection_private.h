@@ -8,7 +8,8 @@
 #include "tide/discovery/kubernetes.h"
 #include "tide/scraper/scraper.h"
 
-/* Of an object, or of a kind. If processes disagree, the API shows the one that comes first. */
+/* The state of an object, or of a kind. If processes disagree, the API shows the one that comes
+ * first. */
 enum tide__state {
     TIDE__FAILING,       /* A kind cannot be watched. */
     TIDE__NOT_INSTALLED, /* The API server does not know a kind. */
@@ -35,9 +36,10 @@ struct tide__object {
     uint64_t references_version; /* The sum of the versions of their watches when they were read. */
 
     struct tide_scrape_config *jobs; /* NULL: it has none. */
-    struct tide_hash128 jobs_hash;   /* Of their text. */
-    struct tide_buf groups; /* Of a PrometheusRule, as tide__object_translate() writes them. */
-    bool is_unstored;       /* The ruler has yet to get this version of the groups. */
+    struct tide_hash128 jobs_hash;   /* This hashes the text of the jobs. */
+    /* A PrometheusRule has these, as tide__object_translate() writes them. */
+    struct tide_buf groups;
+    bool is_unstored; /* The ruler has yet to get this version of the groups. */
 };
 
 struct tide__collection {

@@ -65,7 +65,7 @@ struct tide_kubernetes_watch tide__watch_of(const struct tide_operator_settings 
 struct tide__resolution {
     struct tide__controller *controller;
     struct tide__object *object; /* Its references are recorded. */
-    size_t count;                /* Of those that were. */
+    size_t count;                /* So many references were recorded. */
 };
 tide__resolver tide__reference_resolve;
 /* Keeps the watches for the references of an object running. Returns whether one has changed. */

@@ -14,7 +14,7 @@ enum tide__kind {
 struct tide__kind_names {
     const char *kind;
     const char *api, *plural; /* Where the API server has the objects. */
-    const char *prefix;       /* Of the names of jobs, or of namespaces of rules. */
+    const char *prefix;       /* The names of jobs, or the namespaces of rules, begin with this. */
     const char *selector, *namespace_selector; /* The fields of the settings. */
 };
 extern const struct tide__kind_names tide__object_kinds[TIDE__KINDS];

@@ -19,7 +19,7 @@ enum type { TEXT, BOOLEAN, NUMBER, DURATION, SIZE, TEXTS, TEXT_MAP, RECORD, RECO
 struct field {
     const char *name;
     enum type type;
-    const struct field *fields; /* Of a RECORD, or of each of RECORDS. */
+    const struct field *fields; /* A RECORD has these fields, and so has each of RECORDS. */
     const char *choices;        /* For a TEXT or TEXTS, separated by commas. NULL: any text. */
 };
 

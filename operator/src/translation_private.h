@@ -69,14 +69,14 @@ struct tide__origin_search {
 
 struct tide__translation {
     struct tide__translation_input in;
-    const struct tide_json_value *spec;         /* Of the object. */
+    const struct tide_json_value *spec;         /* This is the member `spec` of the object. */
     const struct tide_json_value *scrape_class; /* NULL: none. */
     const char *namespace, *name;
     const char *enforced_label; /* It gets the namespace as its value. "": none does. */
     bool may_read_files;
     size_t source_count; /* Namespaces, URLs and names that its discovery needs. */
     size_t relabel_rule_count;
-    size_t regex_instructions; /* Of all its regular expressions. */
+    size_t regex_instructions; /* All its regular expressions together have so many. */
 
     struct tide_arena *arena;
     struct tide_buf text;

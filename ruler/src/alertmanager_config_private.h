@@ -11,7 +11,7 @@
 
 struct tide__alertmanager_config {
     struct tide_slice scheme, path_prefix;
-    struct tide_slice address; /* Of the short form, which has no discovery. */
+    struct tide_slice address; /* Only the short form, which has no discovery, has an address. */
     struct tide_sd_configs discovery;
     struct tide_relabel *relabel;       /* For addresses; NULL: none. */
     struct tide_relabel *alert_relabel; /* For alerts, after those for all Alertmanagers. */

@@ -34,7 +34,7 @@ struct fill {
     const struct tide__eval_context *env;
     const struct tide__group *group;
     const struct tide__rule *rule;
-    struct tide_buf *names; /* Of the labels that its results have had. */
+    struct tide_buf *names; /* It collects the names of the labels that the results have had. */
     struct tide_diag *diag;
     int64_t first_ms;
     size_t steps;

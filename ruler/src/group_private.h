@@ -60,7 +60,8 @@ struct tide__eval_context {
 struct tide__rule_state {
     struct tide__alerts alerts;
     struct tide_map held; /* The alerts that wait for senders: see outage/held_alerts.c. */
-    uint64_t result_hash; /* Of the series that the last query of an alerting rule has returned. */
+    /* This hashes the series that the last query of an alerting rule has returned. */
+    uint64_t result_hash;
     struct tide__outputs outputs;
     struct tide__charge charge;           /* For the alerts and the outputs. */
     char error[sizeof(struct tide_diag)]; /* Why the last evaluation failed; "": it did not. */
@@ -96,7 +97,7 @@ struct tide__group_state {
     struct tide__time_range outages[TIDE__OUTAGES_MAX];
     size_t outage_count;
     int64_t batch_retry_ms; /* A batch has failed. There is no other before this time of data. */
-    struct tide__backfill backfill; /* Of a new objective, or of deferred results. */
+    struct tide__backfill backfill; /* It fills in a new objective, or deferred results. */
     bool has_deferred;              /* The last evaluation has left results to the backfill. */
 };
 

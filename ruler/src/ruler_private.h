@@ -57,7 +57,7 @@ struct tide__quarantine {
 struct tide__progress {
     _Atomic uint32_t steps; /* Turns and queries that have begun. Relaxed: it orders nothing. */
     /* The ruler's lock guards the rest. */
-    clockid_t cpu_clock; /* Of the run's thread. */
+    clockid_t cpu_clock; /* This clock measures the run's thread. */
     uint32_t seen_steps; /* What the watchdog has seen last, */
     int64_t seen_cpu_ms; /* and when it saw that first, by cpu_clock. */
 };
@@ -78,7 +78,7 @@ struct tide__orphans {
     _Atomic bool is_invalid; /* The rule files have changed since they were listed. */
 
     pthread_mutex_t lock; /* Guards the fields below. Held while the states are listed. */
-    enum tide_err err;    /* Of the last listing. */
+    enum tide_err err;    /* This is the result of the last listing. */
     struct tide_arena *arena;
     struct tide_map by_name;
 };
@@ -264,7 +264,7 @@ enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct ti
 struct tide__group_progress {
     int64_t last_ns, next_ns; /* Evaluation times. Without a state: 0 and INT64_MAX. */
     bool is_backfilled;       /* It has a state, and no backfill is pending. */
-    uint64_t version;         /* Of that state; 0: there is none, or it is retired. */
+    uint64_t version;         /* That state has this version; 0: there is none, or it is retired. */
 };
 /* Sets *out also after an error. Errors with diag: those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__group_progress_read(const struct tide_ruler *ruler,

@@ -54,7 +54,7 @@ struct tide__group {
     /* Its source_tenants as in "a|b", or empty. A single one is there twice, so that its series get
      * the label __tenant_id__, too. Use tide__read_tenants(). */
     struct tide_slice sources;
-    struct tide_slice author; /* Of a managed group: see source_tenants.c. */
+    struct tide_slice author; /* Only a managed group has an author: see source_tenants.c. */
     struct tide_slice file;   /* The path that the user wrote, or the namespace. */
     struct tide_slice name;
     /* Its expressions were written in LogQL. This identifies a group together with the three names,

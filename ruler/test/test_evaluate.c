@@ -38,9 +38,10 @@ struct world {
     struct tide_query_budget budget;
     int64_t left_bytes; /* Each selection charges them, and does not give them back. */
     bool fails;
-    enum tide_err old_err; /* Of selections that reach back more than ten minutes, */
-    int old_selections;    /* and their number. */
-    bool is_away;          /* Requests get no response. */
+    /* This is the result of selections that reach back more than ten minutes, */
+    enum tide_err old_err;
+    int old_selections; /* and their number. */
+    bool is_away;       /* Requests get no response. */
 };
 
 static enum tide_err ask(void *context, const struct tide_source_request *source_request,

@@ -52,7 +52,7 @@ static void test_fair_queue__a_new_tenant_gets_its_share_only(void **state)
     assert_in_range(counts[1], 99, 101);
 }
 
-/* Of one tenant, whose groups are all due. */
+/* All groups are due, and belong to one tenant. */
 static void test_fair_queue__evaluations_go_before_backfills(void **state)
 {
     const struct tide__rule_queue fair_queue = {.clock_ns = 0};

@@ -86,7 +86,7 @@ static void test_outputs__stores_more_than_a_push_has_room_for(void **state)
 static struct {
     struct tide_routing known, truth;
     unsigned samples[2], labels[2];
-    uint32_t keys[100]; /* Of each reference. Only one of the shards knows it. */
+    uint32_t keys[100]; /* Each reference has a key. Only one of the shards knows it. */
     uint32_t shards[100], ref_count;
 } split;
 

@@ -63,7 +63,8 @@ struct tide__appender {
     struct tide__series_cache cache;
     struct tide_arena *arena; /* For one series. */
     struct tide_buf text, exemplars;
-    struct tide_buf labels; /* Of the series that was found last, if that is cold. */
+    /* It holds the labels of the series that was found last, if that is cold. */
+    struct tide_buf labels;
     struct tide__body *body;
     size_t unchecked_bytes; /* The work since the last check of the limits. */
     struct tide__classic_histogram classic;

@@ -34,7 +34,7 @@ struct tide__param {
 struct tide__job {
     struct tide_map_node node; /* By name. */
     struct tide_scrape_config *config;
-    uint64_t fingerprint; /* Of its YAML and of `global`. It is the same on all machines. */
+    uint64_t fingerprint; /* This hashes its YAML and `global`. It is the same on all machines. */
     struct tide_slice name, scheme, path;
     struct tide_scrape_restrictions restrictions;
     struct tide__param *params;

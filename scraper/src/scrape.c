@@ -132,7 +132,7 @@ static enum tide_err append_response(struct parser *p)
 
     if (scrape->err == TIDE_OK)
         body_bytes = parse(p);
-    /* Of a plain body, the size is known even if it cannot be parsed. */
+    /* The size of a plain body is known even if it cannot be parsed. */
     if (scrape->err == TIDE_ERR_INVALID && scrape->response.encoding == TIDE_ENCODING_IDENTITY)
         body_bytes = scrape->response.received_bytes;
     if (p->is_deferred)

@@ -37,11 +37,12 @@ struct tide__target_counts {
  * name. It exists while it has targets. */
 struct tide__owner {
     struct tide_map_node node; /* By name. */
-    size_t receiving_bytes; /* Of its responses. For the fetcher, while it chooses one to evict. */
+    /* The fetcher adds up the owner's responses here, while it chooses one to evict. */
+    size_t receiving_bytes;
 
     /* Guarded by the scraper's lock. */
     size_t target_count;
-    size_t bytes;                       /* Of its targets and their findings. */
+    size_t bytes;                       /* Its targets and their findings take this much. */
     uint64_t rates[TIDE__RATE_CLASSES]; /* The sum of the targets' rates in each class. */
 };
 
@@ -62,7 +63,7 @@ struct tide__pool {
     struct tide_map findings;  /* struct tide__finding, by the id in the feed. */
     struct tide_list outdated; /* Findings from before it last started over. */
     struct tide__target_counts next_counts;
-    size_t discovered_bytes;  /* Of all its findings. */
+    size_t discovered_bytes;  /* All its findings have this size. */
     size_t refused_bytes_min; /* What the smallest refused target would take. 0: there was none. */
 };
 
@@ -81,7 +82,7 @@ struct tide__target {
                                   the name of the job, and the Unix socket. */
     struct tide_slice unix_socket; /* Empty: none. */
     struct tide__scrape_settings settings;
-    uint64_t hash; /* Of URL and labels. It decides the slots and their scraper. */
+    uint64_t hash; /* This hash of URL and labels decides the slots and their scraper. */
     struct tide__owner *owner;
 
     /* Guarded by the scraper's lock. */
@@ -93,7 +94,7 @@ struct tide__target {
     bool was_foreign;          /* Another scraper had its last slot. */
     int64_t last_ms;           /* The timestamp of the last scrape here, or 0. */
     double last_duration_s;
-    uint64_t rate;    /* Of its last scrape: see rate_limit.c. */
+    uint64_t rate;    /* Its last scrape had this rate: see rate_limit.c. */
     char *last_error; /* NULL: none. */
     struct tide__metadata_set *metadata;
 
@@ -148,7 +149,7 @@ struct tide_scraper {
     struct tide_discovery *discovery;
     struct tide_http_client_loop *http;
     struct tide_worker *fetcher, *parsers, *syncer, *heartbeat, *marker;
-    _Atomic size_t body_bytes;     /* Of all scrapes. */
+    _Atomic size_t body_bytes;     /* The bodies of all scrapes have this size. */
     _Atomic size_t scrape_count;   /* Scrapes that exist. */
     _Atomic int64_t read_after_ms; /* The store is not read before, because that has failed. */
 

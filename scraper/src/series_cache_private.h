@@ -23,8 +23,8 @@ struct tide__packed_cache {
 void tide__packed_cache_deinit(struct tide__packed_cache *packed);
 
 struct tide__cached_series {
-    uint32_t offset;  /* Of its labels in `records`, unless it is cold. */
-    uint32_t len;     /* Of its labels. 0: relabeling drops it. */
+    uint32_t offset;  /* Its labels begin here in `records`, unless it is cold. */
+    uint32_t len;     /* Its labels have this length. 0: relabeling drops it. */
     bool was_tracked; /* It needs a marker unless it is seen. */
     bool is_seen, is_tracked, is_cold;
 };

@@ -19,7 +19,7 @@ struct writer {
     struct tide_slice pool, metric, labels; /* Those of the request. */
     struct tide_arena *arena;
     struct tide_policy policy; /* A restricted user gets only the active targets that it allows. */
-    struct tide_promql selector;     /* Of match_target. */
+    struct tide_promql selector;     /* This is the parsed parameter match_target. */
     struct tide_label_builder input; /* For the relabeling steps. */
     uint64_t metadata_count;
     struct tide_list dropped_lists; /* struct dropped_list, in the arena. */

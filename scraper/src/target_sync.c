@@ -53,7 +53,7 @@ struct tide__feed {
 struct tide__finding {
     struct tide_map_node node; /* If it is outdated, node.order is in the pool's list of those. */
     uint64_t id;
-    size_t count; /* Of the equal label sets that the feed has. */
+    size_t count; /* The feed has so many equal label sets. */
     bool is_outdated;
     bool is_refused;
     struct tide__target *target; /* NULL: it is refused, or the result of relabeling is invalid. */

@@ -20,7 +20,8 @@
 #define DIGEST 0x6bf7ff33cfc8225eu
 
 static uint64_t digest;
-static uint64_t live_blocks; /* Of libraft's heap. Their number shows who frees what. */
+/* These are the blocks on libraft's heap. Their number shows who frees what. */
+static uint64_t live_blocks;
 static unsigned events_seen; /* A bit for each type. */
 
 static void mix(uint64_t value)

@@ -33,7 +33,7 @@ struct backfill {
     size_t group_count, groups_done;
     int64_t printed_ms; /* When the progress was last printed. */
     uint64_t written, refused, failed;
-    struct tide_diag last_error; /* Of an evaluation. */
+    struct tide_diag last_error; /* This says why an evaluation has failed last. */
 };
 
 static void show_progress(struct backfill *b, int64_t next_ms)

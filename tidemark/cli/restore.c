@@ -58,7 +58,7 @@ struct restore {
     struct backup_progress progress;
     struct tide_backup_options options;
     struct tide_split_table *splits;
-    struct tide_sharding sharding; /* Of the store. */
+    struct tide_sharding sharding; /* The store is sharded so. */
     size_t block_count;            /* Blocks that should be restored. */
     size_t bad_count;              /* Those of them that are missing or damaged. */
 };

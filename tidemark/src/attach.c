@@ -83,7 +83,7 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     char folder[4200];
     enum tide_err err;
 
-    /* Of the peer store, only the folder of this node can be read before there is a cluster. */
+    /* Before there is a cluster, only this node's folder of the peer store can be read. */
     snprintf(folder, sizeof(folder), "%s/blocks", config->data_dir);
     if (config->in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER)))
         options.url = folder;

@@ -35,7 +35,8 @@ void member_close(struct member *member);
 /* Return the interfaces to all shards of the cluster, or NULL if this process needs none. They live
  * as long as the member. */
 const struct tide_push_sink *member_sink(const struct member *member);
-const struct tide_push_sink *member_bulk_sink(const struct member *member); /* Of a distributor. */
+/* Only a distributor has it. */
+const struct tide_push_sink *member_bulk_sink(const struct member *member);
 const struct tide_source *member_source(const struct member *member);
 /* Returns the options of an engine for the logs of the cluster, without its PromQL engine. */
 struct tide_logs_engine_options member_logs(const struct member *member);

@@ -8,7 +8,7 @@ export interface Identity {
   environment: string;
 }
 
-/* Of each list, the first label that a series has counts. */
+/* In each list, the first label that a series has counts. */
 export const SERVICE_LABELS = ["service", "service_name", "sloth_service", "app", "app_kubernetes_io_name"];
 export const NAMESPACE_LABELS = ["service_namespace", "namespace", "kubernetes_namespace"];
 export const ENVIRONMENT_LABELS = ["deployment_environment_name", "deployment_environment", "environment", "env"];

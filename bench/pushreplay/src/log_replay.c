@@ -33,7 +33,7 @@ enum { TIME_SECONDS = 1, TIME_NANOSECONDS = 2 };
 
 struct file_replay {
     const struct tide_recorded_log *log;
-    const uint32_t *offsets; /* Of each line, and of the end of the last one. */
+    const uint32_t *offsets; /* Each line begins here, and a last offset ends the last line. */
     uint64_t stream_lines;
 };
 

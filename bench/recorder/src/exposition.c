@@ -20,7 +20,7 @@
 struct exposed_series {
     struct tide_map_node node;
     uint32_t last_scrape;
-    struct tide_buf times, values; /* Of int64_t and double. */
+    struct tide_buf times, values; /* These are arrays of int64_t and of double. */
 };
 
 struct exposition {

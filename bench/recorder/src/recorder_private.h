@@ -40,7 +40,7 @@ struct record_options {
 /* The recorded series of one metric name. The key is the name. */
 struct recorded_metric {
     struct tide_map_node node;
-    struct tide_buf series; /* Of struct tenant_series. */
+    struct tide_buf series; /* This is an array of struct tenant_series. */
 };
 struct tenant_series {
     struct tide_labels labels;
@@ -56,11 +56,11 @@ struct recorder {
     struct tide_diag *diag;
     /* Its summary grows while recording. tide__recorder_finish() sets its arrays. */
     struct tide_recording recording;
-    struct tide_buf targets;   /* Of struct tide_recorded_target. */
-    struct tide_buf queries;   /* Of struct tide_recorded_query. */
-    struct tide_buf omissions; /* Of struct tide_recording_omission. */
+    struct tide_buf targets;   /* This is an array of struct tide_recorded_target. */
+    struct tide_buf queries;   /* This is an array of struct tide_recorded_query. */
+    struct tide_buf omissions; /* This is an array of struct tide_recording_omission. */
     size_t unlisted_omission_count;
-    struct tide_map metrics;    /* Of struct recorded_metric. */
+    struct tide_map metrics;    /* Its entries are struct recorded_metric. */
     struct tide_map identities; /* A set of the hashes of all recorded series. */
     uint32_t kind_count;
     double covered_series;
@@ -89,13 +89,14 @@ struct group {
     struct tide_slice job;
     uint32_t tenant, kind;
     double weight;
-    double churn_per_hour;        /* Of whole targets or parts. That of single series is added. */
+    /* Whole targets or parts churn at this rate. That of single series is added. */
+    double churn_per_hour;
     int64_t default_interval_ms;  /* Applies if no series has two samples. */
     struct tide_slice part_label; /* May be empty. */
     bool is_interval_guessed;     /* The user has not given the default, so its use is noted. */
     bool is_extra;                /* The weights of other groups already stand for these series. */
     size_t ended_count;           /* Series that had samples at the same time, and have ended. */
-    struct tide_buf series;       /* Of struct tide_recorded_series. */
+    struct tide_buf series;       /* This is an array of struct tide_recorded_series. */
     struct tide_map times;        /* The distinct lists of timestamps. */
 };
 

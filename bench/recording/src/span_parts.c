@@ -57,7 +57,7 @@ static const struct rule {
 struct walk {
     tide_span_part_visitor visit;
     void *context;
-    struct tide_slice trace_id; /* Of the current span. */
+    struct tide_slice trace_id; /* The current span is in this trace. */
 };
 
 /* Reads the next field. `value` gets its bytes, unless it is a varint or has 32 bits. Returns false

@@ -35,8 +35,8 @@ struct tide__bulk_outcome {
     uint64_t repeated;          /* Accepted ones that are in no push, because an equal one is. */
     uint64_t too_large;         /* Those of the rejected ones that exceed record_bytes_max. */
     uint64_t over_stream_limit; /* Those whose stream was one too many. */
-    uint64_t bytes;             /* Of the accepted ones, uncompressed. */
-    uint64_t label_bytes;       /* Of their streams. */
+    uint64_t bytes;             /* The accepted records have this size, uncompressed. */
+    uint64_t label_bytes;       /* The labels of their streams have this size. */
     struct tide__client_errors client_errors;
     struct tide_diag first; /* The first rejected record, and the reason. */
     struct tide_buf items;  /* A decoder's part of the response. The caller frees it. */
@@ -51,7 +51,8 @@ struct tide__bulk_batch {
     struct tide_diag rejection; /* Why the last rejected record was rejected. */
     struct tide_arena *arena;   /* Until the batch ends. Call tide__bulk_charge() for its use. */
     struct tide_json_reader *json;
-    int64_t time_unit_ns;      /* Of the protocol. It is 1 unless the decoder sets it. */
+    /* The protocol counts time in this unit. It is 1 unless the decoder sets it. */
+    int64_t time_unit_ns;
     struct tide_buf bodies[2]; /* For a body after decompression and after a translation. */
 
     struct tide__bulk_batch *next_idle;

@@ -29,7 +29,7 @@ struct tide__logs_batch {
     struct tide_logs_discovery discovery;
     const char *const *promoted; /* Further attributes of OTLP resources that are labels. */
     size_t promoted_count;
-    uint32_t streams_max; /* Of the tenant in active_streams. 0: no limit. */
+    uint32_t streams_max; /* The tenant may have so many in active_streams. 0: no limit. */
     /* All batches share these. */
     _Atomic int64_t *arrival_ns; /* The last time of arrival that was given out. */
     struct tide__recent_keys *active_streams;
@@ -38,7 +38,7 @@ struct tide__logs_batch {
     /* A decoder may set these. */
     bool drops_repeats;             /* Equal entries of the request count once, as in Loki. */
     struct tide_slice service_name; /* For the next stream, if no label names its service. */
-    uint64_t id_hash;               /* Of the id of the next entry. 0: it has none. */
+    uint64_t id_hash;               /* The id of the next entry has this hash. 0: it has none. */
 
     struct tide__logs_pairs pairs;
     struct tide_map streams;

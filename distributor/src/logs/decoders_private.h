@@ -8,7 +8,7 @@
 /* What a URL says about lines and JSON documents. Everything is borrowed, and may be empty. */
 struct tide__logs_params {
     struct tide_slice index;         /* For actions of _bulk that name none. */
-    struct tide_slice id;            /* Of a single document. */
+    struct tide_slice id;            /* Only a single document has an id. */
     struct tide_slice time_field;    /* Replaces the usual fields with a document's time. */
     struct tide_slice label_fields;  /* Names of fields that become labels, separated by commas. */
     struct tide_labels extra_labels; /* In any order. */

@@ -156,7 +156,8 @@ static struct tide_slice service_of(const struct tide__logs_batch *batch,
 static bool add_line(struct tide__logs_batch *batch, struct tide_slice line,
                      const struct tide_json_value *document, const struct tide__logs_params *params)
 {
-    const char *problem = batch->pairs.problem; /* Of the line, not of its labels. */
+    /* This is the problem of the line, not of its labels. */
+    const char *problem = batch->pairs.problem;
     struct tide_slice names = params->label_fields;
 
     while (names.len > 0 && document != NULL &&

@@ -12,7 +12,7 @@
 struct tide__logs_event {
     struct tide__logs_event *next;
     struct tide_logs_entry entry;
-    uint64_t id_hash; /* Of the id that its sender gave it. 0: it has none. */
+    uint64_t id_hash; /* The id that its sender gave it has this hash. 0: it has none. */
     size_t position;  /* The number of equal entries before it. */
 };
 

@@ -11,7 +11,7 @@
 struct resource {
     struct tide_slice record; /* The wire bytes of the Resource. */
     struct tide_hash128 key;
-    uint64_t hash;     /* Of the record, without a seed. */
+    uint64_t hash;     /* This hashes the record, without a seed. */
     int64_t *times_ms; /* The times of its data points, in any order. */
     size_t time_count;
     size_t time_capacity;

@@ -10,7 +10,7 @@
 #define VALUE_BYTES_MAX ((size_t)256 << 10)
 #define TENANT_DATABASES_MAX 100u
 #define NAME_BYTES_MAX 255u
-/* Of compare-and-swap, while other clients create their databases. */
+/* Limits the attempts at compare-and-swap, while other clients create their databases. */
 #define ATTEMPTS_MAX 8
 
 /* ---- The list ---- */

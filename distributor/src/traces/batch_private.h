@@ -14,8 +14,8 @@ enum {
     TIDE__SPAN_ATTRIBUTES,
     TIDE__SPAN_EVENTS,
     TIDE__SPAN_LINKS,
-    TIDE__ITEM_ATTRIBUTES, /* Of an event or a link. */
-    TIDE__NESTED_VALUES,   /* Of arrays and maps: one for each depth. */
+    TIDE__ITEM_ATTRIBUTES, /* It holds the attributes of an event or a link. */
+    TIDE__NESTED_VALUES,   /* Arrays and maps have one of these for each depth. */
     TIDE__TRACES_BUFFERS = TIDE__NESTED_VALUES + TIDE_ATTRIBUTE_DEPTH_MAX
 };
 

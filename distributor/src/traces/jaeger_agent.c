@@ -39,7 +39,7 @@ struct tide_jaeger_agent {
     struct tide_worker *receiver, *writer;
     int stop_fd; /* Closing it ends the receiver. */
 
-    /* Of the receiver: the sockets, and the other end of stop_fd. -1: not open. */
+    /* The receiver polls the sockets, and the other end of stop_fd. -1: not open. */
     struct pollfd polled[TIDE_JAEGER_AGENT_PORTS + 1];
     uint32_t kernel_drops[TIDE_JAEGER_AGENT_PORTS];
     uint8_t datagram[DATAGRAM_BYTES_MAX];

@@ -24,7 +24,7 @@
 
 struct tenant {
     struct tide_map_node node;
-    struct catalog blocks; /* Of all shards that were listed. */
+    struct catalog blocks; /* These are its blocks in all shards that were listed. */
 };
 
 /* The limit for one tenant and signal, in a shard on this node. */

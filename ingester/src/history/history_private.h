@@ -151,7 +151,7 @@ struct chain {
     struct history history;
     const History__Description *description;
     struct tide_arena *arena; /* Holds the description. */
-    bool has_rival;           /* Of its last manifest. */
+    bool has_rival;           /* Its last manifest has a rival. */
 };
 /* Returns tide__manifest_has_rival() for a manifest that has been read. */
 bool tide__stored_manifest_has_rival(const struct tide_manifest_list *manifests,
@@ -214,9 +214,10 @@ struct merge {
 
     /* The result. The caller calls tide__merge_deinit(), also after an error. */
     struct history merged;
-    struct catalog added;     /* The merged live blocks that are not live in the manifest. */
-    struct catalog lost;      /* Live blocks of the manifest that no longer exist. */
-    size_t dropped_deletions; /* Of the shard, which are not in force in the manifest. */
+    struct catalog added; /* The merged live blocks that are not live in the manifest. */
+    struct catalog lost;  /* Live blocks of the manifest that no longer exist. */
+    /* The shard has this many deletions that are not in force in the manifest. */
+    size_t dropped_deletions;
 };
 /* Errors: TIDE_ERR_UNAVAILABLE, it is read-only, and a new block has not arrived in the store yet;
  * TIDE_ERR_NO_MEMORY; those of `exists`. It uses neither a store nor a clock by itself. */
@@ -264,7 +265,7 @@ struct writer_facts {
     enum manifest_origin origin; /* These two are of the shard's last manifest. */
     uint32_t own_epoch;
     bool is_store_ahead;
-    uint32_t manifest_epoch;    /* Of the shard's newest manifest in the store. */
+    uint32_t manifest_epoch;    /* The shard's newest manifest in the store has this epoch. */
     bool is_other_shard_fenced; /* A replica on this node is. */
 };
 /* Returns the facts that follow from a shard's last manifests, and from a listing of its manifests
@@ -349,7 +350,7 @@ TIDE_CHECK_RESULT enum tide_err tide__replicas_check(struct replicas_check *chec
 struct adoption {
     struct tide_ingester *ingester;
     uint32_t shard;
-    struct shard_state *state; /* Of the shard, whose leadership is confirmed. */
+    struct shard_state *state; /* This is the state of the shard, whose leadership is confirmed. */
     enum tier tier;
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
@@ -405,7 +406,7 @@ struct manifest_writer {
     struct history published; /* What the chain says. */
     uint64_t snapshot_number, snapshot_bytes, delta_bytes, description_hash;
     int64_t snapshot_due_ms, heartbeat_due_ms; /* By tide_clock_mono_ms(). */
-    /* Of a follower: the last id in the Raft log for which its folder has a manifest. */
+    /* A follower's folder has a manifest for this id of the Raft log, and for no later one. */
     struct tide_manifest_id followed;
 };
 
@@ -451,7 +452,7 @@ enum block_place {
 /* What is known about one copy. All zeros is a copy of which nothing is known, and which stays. */
 struct block_facts {
     enum block_status status;
-    enum mark_reason reason; /* Of its mark, if it has one. */
+    enum mark_reason reason; /* The block was marked for this reason, if it has a mark. */
     enum block_place place;
     bool is_missing;    /* The place has no intact copy. */
     bool homes_have_it; /* Each home has just confirmed that it has a copy. */
@@ -531,7 +532,7 @@ int64_t tide__gc_reader_wait_ms(const struct gc_policy *policy, struct mark mark
 
 /* A listing of a store, for a sweep. */
 struct store_listing {
-    uint64_t *hashes; /* Of all names, sorted. */
+    uint64_t *hashes; /* These are the hashes of all names, sorted. */
     size_t count, capacity;
     struct links *links;
 };

@@ -56,8 +56,9 @@ TIDE_COUNTER(failures, "tide_ingester_manifest_failures_total", "",
 
 struct tier_shard {
     struct manifest_writer writer;
-    _Atomic uint32_t seen_version; /* Of tide_ingester.history_versions, at the last visit. */
-    _Atomic int64_t visit_ms;      /* When the next visit is due, by tide_clock_mono_ms(). */
+    /* The last visit saw this value in tide_ingester.history_versions. */
+    _Atomic uint32_t seen_version;
+    _Atomic int64_t visit_ms; /* When the next visit is due, by tide_clock_mono_ms(). */
     _Atomic uint64_t restorable_bytes;
     _Atomic uint32_t failures;     /* Consecutive ones. */
     _Atomic bool is_following;     /* The last visit was that of a follower. */

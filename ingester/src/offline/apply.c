@@ -17,7 +17,8 @@ struct repair_run {
     struct tide_objects *store; /* That of the survey's tier, but writable. */
     uint32_t epoch;
     char path[PATH_BYTES];
-    uint64_t last_index;               /* Of all shards, before any block was rewritten. */
+    /* This was the highest index of all shards before any block was rewritten. */
+    uint64_t last_index;
     const struct stored_block *source; /* The block that is being rewritten. */
 };
 

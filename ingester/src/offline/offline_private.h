@@ -45,7 +45,7 @@ struct survey {
     struct tide_arena *arena;
     struct tide_objects *objects; /* Reads any block by its name. */
     enum tier tier;               /* The first one that has a history. */
-    struct tide_objects *store;   /* Of that tier. */
+    struct tide_objects *store;   /* This is the store of that tier. */
     bool holds_backups;
 
     struct tide_map blocks; /* struct stored_block */

@@ -55,7 +55,7 @@ struct division {
 struct quota_rounds {
     pthread_mutex_t lock; /* Guards the table, and what shards need. Taken alone. */
     struct tide_map divisions;
-    size_t part_count;                /* Of all divisions. */
+    size_t part_count;                /* All divisions together have so many parts. */
     uint32_t shards[TIDE_SHARDS_MAX]; /* Room for those of one tenant. */
 
     /* For the worker alone. */

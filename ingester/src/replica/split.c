@@ -334,7 +334,7 @@ struct halves {
     struct shard_state *whole, *lower, *upper;
     struct split_copies *copies;
     size_t copied_heads;   /* Those that were copied ahead. */
-    enum tide_err errs[2]; /* Of the lower and the upper half. */
+    enum tide_err errs[2]; /* The lower and the upper half each have a result. */
     struct tide_diag diags[2];
 };
 

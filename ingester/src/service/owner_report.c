@@ -8,7 +8,7 @@ struct report {
     const Shard__Request *request;
     struct tide_arena *arena;
     Shard__Response *response;
-    struct tide_map tenants; /* Of struct reported_tenant. */
+    struct tide_map tenants; /* Its entries are struct reported_tenant. */
     enum tide_err err;
 };
 

@@ -11,7 +11,7 @@
 struct tenant_totals {
     struct tide_map_node node;        /* The key is the tenant. */
     struct tide_tenant_owners result; /* Its list is set by tide__tenant_totals_finish(). */
-    struct tide_map owners;           /* Of struct owner_total. */
+    struct tide_map owners;           /* Its entries are struct owner_total. */
     uint64_t stored_bytes[TIDE_SIGNALS];
     bool has_other_label; /* Its shards disagree, because the settings are changing. */
     /* Set by tide__tenant_totals_finish(): what its shards should change. NULL: nothing. */
@@ -22,7 +22,7 @@ struct tenant_totals {
 /* Begins with its arena and an empty map. */
 struct owner_totals {
     struct tide_arena *arena; /* Holds all entries and results. */
-    struct tide_map tenants;  /* Of struct tenant_totals. */
+    struct tide_map tenants;  /* Its entries are struct tenant_totals. */
 };
 /* Frees what is not in the arena. */
 void tide__owner_totals_deinit(struct owner_totals *totals);

@@ -46,7 +46,7 @@ struct listing {
     struct tide_shard *shard;
     struct tide_arena *arena;
     Shard__Response *response;
-    size_t bytes; /* Of its pushes. */
+    size_t bytes; /* The pushes in the response have this size. */
 
     /* The current step. */
     const struct head *head;

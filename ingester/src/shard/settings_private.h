@@ -17,7 +17,7 @@
 
 /* The retention of one selector. */
 struct selector_rule {
-    uint64_t hash; /* Of the matchers and the signal. */
+    uint64_t hash; /* This hashes the matchers and the signal. */
     enum tide_signal_id signal;
     int64_t time_ms;
     const struct tide_matcher

@@ -42,8 +42,8 @@ struct head {
     struct head *next; /* In its bucket. */
     bool is_copied;    /* In a retired state: the halves of the split do not need its checkpoint. */
     bool has_blocks;   /* For tide__state_prune(). */
-    _Atomic uint64_t
-        written_bytes; /* Of the pushes applied in this process. Relaxed: a statistic. */
+    _Atomic uint64_t written_bytes; /* The pushes that this process has applied have this size.
+                                       Relaxed: a statistic. */
 };
 
 /* A flush that has begun; see flush_seal.c. */
@@ -158,7 +158,7 @@ struct shard_state {
     int64_t truncated_ms; /* Time of the log when retention last deleted samples, in steps of ten
                              minutes. */
     struct seal seal;
-    struct tide_map owner_tables; /* Of struct owner_table. */
+    struct tide_map owner_tables; /* Its entries are struct owner_table. */
     /* Other threads read these two as hints; see vacuum.c. Relaxed. */
     _Atomic bool has_vacuums;  /* The log has had a VACUUM item. */
     _Atomic bool is_vacuuming; /* A head waits for the next one. */
@@ -222,8 +222,10 @@ struct tide_shard {
      * tide_clock_mono_ms(). INT64_MIN: too few clocks are known. Relaxed. */
     _Atomic int64_t clock_offset_ms;
 
-    _Atomic uint64_t written_bytes;      /* Of the pushes applied in this process. Relaxed. */
-    _Atomic uint64_t decompressed_bytes; /* Of those applied since the last checkpoint. Relaxed. */
+    /* The pushes that this process has applied have this size. Relaxed. */
+    _Atomic uint64_t written_bytes;
+    /* Those since the last checkpoint were decompressed to this size. Relaxed. */
+    _Atomic uint64_t decompressed_bytes;
 
     /* For the background worker alone. */
     int64_t clock_told_ms; /* tide_clock_mono_ms() when the time was last written into the log; 0:
@@ -322,7 +324,7 @@ struct tide_ingester {
     struct tide_ingester_cluster cluster; /* A copy of the option. All zeros without a cluster. */
     char *data_dir;
     uint64_t identity_seed;
-    uint64_t writer_id; /* Of this installation, in writer records (tide/manifest/writers.h). */
+    uint64_t writer_id; /* Writer records name this installation by it (tide/manifest/writers.h). */
     bool is_attached;   /* Without a cluster: the data directory began on an existing store. */
     struct tide_raft_node *node;
     struct tide_push_sink sink;

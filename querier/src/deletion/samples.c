@@ -1,7 +1,7 @@
 /* Deletes samples. Source: Prometheus documentation, "TSDB Admin APIs". */
 #include "deletion_private.h"
 
-/* Of the regular expressions of all selectors, which are in memory together. */
+/* Limits the regular expressions of all selectors, which are in memory together. */
 #define INSTRUCTIONS_MAX 2000000u
 
 /* Returns whether one of `count` selections has a series. */

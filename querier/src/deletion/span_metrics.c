@@ -20,9 +20,9 @@
 /* With more values, or more spans for one, a scan of all spans takes the place of searches. */
 #define SEARCHED_VALUES_MAX 1000u
 #define SEARCHED_SPANS_MAX 10000u
-/* Of the values in one tombstone. */
+/* Limits the size of the values in one tombstone. */
 #define ALTERNATION_BYTES_MAX 16384u
-/* Of a response. */
+/* Limits the warnings in a response. */
 #define WARNINGS_MAX 1000u
 #define FIELDS_MAX (1 + TIDE_SPAN_DIMENSIONS_MAX + TIDE_SPAN_PEER_KEYS)
 

@@ -178,7 +178,7 @@ static void write_path(struct detector *d, struct tide_json *json, const struct 
 
 /* ---- The response ---- */
 
-/* Of the types that all values of a field have, the first counts. */
+/* A field gets the first of these types that all its values have. */
 static const char *const type_names[] = {"int", "float", "boolean", "duration", "bytes", "string"};
 
 /* Returns a bit for each type that a value has. */

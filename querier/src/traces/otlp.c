@@ -374,7 +374,7 @@ static void put_span(struct writer *w, struct tide_trace_id trace_id, const stru
 struct cursor {
     struct tide_trace_id trace_id;
     const struct tide_span **next, **end;
-    size_t batch_end; /* Of protobuf in the buffer. */
+    size_t batch_end; /* For protobuf, the current batch ends here in the buffer. */
 };
 
 /* Returns whether the next span belongs into the ResourceSpans of an earlier one. */

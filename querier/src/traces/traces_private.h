@@ -29,7 +29,7 @@ struct traces_request {
     } kind;
     struct tide_traces_params params; /* The caller sets the times and the query. */
     struct tide_trace_id id;
-    struct tide_slice name; /* Of a service or a tag. */
+    struct tide_slice name; /* This names a service or a tag. */
     struct tide_traces_search search;
     unsigned scopes;
     uint32_t limit;

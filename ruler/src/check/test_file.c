@@ -421,7 +421,7 @@ static int compare_series(const void *a, const void *b)
     return order != 0 ? order : (x->place > y->place) - (x->place < y->place);
 }
 
-/* Of several items with the same series only the last one counts, as in promtool. */
+/* If several items have the same series, only the last one counts, as in promtool. */
 static void drop_repeated_series(struct tide__unit_test *test)
 {
     size_t kept = 0;

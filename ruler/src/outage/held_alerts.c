@@ -43,7 +43,7 @@ struct input {
     const struct tide__group *group; /* These two are only compared, since they may be gone. */
     const struct tide__rule *rule;
     struct tide_promql query;
-    struct tide__influence influence; /* Of the root of the query. */
+    struct tide__influence influence; /* This is the influence on the root of the query. */
     int64_t delay_ms; /* How long other groups may need to pass its input on to the alerts. */
 };
 

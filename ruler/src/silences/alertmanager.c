@@ -12,7 +12,8 @@
 #define RESPONSE_BYTES_MAX ((size_t)32 << 20)
 /* A list ends before the item that would exceed this. The rest is room for the envelope. */
 #define LIST_BYTES_MAX (TIDE_CLUSTER_RESPONSE_BYTES_MAX - 1024u)
-/* Of a tenant. Expired ones count, because Alertmanager keeps them in memory for days. */
+/* Limits the silences of a tenant. Expired ones count, because Alertmanager keeps them in memory
+ * for days. */
 #define SILENCES_MAX 1000u
 /* A person waits, and the next Alertmanager may respond. */
 #define REQUEST_MS_MAX 8000

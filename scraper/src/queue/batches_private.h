@@ -23,12 +23,14 @@ struct tide__batch {
     struct tide_buf body;
     struct tide_buf content; /* That of a file, while the disk does not take it. */
     bool is_saved;           /* They are in its file. */
-    uint64_t file_bytes;     /* Of its file, which may still have stored records. 0: it has none. */
+    /* Its file has this size, and may still have stored records. 0: it has none. */
+    uint64_t file_bytes;
     uint32_t file_record_count;
 
-    uint32_t read_failures; /* Of its file. For the writer that has taken it. */
-    bool is_open;           /* It takes more scrapes. */
-    bool is_deferred;       /* It is fresh, but waits for the queue's deferred_ms. */
+    /* How often its file could not be read. Only the writer that has the batch uses this. */
+    uint32_t read_failures;
+    bool is_open;     /* It takes more scrapes. */
+    bool is_deferred; /* It is fresh, but waits for the queue's deferred_ms. */
     bool is_backlog, is_taken, is_spilling;
 };
 

@@ -96,7 +96,7 @@ struct sorter {
     int64_t now_ms;
     const struct tide_push_reject *rejects; /* Those of this and later records, sorted. */
     size_t reject_count;
-    uint32_t index; /* Of the next series record. */
+    uint32_t index; /* The next series record has this index. */
 
     /* The section at hand. */
     uint64_t target;

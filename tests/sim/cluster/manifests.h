@@ -19,7 +19,7 @@ struct listed_block {
     enum block_state state;
     uint64_t index;
     enum bucket bucket;
-    char key[KEY_BYTES]; /* Of its object. */
+    char key[KEY_BYTES]; /* Its object has this key. */
 };
 
 struct manifest_id {

@@ -53,7 +53,7 @@ struct client {
 
     struct item *items; /* They move when one is added, so keep no pointer while others run. */
     size_t item_count, item_capacity;
-    int64_t requests_begun, requests_ended; /* Of those that change items. */
+    int64_t requests_begun, requests_ended; /* These count the requests that change items. */
 };
 
 #define CLIENTS_MAX 16

@@ -17,8 +17,9 @@ void protobuf_encode(struct tide_buf *text);
 
 struct protobuf_field {
     uint64_t number;
-    uint64_t value;          /* Of a varint, or the bits of a fixed number. */
-    struct tide_slice bytes; /* Of a message or a string. They are borrowed from the message. */
+    uint64_t value; /* This is the value of a varint, or the bits of a fixed number. */
+    /* A message or a string has these. They are borrowed from the message. */
+    struct tide_slice bytes;
 };
 /* Reads the next field of a message, or returns false at its end. Fails the run if it is malformed.
  */

@@ -8,7 +8,7 @@
 #include <jansson.h>
 
 #define QUERY_UNSET INT64_MIN
-/* Of a response, or of one message of a live tail. */
+/* Limits a response, or one message of a live tail. */
 #define QUERY_RESPONSE_BYTES_MAX ((size_t)1 << 30)
 
 /* Times are in milliseconds, or QUERY_UNSET. */

@@ -43,7 +43,7 @@ enum config_property {
 struct config_key {
     const char *name; /* With its sections, such as "query.timeout". NULL: only tenants have it. */
     enum config_type type;
-    uint32_t offset; /* Of the member, as is size. */
+    uint32_t offset; /* The member has this offset, and the size below. */
     size_t size;
     /* The default. NULL: none, or config.c computes it and default_help describes it. */
     const char *fallback;

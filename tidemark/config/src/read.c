@@ -14,7 +14,7 @@
 struct reader {
     struct tide_yaml yaml; /* Its errors go to cause. Its path is NULL unless it reads a file. */
     struct tide_diag cause;
-    const char *origin; /* Of all values, unless it reads a file. */
+    const char *origin; /* All values have this origin, unless it reads a file. */
     struct tide_diag *diag;
 };
 

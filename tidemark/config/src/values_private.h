@@ -12,7 +12,7 @@ struct tide_config_value {
     const char *text;   /* A scalar as it was written. */
     uint64_t number;    /* Its value, unless it is a string. Of a fraction: its bits. */
     struct tide_config_strings strings;
-    struct tide_config_values *items; /* Of a CONFIG_LIST. */
+    struct tide_config_values *items; /* Only a CONFIG_LIST has items. */
     size_t count, capacity;
 };
 
@@ -20,7 +20,7 @@ struct tide_config_values {
     const struct config_table *table;
     struct tide_arena *arena; /* Holds everything. */
     const char *prefix;       /* Precedes keys in messages: "", or such as "limits.tenants[0].". */
-    const char *origin;       /* Of the mapping, or NULL. */
+    const char *origin;       /* The mapping has this origin, or NULL. */
     struct tide_config_value *first;
 };
 

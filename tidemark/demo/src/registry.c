@@ -15,7 +15,7 @@ struct key {
 
 struct scrape {
     int64_t time_ms;
-    double value;                      /* Of a histogram: its sum. */
+    double value;                      /* For a histogram, this is its sum. */
     double buckets[FAMILY_BOUNDS_MAX]; /* Cumulative. */
     double count;
     struct {
@@ -131,7 +131,7 @@ void tide__registry_scrape(struct registry *registry, int64_t time_ms)
 /* One of the series of a metric. */
 struct series {
     const char *suffix;
-    size_t offset; /* Of its value in a scrape. */
+    size_t offset; /* Its value is here in a scrape. */
     /* A bucket has the exemplars above lower_s, up to upper_s. Both are 0 in other series. */
     double lower_s, upper_s;
 };

@@ -12,7 +12,8 @@
 struct family {
     const char *name;
     const char *labels[FAMILY_LABELS_MAX]; /* Names. The unused ones are NULL. */
-    double bounds_s[FAMILY_BOUNDS_MAX];    /* Of a histogram, rising. The unused ones are 0. */
+    /* A histogram has these bounds, rising. The unused ones are 0. */
+    double bounds_s[FAMILY_BOUNDS_MAX];
 };
 
 /* The values of a family's labels. They are told apart by their addresses, and borrowed as long as

@@ -4,7 +4,7 @@
 
 /* How often an optional call is made. */
 #define OPTIONAL_PROBABILITY 0.5
-/* Of the busiest services, on a good day. */
+/* The busiest services fail so often on a good day. */
 #define BACKGROUND_ERROR_RATIO 0.0006
 
 struct row {

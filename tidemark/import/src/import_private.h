@@ -64,7 +64,7 @@ struct import {
     _Atomic int64_t printed_ms;
     _Atomic int64_t done, resumed; /* Work in this run and in earlier ones: see run.c. */
     _Atomic uint64_t samples;      /* Sent, measured or compared. */
-    atomic_uint unreadable_ranges; /* Of a server. */
+    atomic_uint unreadable_ranges; /* A server has failed to return so many ranges. */
     atomic_bool has_failed;        /* Stops all threads. */
 };
 

@@ -62,7 +62,7 @@ struct merge {
     struct cursor *cursors;
     struct cursor **current; /* Those that have the current series. */
     size_t count, current_count;
-    uint64_t series_total, series_unreported; /* Of all cursors together. */
+    uint64_t series_total, series_unreported; /* These count the series of all cursors together. */
     /* For a task with a resolution: the windows of the current series in one block, and in all. */
     struct tide_tsdb_windows block_windows, windows;
 

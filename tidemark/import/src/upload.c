@@ -57,7 +57,7 @@ struct uploader {
     struct tide_arena *arena, *scratch;
     struct buffered_series *series;
     size_t series_count, series_capacity;
-    struct tide_labels labels; /* Of the current series. */
+    struct tide_labels labels; /* The current series has these labels. */
     const char *fault;         /* Why the server would refuse these labels, or NULL. */
 
     char dir[PATH_BYTES]; /* Has the runs. It is empty until the directory exists. */

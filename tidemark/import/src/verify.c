@@ -75,7 +75,7 @@ struct comparison {
     struct tide_map names;
     struct entry *entries;
     size_t entry_count, entry_capacity;
-    uint64_t samples; /* Of Tidemark. */
+    uint64_t samples; /* Tidemark has so many samples. */
 
     int64_t resolution_ms;
     const char *aggregate;    /* The one that is being read. NULL for raw samples. */

@@ -10,7 +10,7 @@ import { countQuery } from "./logql";
 
 const VALUES = 8;
 const SAMPLE = 500; /* Fields are listed if one of this many lines has them. */
-const FIELDS_MAX = 100; /* Of each group. */
+const FIELDS_MAX = 100; /* Each group shows at most so many. */
 const GROUPS: [string, Kind[]][] = [
   ["Stream labels", ["stream"]],
   ["Metadata and parsed labels", ["label"]],

@@ -37,7 +37,7 @@ const ALIASES = new Map([
   ["fatal", "critical"],
   ["warning", "warn"],
 ]);
-const DEPTH_MAX = 8; /* Of the objects in a JSON line whose fields are listed. */
+const DEPTH_MAX = 8; /* Objects in a JSON line have their fields listed down to this depth. */
 
 export function levelOf(detected = ""): Level {
   const name = ALIASES.get(detected) ?? detected;

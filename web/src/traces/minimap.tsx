@@ -2,8 +2,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Interval, Span, Trace } from "./trace";
 
-const [WIDTH, HEIGHT] = [1600, 96]; /* Of the canvas, which the browser stretches. */
-const DRAG_MIN = 0.005; /* Of the width. Less is a click. */
+/* This is the size of the canvas, which the browser stretches. */
+const [WIDTH, HEIGHT] = [1600, 96];
+const DRAG_MIN = 0.005; /* A drag covers at least this part of the width. Less is a click. */
 
 interface MinimapProps {
   trace: Trace;

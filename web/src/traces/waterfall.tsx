@@ -6,8 +6,8 @@ import { since, ticksOf, tickText, visibleSpans, type Interval, type Span, type 
 const ROW_REM = 1.75;
 const SPARE_ROWS = 5; /* Above and below the view, for fast scrolling. */
 const INDENT_PIXELS = 12;
-const INDENTS_SHARE = 0.19; /* Of the width. Deep trees get narrower indents. */
-const MARKS_MAX = 50; /* Of the events, and of the parts of the critical path, in one row. */
+const INDENTS_SHARE = 0.19; /* Indents take this part of the width. Deep trees get narrower ones. */
+const MARKS_MAX = 50; /* One row shows at most so many events, and parts of the critical path. */
 const TICK_PIXELS = 100;
 const LABEL_PIXELS = 66; /* The room for a time. */
 

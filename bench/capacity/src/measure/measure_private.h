@@ -24,7 +24,7 @@ struct measure_options {
     int64_t head_ms;     /* How much of the past the heads get. */
     int64_t step_ms;     /* For how long writes and queries are measured together. */
     int64_t interval_ms; /* 0, or the scrape interval that replaces the recorded ones. */
-    double viewers;      /* Of each dashboard. */
+    double viewers;      /* So many people watch each dashboard. */
     bool measures[TOPOLOGY_COUNT];
     bool wants_signals[SIGNAL_COUNT]; /* They are generated if the recording lacks them. */
 };

@@ -58,7 +58,7 @@ struct points_run {
     struct run runs[RUNS_MAX];
     struct point *points[RUNS_MAX]; /* In the session's measurements. */
     struct window windows[WINDOW_COUNT][RUNS_MAX];
-    double filled_samples[RUNS_MAX]; /* Of one sender, in filled_s. */
+    double filled_samples[RUNS_MAX]; /* One sender has sent so many samples in filled_s. */
     double filled_s;
 };
 

@@ -66,9 +66,9 @@ void tide__testbed_reset_memory_peak(struct testbed *testbed);
 
 /* What the processes report about themselves. */
 struct testbed_report {
-    double heap_bytes;       /* Of the node that has the most, */
+    double heap_bytes;       /* This is the heap of the node that has the most, */
     double heap_bytes_min;   /* and of the one that has the least. */
-    double chunk_file_bytes; /* Of the node that has the most. */
+    double chunk_file_bytes; /* This is the chunk file of the node that has the most. */
     /* Sums over all nodes since their start. */
     double checkpoints, flushed_samples, peer_bytes;
 };

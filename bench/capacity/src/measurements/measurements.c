@@ -181,7 +181,7 @@ json_t *tide__measurements_json(const struct measurements *m)
 /* An object of the file. The first error is kept, so that a caller checks only once. */
 struct reader {
     const json_t *object;
-    const char *path; /* Of the object, with a final dot: "workload.". */
+    const char *path; /* The path of the object ends with a dot: "workload.". */
     enum tide_err *err;
     struct tide_diag *diag;
 };

@@ -80,8 +80,8 @@ enum bulk_signal { SIGNAL_LOGS, SIGNAL_SPANS, SIGNAL_COUNT };
 
 struct signal_row {
     const char *key;     /* In JSON, and for people. */
-    const char *unit;    /* Of its amount, for people. */
-    const char *section; /* Of the configuration. */
+    const char *unit;    /* People read the signal's amount in this unit. */
+    const char *section; /* This section of the configuration is about the signal. */
     enum unit amount_unit;
 };
 extern const struct signal_row tide__signals[SIGNAL_COUNT];

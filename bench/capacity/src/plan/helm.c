@@ -85,7 +85,7 @@ static void print_resources(const struct capacity_plan *plan, double cores, doub
 
 struct role {
     const char *name;
-    double cores;    /* Of all its pods together. */
+    double cores;    /* All its pods together have so many cores. */
     double pods_min; /* That must work, whatever their cores. */
     double pod_bytes;
 };

@@ -45,7 +45,7 @@ struct capacity_load {
 /* One copy of all blocks, when the retention is reached. */
 struct capacity_blocks {
     double raw_bytes, downsampled_bytes;
-    double bytes_per_day; /* Of raw samples, after compaction. */
+    double bytes_per_day; /* The raw samples of a day take so much after compaction. */
 };
 
 /* What a plan knows about lines or spans. It is all 0 if its load has none. */

@@ -45,7 +45,7 @@ struct replay_counter {
 struct replay_level {
     double scale;
     double lowest, highest;
-    double units[]; /* Of each sample. */
+    double units[]; /* Each sample has its value here. */
 };
 
 struct replay_series {

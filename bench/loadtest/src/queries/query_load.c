@@ -22,9 +22,9 @@ struct query_worker {
     struct query_load *query_load;
     struct tide_api api;
     struct tide_buf text;
-    struct tide_slice origin; /* Of its query, if that is a recorded one. */
+    struct tide_slice origin; /* Its query comes from here, if that is a recorded one. */
     pthread_t thread;
-    double due_ms; /* Of its query, or infinity. Guarded by the lock. */
+    double due_ms; /* Its query is due then; infinity: it has none. Guarded by the lock. */
 };
 
 struct query_load {
@@ -48,7 +48,7 @@ struct query_load {
 struct task {
     bool is_check;
     uint64_t turn; /* Counts the checks, or the queries. */
-    size_t index;  /* Of the query in the set. */
+    size_t index;  /* The query has this index in the set. */
 };
 
 static double next_check_ms_locked(const struct query_load *p)

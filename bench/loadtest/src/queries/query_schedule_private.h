@@ -10,7 +10,7 @@
 
 struct query_turn {
     double due_ms; /* Since the schedule began. */
-    size_t index;  /* Of the query in its set. */
+    size_t index;  /* The query has this index in its set. */
 };
 
 struct query_schedule {

@@ -15,7 +15,7 @@ struct query_set {
     size_t count; /* May be 0. */
     /* Above 0 for the built-in queries, which share this rate. Their texts are templates. */
     double built_in_per_s;
-    double viewers; /* Of each dashboard. With 0, no panel is sent. */
+    double viewers; /* So many people watch each dashboard. With 0, no panel is sent. */
 };
 
 /* Returns rules over all services of the built-in fleet, and graphs of one. */

@@ -24,7 +24,7 @@ struct long_query {
     /* The text before the selector, and the text after its range. `$` stands for the label that
      * names a service. */
     const char *before, *after;
-    const char *suffix; /* Of the metric's name. */
+    const char *suffix; /* The metric's name ends with this. */
     bool one_service, is_graph;
 };
 

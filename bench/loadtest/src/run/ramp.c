@@ -83,7 +83,7 @@ static enum tide_err conclude(const struct run *run, const struct search *search
 enum tide_err tide__ramp(struct run *run, struct tide_diag *diag)
 {
     struct search search = {0};
-    json_t *without_data = NULL; /* Of the largest step that held. */
+    json_t *without_data = NULL; /* This is from the largest step that held. */
     enum tide_err err = TIDE_OK;
 
     tide__step_print_head(run->out);

@@ -38,8 +38,9 @@ struct run_options {
     uint32_t steps_max;  /* 0: no limit. */
     double grow;         /* How many times the series of the step before a step has. */
     int64_t step_ms;
-    uint32_t fill_scrapes; /* Of the recent past, which the new series of a step get before it. */
-    int64_t fill_time_ms;  /* They are spread over at least this time. */
+    /* The new series of a step first get so many scrapes of the recent past. */
+    uint32_t fill_scrapes;
+    int64_t fill_time_ms; /* They are spread over at least this time. */
     int64_t overload_ms;
     int64_t rollout_ms, catch_up_ms; /* 0, or at least an interval. */
     int64_t recovery_ms_max;

@@ -16,13 +16,13 @@ enum step_figure {
 
 struct step {
     uint32_t series;
-    struct load load; /* Of the fill, unless is_filled. */
+    struct load load; /* This is the load of the fill, unless is_filled. */
     bool is_filled, has_flushed;
     double lowest[STEP_FIGURES], highest[STEP_FIGURES]; /* Among the parts. NAN: unknown. */
     struct verdict verdict;
     struct bottleneck bottleneck; /* Only with a broken objective. */
     /* The caller owns these two. */
-    json_t *without_data; /* Of tide__review_queries(), or NULL. */
+    json_t *without_data; /* This is the result of tide__review_queries(), or NULL. */
     json_t *json;         /* For saved runs. */
 };
 

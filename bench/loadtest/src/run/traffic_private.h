@@ -16,7 +16,7 @@ struct load {
     struct query_load_stats asked;
     double tool_cpu_s;
     double store_cpu_s; /* NAN: unknown. */
-    /* Of all programs on this machine. 0 if the store is elsewhere. */
+    /* These count all programs on this machine. They are 0 if the store is elsewhere. */
     double machine_cpu_s, io_wait_s;
     double lag_s, memory_bytes; /* The highest ones. NAN: unknown. */
     bool has_ended;             /* A process of the store has. */

@@ -18,9 +18,9 @@ struct batch {
     uint32_t last_target;
     uint32_t series_count, marker_count;
     uint32_t tenant;
-    uint32_t sender;       /* Of an HA pair, from 0. */
+    uint32_t sender;       /* The senders of an HA pair count from 0. */
     uint32_t stride;       /* The distance between its scrapes. */
-    uint32_t samples_each; /* Of each series, in a full request. */
+    uint32_t samples_each; /* Each series has so many samples in a full request. */
     uint32_t next_scrape;  /* The first one that it has not sent. The caller advances it. */
     int64_t sent_scrape;   /* The first one of the request before. The caller sets it. */
     int64_t offset_ms;     /* Within the interval, of its last target. */

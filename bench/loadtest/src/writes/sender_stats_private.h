@@ -18,7 +18,7 @@ struct sender_stats {
     uint64_t failures;     /* Requests that were rejected permanently or tried long enough, */
     uint64_t lost_samples; /* with the samples in them. */
     uint64_t waiting_ns;   /* For responses, over all connections. */
-    /* Of acknowledged requests. With on_time, from when they were due. */
+    /* Only acknowledged requests count. With on_time, their latency begins when they were due. */
     struct latencies latencies;
 
     uint32_t connections;

@@ -7,7 +7,7 @@
 /* Threads: one at a time. Only `path` and `offset` are public. */
 struct file_input {
     const char *path;
-    uint64_t offset; /* Of the next byte in the unpacked content. */
+    uint64_t offset; /* The next byte is here in the unpacked content. */
     struct gzFile_s *file;
     struct tide_buf buffer;
     size_t start; /* The bytes of the buffer before it have been consumed. */

@@ -28,8 +28,8 @@ enum form { BARE_PROTOBUF, PROTOBUF_WITH_LENGTHS, JSON };
 
 struct span_reader {
     struct recorder *recorder;
-    struct tide_buf requests; /* Of struct tide_slice. */
-    struct tide_map hashes;   /* Of the requests, to recognise those that were sent twice. */
+    struct tide_buf requests; /* This is an array of struct tide_slice. */
+    struct tide_map hashes;   /* The hashes of the requests reveal those that were sent twice. */
     struct tide_buf translated;
     size_t bytes_left;
     uint64_t span_count;

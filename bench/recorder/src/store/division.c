@@ -50,7 +50,7 @@ struct division {
     struct tide_slice label;
     int depth;
     struct tide_map parts;
-    struct tide_buf shares; /* Of struct share, sorted by metric. */
+    struct tide_buf shares; /* This is an array of struct share, sorted by metric. */
 };
 
 static enum tide_err fetch_metric(const struct fetch *fetch, struct metric_series metric,

@@ -24,8 +24,8 @@
 struct download {
     struct tide_map_node node;
     bool is_active, has_histograms;
-    struct tide_buf times;   /* Of int64_t. */
-    struct tide_buf samples; /* Of double, or of struct listed_histogram. */
+    struct tide_buf times;   /* This is an array of int64_t. */
+    struct tide_buf samples; /* This is an array of double, or of struct listed_histogram. */
 };
 
 struct downloads {

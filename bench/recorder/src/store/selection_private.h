@@ -30,7 +30,7 @@ struct selection {
     struct chosen_target *chosen; /* Sorted by kind. */
     size_t chosen_count;
     uint32_t kind_count;
-    /* Of a metric that has more series in one target, only so many are recorded. */
+    /* A metric that has more series in one target is recorded with only so many. */
     uint32_t metric_series_max;
     size_t merged_kind_count; /* Kinds that a similar one stands for, because they are too many. */
     uint64_t dropped_series;  /* Those of the kinds that did not fit even then. */

@@ -19,7 +19,7 @@ struct stores {
     struct surveyed_target *targets; /* Without the second replica of a pair. */
     size_t target_count;
     struct tide_map churn_of_jobs; /* See target.c. */
-    struct tide_map identities;    /* Of struct recorded_identity: see division.c. */
+    struct tide_map identities;    /* Its entries are struct recorded_identity: see division.c. */
     size_t histogram_bytes;        /* The memory of the recorded native histograms. */
     size_t indexed_target_count;   /* The recorded targets whose values are in `identities`. */
 };

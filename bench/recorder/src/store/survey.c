@@ -18,7 +18,7 @@
 struct replica {
     struct tide_map_node node;
     struct surveyed_target target;
-    struct tide_buf metrics; /* Of struct surveyed_metric. */
+    struct tide_buf metrics; /* This is an array of struct surveyed_metric. */
 };
 
 struct survey {

@@ -42,7 +42,7 @@ struct model {
     struct tide_cluster_map *map;
     struct tide_cluster_map *old[MODEL_MAPS_MAX]; /* By version. */
     struct model_node nodes[MODEL_NODES_MAX];     /* By id. */
-    struct model_group *groups;                   /* Of shards, then group 0. */
+    struct model_group *groups; /* Each shard has a group, and group 0 follows them. */
     /* Disks, after model_disks(). A replica that joins copies copy_bytes in each tick. A node keeps
      * what it has of a shard until all members have everything. */
     uint64_t disk_bytes[MODEL_NODES_MAX]; /* By id. */
@@ -52,7 +52,7 @@ struct model {
         uint64_t bytes;
         uint64_t memory_bytes;        /* On each member. */
         uint64_t on[MODEL_NODES_MAX]; /* By id. */
-    } * disks;                        /* Of shards; NULL: disks have no end. */
+    } * disks;                        /* Each shard has one; NULL: disks have no end. */
     uint64_t steps;
     struct tide_placement_node known[MODEL_NODES_MAX]; /* The input of the last step. */
 };

@@ -22,7 +22,7 @@ static struct {
     struct blocks {
         uint64_t bytes, count;
         uint64_t stream_bytes; /* Further bytes, which all have one key. */
-        uint64_t used_bytes;   /* Of each disk. */
+        uint64_t used_bytes;   /* Each disk has so much in use. */
         bool in_s3;
     } blocks;
     struct tide_placement_node nodes[NODES_MAX];

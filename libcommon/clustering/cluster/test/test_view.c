@@ -214,7 +214,7 @@ static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
     map->version = 9; /* Older. */
     tide_cluster_view_offer(lone.view, map);
     map->version = 11;
-    map->cluster_id[0] ^= 1; /* Of another cluster. */
+    map->cluster_id[0] ^= 1; /* Now the map is that of another cluster. */
     tide_cluster_view_offer(lone.view, map);
     map->cluster_id[0] ^= 1;
     rig_sleep_ms(200);

@@ -25,7 +25,8 @@ static _Atomic uint32_t applied;  /* The number of shards by the splits that the
 static _Atomic uint32_t refusals; /* After two of them, the querier hears of all splits. */
 static _Atomic bool hears;
 static unsigned seen[SHARDS];
-static struct tide_slice tenants; /* Of the read. The server checks only the keys of TENANT. */
+/* The read is for these. The server checks only the keys of TENANT. */
+static struct tide_slice tenants;
 
 static void split(uint32_t parent, uint64_t position)
 {

@@ -14,7 +14,7 @@ struct tide__idle_watch {
     /* The last check that the worker has passed; UINT64_MAX while it is not watched. Relaxed: it is
      * read without the lock only to skip the lock. */
     _Atomic uint64_t passed;
-    char note[TIDE__IDLE_NOTE_BYTES]; /* Of its last iteration for a check. */
+    char note[TIDE__IDLE_NOTE_BYTES]; /* Its last iteration for a check has left this note. */
 };
 
 void tide__idle_watch_init(struct tide__idle_watch *watch, struct tide_worker *worker);

@@ -7,7 +7,7 @@
 #include "tide/base/text.h"
 #include "tide/base/unicode.h"
 
-/* Of a selector in a message. */
+/* A message shows at most so much of a selector. */
 #define SHOWN_BYTES_MAX 100u
 
 static const char *const operators[] = {

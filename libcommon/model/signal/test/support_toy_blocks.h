@@ -9,7 +9,7 @@
 /* A downsampled block has the sum of each key's values in intervals of this length. */
 #define TOY_RESOLUTION_MS INT64_C(3600000)
 
-/* Of two records with the same key and time, the larger value counts. */
+/* If two records have the same key and time, the larger value counts. */
 struct toy_record {
     uint64_t key; /* The top 32 bits select the shard, whatever the identity seed. */
     int64_t time_ms;

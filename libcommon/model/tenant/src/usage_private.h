@@ -43,7 +43,7 @@ struct tide_usage {
     uint32_t listed_count;
     int64_t swept_ms;
     size_t share_entry_count;   /* See struct tide__minute_shares. */
-    size_t refused_owner_count; /* Of all tenants. */
+    size_t refused_owner_count; /* All tenants together have this many refused owners. */
 };
 
 /* Returns the entry of a tenant, or NULL if there is no memory or no slot. The lock is held. */

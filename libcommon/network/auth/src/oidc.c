@@ -28,7 +28,7 @@ struct tide__provider {
     struct tide_worker *worker;
 
     pthread_mutex_t lock;     /* Guards the fields below. */
-    struct tide_arena *arena; /* Of the keys. */
+    struct tide_arena *arena; /* It holds the keys. */
     struct tide__keys keys;
     int64_t pause_until_ms, wait_until_ms; /* Monotonic clock. */
     bool is_failing;

@@ -33,9 +33,9 @@ struct entry {
     struct tide_map_node node; /* By tide__token_lookup.key. */
     struct tide_buf token;
     int64_t expires_ms;
-    int64_t fetch_ms;         /* No request is sent before. */
-    int64_t started_ms;       /* Of the last request. A token's life is counted from then. */
-    struct tide_diag failure; /* Of the last request. */
+    int64_t fetch_ms;   /* No request is sent before. */
+    int64_t started_ms; /* The last request began then. A token's life is counted from then. */
+    struct tide_diag failure; /* This says why the last request has failed. */
     bool is_fetching;
     bool has_credentials_in_form; /* How the endpoint has accepted them last. */
 };

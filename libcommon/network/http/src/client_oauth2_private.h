@@ -31,7 +31,8 @@ TIDE_CHECK_RESULT enum tide_err tide__token_get(struct tide__token_lookup *looku
                                                 struct tide_diag *diag);
 
 struct tide__token_response {
-    enum tide_err err; /* Of the request. TIDE_ERR_CANCELED gives up the fetch. */
+    /* This is the result of the request. TIDE_ERR_CANCELED gives up the fetch. */
+    enum tide_err err;
     const char *why;
     int status;
     struct tide_slice error_body;

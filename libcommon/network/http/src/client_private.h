@@ -27,7 +27,7 @@ struct tide__attempt {
     struct tide__token_lookup oauth2;
     const char *url;     /* Where the redirects so far have led. */
     int64_t deadline_ms; /* By the monotonic clock. INT64_MAX: none. */
-    size_t into_len;     /* Of the original's buffer, before the attempt. */
+    size_t into_len;     /* The original's buffer had this length before the attempt. */
     uint32_t redirect_count;
     bool is_anonymous; /* A redirect has led to where no credentials may go. */
     size_t request_count;

@@ -206,7 +206,7 @@ struct tide__http_pool {
     const struct tide_http_options *options; /* Its concurrent_max applies as well, unless this is
                                                 NULL. */
     uint32_t work_max;
-    void (*set_priority)(void); /* Of each new thread; may be NULL. */
+    void (*set_priority)(void); /* Each new thread calls it; may be NULL. */
 };
 
 /* Requests whose passwords are being checked (authenticate.c). */

@@ -32,7 +32,7 @@ struct tide_rpc_channel {
     struct tide_rpc_env *env;
     char *target;
     struct tide__tcp_route route;
-    grpc_metadata metadata[2]; /* Of each call: the token and the node. */
+    grpc_metadata metadata[2]; /* Each call sends the token and the node. */
     size_t metadata_count;
     struct tide_rpc_channel *proxy; /* If set, it carries all calls, which are for proxied_node. */
     uint32_t proxied_node;

@@ -334,7 +334,7 @@ static void test_tls__a_slow_handshake_is_not_taken_for_a_firewall(void **state)
     close(busy.fd);
 }
 
-/* Of the steps without TLS, allow, prefer and require, each must work with its neighbours. */
+/* Each of the steps without TLS, allow, prefer and require must work with its neighbours. */
 static void test_tls__each_mode_admits_the_one_before(void **state)
 {
     static const enum tide_rpc_tls_mode modes[] = {TIDE_RPC_TLS_ALLOW, TIDE_RPC_TLS_PREFER,

@@ -23,7 +23,8 @@
 static const struct record_type {
     const char *name;
     int code;
-    unsigned fixed_bytes;     /* Of the data: the address, or what comes before the name. */
+    /* The data begins with so many bytes: the address, or what comes before the name. */
+    unsigned fixed_bytes;
     const char *target_label; /* NULL: the data is an address. */
 } record_types[] = {
     {"SRV", ns_t_srv, 6, "__meta_dns_srv_record_target"},

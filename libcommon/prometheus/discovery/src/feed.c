@@ -42,7 +42,7 @@ struct tracked_group {
     struct source *source;
     struct tide_list_node in_dirty;
     bool is_dirty;
-    uint64_t *ids; /* Of its targets, sorted. */
+    uint64_t *ids; /* These are the ids of its targets, sorted. */
     size_t id_count;
     struct dependency *dependencies;
 };
@@ -58,7 +58,7 @@ struct dependency {
     struct tide_list_node in_related;
     struct related_group *related;
     struct tracked_group *group;
-    struct dependency *next; /* Of the same tracked group. */
+    struct dependency *next; /* The next one belongs to the same tracked group. */
 };
 
 struct tide_discovery_feed {

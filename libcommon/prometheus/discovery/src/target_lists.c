@@ -17,7 +17,7 @@
 /* A few bytes of text make a target of about 1 KiB, or a parsed value of 40 bytes. */
 #define LIST_TARGETS_MAX 100000u
 #define JSON_VALUES_MAX 4000000u
-/* Of one entry. Keeping them sorted takes quadratic time. */
+/* Limits the labels of one entry. Keeping them sorted takes quadratic time. */
 #define JSON_LABELS_MAX 1000u
 
 struct list {

@@ -16,8 +16,8 @@ struct script {
     struct tide_discovery *discovery;
     struct tide_slice refreshes; /* The sections after the first. */
     struct tide_slice input;     /* What the current refresh has not read yet. */
-    struct tide_diag failure;    /* Of the first refresh that has failed in the last run. */
-    char urls[2048];             /* Of the first requests, each on a line. */
+    struct tide_diag failure; /* This is from the first refresh that has failed in the last run. */
+    char urls[2048];          /* The first requests have their URLs here, each on a line. */
 };
 
 /* Reads the configuration. Borrows the text. Errors: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */

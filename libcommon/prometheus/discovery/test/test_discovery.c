@@ -70,7 +70,7 @@ static struct tide_buf script_read(const char *name)
 struct listing {
     const struct example *example;
     char text[512];
-    uint64_t hash; /* Of all labels, in any order of the targets. */
+    uint64_t hash; /* This hashes all labels, in any order of the targets. */
 };
 
 static void listing_add(struct listing *listing, struct tide_slice value, const char *separator)

@@ -19,7 +19,7 @@ struct work {
     struct tide_label *pairs;
     size_t count, capacity;
     size_t given;           /* The first pairs came with the series. */
-    size_t copied_bytes;    /* Of all names and values that rules have set. */
+    size_t copied_bytes;    /* All names and values that rules have set have this size. */
     struct tide_buf source; /* The values of a rule's source labels, joined. */
     struct tide_buf text;   /* The new name or value. */
     struct tide_buf target;

@@ -160,7 +160,7 @@ struct original {
     struct backup *backup;
     const char *name;
     uint64_t bytes;
-    uint64_t offset; /* Of the response in the block. */
+    uint64_t offset; /* The response begins here in the block. */
 };
 
 /* Makes the response one that has the byte at `offset`. */

@@ -25,7 +25,7 @@
 struct restore {
     const struct tide_backup_options *options;
     struct tide_sharding sharding;
-    uint64_t old_identity_seed; /* Of the store that was backed up. */
+    uint64_t old_identity_seed; /* The store that was backed up had this seed. */
     struct tide_slice as;
     struct tide_arena *arena;
     struct tide_block_entry *blocks;

@@ -60,7 +60,7 @@ TIDE_COUNTER(failed, "tide_backup_scheduled_total", "outcome=\"failed\"",
 struct tide_backup_schedule {
     struct tide_backup_schedule_options options;
     char key[48];
-    uint64_t id; /* Of this process. Never 0. */
+    uint64_t id; /* It identifies this process, and is never 0. */
     int64_t poll_ms;
     struct tide_worker *thread;
     _Atomic bool stop;

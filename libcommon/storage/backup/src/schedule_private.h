@@ -6,7 +6,7 @@
 
 /* The KV entry of a schedule: the message backup.Schedule. */
 struct schedule_record {
-    uint64_t version; /* Of the entry. 0: there is none. */
+    uint64_t version; /* The entry has this version. It is 0 if there is no entry. */
     uint64_t holder;
     int64_t start_ms, done_ms;
 };

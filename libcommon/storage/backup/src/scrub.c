@@ -32,7 +32,7 @@ struct scrub {
     struct tide_mover *mover;
     struct scrub_result *result;
     struct copy *copies; /* One for each element of the repository's list. */
-    uint64_t bytes;      /* Of all copies that the new backup needs. */
+    uint64_t bytes;      /* All copies that the new backup needs have this size together. */
 };
 
 bool tide__backup_repository_name(struct tide_slice name, struct tide_block_name *out)

@@ -9,7 +9,7 @@
 struct tide_sorter {
     struct tide_sorter_options options;
     struct tide_spill *spill;
-    struct tide_buf records; /* Of the run that is being collected. */
+    struct tide_buf records; /* It holds the run that is being collected. */
     /* While reading: a binary heap of the runs that have records left, by their next one. A frame
      * begins on the heap and has whole records, so these are aligned. */
     struct tide_spill_stream *runs;

@@ -36,7 +36,7 @@ struct item {
     struct tide_map_node node;
     struct tide_blockfile *block; /* NULL: it is being opened. */
     int64_t begun_ms;             /* When opening began, by tide_clock_mono_ms(). */
-    uint64_t generation;          /* Of the object store, when opening began. */
+    uint64_t generation;          /* The object store had this generation when opening began. */
     uint64_t bytes;
     struct item *next_closed;
 };

@@ -20,7 +20,7 @@
 /* An entry of a root. */
 struct tide__fragment {
     uint64_t id;
-    uint64_t offset; /* Of its first byte in the content. */
+    uint64_t offset; /* Its first byte is here in the content. */
     uint32_t bytes;
     uint32_t crc;
 };
@@ -59,8 +59,8 @@ TIDE_CHECK_RESULT enum tide_err tide__fragment_write(const char *path, struct ti
 struct tide_fragment_reader {
     char *path;
     uint64_t bytes;
-    unsigned retries; /* Of a read after EIO. */
-    int fd;           /* Of a plain file; -1 for a fragmented one. */
+    unsigned retries; /* A read is repeated so often after EIO. */
+    int fd;           /* A plain file is open here; -1 for a fragmented one. */
 
     /* These do not change while the reader is in the list of open readers. */
     struct tide__fragment *fragments;

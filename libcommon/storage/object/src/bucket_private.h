@@ -13,7 +13,8 @@
 
 #define TIDE__CONNECTIONS_MAX 64u
 #define TIDE__REQUEST_HEADERS 3u
-#define TIDE__RESPONSE_BYTES_MAX 65536u /* Of anything but an object or a listing. */
+#define TIDE__RESPONSE_BYTES_MAX                                                                   \
+    65536u /* Limits a response that is neither an object nor a listing. */
 
 /* Who gives out the keys for S3. */
 enum tide__s3_role {
@@ -216,7 +217,7 @@ void tide__bucket_encode(struct tide_buf *out, const char *text, bool keep_slash
 struct tide__message {
     const struct tide__bucket_request *request;
     struct tide_slice host, path; /* The path is encoded. */
-    const char *md5;              /* Of the body, in Base64; NULL if that is empty. */
+    const char *md5;              /* The body has this MD5, in Base64; NULL if it is empty. */
     struct tm time;               /* Now, in UTC. */
     struct tide_arena *arena;
     const char *headers[TIDE__MESSAGE_HEADERS_MAX]; /* "name: value", sorted by name. */

@@ -38,7 +38,7 @@ struct prepared {
     struct tide__bucket *bucket;
     const struct tide__bucket_request *request;
     struct tide_buf url;
-    char md5[25];                  /* Of the body, in Base64. */
+    char md5[25];                  /* The body has this MD5, in Base64. */
     int64_t begin_ms, deadline_ms; /* On the monotonic clock. */
 };
 

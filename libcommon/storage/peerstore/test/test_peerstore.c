@@ -36,8 +36,9 @@ static struct node {
     struct tide_peerstore *blocks;
     uint16_t port;
 } nodes[NODES_MAX + 1];
-static struct tide_peerstore *outside; /* Of a process that is not an ingester. */
-static struct tide_objects *store;     /* Its store. */
+/* This store is that of a process that is not an ingester. */
+static struct tide_peerstore *outside;
+static struct tide_objects *store; /* Its store. */
 static struct tide_buf content;
 
 /* ---- A cluster ---- */

@@ -25,7 +25,8 @@ struct tide_operator;
 struct tide_operator_options {
     /* NULL: this process watches nothing, and only reports what other processes have found. */
     const struct tide_operator_settings *settings;
-    struct tide_slice tenant; /* Of the rules. Other tenants see no objects in the API. */
+    /* The rules belong to this tenant. Other tenants see no objects in the API. */
+    struct tide_slice tenant;
     /* Replaces the jobs of all objects. It borrows the configurations during the call. If it
      * fails, it is called again later. NULL: this process does not scrape. */
     enum tide_err (*apply_jobs)(void *context, struct tide_scrape_config *const *configs,

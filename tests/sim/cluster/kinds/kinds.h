@@ -22,7 +22,7 @@ struct query {
     int64_t since_us;       /* See model.h. Sending the query lowers it to the time of that. */
     int64_t published_us;   /* For a reader: the deletions before this time are in its manifests. */
     int64_t restored_us;    /* When the items were copied into the tenant. 0: they are its own. */
-    const char *resolution; /* Of the downsampled data that a sum may use. NULL: none. */
+    const char *resolution; /* A sum may use the downsampled data of this resolution. NULL: none. */
     bool ignores_retention;
     bool teaches_model;
     struct tide_buf found; /* The indexes of the items that a listing has, each a size_t. */

@@ -11,7 +11,7 @@
 #define RETRY_US (500 * SIM_MS)
 
 struct tide_http_client {
-    struct s3_response response; /* Of any server. */
+    struct s3_response response; /* The response of any server is kept here. */
     struct tide_buf headers;     /* Those of the response, with a NUL behind each. */
 };
 

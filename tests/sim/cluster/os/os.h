@@ -39,7 +39,7 @@ enum sim_s3_fault {
 struct sim_machine {
     char name[16];   /* Its host name. */
     bool is_running; /* It has a process. */
-    int exit_status; /* Of the last process; 128 + SIGKILL after sim_kill(). */
+    int exit_status; /* The last process has ended so; 128 + SIGKILL after sim_kill(). */
 
     /* Scenarios may change these while there is no process. */
     int network;        /* Machines reach only those of their network, and the S3 server. */
@@ -59,7 +59,7 @@ struct sim_machine {
     uint32_t nearby;         /* Bit i: that delay spares the packets to and from sim_machines[i]. */
     int64_t wake_delay_us;   /* A thread that is woken waits so long for a processor. */
     int64_t ballast_bytes;   /* The process sees this as resident memory, besides its heap. */
-    int64_t clock_offset_us; /* Of the wall clock. */
+    int64_t clock_offset_us; /* The wall clock is off by so much. */
 };
 extern struct sim_machine sim_machines[SIM_MACHINES_MAX];
 
@@ -147,7 +147,7 @@ struct sim_service_request {
 };
 struct sim_service {
     const char *host;
-    const char *content_type; /* Of its responses. */
+    const char *content_type; /* Its responses have this type. */
     /* Appends the body of the response, and returns its status, or 0 if the connection fails. It
      * runs in a thread of the sender, and does not wait. */
     int (*respond)(const struct sim_service_request *request, struct tide_buf *response);

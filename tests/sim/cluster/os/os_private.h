@@ -36,9 +36,9 @@
 
 struct descriptor {
     bool is_open;
-    struct inode *inode; /* Of a file or directory. */
+    struct inode *inode; /* A file or directory has this. */
     size_t offset;
-    struct pipe *in, *out; /* Of a socket or pipe. The listening socket has neither. */
+    struct pipe *in, *out; /* A socket or pipe has these. The listening socket has neither. */
 };
 
 /* The process of a machine. It is zeroed at each start. */
@@ -90,7 +90,7 @@ void os_preempt(void);
 /* The processor time of a thread. */
 struct thread_time {
     int64_t used_us;
-    int64_t owed_ns; /* Of work for which the thread has not waited yet. */
+    int64_t owed_ns; /* The thread has not waited for so much of its work yet. */
 };
 struct thread_time *os_thread_time(struct thread *thread);
 /* Return the id of the clock of a thread's processor time, and the thread of such an id, or NULL.

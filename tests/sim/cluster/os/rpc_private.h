@@ -49,9 +49,9 @@ struct tide_rpc_stream {
     bool is_client;
     int references; /* In the client, for both sides: open sides and timers. */
     char method_name[64];
-    char target[TIDE__RPC_TARGET_BYTES]; /* Of a call to a proxy. */
+    char target[TIDE__RPC_TARGET_BYTES]; /* Only a call to a proxy has a target. */
     uint32_t node_wanted;
-    struct tide_rpc_channel *channel; /* Of a client. */
+    struct tide_rpc_channel *channel; /* Only a client has a channel. */
     struct tide_rpc_server *server;   /* These two of a stream that a server has accepted. */
     struct method *method;
     const struct tide_rpc_stream_handler *handler;

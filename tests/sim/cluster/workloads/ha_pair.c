@@ -20,7 +20,7 @@
 #define TENANT "pair"
 #define ROUNDS_MAX 40
 #define SERIES 6
-#define QUEUES 2 /* Of each replica. */
+#define QUEUES 2 /* Each replica has so many queues. */
 #define SCRAPES 24
 #define FIRST_SCRAPES 4
 #define INTERVAL_MS 1000

@@ -15,7 +15,7 @@ struct workload_plan {
 /* Each function may be NULL. All run in the thread of the scenario. */
 struct workload {
     const char *name; /* For swarm.h: `--fix NAME=1` turns it on in all seeds. */
-    int percent;      /* Of the seeds that have it. */
+    int percent;      /* So many of a hundred seeds have it. */
     /* Calls cluster_configure(), before the cluster is created. */
     void (*configure)(const struct workload_plan *plan);
     /* Adds clients with workload_add(), or starts threads. The cluster is stable. */

@@ -28,7 +28,7 @@ struct tide_fleet_pair {
 struct tide_fleet {
     uint64_t seed;
     uint32_t series_count;
-    uint32_t service_count; /* Of the built-in fleet. */
+    uint32_t service_count; /* The built-in fleet has so many services. */
     int64_t start_ms;
     /* The time between two scrapes of the fleet. A recorded target with a longer interval takes
      * part in only some of them: see struct tide_fleet_plan. */

@@ -30,8 +30,9 @@ struct tide_service_operation {
     uint32_t service; /* An index of the graph's services. */
     const char *name;
     enum tide_call_protocol protocol;
-    double latency_ms;     /* The median of its own work, which is log-normal. At most an hour. */
-    double error_ratio;    /* Of its own work. It also fails if a call fails that it waits for. */
+    double latency_ms; /* The median of its own work, which is log-normal. At most an hour. */
+    /* Its own work fails so often. It also fails if a call fails that it waits for. */
+    double error_ratio;
     const char *error;     /* The message of its own errors. May be NULL if it has none. */
     const char *error_log; /* What it logs about its own errors. NULL: nothing. */
     bool is_parallel;      /* It makes its calls at once. Otherwise they follow each other until one
@@ -45,7 +46,7 @@ struct tide_service_graph {
     struct tide_service_operation *operations;
     uint32_t entry_count; /* Traces begin at so many first operations, equally often. Above 0. */
     const char *environment;
-    const char **versions; /* Of each service. May be NULL. */
+    const char **versions; /* Each service has a version. May be NULL. */
     /* Services have four pods and all attributes that an instrumentation agent adds: 18 for a
      * resource, about 20 for a span, and stack traces. Otherwise they have one pod and the main
      * attributes. */
@@ -64,7 +65,7 @@ struct tide_simulated_span {
     uint64_t id, parent_id;
     int64_t start_ns, duration_ns;
     uint32_t service; /* The one that records it. */
-    uint32_t pod;     /* Of that service, from 0. */
+    uint32_t pod;     /* The pods of that service count from 0. */
     const struct tide_service_operation *operation;
     enum tide_span_kind kind;
     const char *error; /* NULL: it has succeeded. Otherwise the message of the operation that has

@@ -13,11 +13,11 @@ struct tide_replay_load;
 /* All pointers are borrowed for the life of the load. */
 struct tide_replay_load_options {
     const struct tide_recording *recording;
-    const struct tide_replay *replay;  /* Of that recording. */
+    const struct tide_replay *replay;  /* It replays that recording. */
     const char *write_url, *query_url; /* Requests have no credentials. */
     int64_t start_ms;                  /* The beginning of the timeline. */
     int64_t interval_ms; /* 0, or the scrape interval that replaces those of all targets. */
-    double viewers;      /* Of each dashboard. */
+    double viewers;      /* So many people watch each dashboard. */
     uint32_t series;
 };
 

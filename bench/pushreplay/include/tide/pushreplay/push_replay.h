@@ -16,7 +16,7 @@
 
 struct tide_push_replay_options {
     uint64_t seed;
-    double multiple;          /* Of the recorded rate. Above 0. */
+    double multiple;          /* The recorded rate is multiplied by this. Above 0. */
     int64_t start_ns, end_ns; /* From 0, and in this order. The end is exclusive. */
     /* A sender of lines pushes at least this often. 0: it waits until it has a full push. Spans are
      * sent in the requests in which they were recorded. */
@@ -24,10 +24,10 @@ struct tide_push_replay_options {
 };
 
 struct tide_push_replay {
-    const char *path; /* Of the URL that takes the pushes. */
+    const char *path; /* The URL that takes the pushes has this path. */
     uint64_t push_count;
     uint64_t item_count;   /* Lines or spans in all pushes. */
-    uint64_t byte_count;   /* Of those lines, with a line feed for each. 0 for spans. */
+    uint64_t byte_count;   /* Those lines have this size, with a line feed for each. 0 for spans. */
     uint64_t sender_count; /* Copies of the recorded machine or services. */
     /* Each line, and the start of each span, lies from this time to before options.end_ns. A trace
      * may begin before options.start_ns. */

@@ -9,7 +9,7 @@
 enum tide_span_part_kind {
     TIDE_SPAN_PART_RESOURCE_TEXT, /* The value of a resource's attribute that is a string. */
     TIDE_SPAN_PART_TEXT,          /* The same for a span, an event or a link. */
-    TIDE_SPAN_PART_ID,            /* Of a trace or a span: 16 or 8 bytes, not all of them 0. */
+    TIDE_SPAN_PART_ID, /* The id of a trace or a span has 16 or 8 bytes, not all of them 0. */
     /* Times are 8 bytes: nanoseconds since 1970, little-endian, from 1 to INT64_MAX. */
     TIDE_SPAN_PART_START, /* Each span has exactly one, which comes before its other parts. */
     TIDE_SPAN_PART_TIME   /* The end of a span, or the time of an event. */
@@ -19,8 +19,9 @@ enum tide_span_part_kind {
 struct tide_span_part {
     enum tide_span_part_kind kind;
     struct tide_slice bytes;
-    struct tide_slice key;      /* Of an attribute. */
-    struct tide_slice trace_id; /* Of the span that has this part. Empty for a resource. */
+    struct tide_slice key; /* Only an attribute has a key. */
+    /* The span that has this part is in this trace. Empty for a resource. */
+    struct tide_slice trace_id;
 };
 
 typedef void (*tide_span_part_visitor)(void *context, const struct tide_span_part *part);

@@ -226,7 +226,7 @@ struct tide__loop {
     size_t held_count;
     uint64_t beat_ms;             /* Time of the last tick of leaders. */
     atomic_uint_fast64_t turn_ms; /* Time of the last turn. */
-    clockid_t cpu_clock;          /* Of its thread. */
+    clockid_t cpu_clock;          /* This clock measures its thread. */
     atomic_bool is_applying; /* The application has an entry. Released after cpu_clock is set. */
     /* Messages that were received before this time may be old. Stored before turn_ms. */
     atomic_uint_fast64_t fresh_ms;

@@ -71,8 +71,9 @@ struct stream {
 
 struct tide__mux {
     size_t message_bytes_max;
-    struct tide__rpc_method *method; /* Of the streams of a server. NULL on a client. */
-    uint32_t node;                   /* That of the server when it accepted the carrier. */
+    /* The streams of a server have this method. NULL on a client. */
+    struct tide__rpc_method *method;
+    uint32_t node; /* That of the server when it accepted the carrier. */
 
     pthread_mutex_t lock;             /* Guards the rest. Then those of the carrier. */
     struct tide__tcp_stream *carrier; /* NULL: there is none. */

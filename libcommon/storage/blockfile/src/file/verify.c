@@ -7,7 +7,7 @@
 /* The part of the file that has been read but not checked: `bytes` from `at` on. */
 struct window {
     const struct tide_blob *file;
-    uint64_t offset, end; /* Of `at` in the file, and of the last frame. */
+    uint64_t offset, end; /* `at` is here in the file, and the last frame ends here. */
     struct tide_buf bytes;
     size_t at;
 };

@@ -159,7 +159,7 @@ static uint32_t child_of(const struct tide_btree_node *node, const struct tide_b
 struct child {
     struct tide_extent extent;
     uint32_t level;
-    uint64_t key;        /* Of its first row. */
+    uint64_t key;        /* Its first row has this key. */
     uint64_t first, end; /* The keys that belong to it. */
 };
 

@@ -35,7 +35,7 @@ struct tide__index_runs {
     uint32_t series;
     uint64_t seed;
     bool has_fingerprints;
-    struct tide_block_time_range times; /* Of all series. */
+    struct tide_block_time_range times; /* All series are within these times. */
     /* For each series: u32 key, times, number of pairs, their ids in the run. An id is written as
      * its distance to that in the same place of the run's series before, which compresses well. */
     struct tide_spill_stream rows;

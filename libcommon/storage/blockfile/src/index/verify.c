@@ -19,7 +19,7 @@ struct check {
     uint64_t sum; /* Postings add to it, and series subtract. */
     uint32_t leading[TIDE_BLOCK_LEADING_NAMES];
     const struct tide_packed *leading_columns[TIDE_BLOCK_LEADING_NAMES]; /* In the current leaf. */
-    struct label_list lists[2]; /* Of even and odd series. */
+    struct label_list lists[2]; /* Even and odd series each have a list. */
     struct tide_block_time_range times;
 };
 

@@ -84,7 +84,7 @@ static inline uint64_t tide_frame_code(struct tide_reader *codes)
 
 /* The pages of a chunk behind its first one, which are read when they are needed. Zeroed: none. */
 struct tide_pager {
-    size_t bytes; /* Of these pages. */
+    size_t bytes; /* These pages have this size together. */
     /* Gets the bytes from an offset in them, below `bytes`, to the end of its page. They are
      * borrowed like the chunk. Its errors become those of the frame reader. */
     enum tide_err (*read)(void *context, size_t offset, struct tide_slice *out);

@@ -21,7 +21,7 @@ struct tide_block_input {
     /* Opens one of the entries. The operation closes the blob. */
     enum tide_err (*open)(void *context, const struct tide_block_entry *entry,
                           struct tide_blob *out, struct tide_diag *diag);
-    uint64_t identity_seed; /* Of the store that the blocks were written for. */
+    uint64_t identity_seed; /* The blocks were written for the store with this seed. */
 };
 
 /* Longest temp_prefix in bytes. */
@@ -72,7 +72,7 @@ struct tide_exemplar_traces {
 /* Items that a merge has dropped because their series has another value at the same time. */
 struct tide_conflicts {
     uint64_t count;
-    int64_t first_ms;       /* Of the first one that was found. */
+    int64_t first_ms;       /* The first one that was found has this time. */
     char first_series[256]; /* Its labels as text, which may be truncated. */
 };
 

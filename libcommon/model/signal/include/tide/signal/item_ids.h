@@ -10,9 +10,9 @@
 #include "tide/signal/routing.h"
 
 struct tide_item_id {
-    uint32_t key;    /* Of its stream or trace (signal.h). */
+    uint32_t key;    /* Its stream or trace has this key (signal.h). */
     int64_t time_ns; /* Not negative. */
-    uint64_t hash;   /* Of its content. The signal defines it. */
+    uint64_t hash;   /* This hashes its content, as the signal defines. */
 };
 
 #define TIDE_ITEM_ID_BYTES ((size_t)20)

@@ -23,7 +23,7 @@ struct tide_tenant_limits {
 
     /* Limits on logs. tidemark/config/src/keys.c says what 0 means for each. */
     uint64_t logs_bytes_per_s_max, logs_burst_bytes_max; /* Uncompressed, over all distributors. */
-    uint64_t logs_entry_bytes_max;                       /* Of a line and its metadata. */
+    uint64_t logs_entry_bytes_max;                       /* This limits a line with its metadata. */
     uint32_t logs_streams_max;                           /* Active ones, in each distributor. */
     uint32_t logs_query_entries_max;                     /* The highest `limit` of a log query. */
     uint32_t logs_tails_max;                             /* Live tails at a time in each querier. */
@@ -88,7 +88,8 @@ struct tide_limits_override {
     struct tide_slice tenant;
     struct tide_tenant_limits limits;
     struct tide_blocked_queries blocked;
-    struct tide_slice dimensions; /* Of span metrics: keys, each written by tide_buf_bytes(). */
+    /* Span metrics have these keys, each written by tide_buf_bytes(). */
+    struct tide_slice dimensions;
     struct tide_cost_attribution attribution; /* Without overrides, it has those of the table. */
 };
 struct tide_limits_table {

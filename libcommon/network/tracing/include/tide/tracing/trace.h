@@ -56,7 +56,7 @@ struct tide_tracing_options {
      * spans itself. Called on the exporter's thread. May be NULL. */
     bool (*store)(void *context, struct tide_slice request);
     void *store_context;
-    double sampling_fraction; /* Of the requests without a trace that start one: 0 to 1. */
+    double sampling_fraction; /* This part of the requests without a trace starts one: 0 to 1. */
 };
 
 /* Starts the exporter. It sends spans every second without retries. Spans that do not fit

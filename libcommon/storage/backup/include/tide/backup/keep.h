@@ -17,7 +17,7 @@ struct tide_backup_keep {
 struct tide_backup_keeper {
     struct tide_backup_keep left;
     bool has_counted;
-    int64_t week, month; /* Of the backup that was counted last. */
+    int64_t week, month; /* The backup that was counted last was made in these. */
 };
 
 /* Returns whether a backup of this time stays. Pure. */

@@ -73,7 +73,7 @@ TIDE_CHECK_RESULT enum tide_err tide_btree_parse(struct tide_slice raw,
 
 struct tide_btree {
     struct tide_btree_node *root;
-    uint32_t columns_min; /* Of a leaf. */
+    uint32_t columns_min; /* A leaf has at least so many columns. */
 };
 
 /* The block that is read, and on whose behalf. Functions that take one, or a cursor, have the
@@ -146,7 +146,7 @@ struct tide_btree_level {
  * the errors of tide_page_writer_add(). */
 struct tide_btree_writer {
     struct tide_page_writer *file;
-    uint32_t columns; /* Of a leaf, with the common ones. */
+    uint32_t columns; /* A leaf has so many columns, with the common ones. */
     bool is_searched; /* Rows are searched by text, so inner nodes need separators. */
     /* Further columns of the current leaf, which the caller packs before it is written. */
     struct tide_buf more_columns;

@@ -36,7 +36,7 @@ struct tide_block_format {
 
 struct tide_block_footer {
     struct tide_extent header;
-    uint64_t content_hash; /* Of all frames: the hash of each is the seed for the next. */
+    uint64_t content_hash; /* This hashes all frames: the hash of each is the seed for the next. */
 };
 
 struct tide_page_claim;

@@ -9,7 +9,7 @@ struct tide_block_index_writer;
 struct tide_block_index_options {
     const struct tide_block_format *format; /* Gives the order of the series. */
     bool has_fingerprints;
-    uint64_t seed;           /* Of the fingerprints. */
+    uint64_t seed;           /* The fingerprints are computed with this seed. */
     size_t memory_bytes_max; /* Approximate; 0 means 32 MiB. */
 };
 

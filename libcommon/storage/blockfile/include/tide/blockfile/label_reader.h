@@ -24,7 +24,7 @@ struct tide_block_labels {
     struct tide_btree_cursor series, names, pairs[TIDE_BLOCK_LABEL_CURSORS];
     struct tide_label *labels;
     struct tide_block_last_label *last; /* They own the texts of `labels`. */
-    size_t capacity;                    /* Of both. */
+    size_t capacity;                    /* Both arrays have this capacity. */
 };
 void tide_block_labels_init(struct tide_block_labels *lr, struct tide_block_index_reader reader);
 void tide_block_labels_deinit(struct tide_block_labels *lr);
