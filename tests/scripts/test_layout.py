@@ -166,6 +166,11 @@ class Layout(unittest.TestCase):
         self.assertEqual([name for name in names if not name.startswith("ingester/src/shard/")], [])
         self.assertIn("ingester/src/shard/state_readers.c", names)
 
+    def test_no_comment_begins_with_of(self):
+        """It would lack its subject, which the reader has to guess from the name of the field."""
+        sources = files("*.c", "*.h", "*.proto")
+        self.assertEqual([name for name in sources if re.search(r"(/\*|//) Of ", read(name))], [])
+
     def test_only_the_table_lists_promql_functions(self):
         """Code that treats several functions alike asks for a column of the table, which no new row can omit."""
         table = read("signals/metrics/promql/include/tide/promql/function_table.h")
