@@ -105,13 +105,6 @@ struct sorter {
     struct tide_diag why; /* For its first refused record. */
 };
 
-static int compare_rejects(const void *a, const void *b)
-{
-    const struct tide_push_reject *x = a, *y = b;
-
-    return (x->index > y->index) - (x->index < y->index);
-}
-
 /* Returns what became of the next series record. If any sample of it is to be sent again, all are.
  */
 static enum tide_err next_verdict(struct sorter *s)
@@ -228,7 +221,7 @@ enum tide_err tide__records_sort(struct tide_scraped_write *write,
         return TIDE_ERR_NO_MEMORY;
     if (write->err == TIDE_OK && s.reject_count == 0 && !write->lacks_extras)
         return TIDE_OK;
-    tide_sort(write->rejects.ptr, s.reject_count, sizeof(*s.rejects), compare_rejects);
+    tide_sort(write->rejects.ptr, s.reject_count, sizeof(*s.rejects), tide_push_reject_compare);
     while (sort_next(&s, &w))
         continue;
     end_section(&s);

@@ -319,13 +319,6 @@ static int by_series_and_time(const void *a, const void *b)
     return (x->index > y->index) - (x->index < y->index);
 }
 
-static int by_index(const void *a, const void *b)
-{
-    const struct tide_push_reject *x = a, *y = b;
-
-    return (x->index > y->index) - (x->index < y->index);
-}
-
 /* Returns the deltas of a push, sorted, or NULL if there is no memory. The caller frees them.
  */
 static struct delta *sorted_deltas(const struct tide_push *push, const struct tide__resolved *refs)
@@ -438,7 +431,7 @@ enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant
         for (size_t k = 0; err == TIDE_OK && k < group.count; k++)
             rejects.items[rejects.count++] = (struct tide_push_reject){group.list[k].index, why};
     }
-    tide_sort(rejects.items, rejects.count, sizeof(*rejects.items), by_index);
+    tide_sort(rejects.items, rejects.count, sizeof(*rejects.items), tide_push_reject_compare);
     tide_mem_free(applier->rejects.items);
     applier->rejects = rejects;
     tide_buf_deinit(&a.sum.encoded);

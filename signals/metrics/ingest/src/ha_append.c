@@ -135,13 +135,6 @@ static enum tide_err append_replica(struct applier *applier, struct tenant *tena
     return append_samples(applier, tenant, m, &histograms, push->sample_count + first_histogram);
 }
 
-static int compare_rejects(const void *a, const void *b)
-{
-    const struct tide_push_reject *x = a, *y = b;
-
-    return (x->index > y->index) - (x->index < y->index);
-}
-
 /* Appends the samples of all replicas. */
 static enum tide_err keep_all(struct applier *applier, struct tenant *tenant,
                               const struct tide__ha_push *m, size_t *duplicates)
@@ -154,7 +147,7 @@ static enum tide_err keep_all(struct applier *applier, struct tenant *tenant,
         if (push->ha_replicas[i].replica.len > 0)
             err = append_replica(applier, tenant, m, i);
     tide_sort(applier->rejects.items, applier->rejects.count, sizeof(*applier->rejects.items),
-              compare_rejects);
+              tide_push_reject_compare);
     *duplicates = applier->duplicates - unnamed_duplicates;
     return err;
 }

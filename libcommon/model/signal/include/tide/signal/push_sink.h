@@ -25,6 +25,14 @@ struct tide_push_reject {
     enum tide_err why;
 };
 
+/* Compares two struct tide_push_reject by their index, for tide_sort(). */
+static inline int tide_push_reject_compare(const void *a, const void *b)
+{
+    const struct tide_push_reject *x = a, *y = b;
+
+    return (x->index > y->index) - (x->index < y->index);
+}
+
 /* Returns whether a sample was rejected for good, because a limit has no room for its series. */
 static inline bool tide_push_is_series_limit(enum tide_err why)
 {
