@@ -648,7 +648,9 @@ void tide_memory_budget_tick(uint32_t address_percent)
     }
     measure_locked();
     measured = decide_locked(address_percent);
-    if (measured.reclaims && now_ms - budget.reclaimed_ms >= RECLAIM_MS)
+    /* Large requests leave many free pages within a second. No write is refused for those. */
+    if (measured.reclaims &&
+        (now_ms - budget.reclaimed_ms >= RECLAIM_MS || measured.pressure >= TIDE_PRESSURE_CRITICAL))
         reclaim_locked(0, measured.reclaim_to_bytes);
     enforce_locked();
     set(&budget.cached, cached_bytes_locked());

@@ -154,6 +154,16 @@ static void test_memory_budget__caches_shrink_near_the_write_limit(void **state)
     assert_int_equal(tide_memory_budget_stats().pinned_bytes, 600 * MIB);
 }
 
+static void test_memory_budget__free_pages_never_make_the_pressure_critical(void **state)
+{
+    (void)state;
+    for (int tick = 0; tick < 3; tick++) {
+        model.freed = 240 * MIB;
+        tide_memory_budget_tick(0);
+        assert_int_equal(tide_memory_budget_decision().pressure, TIDE_PRESSURE_MODERATE);
+    }
+}
+
 static void test_memory_budget__the_largest_query_makes_room(void **state)
 {
     (void)state;
@@ -339,6 +349,7 @@ int main(void)
         TEST(test_memory_budget__untouched_reservations_keep_their_room),
         TEST(test_memory_budget__caches_shrink_before_a_query_is_refused),
         TEST(test_memory_budget__caches_shrink_near_the_write_limit),
+        TEST(test_memory_budget__free_pages_never_make_the_pressure_critical),
         TEST(test_memory_budget__the_largest_query_makes_room),
         TEST(test_memory_budget__a_hopeless_request_cancels_nobody),
         TEST(test_memory_budget__small_queries_and_then_rules_are_refused_last),
