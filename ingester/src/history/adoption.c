@@ -258,6 +258,30 @@ static bool is_takeover(const struct adoption *adoption, const struct chain *cha
            tide__take_over_epoch(adoption->ingester) > tide_manifest_epoch(chain->last.id);
 }
 
+/* Copies the history of the shard at a time when no flush is under way, and aborts one that is.
+ * A flush has reserved a catalog index for its blocks. The merge cannot raise that index, so the
+ * deletions of the manifest would hide samples that the shard has accepted after them. A flush
+ * that begins later changes the catalog, which makes the edit fail. */
+static enum tide_err copy_without_flush(const struct adoption *adoption, struct history *out)
+{
+    struct state_summary summary = tide__state_summary(adoption->state);
+    enum tide_err err = TIDE_OK;
+
+    if (summary.is_sealed) {
+        Store__Seal end = STORE__SEAL__INIT;
+
+        TIDE_CODE_PROBE("manifest: an adoption aborts a flush");
+        end.cut_ms = INT64_MIN;
+        err = tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_SEAL, &end);
+        summary = tide__state_summary(adoption->state);
+    }
+    if (err == TIDE_OK)
+        err = tide__history_copy(adoption->state, adoption->shard, out);
+    if (err == TIDE_OK && (summary.is_sealed || out->live.last != summary.catalog_index))
+        return TIDE_ERR_CONFLICT;
+    return err;
+}
+
 static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
                                  struct tide_diag *diag)
 {
@@ -270,7 +294,7 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
                           .is_read_only = is_reader(adoption),
                           .exists = exists_in_store,
                           .context = &lookup};
-    enum tide_err err = tide__history_copy(state, adoption->shard, &own);
+    enum tide_err err = copy_without_flush(adoption, &own);
 
     /* A new installation has had nothing that it could want back. */
     if (err == TIDE_OK && is_takeover(adoption, chain) && !atomic_load(&state->is_attaching))

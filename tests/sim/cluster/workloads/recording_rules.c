@@ -178,9 +178,10 @@ static void finish(void)
                     cluster_entry()->name, from_ms / 1000, to_ms / 1000) != 0)
         sim_fail("the rule cannot be backfilled");
     verify();
-    if (count_seen(from_ms, to_ms) != count)
-        sim_fail("a rule has %" PRId64 " of %" PRId64 " results after a backfill",
-                 count_seen(from_ms, to_ms), count);
+    for (int64_t time_ms = from_ms; time_ms < to_ms; time_ms += interval_ms)
+        if (count_seen(time_ms, time_ms + interval_ms) != 1)
+            sim_fail("after a backfill, a rule has no result in the interval from %.3f",
+                     (double)run_time_us(time_ms) / SIM_SECOND);
 }
 
 const struct workload workload_recording_rules = {
