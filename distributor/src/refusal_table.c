@@ -26,6 +26,8 @@ static const struct {
 enum tide__refusal tide__request_refusal(enum tide_err err)
 {
     switch (err) {
+    case TIDE_ERR_NOT_FOUND:
+        return TIDE__REFUSAL_UNKNOWN_PATH;
     case TIDE_ERR_MEDIA_TYPE:
         return TIDE__REFUSAL_MEDIA_TYPE;
     case TIDE_ERR_TOO_LARGE:

@@ -24,6 +24,8 @@
 #define TIDE__REFUSAL_MAP(X)                                                                       \
     X(MALFORMED, FUTILE, 400, 400, 400, DROPS, DROPS, DROPS,                                       \
       "The request is malformed. Nothing is stored.")                                              \
+    X(UNKNOWN_PATH, FUTILE, 404, 404, 404, DROPS, RETRIES, DROPS,                                  \
+      "Its path is unknown.")                                                                      \
     X(MEDIA_TYPE, FUTILE, 415, 415, 415, DROPS, DROPS, DROPS,                                      \
       "Its type or encoding is not supported. Nothing is stored.")                                 \
     X(TOO_LARGE, FUTILE, 413, 413, 413, DROPS, RETRIES, DROPS,                                     \
