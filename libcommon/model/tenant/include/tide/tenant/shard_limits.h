@@ -6,13 +6,12 @@
  *
  * type      An unsigned integer type. 0 means that there is no limit.
  * name      The field of struct tide_shard_limits, and of the message.
- * message   The message in proto/store.proto that has the field: SERIES_LIMITS, or
- * COST_ATTRIBUTION, which is only written for a tenant that has owners. is_quota  The limit counts
- * series in all shards together, and is divided among them (ingester/src/quota). Idle series then
- * leave the heads sooner, and Tidemark's own tenant does not inherit the limit. With false, each
- * shard applies the whole limit by itself. level     The format level (tide/base/format.h) that has
- * introduced it. Until that level is in force, the log has 0, because older replicas would ignore
- * the limit. */
+ * message   In proto/store.proto: SERIES_LIMITS, or COST_ATTRIBUTION, which needs owners.
+ * is_quota  The limit counts series in all shards together, and is divided among them
+ *           (ingester/src/quota). Idle series then leave the heads sooner, and Tidemark's own
+ *           tenant does not inherit it. With false, each shard applies the whole limit by itself.
+ * level     The format level (tide/base/format.h) that has introduced it. Until that level is in
+ *           force, the log has 0, because older replicas would ignore the limit. */
 #ifndef TIDE_TENANT_SHARD_LIMITS_H
 #define TIDE_TENANT_SHARD_LIMITS_H
 
