@@ -67,7 +67,9 @@ struct blocks_part {
 
     /* When an evicting flush was last applied, monotonic; 0: never. Relaxed: a hint. */
     _Atomic int64_t evicted_ms;
-    bool evicted_under_pressure; /* The pressure was high then. Only the applier uses this. */
+    /* Only the applier uses these two. */
+    int64_t evicted_log_ms;      /* The log had this time then. */
+    bool evicted_under_pressure; /* The pressure was high then. */
 
     struct log_growth growth; /* Guarded by the ingester's lock. */
 

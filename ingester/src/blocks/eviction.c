@@ -30,6 +30,8 @@
 /* An eviction that fails in a shard is given up after this time, so that the other shards can get
  * their next one. */
 #define RETRY_MS 60000
+/* The evicted series that are still written have mostly come back after this time. */
+#define RETURN_MS 60000
 /* A leader that evicts only ended series leaves TIDE__ACTIVE_MS between its evicting flushes. So
  * two that follow within this time take active series, too. */
 #define BACK_TO_BACK_MS (TIDE__ACTIVE_MS / 2)
@@ -122,11 +124,15 @@ void tide__eviction_applied(struct tide_shard *shard)
 {
     struct tide_ingester *ingester = shard->ingester;
     struct blocks_part *part = shard->blocks_part;
-    const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t before_ms =
-        atomic_exchange_explicit(&part->evicted_ms, now_ms, memory_order_relaxed);
+    struct shard_state *state = tide__shard_state(shard);
+    /* This is the time of the log, because a replay applies all flushes within seconds. */
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const int64_t before_ms = part->evicted_log_ms;
 
-    if (before_ms != 0 && now_ms - before_ms < BACK_TO_BACK_MS) {
+    tide__state_unref(state);
+    part->evicted_log_ms = now_ms;
+    atomic_store_explicit(&part->evicted_ms, tide_clock_mono_ms(), memory_order_relaxed);
+    if (before_ms != 0 && tide_wrapping_sub(now_ms, before_ms) < BACK_TO_BACK_MS) {
         tide__eviction_note_active(ingester);
         /* The first of the two flushes has already lowered the pressure. */
         if (part->evicted_under_pressure && !tide__shard_proposes(shard))
@@ -190,8 +196,14 @@ int64_t tide__eviction_update(struct tide_ingester *ingester)
     const int64_t now_ms = tide_clock_mono_ms();
     const bool awaits_series = tide__eviction_awaits_series(ingester, now_ms);
 
-    if (eviction->began_ms == 0 && is_due(ingester, now_ms))
+    if (eviction->began_ms == 0 && is_due(ingester, now_ms)) {
+        const int64_t ended_ms = tide__eviction_times(ingester).ended_ms;
+
         eviction->began_ms = now_ms;
+        /* The keys of an earlier shortage lack the series that have been admitted since. */
+        if (now_ms - tide_max_i64(ended_ms, eviction->keys_taken_ms) >= RETURN_MS)
+            eviction->keys_taken_ms = 0;
+    }
     if (eviction->began_ms == 0 && !awaits_series) {
         replace_keys(eviction, (struct tide_buf){0});
         eviction->keys_taken_ms = 0;

@@ -31,12 +31,34 @@ static void find_oldest(const uint32_t *refs, const int64_t *times_ms, uint32_t 
     }
 }
 
+static uint64_t count_before(const int64_t *times_ms, uint32_t count, int64_t before_ms)
+{
+    uint64_t found = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        found += times_ms[i] < before_ms;
+    return found;
+}
+
+/* Returns the time before which the items of a push are a backfill, which waits for room without a
+ * limit. A few old items among current ones are none, because their sender must not be held up. */
+static int64_t backfill_before(const struct tide_push *push, int64_t old_ms)
+{
+    const uint64_t old_count =
+        count_before(push->times_ms, push->sample_count, old_ms) +
+        count_before(push->histogram_times_ms, push->histogram_count, old_ms);
+
+    return 2 * old_count > (uint64_t)push->sample_count + push->histogram_count ? old_ms
+                                                                                : INT64_MIN;
+}
+
 /* oldest_ms is the time of the oldest item of the series, or INT64_MAX if it has none. */
-static enum tide_candidate_kind kind_of(const struct tide_admission *admission, int64_t oldest_ms)
+static enum tide_candidate_kind kind_of(const struct tide_admission *admission, int64_t oldest_ms,
+                                        int64_t backfill_ms)
 {
     const struct tide_push *push = admission->decoded;
 
-    if (push->states != NULL || push->rule_range != NULL || oldest_ms < admission->backfill_ms)
+    if (push->states != NULL || push->rule_range != NULL || oldest_ms < backfill_ms)
         return TIDE_CANDIDATE_BACKFILL;
     if (oldest_ms == INT64_MAX)
         return TIDE_CANDIDATE_EXISTING;
@@ -74,6 +96,7 @@ static void describe_series(struct tide_admission *admission, const uint32_t *re
 {
     const struct tide_push *push = admission->decoded;
     const uint32_t state_bytes = push->deltas || push->ha_replica_count > 0 ? STATE_BYTES : 0;
+    const int64_t backfill_ms = backfill_before(push, admission->backfill_ms);
 
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_labels labels = push->series[i].labels;
@@ -82,7 +105,7 @@ static void describe_series(struct tide_admission *admission, const uint32_t *re
         struct tide_series_candidate *series = &admission->series[i];
 
         *series = (struct tide_series_candidate){
-            .kind = refs[i] == TIDE_PUSH_NEW ? kind_of(admission, oldest_ms[i])
+            .kind = refs[i] == TIDE_PUSH_NEW ? kind_of(admission, oldest_ms[i], backfill_ms)
                                              : TIDE_CANDIDATE_EXISTING,
             .key = tide_identity_key(push->series[i].identity)};
         if (series->kind == TIDE_CANDIDATE_EXISTING)
