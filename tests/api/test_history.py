@@ -136,9 +136,12 @@ class History(unittest.TestCase):
         text = config(self.store, "take_over: 1") + "retention: %s\n"
         second = self.enterContext(Tidemark(config=text % "10d"))
         second.wait_for_log("keeps less than that of the store")
-        self.assertIn("metrics=5y", second.whole_log())
+        self.assertRegex(second.whole_log(), r"metrics=5y\b")
         self.assertEqual(second.request("GET", "/-/ready").status, 503)
         flush(first)  # It is still the writer.
+        second.stop()
+        pathlib.Path(second.config_path).write_text(config(self.store) + "retention: 10d\n")
+        second.start().wait_for_log("has not taken the store over yet")
         self.reload(second, text % "5y")
         history.check(second.wait_for("/-/ready"))
 
@@ -160,6 +163,14 @@ class History(unittest.TestCase):
         write(self.restart(old, take_over(4)), OLD_MS, "d")
         flush(old)
         self.assertEqual([counts(old, tenant=tenant) for tenant in "bcd"], [ALL] * 3)
+
+    def test_a_volume_from_before_a_handover_is_fenced_with_an_alert(self):
+        old = self.start()
+        history.fill(old)
+        copy = self.copy_of(old)
+        self.assertEqual(command(old, "handover")[0], 0)
+        self.assert_fenced(self.start(data_dir=copy), 2)
+        self.assertEqual(old.metrics()["tide_ingester_fenced_shards"], 0)
 
     def test_the_cold_store_alone_gives_the_cold_blocks(self):
         text = "self_scrape: {interval: 0s}\nshards: 1\n" + tiers.config(self.store)

@@ -13,7 +13,7 @@ import unittest
 import logs
 import tiers
 import traces
-from history import store_command
+from history import TENANT, store_command
 from tidemark import PROGRAM, Tidemark
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
 from traces import MS
@@ -173,6 +173,78 @@ class StoreRepair(unittest.TestCase):
                 for name in names[end:]:
                     os.unlink(os.path.join(store, name))
                 self.assertLessEqual(set(self.answers_of(store, "take_over: 1")), {None, COUNT})
+
+    def test_a_copy_without_pointers_and_last_manifests_is_refused(self):
+        store = self.copy()
+        shutil.rmtree(store + "/store/latest")
+        os.unlink(max(pathlib.Path(store, "store/manifests/1").iterdir()))
+        self.assertEqual(self.answers_of(store, "take_over: 1"), [None] * 6)
+
+    def writer(self):
+        """Returns a new store, and its writer, which has flushed."""
+        store = self.enterClassContext(tempfile.TemporaryDirectory())
+        tide = self.enterContext(Tidemark(config=config(store)))
+        write(tide, OLD_MS)
+        flush(tide)
+        return store, tide
+
+    def take_back(self, tide, store):
+        """Repairs the store, and starts its last writer as the new one."""
+        pathlib.Path(tide.config_path).write_text(config(store, "take_over: %d" % self.repair(store)))
+        tide.start().wait_for("/-/ready").await_idle()
+
+    def test_the_last_writer_keeps_what_only_lost_manifests_had(self):
+        store, tide = self.writer()
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        tide.await_idle()
+        before, rule = set(objects(store)), "/config/v1/rules/n"
+        admin(tide, "blocks/undelete?cause=deletion&within=1h")
+        tide.request("POST", rule, b"{name: g, interval: 1h, rules: [{record: r, expr: up}]}", TENANT)
+        tide.await_idle()
+        tide.stop()
+        for name in set(objects(store)) - before:
+            os.unlink(os.path.join(store, name))
+        self.assertIn("Undeletes, rules and dashboards", store_command(store, "repair")[1])
+        self.take_back(tide, store)
+        tiers.purge(tide)
+        self.assertEqual((counts(tide), tide.request("GET", rule + "/g", headers=TENANT).status), (ALL, 200))
+
+    def test_the_last_writer_gives_up_a_damaged_block(self):
+        store, tide = self.writer()
+        tide.stop()
+        block = os.path.join(store, min(name for name in tiers.names(store) if name.count(".") == 1))
+        lost = items_in(block)
+        replace(block, bytes(os.path.getsize(block)))
+        self.take_back(tide, store)
+        self.assertEqual(counts(tide), (COUNT - lost, *ALL[1:]))
+        self.assertEqual(store_command(store, "check")[0], 0)
+
+    def test_a_takeover_that_one_shard_cannot_end_fences_nobody(self):
+        store, tide = self.writer()
+        tide.stop()
+        copy = shutil.copytree(tide.data_dir, self.enterClassContext(tempfile.TemporaryDirectory()) + "/data")
+        write(tide.start().wait_for("/-/ready"), NOW_MS)
+        flush(tide)
+        tide.kill()
+        os.unlink(max(pathlib.Path(store, "store/manifests/1").iterdir()))
+        before = objects(store)
+        with Tidemark(config=config(store, "take_over: 1"), data_dir=copy) as clone:
+            clone.wait_for_log("tidemark store check")
+            self.assertNotEqual(clone.request("POST", "/api/v1/admin/backup").status, 200)
+            clone.kill()
+        self.assertEqual(objects(store), before)
+
+    def test_a_repair_with_other_shards_is_taken_over_by_no_shard_of_the_last_writer(self):
+        store, tide = self.writer()
+        tide.stop()
+        for folder in "store/manifests", "a/1":
+            shutil.rmtree(os.path.join(store, folder))
+        pathlib.Path(tide.config_path).write_text(config(store, "take_over: %d" % self.repair(store)))
+        before = objects(store)
+        tide.start().wait_for_log("the store has 1 initial shards")
+        wait_until(lambda: tide.metrics()["tide_ingester_fenced_shards"] == 2)
+        self.assertEqual(objects(store), before)
 
     def test_a_running_writer_is_fenced_and_takes_the_repaired_store_back(self):
         store = self.enterContext(tempfile.TemporaryDirectory())

@@ -9,6 +9,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/rfc3339.h"
+#include "tide/mover/mover.h"
+
+#include <stdio.h>
 
 TIDE_COUNTER(adoptions, "tide_ingester_manifest_adoptions_total", "",
              "Manifests that shards have adopted: after an attach, a rollback or a recovery, or "
@@ -142,13 +145,15 @@ static enum tide_err exists_in_store(void *context, struct tide_slice name, bool
     return err;
 }
 
-static void log_lost(uint32_t shard, const struct tide_block_entry *entry)
+static void log_lost(uint32_t shard, enum tier tier, const struct tide_block_entry *entry)
 {
     char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX];
 
     TIDE_CODE_PROBE("manifest: an adoption finds a block lost");
     tide_log(TIDE_LOG_WARN, "ingester",
-             "a block was lost with the disks before it had moved to the cold store",
+             tide__tier_of(entry->name) == TIER_HOT && tier == TIER_COLD
+                 ? "a block was lost with the disks before it had moved to the cold store"
+                 : "gave up a block that is missing or damaged",
              "shard=%u tenant=%.*s signal=%s from=%s to=%s", shard, TIDE_SLICE_ARGS(entry->tenant),
              tide_signal_name(entry->signal), tide_rfc3339_write(entry->min_ms, 1000, 0, from),
              tide_rfc3339_write(entry->max_ms, 1000, 0, to));
@@ -171,8 +176,8 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
              "shard=%u manifest=%llu blocks=%zu lost_blocks=%zu newest=%s", adoption->shard,
              (unsigned long long)chain->last.id.number, live->count, merge->lost.count, newest);
     for (size_t i = 0; !is_reader(adoption) && i < merge->lost.count && i < LOST_LOGGED_MAX; i++)
-        log_lost(adoption->shard, tide__catalog_at(&merge->lost, i));
-    if (!is_reader(adoption) && merge->dropped_deletions > 0)
+        log_lost(adoption->shard, adoption->tier, tide__catalog_at(&merge->lost, i));
+    if (!is_reader(adoption) && merge->foreign == &chain->history && merge->dropped_deletions > 0)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "dropped deletions that the object store does not have, or has undone; repeat "
                  "those that are still wanted",
@@ -181,7 +186,7 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
 
 /* Proposes the merged history, and that the shard knows the manifest from now on. */
 static enum tide_err propose(const struct adoption *adoption, const struct chain *chain,
-                             const struct merge *merge)
+                             const struct history *own, const struct merge *merge)
 {
     struct last_manifest adopted = {.origin = is_reader(adoption) ? MANIFEST_FOLLOWED
                                                                   : MANIFEST_RECOVERING,
@@ -197,8 +202,7 @@ static enum tide_err propose(const struct adoption *adoption, const struct chain
     edit.uptime_ms = merge->merged.live.uptime_ms;
     if (!is_reader(adoption))
         edit.settings = chain->description->settings;
-    return tide__history_edit(adoption->ingester, adoption->shard, merge->own, &merge->merged,
-                              edit);
+    return tide__history_edit(adoption->ingester, adoption->shard, own, &merge->merged, edit);
 }
 
 /* Returns the manifest to adopt. The objects of a replicated bucket arrive in any order, so a
@@ -308,12 +312,103 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
     if (err == TIDE_OK)
         err = adopt_kv(adoption, &own.kv, &chain->history.kv, merge.is_read_only);
     if (err == TIDE_OK)
-        err = propose(adoption, chain, &merge);
+        err = propose(adoption, chain, &own, &merge);
     if (err == TIDE_OK)
         log_adopted(adoption, chain, &merge);
     tide__merge_deinit(&merge);
     tide__history_deinit(&own);
     return err;
+}
+
+/* ---- Adopting a repair ---- */
+
+/* Returns whether the chain is of a repair, and the shard has written the last manifest before it,
+ * or a later one. Then it still knows what the lost manifests had. */
+static bool knows_more_than_repair(const struct adoption *adoption, const struct chain *chain)
+{
+    const History__ManifestId *repaired = chain->description->repaired;
+    struct last_manifest known[TIERS];
+
+    (void)tide__state_last_manifests(adoption->state, known);
+    return repaired != NULL && !is_reader(adoption) &&
+           known[adoption->tier].origin == MANIFEST_WRITTEN &&
+           known[adoption->tier].id.number >= repaired->number;
+}
+
+struct repair_lookup {
+    const struct adoption *adoption;
+    const struct history *own, *repair;
+    struct tide_diag *diag;
+};
+
+/* Implements merge.exists. A block that the repair has left out may be damaged, or it may have
+ * been flushed since. Only reading it tells which. */
+static enum tide_err is_intact(void *context, struct tide_slice name, bool *out)
+{
+    const struct repair_lookup *lookup = context;
+    struct tide_ingester *ingester = lookup->adoption->ingester;
+    const struct tide_block_entry *entry = tide__catalog_find(&lookup->own->live, name);
+    struct tide_mover mover = {.signals = &ingester->options.signals};
+    struct tide_diag why = {{0}};
+    struct tide_block_name text;
+    enum tide_err err;
+
+    /* The repair of a cold store has not seen the blocks on the disks. */
+    if (lookup->adoption->tier == TIER_COLD && tide__tier_of(name) == TIER_HOT) {
+        *out = entry != NULL;
+        return TIDE_OK;
+    }
+    if (tide__catalog_has(&lookup->repair->live, name) ||
+        tide__catalog_has(&lookup->repair->marked, name))
+        return tide__block_exists(ingester, name, out, lookup->diag);
+    snprintf(text.text, sizeof(text.text), "%.*s", TIDE_SLICE_ARGS(name));
+    err = tide_mover_verify(&mover, ingester->options.objects, text.text, entry, &why);
+    *out = err == TIDE_OK;
+    if (err == TIDE_OK || err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
+        return TIDE_OK;
+    return tide_diag_err(lookup->diag, err, "%s", why.text);
+}
+
+/* Merges the other way round. The shard keeps its marks, deletions, undeletes and KV entries. It
+ * gives up the blocks that are lost, and gets those that only the repair has found. */
+static enum tide_err adopt_repair(const struct adoption *adoption, const struct chain *chain,
+                                  struct tide_diag *diag)
+{
+    struct history own = {.kv = {0}};
+    struct repair_lookup lookup = {adoption, &own, &chain->history, diag};
+    struct merge merge = {.own = &chain->history,
+                          .foreign = &own,
+                          .tier = TIER_HOT, /* So the own history counts for all blocks. */
+                          .checks_all = true,
+                          .exists = is_intact,
+                          .context = &lookup};
+    enum tide_err err = copy_without_flush(adoption, &own);
+
+    if (err == TIDE_OK)
+        err = tide__merge(&merge);
+    if (err == TIDE_OK)
+        err = propose(adoption, chain, &own, &merge);
+    if (err == TIDE_OK)
+        log_adopted(adoption, chain, &merge);
+    tide__merge_deinit(&merge);
+    tide__history_deinit(&own);
+    return err;
+}
+
+/* ---- Choosing and checking ---- */
+
+/* A data directory is made at the first start, even if its takeover is then refused. A store of
+ * 0.3.0 has no record that would fence it at a later start without the setting. */
+static enum tide_err check_declared(const struct adoption *adoption, const struct chain *chain,
+                                    struct tide_diag *diag)
+{
+    if (!adoption->ingester->is_attached || !atomic_load(&adoption->state->is_attaching) ||
+        is_reader(adoption) || is_takeover(adoption, chain))
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                         "this data directory has not taken the store over yet: start with "
+                         "blocks.read_only=true, or with the blocks.take_over that `tidemark store "
+                         "show` prints (docs/how-to/disaster-recovery.md)");
 }
 
 static bool is_known(const struct adoption *adoption, const struct tide_manifest_object *object)
@@ -354,11 +449,14 @@ enum tide_err tide__adopt(const struct adoption *adoption,
         tide__advise_repair(diag);
     if (err == TIDE_OK)
         err = restrict_chain(adoption, &chain, diag);
+    if (err == TIDE_OK)
+        err = check_declared(adoption, &chain, diag);
     if (err == TIDE_OK && is_takeover(adoption, &chain))
         err = tide__takeover_check(adoption->ingester, adoption->state, store, chain.description,
                                    diag);
     if (err == TIDE_OK)
-        err = adopt_chain(adoption, &chain, diag);
+        err = knows_more_than_repair(adoption, &chain) ? adopt_repair(adoption, &chain, diag)
+                                                       : adopt_chain(adoption, &chain, diag);
     tide__chain_deinit(&chain);
     return err;
 }

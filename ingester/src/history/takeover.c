@@ -97,8 +97,16 @@ enum tide_err tide__takeover_check(struct tide_ingester *ingester, struct shard_
                                    struct tide_objects *store,
                                    const History__Description *description, struct tide_diag *diag)
 {
-    const enum tide_err err = check_retention(ingester, state, description->settings, diag);
+    const uint32_t initial_count = tide_ingester_routing(ingester).initial_count;
+    enum tide_err err;
 
+    if (description->initial_shards != initial_count)
+        return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                             "the store has %u initial shards, and this installation has %u: take "
+                             "it over with empty data directories "
+                             "(docs/how-to/disaster-recovery.md)",
+                             description->initial_shards, initial_count);
+    err = check_retention(ingester, state, description->settings, diag);
     return err == TIDE_OK ? check_shards(ingester, store, diag) : err;
 }
 
@@ -111,7 +119,7 @@ static void print_time(const char *key, int64_t time_ms, struct tide_buf *out)
     if (time_ms == 0 || time_ms == TIDE__RETENTION_UNKNOWN_MS)
         return;
     if (time_ms != TIDE_RETENTION_FOREVER)
-        (void)tide_duration_format(time_ms, text);
+        text[tide_duration_format(time_ms, text)] = '\0';
     tide_buf_printf(out, " %s=%s", key, text);
 }
 

@@ -429,7 +429,8 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
         role = (enum writer_role)atomic_load(&shard->writer.role);
         atomic_store(&ingester->is_fenced[worker->tier][id],
                      role == WRITER_READ_ONLY || tide__role_is_fenced(role));
-        fenced_count += role == WRITER_BEHIND || role == WRITER_SUPERSEDED;
+        /* A copy from before a handover still accepts writes, and so needs the alert. */
+        fenced_count += tide__role_is_fenced(role) && !tide__history_is_handed_over(ingester, id);
         restorable_bytes += atomic_load(&shard->restorable_bytes);
     }
     atomic_store(&worker->restorable_bytes, restorable_bytes);

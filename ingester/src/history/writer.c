@@ -92,7 +92,12 @@ static enum tide_err put_record(const struct comparison *comparison)
     const struct tide_writer_record record = {true, comparison->decision.epoch,
                                               comparison->candidate.id};
     char path[PATH_BYTES];
+    /* The store may have been changed in the configuration since the last check. */
+    const enum tide_err err = tide__ownership_check(comparison->writer->ingester,
+                                                    comparison->writer->tier, comparison->diag);
 
+    if (err != TIDE_OK)
+        return err;
     return tide_writer_record_put(comparison->store, record, temp_path(comparison->writer, path),
                                   comparison->diag);
 }
@@ -439,8 +444,13 @@ enum tide_err tide__writer_explain(const struct manifest_writer *writer, struct 
         atomic_load(&writer->next_epoch));
 }
 
-static void fence(struct manifest_writer *writer, enum writer_role role, uint32_t next_epoch)
+static void fence(const struct comparison *comparison)
 {
+    struct manifest_writer *writer = comparison->writer;
+    const enum writer_role role = comparison->decision.role;
+    const uint32_t next_epoch = comparison->decision.next_epoch;
+    const bool has_handed_over =
+        role == WRITER_RELEASED && atomic_load(&comparison->state->refuses_writes);
     const bool has_new_epoch = atomic_exchange(&writer->next_epoch, next_epoch) != next_epoch;
     const bool has_new_role = atomic_exchange(&writer->role, role) != (int)role;
     struct tide_diag advice = {{0}};
@@ -450,7 +460,7 @@ static void fence(struct manifest_writer *writer, enum writer_role role, uint32_
         return;
     TIDE_CODE_PROBE("manifest: a writer is fenced");
     (void)tide__writer_explain(writer, &advice);
-    tide_log(role == WRITER_RELEASED ? TIDE_LOG_INFO : TIDE_LOG_ERROR, "ingester",
+    tide_log(has_handed_over ? TIDE_LOG_INFO : TIDE_LOG_ERROR, "ingester",
              "this installation is not the writer of the object store; samples stay in memory",
              "error=%s", advice.text);
 }
@@ -466,23 +476,19 @@ static enum tide_err adopt(struct comparison *comparison)
     return err;
 }
 
-/* Checks what the adoption will check, so that a takeover that cannot end fences nobody. */
-static enum tide_err check_takeover(const struct comparison *comparison)
+/* Checks the description in the newest snapshot among some manifests, if there is one. */
+static enum tide_err check_description(const struct comparison *comparison,
+                                       const struct tide_manifest_list *manifests)
 {
-    const struct tide_manifest_object *newest = newest_of(comparison);
+    const struct tide_manifest_object *newest = tide_manifests_last(manifests);
     const struct tide_manifest_object *snapshot =
-        tide_manifests_find_snapshot(&comparison->manifests, newest);
+        newest == NULL ? NULL : tide_manifests_find_snapshot(manifests, newest);
     const History__Description *description;
     struct tide_arena *arena;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
-    if (has_foreign(comparison))
-        err = tide_manifests_check_complete(comparison->store, &comparison->manifests,
-                                            newest->shard, comparison->diag);
-    if (err == TIDE_ERR_NOT_FOUND)
-        tide__advise_repair(comparison->diag);
-    if (err != TIDE_OK || snapshot == NULL)
-        return err;
+    if (snapshot == NULL)
+        return TIDE_OK;
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -495,13 +501,34 @@ static enum tide_err check_takeover(const struct comparison *comparison)
     return err;
 }
 
+/* Checks what the adoptions will check, so that a takeover that cannot end fences nobody. The
+ * record counts for all shards, so the first one to store it has to check them all. */
+static enum tide_err check_takeover(const struct comparison *comparison)
+{
+    const uint32_t shard_count = comparison->writer->ingester->shard_count;
+    struct tide_manifest_list all = {0};
+    enum tide_err err =
+        tide_manifests_list(comparison->store, TIDE_MANIFEST_ALL_SHARDS, &all, comparison->diag);
+
+    for (uint32_t shard = 0; err == TIDE_OK && shard < shard_count; shard++)
+        if (tide_manifests_of_shard(&all, shard).count > 0)
+            err = tide_manifests_check_complete(comparison->store, &all, shard, comparison->diag);
+    if (err == TIDE_ERR_NOT_FOUND)
+        tide__advise_repair(comparison->diag);
+    if (err == TIDE_OK)
+        err = check_description(comparison,
+                                comparison->manifests.count > 0 ? &comparison->manifests : &all);
+    tide_mem_free(all.list);
+    return err;
+}
+
 static enum tide_err declare_takeover(const struct comparison *comparison,
                                       const struct writer_step *step)
 {
     struct tide_writer_status before;
     enum tide_err err = TIDE_OK;
 
-    if (step->may_adopt && comparison->manifests.count > 0)
+    if (step->may_adopt)
         err = check_takeover(comparison);
     if (err == TIDE_OK)
         err = tide_writer_status_read(comparison->store, &before, comparison->diag);
@@ -686,7 +713,7 @@ static enum tide_err step_as_writer(struct comparison *comparison, const struct 
         enum tide_err err;
 
         if (decision.action == WRITER_STOP) {
-            fence(comparison->writer, decision.role, decision.next_epoch);
+            fence(comparison);
             return TIDE_OK;
         }
         err = act(comparison, step, &has_written);

@@ -140,13 +140,27 @@ static Store__Settings *settings_of(const struct survey *survey, uint32_t id)
     return tide__shard_settings_to_message(settings, 1, survey->arena);
 }
 
+/* Returns the number of the last manifest that a writer has stored for a shard, or 0. */
+static uint64_t last_written_number(const struct surveyed_shard *shard)
+{
+    const struct tide_manifest_object *newest = tide_manifests_last(&shard->manifests);
+
+    if (!shard->is_damaged && shard->description != NULL && shard->description->repaired != NULL)
+        return shard->description->repaired->number; /* The newest one is of an earlier repair. */
+    return newest == NULL ? 0 : newest->id.number;
+}
+
 /* Appends the description of a shard. */
 static void describe(const struct survey *survey, uint32_t id, struct tide_buf *out)
 {
     const struct tide_shard_range range = tide_routing_range(&survey->routing, id);
     const History__Description *own = survey->shards[id].description;
     History__Description description = HISTORY__DESCRIPTION__INIT;
+    History__ManifestId repaired = HISTORY__MANIFEST_ID__INIT;
 
+    repaired.number = last_written_number(&survey->shards[id]);
+    if (!survey->holds_backups && !survey->options->is_of_ingester)
+        description.repaired = &repaired;
     description.identity_seed = survey->identity_seed;
     description.settings = settings_of(survey, id);
     if (own != NULL)

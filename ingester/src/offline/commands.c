@@ -223,6 +223,14 @@ static bool print_shard_plan(FILE *out, uint32_t id, const struct surveyed_shard
     return shard->is_damaged || shard->added.live.count > 0;
 }
 
+static bool has_lost_manifests(const struct survey *survey)
+{
+    for (uint32_t id = 0; id < survey->routing.shard_count; id++)
+        if (survey->shards[id].is_damaged)
+            return true;
+    return false;
+}
+
 static void print_plan(const struct survey *survey)
 {
     FILE *out = survey->options->out;
@@ -243,6 +251,11 @@ static void print_plan(const struct survey *survey)
     if (may_undo || rewritten_count > 0)
         fputs("Deletions that only lost manifests had, or that are older than the blocks that are "
               "taken in, may be undone. Repeat them afterwards.\n",
+              out);
+    if (has_lost_manifests(survey))
+        fputs("Undeletes, rules and dashboards that only lost manifests had come back only if the "
+              "last writer takes over with its data directories. Otherwise repeat them, within "
+              "blocks.deletion_delay.\n",
               out);
     if (survey->holds_backups)
         fputs("Make this backup the history of the store. ALL OTHER BACKUPS IN THIS PLACE END, and "

@@ -227,7 +227,13 @@ static enum tide_err take_in_all(struct survey *survey, struct tide_diag *diag)
 
     /* All raw blocks have to be known before any downsampled one is judged. */
     TIDE_MAP_EACH (struct stored_block, block, &survey->blocks) {
-        block->is_wanted = is_wanted(survey, block) && !may_be_on_its_way(survey, block);
+        block->is_wanted = is_wanted(survey, block);
+        if (block->is_wanted && may_be_on_its_way(survey, block)) {
+            fprintf(survey->options->out,
+                    "not listed, but so new that a running writer may still do that: %s\n",
+                    block->name);
+            block->is_wanted = false;
+        }
         if (err == TIDE_OK && block->is_wanted)
             err = tide__survey_inspect(survey, block, diag);
         if (err == TIDE_OK && block->is_wanted && block->has_entry &&

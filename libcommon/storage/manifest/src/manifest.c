@@ -373,6 +373,34 @@ enum tide_err tide_manifest_pointer_get(struct tide_objects *store, uint32_t sha
     return err == TIDE_OK || err == TIDE_END ? err : tide_diag_err(diag, err, "%s", why.text);
 }
 
+/* Checks a shard whose pointer was not found. A writer of pointers stores that of a snapshot before
+ * it adds a delta. So the pointer is lost then, and later manifests may be lost with it. */
+static enum tide_err check_without_pointer(struct tide_objects *store,
+                                           const struct tide_manifest_object *newest,
+                                           struct tide_diag *diag)
+{
+    struct tide_manifest_object named;
+    const History__Manifest *manifest;
+    struct tide_arena *arena;
+    char name[TIDE_MANIFEST_NAME_BYTES];
+    enum tide_err err;
+
+    if (newest == NULL || newest->is_snapshot)
+        return TIDE_OK;
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_manifest_get(store, newest, arena, &manifest, diag);
+    /* Only writers of pointers set `logged`. One may have been replacing the pointer just now. */
+    if (err == TIDE_OK && manifest->logged != NULL)
+        err = tide_manifest_pointer_get(store, newest->shard, &named, diag);
+    tide_arena_free(arena);
+    if (err != TIDE_END)
+        return err;
+    return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "%s is missing or damaged",
+                         pointer_name(newest->shard, name));
+}
+
 enum tide_err tide_manifests_check_complete(struct tide_objects *store,
                                             const struct tide_manifest_list *manifests,
                                             uint32_t shard, struct tide_diag *diag)
@@ -390,7 +418,7 @@ enum tide_err tide_manifests_check_complete(struct tide_objects *store,
                              tide_manifest_name(newest, name));
     err = tide_manifest_pointer_get(store, shard, &named, diag);
     if (err != TIDE_OK)
-        return err == TIDE_END ? TIDE_OK : err;
+        return err == TIDE_END ? check_without_pointer(store, newest, diag) : err;
     if (newest != NULL && tide_manifest_id_compare(named.id, newest->id) <= 0)
         return TIDE_OK;
     /* A running writer may have added it since the listing. */

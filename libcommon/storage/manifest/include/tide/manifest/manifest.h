@@ -119,9 +119,9 @@ TIDE_CHECK_RESULT enum tide_err tide_manifest_pointer_get(struct tide_objects *s
                                                           uint32_t shard,
                                                           struct tide_manifest_object *out,
                                                           struct tide_diag *diag);
-/* Checks by their names that the store has all manifests that make up the newest state of a shard.
- * `manifests` is a listing of that shard or of all. A shard without manifests and pointer passes.
- * Errors with diag: TIDE_ERR_NOT_FOUND, one is missing;  those of the store. */
+/* Checks that the store has all manifests that make up the newest state of a shard, and its
+ * pointer. `manifests` is a listing of that shard or of all. A shard without manifests and pointer
+ * passes. Errors with diag: TIDE_ERR_NOT_FOUND, one is missing; those of tide_manifest_get(). */
 TIDE_CHECK_RESULT enum tide_err
 tide_manifests_check_complete(struct tide_objects *store,
                               const struct tide_manifest_list *manifests, uint32_t shard,
