@@ -153,20 +153,51 @@ static void test_writer__stays_fenced_under_other_leaders_and_after_restarts(voi
     assert_true(last_manifest_of(c, 3).id.number < CLONE_NUMBER);
 }
 
-static void test_writer__the_epoch_of_a_takeover_passes_to_later_leaders(void **state)
+static void take_over(struct cluster *c, uint32_t epoch)
 {
-    struct cluster *c = *state;
     struct tide_ingester_options options = c->members[0].options;
 
-    fence_by_clone(c);
-    options.take_over = 4;
+    options.take_over = epoch;
     for (uint32_t node = 1; node <= 3; node++)
         assert_int_equal(tide_ingester_settings_set(ingester_of(c, node), &options), TIDE_OK);
     await_sync(c, 1, TIDE_OK);
+}
+
+static void test_writer__the_epoch_of_a_takeover_passes_to_later_leaders(void **state)
+{
+    struct cluster *c = *state;
+
+    fence_by_clone(c);
+    take_over(c, 4);
     assert_int_equal(last_manifest_of(c, 1).epoch, 4);
     await_sync(c, 2, TIDE_OK);
     assert_in_range(last_manifest_of(c, 2).id.number, tide_manifest_first_number(4) + 1,
                     tide_manifest_first_number(5) - 1);
+}
+
+static bool is_sealed(struct cluster *c, uint32_t node)
+{
+    struct tide_shard *shard = tide__shard_use(ingester_of(c, node), SHARD);
+    struct shard_state *state = tide__shard_state(shard);
+    const bool sealed = tide__state_summary(state).is_sealed;
+
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return sealed;
+}
+
+static void test_writer__an_adoption_aborts_a_flush(void **state)
+{
+    struct cluster *c = *state;
+    Store__Seal seal = STORE__SEAL__INIT;
+
+    fence_by_clone(c);
+    seal.cut_ms = 1;
+    assert_int_equal(tide__history_propose(ingester_of(c, 1), SHARD, TIDE__ITEM_SEAL, &seal),
+                     TIDE_OK);
+    assert_true(is_sealed(c, 1));
+    take_over(c, 1);
+    assert_false(is_sealed(c, 1));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(test_writer__##name, setup, teardown)
@@ -176,6 +207,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(stays_fenced_under_other_leaders_and_after_restarts),
         TEST(the_epoch_of_a_takeover_passes_to_later_leaders),
+        TEST(an_adoption_aborts_a_flush),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

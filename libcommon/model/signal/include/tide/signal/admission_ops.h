@@ -37,7 +37,7 @@ struct tide_admission {
     struct tide_slice push;
     struct tide_arena *arena;
     struct tide_slice owner_label; /* It is empty if the tenant has no owners. */
-    int64_t backfill_ms;           /* A series with an item before this time is a backfill. */
+    int64_t backfill_ms;           /* Items before this time may belong to a backfill. */
 
     /* `describe` sets these. */
     struct tide_series_candidate *series; /* They have the order of the push. */
