@@ -253,9 +253,9 @@ static void print_plan(const struct survey *survey)
               "taken in, may be undone. Repeat them afterwards.\n",
               out);
     if (has_lost_manifests(survey))
-        fputs("Undeletes, rules and dashboards that only lost manifests had come back only if the "
-              "last writer takes over with its data directories. Otherwise repeat them, within "
-              "blocks.deletion_delay.\n",
+        fputs("Undeletes, rules and dashboards may have been lost with the manifests. The last "
+              "writer keeps them if it takes over with its data directories. Otherwise repeat "
+              "them, within blocks.deletion_delay.\n",
               out);
     if (survey->holds_backups)
         fputs("Make this backup the history of the store. ALL OTHER BACKUPS IN THIS PLACE END, and "

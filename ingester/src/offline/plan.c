@@ -230,8 +230,7 @@ static enum tide_err take_in_all(struct survey *survey, struct tide_diag *diag)
         block->is_wanted = is_wanted(survey, block);
         if (block->is_wanted && may_be_on_its_way(survey, block)) {
             fprintf(survey->options->out,
-                    "not listed, but so new that a running writer may still do that: %s\n",
-                    block->name);
+                    "not listed yet, but new, and the writer may be running: %s\n", block->name);
             block->is_wanted = false;
         }
         if (err == TIDE_OK && block->is_wanted)
