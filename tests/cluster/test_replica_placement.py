@@ -96,17 +96,18 @@ class FullNodes(unittest.TestCase):
         with Cluster(ingesters=1, replication=1, distributors=1, queriers=0, more="  split_series: 0") as cluster:
             node, writer = cluster.nodes["i1"], cluster.nodes["d1"]
             fill_memory(writer, 70)
-            with open(node.config_path, "a") as config:
-                config.write("storage: {memory_limit: 64MiB}\n")
-            self.assertLess(node.request("POST", "/-/reload").status, 300)
-            body = v1_series({"__name__": "y"}, [(int(time.time() * 1000), 1)])
-            for send in (
-                lambda: writer.write(body),
-                lambda: logs.push(writer, [({"a": "b"}, [(time.time_ns(), "c")])]),
-            ):
-                reply = send()
-                self.assertEqual(reply.status, 503)
-                self.assertIn(b"storage.memory_limit", reply.body)
+            with Refusing(node.data_dir + "/blocks"):  # So no eviction can make room.
+                with open(node.config_path, "a") as config:
+                    config.write("storage: {memory_limit: 64MiB}\n")
+                self.assertLess(node.request("POST", "/-/reload").status, 300)
+                body = v1_series({"__name__": "y"}, [(int(time.time() * 1000), 1)])
+                for send in (
+                    lambda: writer.write(body),
+                    lambda: logs.push(writer, [({"a": "b"}, [(time.time_ns(), "c")])]),
+                ):
+                    reply = send()
+                    self.assertEqual(reply.status, 503)
+                    self.assertIn(b"storage.memory_limit", reply.body)
 
     def push(self, writer):
         """Sends 0.75 MB that cannot be compressed, and returns whether they were accepted."""

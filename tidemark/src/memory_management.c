@@ -280,6 +280,8 @@ static uint64_t write_limit(uint64_t configured)
 void memory_limit_set(uint64_t bytes_max)
 {
     tide_memory_write_limit_set(write_limit(bytes_max));
+    if (watch.worker != NULL) /* The new limit holds as soon as a reload has returned. */
+        tide_memory_budget_tick(read_address_space());
 }
 
 enum tide_err memory_spill_start(const char *dir, uint64_t free_bytes_min)
