@@ -7,7 +7,9 @@ import unittest
 from tidemark import Tidemark, v1_series
 
 AT_MS = 1_700_000_000_000
-LIMIT = 870 << 20  # Code, libraries and the stacks of threads take 670 MiB of it, and an eighth is kept free.
+# Code, libraries and the stacks of threads take 670 MiB of it. An eighth is kept free, and old samples are refused
+# from 90 % of the rest on.
+LIMIT = 910 << 20
 BATCH = 1000
 
 
