@@ -428,7 +428,7 @@ static bool take_over(struct world *world, struct volume *volume, unsigned unuse
 }
 
 /* A new installation starts with an empty volume, and takes the store over. */
-static bool start_anew(struct world *world, struct volume *volume, unsigned unused)
+static bool start_empty(struct world *world, struct volume *volume, unsigned unused)
 {
     (void)unused;
     if (volume == world->copies || has_rival_manifests(world))
@@ -491,7 +491,7 @@ static const struct event {
     {"that manifest arrives", arrive_late, 0, CRASH_BEFORE_LOG},
     {"take over", take_over, 0, CONFIRMED},
     {"take over, and crash while the manifest is on its way", take_over, 0, CRASH_AFTER_LOG},
-    {"start anew", start_anew, 0, CONFIRMED},
+    {"start empty", start_empty, 0, CONFIRMED},
     {"take a snapshot", take_snapshot, 0, CRASH_BEFORE_LOG},
     {"restore the snapshot", restore, 0, CRASH_BEFORE_LOG},
 };
@@ -513,7 +513,7 @@ static bool happens(struct world *world, int copy, const struct event *event)
 
     story[story_length] = event->name;
     story_copies[story_length++] = copy;
-    if (volume->id == 0 && event->run != restore && event->run != start_anew)
+    if (volume->id == 0 && event->run != restore && event->run != start_empty)
         return false;
     if (!event->run(world, volume, event->argument))
         return false;

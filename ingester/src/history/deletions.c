@@ -85,7 +85,7 @@ bool tide__undelete_wants(const struct history *history, const struct undelete *
             reverts_one_of(history, request, &history->marked, &block->entry));
 }
 
-/* Reverts the tombstones of one list of `before`, or else places them anew. */
+/* Reverts the tombstones of one list of `before`, or else puts them into `after`. */
 static enum tide_err place_or_revert(const struct history *before, const struct catalog *list,
                                      const struct undelete *request, const struct catalog *restored,
                                      struct history *after, uint64_t *reverted)

@@ -19,31 +19,33 @@ static int64_t month_of(int64_t ms)
     return gmtime_r(&seconds, &date) == NULL ? 0 : (int64_t)date.tm_year * 12 + date.tm_mon;
 }
 
-static bool is_for_week(const struct tide_backup_keeper *keeper, int64_t taken_ms)
+static bool is_for_week(const struct tide_backup_rotation *rotation, int64_t taken_ms)
 {
-    return keeper->left.weekly > 0 && (!keeper->has_counted || week_of(taken_ms) != keeper->week);
+    return rotation->left.weekly > 0 &&
+           (!rotation->has_counted || week_of(taken_ms) != rotation->week);
 }
 
-static bool is_for_month(const struct tide_backup_keeper *keeper, int64_t taken_ms)
+static bool is_for_month(const struct tide_backup_rotation *rotation, int64_t taken_ms)
 {
-    return keeper->left.monthly > 0 &&
-           (!keeper->has_counted || month_of(taken_ms) != keeper->month);
+    return rotation->left.monthly > 0 &&
+           (!rotation->has_counted || month_of(taken_ms) != rotation->month);
 }
 
-bool tide_backup_keeper_wants(const struct tide_backup_keeper *keeper, int64_t taken_ms)
+bool tide_backup_rotation_keeps(const struct tide_backup_rotation *rotation, int64_t taken_ms)
 {
-    return keeper->left.last > 0 || is_for_week(keeper, taken_ms) || is_for_month(keeper, taken_ms);
+    return rotation->left.last > 0 || is_for_week(rotation, taken_ms) ||
+           is_for_month(rotation, taken_ms);
 }
 
-void tide_backup_keeper_count(struct tide_backup_keeper *keeper, int64_t taken_ms)
+void tide_backup_rotation_count(struct tide_backup_rotation *rotation, int64_t taken_ms)
 {
-    if (keeper->left.last > 0)
-        keeper->left.last--;
-    if (is_for_week(keeper, taken_ms))
-        keeper->left.weekly--;
-    if (is_for_month(keeper, taken_ms))
-        keeper->left.monthly--;
-    keeper->has_counted = true;
-    keeper->week = week_of(taken_ms);
-    keeper->month = month_of(taken_ms);
+    if (rotation->left.last > 0)
+        rotation->left.last--;
+    if (is_for_week(rotation, taken_ms))
+        rotation->left.weekly--;
+    if (is_for_month(rotation, taken_ms))
+        rotation->left.monthly--;
+    rotation->has_counted = true;
+    rotation->week = week_of(taken_ms);
+    rotation->month = month_of(taken_ms);
 }

@@ -33,7 +33,7 @@ struct prune {
     const struct tide_prune_options *options;
     enum fate *fates;  /* One for each object of the repository. */
     int64_t locked_ms; /* When the newest lock was taken. INT64_MIN: there is none. */
-    struct tide_backup_keeper keeper; /* Counts the backups of the same source. */
+    struct tide_backup_rotation rotation; /* Counts the backups of the same source. */
 };
 
 static void set_fate(const struct prune *prune, struct tide_slice name, enum fate fate)
@@ -101,8 +101,8 @@ static bool has_same_source(const struct prune *prune, const struct tide_backup_
 /* A backup that cannot be read has no time, and stays only as one of the newest. */
 static bool is_wanted(const struct prune *prune, const Backup__Backup *backup)
 {
-    return backup == NULL ? prune->keeper.left.last > 0
-                          : tide_backup_keeper_wants(&prune->keeper, backup->taken_ms);
+    return backup == NULL ? prune->rotation.left.last > 0
+                          : tide_backup_rotation_keeps(&prune->rotation, backup->taken_ms);
 }
 
 /* Deletes or keeps an earlier backup. Sets *damaged to its entry if it stays, and cannot tell which
@@ -125,7 +125,7 @@ static enum tide_err visit(struct prune *prune, const struct tide_backup_entry *
     }
     /* An earlier backup may have the only copy of a block that this one lacks. */
     if (backup->n_missing_blocks == 0 && has_same_source(prune, entry, backup))
-        tide_backup_keeper_count(&prune->keeper, backup->taken_ms);
+        tide_backup_rotation_count(&prune->rotation, backup->taken_ms);
     keep_backup(prune, entry, backup);
     return TIDE_OK;
 }
@@ -209,7 +209,7 @@ enum tide_err tide_repository_prune(struct tide_repository *repository,
     struct prune prune = {.repository = repository,
                           .options = options,
                           .locked_ms = INT64_MIN,
-                          .keeper.left = options->keep};
+                          .rotation.left = options->keep};
     const struct tide_backup_entry *newest;
     enum tide_err err =
         tide_objects_list(repository->objects, TIDE__LOCKS_PREFIX, note_lock, &prune, diag);
@@ -225,7 +225,7 @@ enum tide_err tide_repository_prune(struct tide_repository *repository,
     prune.fates = tide_mem_array(repository->count, sizeof(*prune.fates));
     if (prune.fates == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_backup_keeper_count(&prune.keeper, options->backup->taken_ms);
+    tide_backup_rotation_count(&prune.rotation, options->backup->taken_ms);
     keep_backup(&prune, newest, options->backup);
     err = delete_backups(&prune, newest, diag);
     if (err == TIDE_OK)

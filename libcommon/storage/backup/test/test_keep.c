@@ -16,13 +16,13 @@
 static const char *kept(struct tide_backup_keep rules, int interval_days)
 {
     static char text[200];
-    struct tide_backup_keeper keeper = {.left = rules};
+    struct tide_backup_rotation rotation = {.left = rules};
 
     text[0] = '\0';
     for (int age = 0; age < 400; age += interval_days) {
-        if (!tide_backup_keeper_wants(&keeper, TODAY_MS - age * DAY_MS))
+        if (!tide_backup_rotation_keeps(&rotation, TODAY_MS - age * DAY_MS))
             continue;
-        tide_backup_keeper_count(&keeper, TODAY_MS - age * DAY_MS);
+        tide_backup_rotation_count(&rotation, TODAY_MS - age * DAY_MS);
         snprintf(text + strlen(text), sizeof(text) - strlen(text), " %d", age);
     }
     return text;

@@ -14,15 +14,15 @@ struct tide_backup_keep {
 
 /* What is left of the rules while the backups are visited, the newest first. Set `left` to the
  * rules, and zero the rest. */
-struct tide_backup_keeper {
+struct tide_backup_rotation {
     struct tide_backup_keep left;
     bool has_counted;
     int64_t week, month; /* The backup that was counted last was made in these. */
 };
 
 /* Returns whether a backup of this time stays. Pure. */
-bool tide_backup_keeper_wants(const struct tide_backup_keeper *keeper, int64_t taken_ms);
+bool tide_backup_rotation_keeps(const struct tide_backup_rotation *rotation, int64_t taken_ms);
 /* Counts a complete backup that stays. */
-void tide_backup_keeper_count(struct tide_backup_keeper *keeper, int64_t taken_ms);
+void tide_backup_rotation_count(struct tide_backup_rotation *rotation, int64_t taken_ms);
 
 #endif
