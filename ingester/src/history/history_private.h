@@ -300,7 +300,7 @@ TIDE_CHECK_RESULT enum tide_err tide__writer_candidate_read(struct tide_ingester
                                                             struct writer_candidate *out,
                                                             struct tide_diag *diag);
 /* Checks that a shard may take over from the manifest with this description. Errors with diag:
- * TIDE_ERR_EXISTS, its retention keeps less, or it does not know all shards; those of the store. */
+ * TIDE_ERR_EXISTS, its retention keeps less, or its shards differ; those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide__takeover_check(struct tide_ingester *ingester,
                                                      struct shard_state *state,
                                                      struct tide_objects *store,

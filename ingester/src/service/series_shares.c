@@ -9,10 +9,11 @@
  *
  * An account that is refused has a shortage:
  *
- *   NONE ──refused──▶ BEGUN ──refused 2 s later──▶ EVICTING ──refused although the eviction has
- *     ▲                 │                             │        settled, or after a minute──▶
- * LASTING └─────────────────┴──────── no more refusals
- * ───┴─────────────────────────────────────────┘
+ *   from      to        when
+ *   NONE      BEGUN     it is refused
+ *   BEGUN     EVICTING  it is refused 2 s later
+ *   EVICTING  LASTING   it is refused although the eviction has settled, or after a minute
+ *   any       NONE      it has not been refused for a minute, or for 150 s if it was LASTING
  *
  * The step to EVICTING frees the series that have ended. The step to LASTING asks for a second
  * eviction, which takes back what the account has got from series that had not ended after all. */
