@@ -60,8 +60,12 @@ enum tide_err tide_matcher_init(struct tide_matcher *m, enum tide_match_op op,
     } else {
         err = tide__matcher_parse(&matcher, matcher.value, arena, &simple);
         if (err == TIDE_OK && !simple) {
+            struct tide_slice pattern;
+
             matcher.kind = TIDE_MATCH_REGEX;
-            err = tide_regex_new(matcher.value, &matcher.regex, diag);
+            err = tide__matcher_factor(matcher.value, arena, &pattern);
+            if (err == TIDE_OK)
+                err = tide_regex_new(pattern, &matcher.regex, diag);
             if (err == TIDE_OK)
                 err = regex_prefix(&matcher, arena);
         }

@@ -1,5 +1,6 @@
 /* Recognises the regular expressions that dashboards usually send: alternatives of literals, and
- * one literal with `.*` or `.+` next to it. All others are left to RE2. */
+ * one literal with `.*` or `.+` next to it. All others are left to RE2, and one shape that is
+ * slow there is rewritten first. */
 #include "matcher_private.h"
 
 #include <stdlib.h>
@@ -19,25 +20,34 @@ struct parser {
     struct tide_slice pattern;
     size_t at;
     struct tide_arena *arena;
+    size_t allocated_bytes;
     bool no_memory;
 };
 
-static bool give_up(struct parser *p, bool no_memory)
+/* Returns NULL if there is no memory, or if the pattern has used up its share. */
+static void *parser_alloc(struct parser *p, size_t bytes)
 {
-    p->no_memory = p->no_memory || no_memory;
-    return false;
+    void *memory;
+
+    p->allocated_bytes += bytes;
+    if (p->allocated_bytes > PARSER_BYTES_MAX ||
+        p->allocated_bytes > PARSER_BYTES_BASE + PARSER_BYTES_PER_BYTE * p->pattern.len)
+        return NULL;
+    memory = tide_arena_alloc(p->arena, bytes);
+    p->no_memory = p->no_memory || memory == NULL;
+    return memory;
 }
 
 static bool literals_add(struct parser *p, struct literals *set, struct tide_slice text)
 {
     if (set->count >= LITERALS_MAX || text.len > LITERALS_BYTES_MAX - set->bytes)
-        return give_up(p, false);
+        return false;
     if (set->count == set->capacity) {
         size_t capacity = set->capacity == 0 ? 1 : set->capacity * 2;
-        struct tide_slice *items = tide_arena_alloc(p->arena, capacity * sizeof(*items));
+        struct tide_slice *items = parser_alloc(p, capacity * sizeof(*items));
 
         if (items == NULL)
-            return give_up(p, true);
+            return false;
         tide_copy(items, set->items, set->count * sizeof(*items));
         set->items = items;
         set->capacity = capacity;
@@ -55,9 +65,9 @@ static bool join(struct parser *p, struct tide_slice a, struct tide_slice b, str
         *out = a.len == 0 ? b : a;
         return true;
     }
-    text = tide_arena_alloc(p->arena, a.len + b.len);
+    text = parser_alloc(p, a.len + b.len);
     if (text == NULL)
-        return give_up(p, true);
+        return false;
     memcpy(text, a.ptr, a.len);
     memcpy(text + a.len, b.ptr, b.len);
     *out = (struct tide_slice){text, a.len + b.len};
@@ -76,7 +86,7 @@ static bool literals_product(struct parser *p, struct literals *set, const struc
     }
     if (set->count * tail->count > LITERALS_PRODUCT_MAX &&
         !(tail->count == 1 && tail->items[0].len == 0))
-        return give_up(p, false);
+        return false;
     for (size_t i = 0; i < set->count; i++) {
         for (size_t k = 0; k < tail->count; k++) {
             struct tide_slice text;
@@ -122,7 +132,7 @@ static bool literal_run(struct parser *p, struct tide_slice *out)
             /* Only escaped punctuation stands for itself. Letters and digits would be classes, and
              * RE2 rejects `\_`. */
             if (!tide_is_one_of(peek(p), "!\"#$%&'()*+,-./:;<=>?@[\\]^`{|}~ "))
-                return give_up(p, false);
+                return false;
         }
         p->at++;
     }
@@ -131,9 +141,9 @@ static bool literal_run(struct parser *p, struct tide_slice *out)
     *out = (struct tide_slice){p->pattern.ptr + start, p->at - start};
     if (escapes == 0)
         return true;
-    text = tide_arena_alloc(p->arena, out->len - escapes);
+    text = parser_alloc(p, out->len - escapes);
     if (text == NULL)
-        return give_up(p, true);
+        return false;
     for (size_t i = 0; i < out->len; i++) {
         if (out->ptr[i] == '\\')
             i++;
@@ -147,10 +157,10 @@ static bool literal_run(struct parser *p, struct tide_slice *out)
 static bool group(struct parser *p, unsigned depth, struct literals *out)
 {
     if (depth >= LITERALS_DEPTH_MAX)
-        return give_up(p, false);
+        return false;
     if (peek(p) == '?') {
         if (p->pattern.len - p->at < 2 || p->pattern.ptr[p->at + 1] != ':')
-            return give_up(p, false); /* Flags and named groups. */
+            return false; /* Flags and named groups. */
         p->at += 2;
     }
     if (!alternation(p, depth + 1, out) || peek(p) != ')')
@@ -314,5 +324,95 @@ enum tide_err tide__matcher_parse(struct tide_matcher *m, struct tide_slice patt
         return TIDE_OK;
     strip_anchors(&p);
     *simple = peek(&p) == '.' ? starts_wild(&p, m) : starts_literal(&p, m);
+    return p.no_memory ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+/* ---- Alternatives with wildcards ---- */
+
+/* The alternatives of a pattern, as text. */
+struct branches {
+    struct tide_buf inner;  /* What is between `.*` and `.*`, separated by `|`. */
+    struct tide_buf others; /* Each is preceded by `|`. */
+    size_t inner_count;
+};
+
+static bool skip(struct parser *p, struct tide_slice text)
+{
+    if (!tide_slice_starts((struct tide_slice){p->pattern.ptr + p->at, p->pattern.len - p->at},
+                           text))
+        return false;
+    p->at += text.len;
+    return true;
+}
+
+/* Reads an alternative of literals, groups of literals, dots and wildcards. Returns false if it has
+ * anything else, such as a flag that would apply to later alternatives. */
+static bool wild_branch(struct parser *p, struct branches *out)
+{
+    const size_t start = p->at;
+    const bool starts_any = skip(p, TIDE_SLICE(".*"));
+    bool ends_any = false;
+
+    while (!at_end(p) && !tide_is_one_of(peek(p), "|)")) {
+        struct literals set = {0};
+
+        ends_any = skip(p, TIDE_SLICE(".*"));
+        if (ends_any || skip(p, TIDE_SLICE(".+")) || skip(p, TIDE_SLICE(".")))
+            continue;
+        if (peek(p) == '$' || !literals_add(p, &set, (struct tide_slice){0}) ||
+            !sequence(p, 0, &set))
+            return false;
+    }
+    if (starts_any && ends_any) {
+        if (out->inner_count++ > 0)
+            tide_buf_byte(&out->inner, '|');
+        tide_buf_add(&out->inner, p->pattern.ptr + start + 2, p->at - start - 4);
+    } else {
+        tide_buf_byte(&out->others, '|');
+        tide_buf_add(&out->others, p->pattern.ptr + start, p->at - start);
+    }
+    return true;
+}
+
+/* Reads the rest of a pattern. Grafana puts the values of a variable into a group. */
+static bool wild_alternation(struct parser *p, struct branches *out)
+{
+    const bool is_grouped = skip(p, TIDE_SLICE("(?:")) || skip(p, TIDE_SLICE("("));
+
+    do {
+        if (!wild_branch(p, out))
+            return false;
+    } while (skip(p, TIDE_SLICE("|")));
+    if (is_grouped && !skip(p, TIDE_SLICE(")")))
+        return false;
+    return at_end(p);
+}
+
+enum tide_err tide__matcher_factor(struct tide_slice pattern, struct tide_arena *arena,
+                                   struct tide_slice *out)
+{
+    struct parser p = {.pattern = pattern, .arena = arena};
+    struct branches branches = {.inner_count = 0};
+    struct tide_buf text = {0};
+
+    *out = pattern;
+    /* RE2 reports these errors, for the pattern as it was written. */
+    if (pattern.len == 0 || pattern.len > TIDE_REGEX_BYTES_MAX || !tide_slice_is_utf8(pattern))
+        return TIDE_OK;
+    if (skip(&p, TIDE_SLICE("(?i)")))
+        tide_buf_str(&text, "(?i)");
+    strip_anchors(&p);
+    if (wild_alternation(&p, &branches) && branches.inner_count > 1) {
+        tide_buf_str(&text, ".*(?:");
+        tide_buf_add(&text, branches.inner.ptr, branches.inner.len);
+        tide_buf_str(&text, ").*");
+        tide_buf_add(&text, branches.others.ptr, branches.others.len);
+        *out = tide_arena_copy(arena, tide_buf_view(&text));
+    }
+    if (out->ptr == NULL || text.failed || branches.inner.failed || branches.others.failed)
+        p.no_memory = true;
+    tide_buf_deinit(&text);
+    tide_buf_deinit(&branches.inner);
+    tide_buf_deinit(&branches.others);
     return p.no_memory ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }

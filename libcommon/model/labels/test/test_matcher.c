@@ -2,6 +2,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -160,6 +161,48 @@ static void test_matcher__agrees_with_re2_on_random_patterns(void **state)
     assert_true(simple > 1000); /* The fast forms were really compared. */
 }
 
+static void test_matcher__agrees_with_re2_on_alternatives_with_wildcards(void **state)
+{
+    static const char *const around[][2] = {{"", ""}, {"(", ")"}, {"(?i)^(?:", ")$"}, {"^", "$"}};
+    uint64_t seed = 12;
+    size_t simple = 0;
+
+    (void)state;
+    for (size_t i = 0; i < 2000; i++) {
+        char parts[3][32] = {""}, pattern[160];
+
+        for (size_t k = 0; k < 3; k++)
+            if (random_below(&seed, 4) == 0)
+                (void)pick(&seed, pieces, sizeof(pieces) / sizeof(pieces[0]), 3, parts[k]);
+            else
+                (void)pick(&seed, simple_pieces, sizeof(simple_pieces) / sizeof(simple_pieces[0]),
+                           3, parts[k]);
+        (void)snprintf(pattern, sizeof(pattern), "%s.*%sa.*|%s|.*b%s.*%s", around[i % 4][0],
+                       parts[0], parts[1], parts[2], around[i % 4][1]);
+        check_same(tide_slice_str(pattern), &seed, &simple);
+    }
+}
+
+static void test_matcher__compiles_alternatives_with_wildcards_like_one_group(void **state)
+{
+    static const char *const cases[][2] = {
+        {".*api.*|.*web.*|.*db.*", ".*(?:api|web|db).*"},
+        {"(?i)^(.*a.i.*|cron-.*|.*web.*)$", "(?i).*(?:a.i|web).*|cron-.*"}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct tide_arena *arena = tide_arena_new(0);
+        struct tide_matcher apart = matcher_of(TIDE_MATCH_RE, tide_slice_str(cases[i][0]), arena);
+        struct tide_matcher grouped = matcher_of(TIDE_MATCH_RE, tide_slice_str(cases[i][1]), arena);
+
+        assert_int_equal(tide_regex_instructions(apart.regex),
+                         tide_regex_instructions(grouped.regex));
+        tide_matcher_release(&apart);
+        tide_matcher_release(&grouped);
+        tide_arena_free(arena);
+    }
+}
+
 static void test_matcher__equality_and_negation(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -201,6 +244,49 @@ static void test_matcher__takes_a_long_list_of_literals(void **state)
     assert_false(tide_matcher_match(&m, TIDE_SLICE("pod-3000")));
     /* A hostile one costs memory in proportion to itself only. */
     assert_true(tide_arena_bytes(arena) < 40 * pattern.len);
+    tide_buf_deinit(&pattern);
+    tide_arena_free(arena);
+}
+
+static void test_matcher__bounds_the_memory_for_products(void **state)
+{
+    static const char *const starts[] = {"", ".+", ".*"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+        struct tide_arena *arena = tide_arena_new(0);
+        struct tide_buf pattern = {0}, value = {0};
+        struct tide_matcher m;
+
+        tide_buf_printf(&pattern, "%s(a|b)(a|b)(a|b)(a|b)(a|b)(a|b)(a|b)(a|b)", starts[i]);
+        tide_buf_printf(&value, "%sabbaabba", i == 0 ? "" : "-");
+        for (int k = 0; k < 500; k++) {
+            tide_buf_str(&pattern, "(x)");
+            tide_buf_byte(&value, 'x');
+        }
+        m = matcher_of(TIDE_MATCH_RE, tide_buf_view(&pattern), arena);
+        assert_in_range(tide_arena_bytes(arena), 0, 4u << 20); /* All products have 32 MB. */
+        assert_true(tide_matcher_match(&m, tide_buf_view(&value)));
+        value.len--;
+        assert_false(tide_matcher_match(&m, tide_buf_view(&value)));
+        tide_matcher_release(&m);
+        tide_buf_deinit(&pattern);
+        tide_buf_deinit(&value);
+        tide_arena_free(arena);
+    }
+}
+
+static void test_matcher__takes_the_longest_list_in_a_group(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_buf pattern = {0};
+
+    (void)state;
+    for (int i = 0; i < 65536; i++)
+        tide_buf_printf(&pattern, "%s%x", i == 0 ? "(" : "|", i);
+    tide_buf_byte(&pattern, ')');
+    assert_int_equal(matcher_of(TIDE_MATCH_RE, tide_buf_view(&pattern), arena).literal_count,
+                     65536);
     tide_buf_deinit(&pattern);
     tide_arena_free(arena);
 }
@@ -255,8 +341,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_matcher__recognises_the_simple_forms),
         cmocka_unit_test(test_matcher__agrees_with_re2_on_random_patterns),
+        cmocka_unit_test(test_matcher__agrees_with_re2_on_alternatives_with_wildcards),
+        cmocka_unit_test(test_matcher__compiles_alternatives_with_wildcards_like_one_group),
         cmocka_unit_test(test_matcher__equality_and_negation),
         cmocka_unit_test(test_matcher__takes_a_long_list_of_literals),
+        cmocka_unit_test(test_matcher__bounds_the_memory_for_products),
+        cmocka_unit_test(test_matcher__takes_the_longest_list_in_a_group),
         cmocka_unit_test(test_matcher__says_what_is_wrong_with_a_pattern),
         cmocka_unit_test(test_matcher__survives_each_failed_allocation),
     };
