@@ -32,6 +32,12 @@ if(TIDE_LLD)
 endif()
 # Results must be the same bits everywhere: no fused multiply-add where the source has two operations.
 add_compile_options(-ffp-contract=off -fno-omit-frame-pointer)
+# The preset `release` has the options for hardening that do not depend on the processor.
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+    add_compile_options($<$<CONFIG:Release>:-fcf-protection=full>)
+elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+    add_compile_options($<$<CONFIG:Release>:-mbranch-protection=standard>)
+endif()
 set(tide_c_warnings -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wmissing-prototypes -Wvla)
 foreach(warning IN LISTS tide_c_warnings)
     add_compile_options($<$<COMPILE_LANGUAGE:C>:${warning}>)

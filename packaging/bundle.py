@@ -52,10 +52,12 @@ def shared_libraries(program, sysroot):
 
 
 def copy_licences(package, files, sysroot, target):
-    """Copies the licences of the program from its package, and adds those of the files that are bundled with it."""
+    """Copies the licences and the list of components from the package, and adds those of the bundled files."""
     target.mkdir(parents=True, exist_ok=True)
-    for licence in package.glob("usr/share/doc/tidemark/copyright*"):
-        shutil.copy(licence, target)
+    for pattern in "copyright*", "packages.*":
+        for file in (package / "usr/share/doc/tidemark").glob(pattern):
+            shutil.copy(file, target)
+    (target / "packages.bundled").write_text(licenses.records(files, sysroot), encoding="utf-8")
     text = licenses.notice("This package contains files of these Debian source packages.", files, sysroot)
     (target / "copyright.bundled").write_text(text, encoding="utf-8")
 
@@ -91,6 +93,11 @@ def make_image_root(package, sysroot, root):
     copy_licences(
         package, ["/usr/sbin/update-ca-certificates", zones[0], *libraries], sysroot, root / "usr/share/doc/tidemark"
     )
+    # Here the scanners of registries find the components, as in a distroless image.
+    documents = root / "usr/share/doc/tidemark"
+    copy(documents / "packages.os-release", root / "etc/os-release")
+    for kind in "linked", "bundled":
+        copy(documents / ("packages." + kind), root / "var/lib/dpkg/status.d" / kind)
     for name, text in IMAGE_FILES.items():
         (root / name).write_text(text, encoding="ascii")
     (root / DATA).mkdir(parents=True)

@@ -1,6 +1,8 @@
-"""Collects the licences of the Debian packages from which some files come.
+"""Collects the licences of the Debian packages from which some files come, and their records for an SBOM.
 
-    licenses.py DEPENDENCY_FILE OUT [SYSROOT]
+    licenses.py DEPENDENCY_FILE [SYSROOT]
+
+Writes copyright.linked, packages.linked and packages.os-release.
 
 The dependency file is the linker's list of all that it has read. It covers static libraries, and also those whose
 headers have inline code. Files in the sysroot of a cross build are of the packages that scripts/get-arm64-sysroot.sh
@@ -13,6 +15,13 @@ import subprocess
 import sys
 
 COMMON = pathlib.Path("/usr/share/common-licenses")
+RECORD = """Package: ${Package}
+Status: install ok installed
+Architecture: ${Architecture}
+Source: ${source:Package} (${source:Version})
+Version: ${Version}
+
+"""
 
 
 def dpkg_query(root, *arguments, check):
@@ -38,16 +47,25 @@ def owners(files, root):
     return sorted(set(found.values()))
 
 
-def notice(introduction, files, sysroot):
-    """Returns a text with the source packages of the files and their versions, their copyright files, and the licences
-    to which these refer."""
-    by_root, texts = {}, {}
+def query_owners(files, sysroot, form):
+    """Yields each root directory with what dpkg-query prints in this form for its packages that have the files."""
+    by_root = {}
     for file in files:
         by_root.setdefault(sysroot if file.startswith(sysroot) else "", []).append(file)
     for root, its_files in by_root.items():
-        lines = dpkg_query(
-            root, "-W", "-f", "${Package} ${source:Package} ${source:Version}\n", *owners(its_files, root), check=True
-        )
+        yield root, dpkg_query(root, "-W", "-f", form, *owners(its_files, root), check=True)
+
+
+def records(files, sysroot):
+    """Returns the packages of the files in the format of dpkg's status file, which scanners of vulnerabilities read."""
+    return "".join(text for _, text in query_owners(files, sysroot, RECORD))
+
+
+def notice(introduction, files, sysroot):
+    """Returns a text with the source packages of the files and their versions, their copyright files, and the licences
+    to which these refer."""
+    texts = {}
+    for root, lines in query_owners(files, sysroot, "${Package} ${source:Package} ${source:Version}\n"):
         for package, source in (line.split(" ", 1) for line in lines.splitlines()):
             texts.setdefault(
                 source,
@@ -70,8 +88,16 @@ def main():
     words = pathlib.Path(sys.argv[1]).read_text(encoding="utf-8").split()
     # The files of the build have relative paths.
     files = [word for word in words if word.startswith("/") and not word.endswith(":")]
-    text = notice("Tidemark is linked with libraries of these Debian source packages.", files, "".join(sys.argv[3:]))
-    pathlib.Path(sys.argv[2]).write_text(text, encoding="utf-8")
+    sysroot = "".join(sys.argv[2:])
+    for name, text in (
+        (
+            "copyright.linked",
+            notice("Tidemark is linked with libraries of these Debian source packages.", files, sysroot),
+        ),
+        ("packages.linked", records(files, sysroot)),
+        ("packages.os-release", pathlib.Path("/etc/os-release").read_text(encoding="utf-8")),
+    ):
+        pathlib.Path(name).write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -26,7 +26,7 @@ jobs:
     outputs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - id: list
         shell: bash # With pipefail.
         run: echo "steps=$(scripts/test.sh --list "$TIER" | jq --raw-input . | jq --slurp --compact-output .)" >>"$GITHUB_OUTPUT"
@@ -50,11 +50,11 @@ jobs:
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends bzip2 ca-certificates git
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           fetch-depth: 0 # The previous release is built from the history.
       - name: Install micromamba, with which tests get Go and the servers that Debian lacks
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none
       - if: env.TIER == 'nightly'

@@ -98,6 +98,13 @@ class Systemd(OnMachine):
         self.sh(CURL + URL + "/-/healthy")  # Type=notify has waited for this.
         self.assertEqual(self.sh("stat --format %%U /proc/%s/" % self.show("MainPID")), "tidemark")
 
+    def test_its_system_calls_are_filtered_and_suffice_for_blocks(self):
+        self.assertIn("Seccomp:\t2", self.sh("cat /proc/%s/status" % self.show("MainPID")))
+        self.assertNotIn("mount", self.show("SystemCallFilter").split())
+        self.write("flushed")
+        self.sh(CURL + "-X POST '%s/api/v1/admin/compact?wait=true'" % URL)
+        self.assert_stored("flushed")
+
     def test_a_reload_needs_no_other_package_and_refuses_a_wrong_configuration(self):
         pid = self.show("MainPID")
         self.sh("test ! -e /bin/kill; systemctl reload tidemark")

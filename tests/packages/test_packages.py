@@ -273,6 +273,9 @@ class Files(unittest.TestCase):
             "BIND_NOW",
             r"GNU_STACK .* RW +0",
             "-fstack-protector-strong",
+            "-fstack-clash-protection",
+            "-fcf-protection=full|-mbranch-protection=standard",
+            "-fno-strict-overflow",
             "__realpath_chk",
         ]
         self.assertEqual([pattern for pattern in expected if not re.search(pattern, elf)], [])
