@@ -146,12 +146,22 @@ static int64_t wait_ms(int64_t range, int64_t length_ms, int64_t now_ms)
     return wait < WAIT_MS_MIN ? WAIT_MS_MIN : wait > WAIT_MS_MAX ? WAIT_MS_MAX : wait;
 }
 
+/* Returns the most bytes that a range of this level may have to become one block. */
+static uint64_t range_bytes_max(const struct planner *p, unsigned level)
+{
+    const struct tide__plan_options *options = p->options;
+
+    if (level == DAYS && options->day_bytes_max > options->bytes_max)
+        return options->day_bytes_max;
+    return options->bytes_max;
+}
+
 /* Returns true if the blocks of a range should be merged into one. */
 static bool is_due(const struct planner *p, const struct run *run, unsigned level, int64_t range)
 {
     const int64_t length_ms = range_ms[level], now_ms = p->options->now_ms;
 
-    if (run->end - run->first < 2 || run->bytes > p->options->bytes_max)
+    if (run->end - run->first < 2 || run->bytes > range_bytes_max(p, level))
         return false;
     if (p->options->all)
         return true;
@@ -236,9 +246,10 @@ static size_t days_end(const struct planner *p, size_t first, size_t end)
     return first;
 }
 
-static bool fits(const struct planner *p, const struct run *run)
+static bool fits(const struct planner *p, const struct run *run, unsigned level)
 {
-    return run->bytes <= p->options->bytes_max && run->end - run->first <= p->options->blocks_max;
+    return run->bytes <= range_bytes_max(p, level) &&
+           run->end - run->first <= p->options->blocks_max;
 }
 
 /* Plans a block range that is too large for one block: as many consecutive days as fit become one.
@@ -254,11 +265,11 @@ static void plan_large(struct planner *p, size_t first, size_t end)
         while (run.end < end) {
             const struct run longer = run_of(p, first, days_end(p, run.end, end));
 
-            if (!fits(p, &longer))
+            if (!fits(p, &longer, BLOCK_RANGES))
                 break;
             run = longer;
         }
-        if (fits(p, &run) && is_due(p, &run, BLOCK_RANGES, block_range))
+        if (fits(p, &run, BLOCK_RANGES) && is_due(p, &run, BLOCK_RANGES, block_range))
             merge_add(p, first, run.end, false);
         else
             plan_rest(p, part(p, first, run.end, is_in_one_day), run.end);
@@ -275,7 +286,7 @@ static void plan_range(struct planner *p, size_t first, size_t end, unsigned lev
     const uint32_t merges = p->out->merges;
     size_t own = first;
 
-    if (is_due_whole && fits(p, &run)) {
+    if (is_due_whole && fits(p, &run, level)) {
         merge_add(p, first, end, false);
         return;
     }

@@ -43,9 +43,11 @@ struct tide__plan_options {
     int64_t mono_ms;    /* Monotonic time. Decides how long blocks have waited. */
     bool all;           /* Merge everything now, whatever it costs. */
     uint64_t bytes_max; /* Most bytes in one merge. */
-    size_t blocks_max;  /* Most blocks in one merge, at least 2. */
-    bool size_tiered;   /* See tide_block_ops.is_size_tiered. */
-    bool unshares;      /* Shared blocks do not wait. */
+    /* The blocks of one day become one up to this size, even above bytes_max. */
+    uint64_t day_bytes_max;
+    size_t blocks_max; /* Most blocks in one merge, at least 2. */
+    bool size_tiered;  /* See tide_block_ops.is_size_tiered. */
+    bool unshares;     /* Shared blocks do not wait. */
 };
 
 struct tide__plan {

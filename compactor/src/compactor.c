@@ -29,6 +29,10 @@
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
+/* The block of one day may be this many times as large as other blocks, because a day that stays in
+ * several blocks is not downsampled as a whole. That is enough for a shard of 4 million series with
+ * a sample of 5 bytes every 15 s. */
+#define DAY_BLOCK_FACTOR 8u
 
 /* ---- One shard ---- */
 
@@ -114,6 +118,8 @@ static enum tide_err check_shard(struct tide_compactor *c, struct tide__shard *s
     struct tide__plan_options options = {.now_ms = tide_clock_wall_ms(),
                                          .mono_ms = tide_clock_mono_ms(),
                                          .bytes_max = tide_knobs.compaction_block_bytes_max,
+                                         .day_bytes_max = DAY_BLOCK_FACTOR *
+                                                          tide_knobs.compaction_block_bytes_max,
                                          .blocks_max = tide_knobs.compaction_merge_blocks_max};
     bool clear_backoff;
     enum tide_err err;

@@ -479,8 +479,10 @@ static struct tide__plan_options options_of(const struct tide_compactor_options 
             : compactor->tenant_bytes_max(compactor->context, block->tenant, block->signal);
     struct tide__plan_options own = *options;
 
-    if (bytes_max > 0 && bytes_max / TENANT_BLOCKS_MIN < own.bytes_max)
-        own.bytes_max = bytes_max / TENANT_BLOCKS_MIN;
+    if (bytes_max > 0) {
+        own.bytes_max = tide_min_u64(own.bytes_max, bytes_max / TENANT_BLOCKS_MIN);
+        own.day_bytes_max = tide_min_u64(own.day_bytes_max, bytes_max / TENANT_BLOCKS_MIN);
+    }
     return own;
 }
 

@@ -114,7 +114,9 @@ static bool step(struct store *s)
     assert_int_equal(result.bytes, plan.next_bytes);
     assert_true(merged >= 1);
     assert_true(merged <= s->options.blocks_max);
-    assert_true(merged == 1 || result.bytes <= s->options.bytes_max);
+    assert_true(merged == 1 || result.bytes <= s->options.bytes_max ||
+                (result.bytes <= s->options.day_bytes_max &&
+                 result.min_ms / TIDE__DAY_MS == result.max_ms / TIDE__DAY_MS));
     /* A merge of a single block splits it, or erases deleted samples. */
     assert_true(!plan.next_erases || merged == 1);
     assert_true(plan.next_erases || merged > 1 ||
@@ -188,6 +190,24 @@ static void test_policy__keeps_results_within_their_bound(void **state)
     assert_int_equal(s->count, 14); /* A block range has 168 bytes, and two days have 24. */
     for (size_t i = 0; i < s->count; i++)
         assert_int_equal(s->blocks[i].max_ms - s->blocks[i].min_ms, 2 * TIDE__DAY_MS - 1);
+    test_free(s);
+}
+
+static void test_policy__a_day_becomes_one_block_above_the_bound_of_others(void **state)
+{
+    struct store *s = store_new(3);
+
+    (void)state;
+    s->options.now_ms = START_MS + 2 * WEEKS_MS;
+    s->options.bytes_max = 5;
+    s->options.day_bytes_max = 12;
+    for (int64_t i = 0; i < (int64_t)14 * 12; i++)
+        bring(s, START_MS + i * 2 * HOUR_MS, START_MS + (i + 1) * 2 * HOUR_MS - 1, 1);
+    run(s);
+    assert_int_equal(s->count, 14);
+    assert_int_equal(s->merges, 14);
+    for (size_t i = 0; i < s->count; i++)
+        assert_int_equal(s->blocks[i].max_ms - s->blocks[i].min_ms, TIDE__DAY_MS - 1);
     test_free(s);
 }
 
@@ -464,6 +484,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_policy__makes_one_block_a_range_when_told),
         cmocka_unit_test(test_policy__keeps_results_within_their_bound),
+        cmocka_unit_test(test_policy__a_day_becomes_one_block_above_the_bound_of_others),
         cmocka_unit_test(test_policy__splits_before_it_merges),
         cmocka_unit_test(test_policy__leaves_what_is_alone),
         cmocka_unit_test(test_policy__writes_what_comes_in_time_twice),

@@ -42,6 +42,15 @@ void tide__client_error_log_deinit(struct tide__client_error_log *log)
     pthread_mutex_destroy(&log->lock);
 }
 
+void tide__client_errors_note_ignored(struct tide__client_errors *errors, size_t count,
+                                      const char *why)
+{
+    if (count == 0)
+        return;
+    errors->counts[TIDE__CLIENT_ERROR_VALUE_IGNORED] += count;
+    tide_diag_set(&errors->first, "%s", why);
+}
+
 enum tide__client_error tide__client_error_of(enum tide_err err)
 {
     switch (err) {

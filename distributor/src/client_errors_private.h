@@ -25,6 +25,7 @@
     X(TOO_NEW, "too_new")                                                                          \
     X(TIME_UNIT, "time_unit")                                                                      \
     X(TIME_IGNORED, "time_ignored")                                                                \
+    X(VALUE_IGNORED, "value_ignored")                                                              \
     X(POINT_INVALID, "point_invalid")                                                              \
     X(LIMIT, "limit")                                                                              \
     X(LINE_INVALID, "line_invalid")                                                                \
@@ -45,6 +46,10 @@ struct tide__client_errors {
     struct tide_diag
         first; /* The first client error that rejected no sample. The response names the others. */
 };
+
+/* Counts values that are dropped or truncated, although their sample or line is stored. */
+void tide__client_errors_note_ignored(struct tide__client_errors *errors, size_t count,
+                                      const char *why);
 
 /* Returns the client error under which a sample is counted that was rejected with err. */
 enum tide__client_error tide__client_error_of(enum tide_err err);

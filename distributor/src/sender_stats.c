@@ -74,7 +74,7 @@ static void add(struct record *record, const struct tide__sender *sender,
     record->requests_refused += sent->status >= 400 && sent->status < 500;
     record->requests_failed += sent->status >= 500;
     if (sent->signal != TIDE_SIGNALS) {
-        record->stored[sent->signal] += sent->stored + sent->duplicates;
+        record->stored[sent->signal] += sent->stored;
         record->refused[sent->signal] += rejected_items(sent);
     }
     record->bytes += sent->bytes;

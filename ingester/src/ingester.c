@@ -185,6 +185,7 @@ static void stop_workers(struct tide_ingester *ingester)
     tide__repair_stop(ingester);
     tide__flusher_stop(ingester);
     tide__autovacuum_stop(ingester);
+    tide__archive_stop(ingester);
     tide__history_stop(ingester);
     tide_worker_stop(ingester->background);
     tide__replicas_stop(ingester);
@@ -197,6 +198,7 @@ static void destroy(struct tide_ingester *ingester)
     tide_raft_node_close(ingester->node);
     tide__blocks_free(ingester);
     tide__service_free(ingester);
+    tide__archive_free(ingester);
     tide__history_free(ingester);
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
@@ -221,14 +223,17 @@ static void destroy(struct tide_ingester *ingester)
 /* The shards of a store of one process. */
 static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    enum tide_err err;
+    uint32_t shard_count;
+    enum tide_err err = tide__repeated_splits_read(ingester, &shard_count, diag);
 
+    if (err != TIDE_OK)
+        return err;
     if (!ingester->is_attached)
         ingester->initial_count = ingester->options.shard_count;
-    atomic_store(&ingester->shard_count, ingester->options.shard_count);
-    atomic_store(&ingester->complete_count, ingester->options.shard_count);
+    atomic_store(&ingester->shard_count, shard_count);
+    atomic_store(&ingester->complete_count, shard_count);
     err = tide__shards_open(ingester, diag);
-    for (uint32_t i = 0; err == TIDE_OK && i < ingester->options.shard_count; i++) {
+    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
         if (tide__shard_settings_differ(ingester->shards[i]))
             tide__shard_settings_propose(ingester->shards[i]);
         if (ingester->is_attached)
@@ -290,6 +295,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     if (err == TIDE_OK)
         err = tide__history_new(ingester);
     if (err == TIDE_OK)
+        err = tide__archive_new(ingester);
+    if (err == TIDE_OK)
         err = tide_raft_node_open(&raft_options, &ingester->node, diag);
     if (err == TIDE_OK)
         err = ingester->replicas != NULL ? tide__replicas_start(ingester)
@@ -308,6 +315,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
         err = tide__autovacuum_start(ingester);
     if (err == TIDE_OK)
         err = tide__history_start(ingester);
+    if (err == TIDE_OK)
+        err = tide__archive_start(ingester);
     if (err == TIDE_OK)
         err = tide__migration_start(ingester);
     if (err == TIDE_OK)
@@ -341,9 +350,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
 
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);
-    ingester->shards =
-        tide_mem_array(options->cluster != NULL ? TIDE_SHARDS_MAX : options->shard_count,
-                       sizeof(struct tide_shard *));
+    ingester->shards = tide_mem_array(TIDE_SHARDS_MAX, sizeof(struct tide_shard *));
     ingester->maintenance = tide_mem_new(sizeof(*ingester->maintenance));
     ingester->part_sizes = (struct part_sizes){tide__replica_part_bytes, tide__blocks_part_bytes,
                                                tide__repair_part_bytes, tide__service_part_bytes};
@@ -373,7 +380,8 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     }
     if (ingester->replicas == NULL)
         tide_log(TIDE_LOG_INFO, "ingester", "shards are open", "shards=%u seconds=%.3f",
-                 options->shard_count, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+                 tide_ingester_shard_count(ingester),
+                 (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     tide__signals_start(ingester);
     *out = ingester;
     return TIDE_OK;

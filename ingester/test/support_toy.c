@@ -545,7 +545,8 @@ static void read_blocks(const struct listed *listed, struct tide_objects *object
 enum tide_err toy_read(struct tide_ingester *ingester, struct tide_objects *objects, uint32_t shard,
                        const char *tenant, struct toy_contents *out)
 {
-    const struct tide_pin_request request = {TOY_SIGNAL, tide_slice_str(tenant), &shard, 1};
+    const struct tide_pin_request request = {
+        .signal = TOY_SIGNAL, .tenant = tide_slice_str(tenant), .shards = &shard, .shard_count = 1};
     struct listed listed = {.block_count = 0};
     const struct tide_catalog_sink sink = {&listed, list_block, list_tombstone};
     struct tide_selector_tombstones selectors;

@@ -91,11 +91,29 @@ static void test_query_pinning__a_retired_state_has_lost_the_keys_of_the_new_sha
     retire(0);
 }
 
+/* A reader's shard has given up its upper half, and the process does not route to that yet. */
+static void test_query_pinning__a_single_process_does_not_miss_a_new_shard(void **unused)
+{
+    const struct tide_pin_request request = {.tenant = TENANT};
+    struct tide_shard *shard = tide__shard_use(store.ingester, 0);
+    struct shard_state *state = tide__shard_state(shard);
+    struct tide_pinned pinned;
+
+    (void)unused;
+    state->routing_epoch = STORE_SHARDS;
+    assert_int_equal(tide_ingester_pin(store.ingester, &request, NULL, &pinned, NULL),
+                     TIDE_ERR_STALE_ROUTING);
+    state->routing_epoch = 0;
+    tide__state_unref(state);
+    tide__shard_release(shard);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_query_pinning__only_the_keys_of_the_tenant_are_compared),
         cmocka_unit_test(test_query_pinning__a_retired_state_has_lost_the_keys_of_the_new_shard),
+        cmocka_unit_test(test_query_pinning__a_single_process_does_not_miss_a_new_shard),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

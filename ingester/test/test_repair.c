@@ -69,6 +69,16 @@ static uint64_t lacking(struct cluster *c, uint32_t node)
     return count;
 }
 
+/* Returns whether the third node expects the time that its missing blocks take at 10 bytes a
+ * second. */
+static bool has_estimate(struct cluster *c, void *context)
+{
+    const struct repair_totals totals = tide__repair_totals(c->members[2].ingester->repair);
+
+    (void)context;
+    return totals.missing_bytes > 0 && totals.remaining_s == (totals.missing_bytes + 9) / 10;
+}
+
 static bool lacks_as_many(struct cluster *c, void *context)
 {
     const struct goal *goal = context;
@@ -103,6 +113,7 @@ static void test_repair__a_replica_gets_what_it_lacks_newest_first(void **state)
     assert_int_equal(blocks_of(c, 3), 1);
     blocks_some(c, 3, path, name);
     assert_true(newest_of(name) >= 1000000);
+    cluster_wait(c, has_estimate, NULL, "it knows how long the other blocks will take");
     cluster_close(c, 3);
     c->members[2].options.copy_bytes_per_s = 0;
     cluster_open(c, 3);

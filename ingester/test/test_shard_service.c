@@ -121,6 +121,10 @@ static void test_shard_service__deletions_reach_the_catalog(void **state)
     shard__request__init(&request);
     request.ask = SHARD__REQUEST__METHOD__DELETE;
     request.tombstone = tide_tombstone_to_message(&tombstone, arena);
+    request.is_dry_run = true; /* Only UNDELETE has a dry run. */
+    assert_int_equal(tide_shard_call_node(view, NODE, &request, 5000, NULL, NULL, NULL),
+                     TIDE_ERR_INVALID);
+    request.is_dry_run = false;
     assert_string_not_equal(read_all(&store, "team-a", "up"), "");
     for (; request.shard < STORE_SHARDS; request.shard++)
         assert_int_equal(tide_shard_call_leader(view, &request, 5000, tide_clock_mono_ms() + 60000,

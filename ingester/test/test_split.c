@@ -178,6 +178,7 @@ static void test_split__a_replica_reports_that_it_has_no_room(void **unused)
     (void)unused;
     cluster_digest(c, PARENT, (uint32_t[]){1, 2, 3}, 3);
     assert_false(cluster_report(c, 2, PARENT)->too_large_to_split);
+    assert_true(cluster_report(c, 2, PARENT)->references_end > 0);
     free_memory = 100;
     assert_true(cluster_report(c, 2, PARENT)->too_large_to_split);
 }

@@ -139,8 +139,6 @@ void tide_querier_routes(struct tide_querier *querier, struct tide_http_routes *
          TIDE_HTTP_FILTERS},
         {"GET", "/api/v1/notifications", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unused, TIDE_HTTP_SHARED},
-        {"GET", "/api/v1/status/config", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
-         tide__handle_unused, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/status/walreplay", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unused, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/features", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,

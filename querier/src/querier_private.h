@@ -204,7 +204,11 @@ bool tide__call_retry_partial(struct call *call, enum tide_err err);
 bool tide__call_retry(struct call *call, enum tide_err *err, const struct tide_diag *why);
 void tide__missing_forget(struct call *call);
 bool tide__missing_any(const struct call *call);
-/* Writes an array with a warning for each missing shard. */
+#define TIDE__STILL_REPLAYING "some data of this time is still being replayed from the WAL archive"
+/* For responses that cannot have a warning. Errors with call->diag: TIDE_ERR_UNAVAILABLE, if the
+ * call has read a time that is still being replayed. */
+TIDE_CHECK_RESULT enum tide_err tide__call_require_complete(struct call *call);
+/* Writes an array with a warning for each missing shard, and one if a shard is still replaying. */
 void tide__missing_write(struct call *call, struct tide_json *json);
 
 /* ---- top_queries.c ---- */

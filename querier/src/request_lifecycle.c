@@ -10,8 +10,17 @@
 
 /* ---- The frame of a call ---- */
 
-/* Implements tide_query_limits.stalled: queries that need no block continue meanwhile. */
-static bool yield_slot(void *context)
+/* Implements tide_query_limits.yield: queries that need no bucket continue meanwhile. If too many
+ * have yielded already, this one keeps its slot. */
+static void yield_slot(void *context)
+{
+    const struct call *call = context;
+
+    (void)!tide_http_slot_release(call->slot);
+}
+
+/* Implements tide_query_limits.stalled: only a query without a slot may wait for long. */
+static bool keeps_waiting(void *context)
 {
     struct call *call = context;
 
@@ -68,7 +77,9 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     call->limits.samples_max = bounds.samples_max;
     call->limits.series_max = bounds.series_max;
     call->slot = tide_http_slot();
-    call->limits.stalled = yield_slot;
+    call->limits.yield = yield_slot;
+    call->limits.yield_context = call;
+    call->limits.stalled = keeps_waiting;
     call->limits.stalled_context = call;
     tide_http_on_disconnect(x, cancel, call);
     tide_http_set_write_deadline(x, call->limits.deadline_mono_ms, &call->limits.canceled);

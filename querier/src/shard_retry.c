@@ -122,6 +122,7 @@ void tide__missing_forget(struct call *call)
 {
     call->missing_count = 0;
     call->missing_overflow = false;
+    atomic_store(&call->limits.is_incomplete, false);
 }
 
 static int compare(const void *a, const void *b)
@@ -133,7 +134,15 @@ static int compare(const void *a, const void *b)
 
 bool tide__missing_any(const struct call *call)
 {
-    return call->missing_count > 0 || call->missing_overflow;
+    return call->missing_count > 0 || call->missing_overflow ||
+           atomic_load(&call->limits.is_incomplete);
+}
+
+enum tide_err tide__call_require_complete(struct call *call)
+{
+    return atomic_load(&call->limits.is_incomplete)
+               ? tide_diag_err(&call->diag, TIDE_ERR_UNAVAILABLE, TIDE__STILL_REPLAYING)
+               : TIDE_OK;
 }
 
 void tide__missing_write(struct call *call, struct tide_json *json)
@@ -154,5 +163,7 @@ void tide__missing_write(struct call *call, struct tide_json *json)
     }
     if (call->missing_overflow)
         tide_json_str(json, "partial response: more shards did not respond");
+    if (atomic_load(&call->limits.is_incomplete))
+        tide_json_str(json, "partial response: " TIDE__STILL_REPLAYING);
     tide_buf_deinit(&text);
 }

@@ -372,12 +372,8 @@ static void test_status__tells_what_clients_ask_for(void **state)
                         "\"version\":\"1.2.3\",\"revision\":\"abc\"");
     service_expect_part(s, "/api/v1/status/buildinfo", 200,
                         "\"buildDate\":\"2026-01-31T12:00:00Z\"");
-    service_expect(s, "/api/v1/status/config", 200,
-                   "{\"status\":\"success\",\"data\":{\"yaml\":\"\"}}");
     service_expect(s, "/api/v1/status/walreplay", 200,
                    "{\"status\":\"success\",\"data\":{\"min\":0,\"max\":0,\"current\":0}}");
-    /* A response with status 200 here would make Grafana mistake the server for another product. */
-    assert_int_equal(service_get(s, "/api/v1/status/flags"), 404);
     service_expect(s, "/api/v1/nothing", 404,
                    "{\"status\":\"error\",\"errorType\":\"not_found\",\"error\":\"not found\"}");
 }

@@ -10,6 +10,9 @@
 #define VALUES_MAX 1000000u
 /* A batch should take less time, since evaluations may wait for its thread. */
 #define BATCH_MS 1000
+/* Results at the group's own evaluation times need so many equal steps in a row to count as those
+ * of an earlier, longer interval. Fewer are evaluations that were missed. */
+#define OWN_REGULAR_STEPS_MIN 10u
 
 /* A series at an evaluation time. */
 struct cell {
@@ -17,7 +20,8 @@ struct cell {
     const struct tide_histogram *histogram;
     bool has_result;
     bool is_stored;  /* The store has a sample or a staleness marker of this time. */
-    bool is_covered; /* It has a result at or near this time. */
+    bool is_covered; /* It has a result near this time, or is_between. */
+    bool is_between; /* It has no such result, but some with a longer interval on both sides. */
 };
 
 struct column {
@@ -43,7 +47,7 @@ struct fill {
     struct tide_map columns; /* By identity. */
     uint32_t result_counts[TIDE__BACKFILL_STEPS_MAX];
     bool failed[TIDE__BACKFILL_STEPS_MAX]; /* The rule fails there: no results, no markers. */
-    uint64_t written, refused;
+    uint64_t written, refused, skipped;
     enum tide_err waits; /* Why the store takes some results only later. */
 };
 
@@ -134,18 +138,51 @@ static enum tide_err add_results(struct fill *r, const struct tide_engine_result
 
 /* ---- Stored results ---- */
 
-/* Returns whether the step from sample i to the next one is about as long as one beside it. Then it
- * is the interval of the series' writer, and not a gap. */
-static bool is_regular_step(const struct tide_series_samples *s, size_t i)
+/* Returns the times of the stored results that are read. They show whether steps up to the lookback
+ * are regular, however short the batch is. */
+static struct tide__time_range stored_times(const struct fill *r)
 {
-    const int64_t step_ms = s->times_ms[i + 1] - s->times_ms[i];
-    const int64_t beside_ms[] = {i > 0 ? s->times_ms[i] - s->times_ms[i - 1] : 0,
-                                 i + 2 < s->count ? s->times_ms[i + 2] - s->times_ms[i + 1] : 0};
+    const int64_t around_ms =
+        OWN_REGULAR_STEPS_MIN * (r->group->interval_ms + tide_engine_lookback_ms(r->env->engine));
 
-    for (size_t k = 0; k < 2; k++)
-        if (2 * step_ms < 3 * beside_ms[k] && 2 * beside_ms[k] < 3 * step_ms)
-            return true;
-    return false;
+    return (struct tide__time_range){r->first_ms - around_ms, time_at(r, r->steps - 1) + around_ms};
+}
+
+static bool is_evaluation_time(const struct fill *r, int64_t time_ms)
+{
+    return (time_ms - r->first_ms) % r->group->interval_ms == 0;
+}
+
+/* Returns whether the step from sample i to the next one is about step_ms long. */
+static bool has_step(const struct tide_series_samples *s, size_t i, int64_t step_ms)
+{
+    const int64_t own_ms = s->times_ms[i + 1] - s->times_ms[i];
+
+    return 2 * step_ms < 3 * own_ms && 2 * own_ms < 3 * step_ms;
+}
+
+/* Returns whether the step from sample i to the next one is the interval of the series' writer, and
+ * not a gap. That takes other steps of about the same length beside it. */
+static bool is_regular_step(const struct fill *r, const struct tide_series_samples *s, size_t i)
+{
+    const struct tide__time_range read = stored_times(r);
+    const int64_t step_ms = s->times_ms[i + 1] - s->times_ms[i];
+    size_t first = i, last = i + 1; /* The samples at the ends of these steps. */
+
+    while (first > 0 && i - first < OWN_REGULAR_STEPS_MIN && has_step(s, first - 1, step_ms))
+        first--;
+    while (last + 1 < s->count && last - i < OWN_REGULAR_STEPS_MIN && has_step(s, last, step_ms))
+        last++;
+    if (last - first == 1)
+        return false;
+    if (!is_evaluation_time(r, s->times_ms[i]) || !is_evaluation_time(r, s->times_ms[i + 1]))
+        return true;
+    /* The steps may go on beyond the samples that were read. */
+    if (first == 0 && s->times_ms[first] - step_ms <= read.from_ms)
+        return true;
+    if (last + 1 == s->count && s->times_ms[last] + step_ms >= read.to_ms)
+        return true;
+    return last - first >= OWN_REGULAR_STEPS_MIN;
 }
 
 /* Marks the evaluation times for which a stored series has results, also if these have other
@@ -157,15 +194,19 @@ static void see_cover(const struct fill *r, struct column *column,
     size_t m = 0;
 
     for (size_t i = 0; i < s->count; i++) {
-        int64_t end_ms = s->times_ms[i] + interval_ms;
+        const int64_t near_end_ms = s->times_ms[i] + interval_ms;
 
         if (tide_samples_is_stale(s, i))
             continue;
-        if (i + 1 < s->count && s->times_ms[i + 1] > end_ms && is_regular_step(s, i))
-            end_ms = s->times_ms[i + 1];
-        for (; m < r->steps && time_at(r, m) < end_ms; m++)
+        for (; m < r->steps && time_at(r, m) < near_end_ms; m++)
             if (time_at(r, m) > s->times_ms[i] - interval_ms)
                 column->cells[m].is_covered = true;
+        if (i + 1 == s->count || s->times_ms[i + 1] <= near_end_ms || !is_regular_step(r, s, i))
+            continue;
+        for (; m < r->steps && time_at(r, m) < s->times_ms[i + 1]; m++) {
+            column->cells[m].is_covered = true;
+            column->cells[m].is_between = time_at(r, m) <= s->times_ms[i + 1] - interval_ms;
+        }
     }
 }
 
@@ -212,6 +253,7 @@ static void add_column(struct fill *r, const struct column *column,
         if (r->failed[m])
             continue;
         had_value = cell->has_result && !cell->is_covered;
+        r->skipped += cell->has_result && cell->is_between;
         if (cell->is_covered || !(cell->has_result || ends))
             continue;
         if (ref == 0)
@@ -247,7 +289,7 @@ static enum tide_err write_columns(struct fill *r)
     do {
         struct tide__pushes pushes;
 
-        r->written = r->refused = 0;
+        r->written = r->refused = r->skipped = 0;
         err = tide__pushes_init(&pushes, r->env->store.sink, r->group->tenant);
         if (err == TIDE_OK) {
             TIDE_MAP_EACH (const struct column, column, &r->columns)
@@ -265,9 +307,6 @@ static enum tide_err write_columns(struct fill *r)
 /* Writes what the store lacks of a result. TIDE_ERR_TOO_LARGE asks for fewer evaluation times. */
 static enum tide_err write_missing(struct fill r, const struct tide_engine_result *result)
 {
-    const int64_t around_ms = r.group->interval_ms + tide_engine_lookback_ms(r.env->engine);
-    const struct tide__time_range times = {r.first_ms - around_ms,
-                                           time_at(&r, r.steps - 1) + around_ms};
     enum tide_err err;
 
     if (r.steps > 1 && result->series_count > VALUES_MAX / r.steps)
@@ -275,12 +314,16 @@ static enum tide_err write_missing(struct fill r, const struct tide_engine_resul
     r.arena = tide_arena_new(0);
     err = r.arena == NULL ? TIDE_ERR_NO_MEMORY : add_results(&r, result);
     if (err == TIDE_OK)
-        err = tide__results_read(r.group, r.rule, r.env, times, see_stored, &r, r.diag);
+        err = tide__results_read(r.group, r.rule, r.env, stored_times(&r), see_stored, &r, r.diag);
     if (err == TIDE_OK)
         err = write_columns(&r);
     if (err == TIDE_OK) {
         r.backfill->written += r.written;
         r.backfill->refused += r.refused;
+        r.backfill->skipped += r.skipped;
+        if (r.written > 0 && result->warning_count > 0)
+            tide_diag_set(r.backfill->warning, "rule \"%.*s\": %.*s", TIDE_SLICE_ARGS(r.rule->name),
+                          TIDE_SLICE_ARGS(result->warnings[0]));
         for (size_t m = 0; m < r.steps; m++)
             r.backfill->failed += r.failed[m];
     }

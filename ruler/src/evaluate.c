@@ -5,6 +5,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/signal/query_memory.h"
@@ -16,6 +17,7 @@
 /* Results of more rules or series than this are not kept until the end of the group. */
 #define WAITING_RULES_MAX 256u
 #define WAITING_SERIES_MAX 50000u
+#define WARNING_INTERVAL_MS 3600000
 
 TIDE_COUNTER(evaluations, "tide_ruler_rule_evaluations_total", "", "Rule evaluations.");
 TIDE_COUNTER(evaluation_failures, "tide_ruler_rule_evaluation_failures_total", "",
@@ -444,6 +446,16 @@ static enum tide_err query(const struct evaluation *e, struct tide_engine_result
     }
 }
 
+/* Results and alerts have no place for a warning, such as that they are estimates. */
+static void log_warning(const struct evaluation *e, const struct tide_engine_result *result)
+{
+    if (result->warning_count > 0 && tide_log_is_due(&e->state->warnings, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ruler", "the query of a rule has a warning",
+                 "tenant=%.*s group=%.*s rule=%.*s warning=%.*s", TIDE_SLICE_ARGS(e->group->tenant),
+                 TIDE_SLICE_ARGS(e->group->name), TIDE_SLICE_ARGS(e->rule->name),
+                 TIDE_SLICE_ARGS(result->warnings[0]));
+}
+
 /* Evaluates the expression of a rule and adds its results to the outputs. */
 static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **result,
                               struct tide_query_limits *limits)
@@ -456,6 +468,7 @@ static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **
         return err;
     if ((*result)->kind != TIDE_RESULT_VECTOR && (*result)->kind != TIDE_RESULT_SCALAR)
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION, "rule result is not a vector or scalar");
+    log_warning(e, *result);
     tide__outputs_begin(&e->state->outputs);
     return e->rule->alerts ? alert_all(e, *result) : record_all(e, *result);
 }

@@ -7,6 +7,7 @@
 #include "output_series_private.h"
 #include "tenant_memory_quota_private.h"
 
+#include "tide/base/log.h"
 #include "tide/model/push.h"
 #include "tide/model/series_visitor.h"
 #include "tide/promql/engine.h"
@@ -70,6 +71,7 @@ struct tide__rule_state {
     int64_t stored_ns; /* The last evaluation time whose results were stored; 0: none. */
     bool is_known;     /* The KV entry has the rule. */
     bool is_unedited;  /* It has the same expression there. */
+    struct tide_log_limit warnings;
 };
 
 /* A backfill of recording rules. Set the first three members. */
@@ -80,6 +82,9 @@ struct tide__backfill {
     uint64_t written; /* Results that were sent to the store, */
     uint64_t refused; /* and samples that it has rejected permanently. */
     uint64_t failed;  /* Evaluations of a rule at one evaluation time that failed. */
+    uint64_t skipped; /* Results that would lie between stored ones with a longer interval. */
+    /* Gets the first warning of a query whose results were written. It may be NULL. */
+    struct tide_diag *warning;
 };
 
 struct tide__group_state {

@@ -76,6 +76,8 @@ static bool send_requests(struct tide__rule_batch *batch, size_t first)
         batch->state->batch_retry_ms = batch->data_ms + PAUSE_INTERVALS * group->interval_ms;
         return false;
     }
+    if (atomic_load(&batch->limits.is_incomplete)) /* Each rule must find that out by itself. */
+        return false;
     batch->share_ns = (uint64_t)(tide_clock_mono_ns() - start_ns) / count;
     tide_metric_add(&batched_queries, (int64_t)count);
     return true;

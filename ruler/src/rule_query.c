@@ -75,6 +75,21 @@ enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
     return TIDE_OK;
 }
 
+/* Data that is still being replayed counts like that of an unavailable shard. */
+static enum tide_err handle_incomplete(const struct tide__eval_context *env,
+                                       struct tide_query_limits *limits,
+                                       struct tide_engine_result **result, struct tide_diag *diag)
+{
+    if (env->lacks_shards != NULL) {
+        atomic_store_explicit(env->lacks_shards, true, memory_order_relaxed);
+        return TIDE_OK;
+    }
+    tide__rule_query_end(limits, *result);
+    *result = NULL;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "some of its data is still being replayed from the WAL archive");
+}
+
 enum tide_err tide__rule_query(const struct tide__eval_context *env,
                                const struct tide_engine_params *params,
                                struct tide_query_limits *limits, struct tide_engine_result **out,
@@ -88,6 +103,8 @@ enum tide_err tide__rule_query(const struct tide__eval_context *env,
     outer_consumer = tide_memory_work_for(env->consumer);
     err = tide_engine_query(env->engine, params, env->source, limits, out, diag);
     tide_memory_work_for(outer_consumer);
+    if (err == TIDE_OK && atomic_load(&limits->is_incomplete))
+        return handle_incomplete(env, limits, out, diag);
     if (err == TIDE_OK)
         return TIDE_OK;
     err = tide_query_memory_explain(limits, err, "the ruler", diag);

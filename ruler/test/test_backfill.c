@@ -202,6 +202,67 @@ static void test_backfill__only_fills_gaps(void **state)
     fill_all(w);
     assert_int_equal(w->store.set, 59 - 32 + 1);
     assert_int_equal(w->store.markers, 0);
+    assert_int_equal(w->state.backfill.skipped, 10 + 13);
+}
+
+/* Stores the results of `r` at its evaluation times, except every second one from `first` on. */
+static void store_with_gaps(struct world *w, int64_t first, int64_t gap_count)
+{
+    struct support_series *series = support_source_series(w->data, "r");
+
+    for (int64_t i = 0; i < STEPS; i++)
+        if (i < first || i >= first + 2 * gap_count || (i - first) % 2 == 1)
+            support_series_append(series, w->state.backfill.times.from_ms + i * INTERVAL_MS, 1);
+}
+
+static void test_backfill__fills_equal_gaps_in_a_row(void **state)
+{
+    struct world *w = *state;
+
+    store_with_gaps(w, 21, 3);
+    fill_all(w);
+    assert_int_equal(w->store.set, 3);
+    assert_int_equal(w->state.backfill.skipped, 0);
+}
+
+/* Four equal gaps reach beyond the lookback, which must not make them look as if they went on. */
+static void test_backfill__fills_long_equal_gaps_in_small_batches(void **state)
+{
+    struct world *w = *state;
+    struct support_series *series = support_source_series(w->data, "r");
+    const int64_t step = tide_engine_lookback_ms(w->env.engine) / 2 / INTERVAL_MS;
+
+    for (int64_t i = 0; i < STEPS; i++)
+        if (i < step || i >= 5 * step || i % step == 0)
+            support_series_append(series, w->state.backfill.times.from_ms + i * INTERVAL_MS, 1);
+    w->state.backfill.steps = 1;
+    w->state.backfill.times.from_ms += 2 * step * INTERVAL_MS;
+    fill_all(w);
+    assert_int_equal(w->store.set, 3 * (step - 1));
+    assert_int_equal(w->state.backfill.skipped, 0);
+}
+
+/* The group once had twice the interval. A batch of one evaluation time sees only a part of it. */
+static void test_backfill__counts_what_it_skips_in_a_longer_interval(void **state)
+{
+    struct world *w = *state;
+
+    store_with_gaps(w, 11, 40);
+    w->state.backfill.steps = 1;
+    fill_all(w);
+    assert_int_equal(w->store.set, 0);
+    assert_int_equal(w->state.backfill.skipped, 40);
+}
+
+static void test_backfill__reports_the_warning_of_a_query(void **state)
+{
+    struct world *w = *state;
+    struct tide_diag warning = {{0}};
+
+    w->file.groups[0].rules[0].query = TIDE_SLICE("quantile(2, m)");
+    w->state.backfill.warning = &warning;
+    fill_all(w);
+    assert_non_null(strstr(warning.text, "rule \"r\": PromQL warning: quantile value"));
 }
 
 /* Every query is too slow, since the machine is busy. */
@@ -301,6 +362,13 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_backfill__labels_may_be_impossible, setup, teardown),
         cmocka_unit_test_setup_teardown(test_backfill__only_fills_gaps, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_backfill__fills_equal_gaps_in_a_row, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_backfill__fills_long_equal_gaps_in_small_batches,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_backfill__counts_what_it_skips_in_a_longer_interval,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_backfill__reports_the_warning_of_a_query, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_backfill__counts_results_that_it_cannot_compute, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_backfill__goes_on_after_a_restart_and_ends_series,

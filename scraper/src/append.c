@@ -1,6 +1,7 @@
 #include "append_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/formats/metric_family.h"
@@ -22,6 +23,7 @@
 #define ITEM_PART 8
 /* Metadata stays in memory between scrapes, so what exceeds this size is left out. */
 #define METADATA_BYTES_MAX ((size_t)4 << 20)
+#define WARNING_INTERVAL_MS 3600000
 #define QUOTED_BYTES_MAX 200
 #define NAME TIDE_SLICE(TIDE_LABEL_METRIC)
 
@@ -382,8 +384,16 @@ static bool keep_family_name(struct tide__appender *a, struct tide_slice name)
 
 static void append_metadata(struct tide__appender *a, const struct tide_metadata *m)
 {
+    static struct tide_log_limit warnings;
+
     if (a->metadata.len + m->metric.len + m->help.len + m->unit.len <= METADATA_BYTES_MAX)
         tide_write_encode_metadata(&a->metadata, m);
+    else if (tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "scraper", "a target has too much metadata; the rest is dropped",
+                 "job=%.*s instance=%.*s bytes_max=%zu",
+                 TIDE_SLICE_ARGS(tide_labels_get(a->in.target, TIDE_SLICE("job"))),
+                 TIDE_SLICE_ARGS(tide_labels_get(a->in.target, TIDE_SLICE("instance"))),
+                 METADATA_BYTES_MAX);
 }
 
 static enum tide_err append_item(struct tide__appender *a, const struct tide_exposition_item *item)

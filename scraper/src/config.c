@@ -437,6 +437,7 @@ static enum tide_err read_global(struct tide_yaml *yaml, struct file *file)
     struct tide__job *job = &file->defaults.job;
     const enum tide_err err = TIDE_YAML_KEYS(yaml, file->global, keys, &file->defaults);
 
+    job->config->interval_ms = job->settings.interval_ms;
     if (!file->store_external_labels)
         job->external_labels.count = 0;
     job->fingerprint =
@@ -518,6 +519,7 @@ static struct tide_scrape_config *config_new(struct file *file)
 
     if (config == NULL)
         return NULL;
+    config->interval_ms = INTERVAL_MS_DEFAULT;
     atomic_init(&config->refs, 1);
     config->arena = tide_arena_new_small(); /* There may be one for each of thousands of jobs. */
     if (config->arena == NULL) {
@@ -576,6 +578,11 @@ enum tide_err tide_scrape_config_parse(struct tide_slice text,
     else
         tide_scrape_config_unref(config);
     return err;
+}
+
+int64_t tide_scrape_config_interval_ms(const struct tide_scrape_config *config)
+{
+    return config->interval_ms;
 }
 
 size_t tide_scrape_config_job_count(const struct tide_scrape_config *config)

@@ -63,6 +63,7 @@ struct tide_scrape_config {
     atomic_uint refs;
     struct tide_arena *arena;
     struct tide_map jobs;
+    int64_t interval_ms; /* That of the section `global`. */
 };
 
 /* Returns the job, after taking a reference to its configuration. */

@@ -32,7 +32,7 @@ struct backfill {
     struct tide_api api;
     size_t group_count, groups_done;
     int64_t printed_ms; /* When the progress was last printed. */
-    uint64_t written, refused, failed;
+    uint64_t written, refused, skipped, failed;
     struct tide_diag last_error; /* This says why an evaluation has failed last. */
 };
 
@@ -90,6 +90,7 @@ static const json_t *field(const json_t *root, const char *name)
 static enum tide_err fill_group(struct backfill *b, const char *file, const char *name,
                                 bool is_logql, struct tide_diag *diag)
 {
+    struct tide_diag warning = {{0}}; /* The first one of the group. */
     enum tide_err err = TIDE_OK;
 
     for (int64_t next_ms = b->from_ms; next_ms < b->to_ms && err == TIDE_OK;) {
@@ -102,14 +103,22 @@ static enum tide_err fill_group(struct backfill *b, const char *file, const char
             err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server makes no progress");
         b->written += (uint64_t)json_integer_value(field(root, "written"));
         b->refused += (uint64_t)json_integer_value(field(root, "refused"));
+        b->skipped += (uint64_t)json_integer_value(field(root, "skipped"));
         b->failed += (uint64_t)json_integer_value(field(root, "failed"));
         if (json_is_string(field(root, "lastError")))
             tide_diag_set(&b->last_error, "group \"%s\": %s", name,
                           json_string_value(field(root, "lastError")));
+        if (json_is_string(field(root, "warning")))
+            tide_diag_set(&warning, "%s", json_string_value(field(root, "warning")));
         json_decref(root);
         if (err == TIDE_OK)
             show_progress(b, next_ms);
     }
+    if (warning.text[0] != '\0')
+        fprintf(stderr,
+                "warning: the results of group \"%s\" were written although a query had a warning: "
+                "%s\n",
+                name, warning.text);
     return err;
 }
 
@@ -193,6 +202,10 @@ int backfill_rules_cli(int argc, char **argv)
         err = fill_groups(&b, &diag);
     tide_api_close(&b.api);
     printf("wrote %" PRIu64 " results\n", b.written);
+    if (b.skipped > 0)
+        printf("skipped %" PRIu64 " results between stored ones that have a longer interval; "
+               "delete those first if you want all\n",
+               b.skipped);
     if (b.refused > 0)
         printf("the store rejected %" PRIu64
                " samples: they are older than the retention, or exceed a limit\n",

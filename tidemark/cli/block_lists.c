@@ -4,6 +4,7 @@
 
 #include "tide/command/api.h"
 #include "tide/command/options.h"
+#include "tide/ingester/offline.h"
 
 #include "tide/base/text.h"
 
@@ -16,6 +17,7 @@ struct block_list {
     const char *command, *usage, *path;
     /* The option that gives up blocks, the path that it posts to, and the verb of its report. */
     const char *option, *option_help, *option_path, *done;
+    const char *warning; /* It follows that report. NULL: there is none. */
 };
 
 static const struct block_list lost = {
@@ -30,7 +32,8 @@ static const struct block_list lost = {
     .option_help = "Give up these blocks for good, so that queries succeed without their data. A "
                    "block that still exists is refused.",
     .option_path = "/api/v1/admin/blocks/forget",
-    .done = "forgot"};
+    .done = "forgot",
+    .warning = TIDE_GIVEN_UP_BLOCKS_WARNING};
 
 static const struct block_list unreferenced = {
     .command = "unreferenced-blocks",
@@ -96,7 +99,7 @@ static int run(const struct block_list *list, int argc, char **argv)
     };
     struct tide_diag diag = {{0}};
     struct tide_api api = {0};
-    size_t listed = 0;
+    size_t listed = 0, given_up = 0;
     int count = 0;
     enum tide_err err =
         tide_options_read(TIDE_OPTIONS(list->usage, rows), argc, argv, &count, &diag);
@@ -109,8 +112,12 @@ static int run(const struct block_list *list, int argc, char **argv)
     err = tide_api_open(&client, "", &api, &diag);
     if (err == TIDE_OK && !gives_up)
         err = print_names(list, &api, &listed, &diag);
-    for (int i = 1; err == TIDE_OK && i <= count; i++)
+    for (int i = 1; err == TIDE_OK && i <= count; i++) {
         err = give_up(list, &api, argv[i], &diag);
+        given_up += err == TIDE_OK;
+    }
+    if (given_up > 0 && list->warning != NULL)
+        fputs(list->warning, stderr);
     tide_api_close(&api);
     if (err == TIDE_OK)
         return listed > 0 ? EXIT_SOME_LISTED : EXIT_DONE;

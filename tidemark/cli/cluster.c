@@ -1,5 +1,7 @@
 #include "cli.h"
 
+#include "cluster_diff.h"
+#include "cluster_pre_stop.h"
 #include "cluster_set.h"
 #include "tide/admin/cluster_recover.h"
 #include "tide/admin/cluster_status.h"
@@ -328,6 +330,17 @@ static int run_cancel_split(struct cli *cli)
     return run_commands(cli, &order, 1);
 }
 
+static int run_pre_stop(struct cli *cli)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (cli->arg_count > 0)
+        return tide_options_failure("cluster", "pre-stop takes no argument");
+    err = cluster_pre_stop(cli->view, cli->timeout_ms, &diag);
+    return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
+}
+
 static int run_set(struct cli *cli)
 {
     struct tide_diag diag = {{0}};
@@ -335,6 +348,51 @@ static int run_set(struct cli *cli)
         cluster_set(cli->view, cli->args, cli->arg_count, cli->force, ASK_MS, &diag);
 
     return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
+}
+
+static int run_settings(struct cli *cli)
+{
+    struct tide_cluster_status status = {0};
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (cli->arg_count > 0)
+        return tide_options_failure("cluster", "settings takes no argument");
+    err = tide_cluster_status(cli->view, ASK_MS, &status, &diag);
+    if (err == TIDE_OK)
+        err = cluster_print_sources(status.map, cli->json);
+    tide_cluster_status_deinit(&status);
+    return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
+}
+
+static int run_diff(struct cli *cli)
+{
+    struct tide_config_flags flags = {.expand_env = cli->config.ruler.expand_env};
+    struct tide_cluster_status status = {0};
+    struct tide_diag diag = {{0}};
+    struct tide_config config;
+    enum tide_err err;
+
+    if (cli->arg_count != 1)
+        return tide_options_failure("cluster", "expected: diff FILE");
+    flags.config_path = cli->args[0];
+    /* The file may leave its role and its seeds to the command line. */
+    *tide_config_flag(&flags, "target") = "querier";
+    *tide_config_flag(&flags, "cluster.seeds") = cli->config.seeds.items[0];
+    err = tide_config_load(&flags, &config, &diag);
+    if (err == TIDE_OK)
+        err = tide_cluster_status(cli->view, ASK_MS, &status, &diag);
+    if (err != TIDE_OK) {
+        tide_config_deinit(&config);
+        return failure(err, &diag);
+    }
+    err = cluster_diff(status.map, &config, &diag);
+    tide_cluster_status_deinit(&status);
+    tide_config_deinit(&config);
+    if (err != TIDE_ERR_INVALID)
+        return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
+    printf("the cluster would not apply this file: %s\n", diag.text);
+    return EXIT_NOT_AS_WANTED;
 }
 
 /* ---- digest ---- */
@@ -412,12 +470,21 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
         TIDE_OPTION_SECTION("Commands"),
         {"status", TIDE_OPTION_COMMAND, &(struct command){run_status},
          "Show nodes, shards and alarms. Exits with 3 if the cluster is not stable."},
+        {"settings", TIDE_OPTION_COMMAND, &(struct command){run_settings},
+         "List the cluster settings with their sources: default, file or override."},
+        {"diff FILE", TIDE_OPTION_COMMAND, &(struct command){run_diff},
+         "Show which settings a configuration file would change. Exits with 3 if the cluster would "
+         "not apply it."},
         {"set [KEY=VALUE...]", TIDE_OPTION_COMMAND, &(struct command){run_set},
-         "Change cluster settings, such as retention=90d, or list them."},
+         "Override cluster settings, such as retention=90d, or list them. KEY= drops an "
+         "override."},
         {"drain NODE", TIDE_OPTION_COMMAND, &(struct command){run_drain},
          "Move all replicas off a node, so that it can be stopped."},
         {"activate NODE", TIDE_OPTION_COMMAND, &(struct command){run_activate},
          "Let a draining or drained node receive replicas again."},
+        {"pre-stop", TIDE_OPTION_COMMAND, &(struct command){run_pre_stop},
+         "For the preStop hook of the pod POD_NAME in POD_NAMESPACE: drain its ingester if the "
+         "StatefulSet shrinks, or else wait while a shard needs it for its quorum."},
         {"decommission NODE", TIDE_OPTION_COMMAND, &(struct command){run_decommission},
          "Permanently remove a drained node, or a dead one with --force."},
         {"recover NODE...", TIDE_OPTION_COMMAND, &(struct command){run_recover},
@@ -452,7 +519,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
         {"--wait", TIDE_OPTION_FLAG, &cli->wait,
          "Wait until the operation is complete, or with status, until the cluster is stable."},
         {"--timeout DURATION", TIDE_OPTION_TIME, &cli->timeout_ms,
-         "Timeout of --wait and digest (default: 10m). A value below 10s also limits connecting to "
+         "Timeout of --wait, pre-stop and digest (default: 10m). A value below 10s also limits "
+         "connecting to "
          "the cluster."},
         {"--json", TIDE_OPTION_FLAG, &cli->json, "Print JSON."},
         {"--force", TIDE_OPTION_FLAG, &cli->force,

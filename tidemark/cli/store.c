@@ -1,12 +1,14 @@
 /* tidemark store: what an operator does with an object store as a whole. */
 #include "cli.h"
 
+#include "attach.h"
 #include "supported_signals.h"
+#include "tide/base/file.h"
 #include "tide/base/log.h"
-#include "tide/cluster/settings.h"
 #include "tide/command/api.h"
 #include "tide/command/options.h"
 #include "tide/config/config.h"
+#include "tide/ingester/data_dir.h"
 #include "tide/ingester/offline.h"
 
 #include <jansson.h>
@@ -60,33 +62,63 @@ static enum tide_err change(const char *command, struct tide_offline_options opt
     return err;
 }
 
-static int run(const char *command, const struct tide_config *config, bool is_quick, bool applies)
+/* Repairs the store in a data directory, and then leaves nothing but stores there. */
+static enum tide_err repair_and_set_aside(const struct tide_config *config,
+                                          struct tide_offline_options options,
+                                          struct tide_diag *diag)
 {
-    const struct tide_slice shared_store =
-        tide_settings_get(tide_buf_view(&config->cluster_settings), TIDE_SLICE("blocks.store"));
-    struct tide_offline_options options = {
-        .hot = tide_config_store(config),
-        .cold = config->cold_store,
-        .is_of_ingester =
-            config->in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER)),
-        .backup_title = config->blocks_backup,
-        .signals = *process_signals(),
-        .is_quick = is_quick,
-        .out = stdout};
+    const char *const stores[] = {options.hot.url, options.cold.url, config->backup_store.url};
+    bool has_changes;
+    enum tide_err err;
+    int lock;
+
+    if (!options.is_hot_private)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "blocks.store is outside of the data directory, or is a link or a "
+                             "mount, so --set-aside is not needed: keep this directory, and start "
+                             "with a new one and the same store");
+    err = tide_file_lock(config->data_dir, &lock, diag); /* It fails while the process runs. */
+    if (err != TIDE_OK)
+        return err;
+    err = change("repair", options, true, &has_changes, diag);
+    if (err == TIDE_OK)
+        err = tide_offline_set_aside(config->data_dir, stores, sizeof(stores) / sizeof(stores[0]),
+                                     stdout, diag);
+    tide_file_unlock(lock);
+    return err;
+}
+
+struct store_flags {
+    bool is_quick, applies, sets_aside;
+};
+
+static int run(const char *command, const struct tide_config *config, struct store_flags given)
+{
+    struct tide_offline_options options = {.cold = config->cold_store,
+                                           .backup_title = config->blocks_backup,
+                                           .signals = *process_signals(),
+                                           .is_quick = given.is_quick,
+                                           .reports_epoch = given.sets_aside,
+                                           .out = stdout};
     struct tide_diag diag = {{0}};
+    struct attach_store hot;
     bool needs_change = false;
-    char folder[4200];
     enum tide_err err;
 
-    snprintf(folder, sizeof(folder), "%s/blocks", config->data_dir);
-    if (options.is_of_ingester)
-        options.hot.url = folder;
+    attach_choose_store(config, &hot);
+    options.hot = hot.options;
+    options.is_of_ingester = hot.is_of_ingester;
+    options.is_hot_private =
+        hot.is_of_ingester ||
+        (options.hot.url != NULL && tide_ingester_dir_contains(config->data_dir, options.hot.url));
     if (strcmp(command, "show") == 0)
         err = tide_offline_show(&options, &diag);
     else if (strcmp(command, "check") == 0)
         err = tide_offline_check(&options, &needs_change, &diag);
+    else if (given.sets_aside)
+        err = repair_and_set_aside(config, options, &diag);
     else
-        err = change(command, options, applies, &needs_change, &diag);
+        err = change(command, options, given.applies, &needs_change, &diag);
     if (err != TIDE_OK)
         return failure("store", err, &diag);
     return needs_change ? EXIT_NEEDS_CHANGE : EXIT_DONE;
@@ -94,7 +126,7 @@ static int run(const char *command, const struct tide_config *config, bool is_qu
 
 int store_cli(int argc, char **argv)
 {
-    bool is_quick = false, applies = false;
+    struct store_flags given = {0};
     const struct tide_option_row rows[] = {
         TIDE_OPTION_SECTION("Commands"),
         {"show", TIDE_OPTION_COMMAND, NULL,
@@ -107,10 +139,13 @@ int store_cli(int argc, char **argv)
         {"promote", TIDE_OPTION_COMMAND, NULL,
          "Make a place with backups a live store, with the newest one or that in blocks.backup."},
         TIDE_OPTION_SECTION("Options"),
-        {"--apply", TIDE_OPTION_FLAG, &applies,
+        {"--apply", TIDE_OPTION_FLAG, &given.applies,
          "Carry out a repair or promotion. Without this they print their plan, and exit with 3."},
-        {"--quick", TIDE_OPTION_FLAG, &is_quick,
+        {"--quick", TIDE_OPTION_FLAG, &given.is_quick,
          "Judge the listed blocks by their sizes, instead of reading them."},
+        {"--set-aside", TIDE_OPTION_FLAG, &given.sets_aside,
+         "With repair --apply, for a process that no longer starts and has blocks in its data "
+         "directory: move all but the stores into a folder, with the data that was not flushed."},
     };
     const struct tide_options *options = TIDE_OPTIONS(store_usage, rows);
     struct tide_config_flags flags = {0};
@@ -123,13 +158,15 @@ int store_cli(int argc, char **argv)
         return tide_options_failure("store", diag.text);
     if (count != 1 || tide_options_command(options, argv[1]) == NULL)
         return tide_options_failure("store", "expected a command: show, check, repair or promote");
-    if (applies && strcmp(argv[1], "repair") != 0 && strcmp(argv[1], "promote") != 0)
+    if (given.applies && strcmp(argv[1], "repair") != 0 && strcmp(argv[1], "promote") != 0)
         return tide_options_failure("store", "--apply is only for repair and promote");
+    if (given.sets_aside && (!given.applies || strcmp(argv[1], "repair") != 0))
+        return tide_options_failure("store", "--set-aside is only for repair --apply");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     err = tide_config_load(&flags, &config, &diag);
     if (err != TIDE_OK)
         return failure("store", err, &diag);
-    status = run(argv[1], &config, is_quick, applies);
+    status = run(argv[1], &config, given);
     tide_config_deinit(&config);
     return status;
 }

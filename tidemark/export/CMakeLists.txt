@@ -1,1 +1,1 @@
-tide_library(export DEPS base proto formats promql command)
+tide_library(export DEPS base proto formats promql command PACKAGES jansson)

@@ -14,6 +14,19 @@
 
 /* ---- The stores ---- */
 
+void attach_choose_store(const struct tide_config *config, struct attach_store *out)
+{
+    const struct tide_slice shared_store =
+        tide_settings_get(tide_buf_view(&config->cluster_settings), TIDE_SLICE("blocks.store"));
+
+    out->options = tide_config_store(config);
+    out->is_of_ingester =
+        config->in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER));
+    snprintf(out->folder, sizeof(out->folder), "%s/blocks", config->data_dir);
+    if (out->is_of_ingester)
+        out->options.url = out->folder;
+}
+
 /* Leaves *out NULL if there is no such store. */
 static enum tide_err open_store(struct tide_objects_options options, struct tide_objects **out)
 {
@@ -77,17 +90,11 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     struct tide_objects *hot = NULL, *cold = NULL;
     struct tide_writer_status writer;
     struct tide_diag why = {{0}};
-    struct tide_objects_options options = tide_config_store(config);
-    const struct tide_slice shared_store =
-        tide_settings_get(tide_buf_view(&config->cluster_settings), TIDE_SLICE("blocks.store"));
-    char folder[4200];
+    struct attach_store store;
     enum tide_err err;
 
-    /* Before there is a cluster, only this node's folder of the peer store can be read. */
-    snprintf(folder, sizeof(folder), "%s/blocks", config->data_dir);
-    if (config->in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER)))
-        options.url = folder;
-    err = open_store(options, &hot);
+    attach_choose_store(config, &store);
+    err = open_store(store.options, &hot);
     if (err == TIDE_OK)
         err = open_store(config->cold_store, &cold);
     if (err == TIDE_OK && !config->blocks_read_only)

@@ -6,6 +6,17 @@
 #include "tide/cluster/store_description.h"
 #include "tide/config/config.h"
 
+/* The hot store as a process can read it before there is a cluster. Do not copy it, because
+ * options.url may point into it. */
+struct attach_store {
+    struct tide_objects_options options;
+    bool is_of_ingester; /* It is only this node's folder of the peer store. */
+    char folder[4200];
+};
+
+/* Sets *out, which borrows from config. */
+void attach_choose_store(const struct tide_config *config, struct attach_store *out);
+
 /* Prepares the data directory of a single process, if it is new and the stores have manifests. Sets
  * *shard_count to that of an attached directory, and leaves it alone otherwise. Errors with diag:
  * those of attach_describe() and tide_ingester_attach_dir(). */

@@ -24,6 +24,8 @@
 /* While the format level is too low, it is checked and the reason is logged at these intervals. */
 #define LEVEL_POLL_MS 100
 #define LEVEL_LOG_MS 5000
+/* Time limit for one attempt to activate this node. */
+#define ACTIVATE_MS 3000
 
 struct member {
     const struct tide_config *config;
@@ -42,6 +44,11 @@ struct member {
     struct tide_push_client *bulk_sink;
     struct tide_cluster_source *source;
 };
+
+enum tide_err member_declare(struct member *member, const struct tide_config *config)
+{
+    return member->node == NULL ? TIDE_OK : node_declare(member->node, config);
+}
 
 void member_report_mismatches(struct member *member)
 {
@@ -64,6 +71,13 @@ static void end_if_excluded(struct member *member)
     kill(getpid(), SIGTERM);
 }
 
+static void settings_apply(const struct member *member, const struct tide_cluster_map *map)
+{
+    cluster_settings_apply_map(member->cluster_settings, map);
+    tide_cluster_view_set_bucket_age(member->view,
+                                     cluster_settings_bucket_age_ms(member->cluster_settings));
+}
+
 static void changed(void *context)
 {
     struct member *member = context;
@@ -73,7 +87,7 @@ static void changed(void *context)
     end_if_excluded(member);
     map = tide_cluster_view_saved_map(member->view);
     if (map != NULL)
-        cluster_settings_apply_map(member->cluster_settings, map);
+        settings_apply(member, map);
     tide_cluster_view_release(member->view, map);
     member_report_mismatches(member);
     if (member->node != NULL)
@@ -202,8 +216,7 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
     map = tide_cluster_view_saved_map(member->view);
     member->identity_seed = map->identity_seed;
     member->shard_count = map->shard_count;
-    cluster_settings_apply_map(member->cluster_settings,
-                               map); /* This must come before the first use of blocks. */
+    settings_apply(member, map); /* This must come before the first use of blocks. */
     tide_cluster_view_release(member->view, map);
     return TIDE_OK;
 }
@@ -261,6 +274,35 @@ static enum tide_err await_writable_level(struct member *member, const _Atomic b
         tide_clock_sleep_ms(LEVEL_POLL_MS);
     }
     return TIDE_ERR_CANCELED;
+}
+
+/* Ends the drain of an ingester that was stopped for a scale-in, and is wanted again. */
+static enum tide_err activate(struct member *member, const _Atomic bool *stop,
+                              struct tide_diag *diag)
+{
+    const struct tide_cluster_command command = {.what = TIDE_CLUSTER_ACTIVATE,
+                                                 .node = node_identity(member->node)->node};
+    const struct tide_cluster_map *map = tide_cluster_view_map(member->view);
+    const struct tide_cluster_node *self = tide_cluster_map_node(map, command.node);
+    const bool is_leaving =
+        self != NULL && (self->state == TIDE_NODE_DRAINING || self->state == TIDE_NODE_DRAINED);
+
+    tide_cluster_view_release(member->view, map);
+    while (is_leaving) {
+        struct tide_diag why = {{0}};
+        const enum tide_err err = tide_cluster_command(member->view, &command, ACTIVATE_MS, &why);
+
+        if (err == TIDE_OK)
+            break;
+        if (err == TIDE_ERR_INVALID || err == TIDE_ERR_NOT_FOUND)
+            return tide_diag_err(diag, err, "cluster.activate_on_start: %s", why.text);
+        if (atomic_load(stop))
+            return TIDE_ERR_CANCELED;
+        tide_log(TIDE_LOG_WARN, "tidemark", "cannot activate this node yet; retrying", "error=%s",
+                 why.text);
+        tide_clock_sleep_ms(WAIT_MS);
+    }
+    return TIDE_OK;
 }
 
 static enum tide_err open_remote(struct member *member)
@@ -324,6 +366,8 @@ enum tide_err member_open(const struct tide_config *config,
         err = await_map(member, stop, diag);
     if (err == TIDE_OK)
         err = await_writable_level(member, stop, diag);
+    if (err == TIDE_OK && is_ingester && config->activates_on_start)
+        err = activate(member, stop, diag);
     if (err == TIDE_OK)
         err = open_remote(member);
     if (err != TIDE_OK) {

@@ -20,6 +20,9 @@ TIDE_CHECK_RESULT enum tide_err member_open(const struct tide_config *config,
                                             struct cluster_settings *cluster_settings,
                                             const _Atomic bool *stop, struct member **out,
                                             struct tide_diag *diag);
+/* Calls node_declare(), if this process is an ingester. */
+TIDE_CHECK_RESULT enum tide_err member_declare(struct member *member,
+                                               const struct tide_config *config);
 /* Reports the number of mismatched settings to the cluster, after a reload. */
 void member_report_mismatches(struct member *member);
 /* Writes the HOST:PORT at which users reach a listener. The host name replaces a wildcard address.

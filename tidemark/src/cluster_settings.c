@@ -7,7 +7,9 @@
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_limit.h"
 #include "tide/base/metrics.h"
+#include "tide/cluster/declaration.h"
 #include "tide/object/migration.h"
 #include "tide/tenant/tenant.h"
 
@@ -23,6 +25,12 @@ TIDE_GAUGE(differing, "tide_cluster_settings_mismatched", "",
 /* The disk cache leaves this much above the reserves for writes: twice the margin of logs. */
 #define CACHE_MARGIN_PART 8u
 #define CACHE_MARGIN_BYTES_MAX (UINT64_C(2) << 30)
+/* By default the disk cache takes the disk divided by the first number, and at most the memory
+ * times the second. Its index takes about 1/700 of its size in memory. */
+#define CACHE_DISK_PART 10u
+#define CACHE_MEMORY_FACTOR 2u
+/* A sample waits for the end of its two-hour partition before blocks.flush_delay begins. */
+#define MEAN_FLUSH_WAIT_MS 3600000
 
 struct cluster_settings {
     const struct tide_config *own; /* The configuration at the start of the process. */
@@ -40,8 +48,11 @@ struct cluster_settings {
     struct tide_buf given;    /* The shared settings that the configuration gives, as last read. */
     struct tide_buf settings; /* The cluster's settings. */
     uint8_t cluster_id[16];
-    uint64_t version;           /* Version of the cluster map that the settings are from. */
-    uint64_t previous_store_id; /* As in the map. */
+    uint64_t version;               /* Version of the cluster map that the settings are from. */
+    uint64_t previous_store_id;     /* As in the map. */
+    struct tide_buf previous_store; /* As in the map. */
+    bool is_file_read_only; /* In a cluster: the configuration, as last read, has blocks.read_only.
+                             */
     uint32_t replication;
     struct tide_split_table *splits;
     struct tide_routing routing; /* That of the newest map. */
@@ -83,12 +94,18 @@ static enum tide_err cache_open(struct tide_objects *objects, const struct tide_
     enum tide_err err;
 
     snprintf(dir, sizeof(dir), "%s/cache", c->data_dir);
-    if (tide_file_disk_bytes(c->data_dir, &size, &free_bytes, NULL) == TIDE_OK)
-        options.disk_free_bytes_min += size / CACHE_MARGIN_PART < CACHE_MARGIN_BYTES_MAX
-                                           ? size / CACHE_MARGIN_PART
-                                           : CACHE_MARGIN_BYTES_MAX;
+    if (tide_file_disk_bytes(c->data_dir, &size, &free_bytes, NULL) != TIDE_OK)
+        size = 0;
+    if (c->blocks_disk_cache_is_default) {
+        options.bytes_max =
+            tide_min_u64(size / CACHE_DISK_PART, CACHE_MEMORY_FACTOR * tide_memory_limit(""));
+        /* With less than a tenth free, marked blocks are deleted early, and a kubelet evicts pods.
+         * A cache that nobody has asked for must cause neither. */
+        options.disk_free_bytes_min = tide_max_u64(reserve_bytes, size / CACHE_DISK_PART);
+    }
+    options.disk_free_bytes_min += tide_min_u64(size / CACHE_MARGIN_PART, CACHE_MARGIN_BYTES_MAX);
     err = tide_disk_cache_open(&options, &cache);
-    tide_objects_migration_set_cache(objects, cache, !c->blocks_disk_cache_is_default);
+    tide_objects_migration_set_cache(objects, cache);
     return err;
 }
 
@@ -209,14 +226,10 @@ void cluster_settings_store_migrated(void *context, uint64_t store_id)
 static struct tide_slice cluster_value(const struct cluster_settings *cluster_settings,
                                        struct tide_slice key, char room[16])
 {
-    const struct tide_slice unset = TIDE_SLICE("unset");
-    struct tide_slice value;
-
     if (!tide_slice_eq(key, TIDE_SLICE("shards")) &&
-        !tide_slice_eq(key, TIDE_SLICE("cluster.replication_factor"))) {
-        value = tide_settings_get(tide_buf_view(&cluster_settings->settings), key);
-        return value.ptr == NULL ? unset : value;
-    }
+        !tide_slice_eq(key, TIDE_SLICE(TIDE_SETTING_REPLICATION)))
+        return tide_setting_text(
+            tide_settings_get(tide_buf_view(&cluster_settings->settings), key));
     snprintf(room, 16, "%u",
              key.ptr[0] == 's' ? cluster_settings->routing.initial_count
                                : cluster_settings->replication);
@@ -256,9 +269,9 @@ static void log_mismatches_locked(struct cluster_settings *cluster_settings)
     tide_metric_set(&differing, count);
     if (count > 0)
         tide_log(TIDE_LOG_WARN, "tidemark",
-                 "the local configuration differs from the cluster settings, which take precedence",
-                 "keys=%u differences=%.*s change_by=tidemark cluster set", count,
-                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
+                 "the local configuration differs from the cluster settings; it applies when all "
+                 "ingesters have it, unless there is an override",
+                 "keys=%u differences=%.*s", count, TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
 }
 
@@ -300,34 +313,81 @@ static enum tide_err take_locked(struct cluster_settings *cluster_settings,
     return TIDE_OK;
 }
 
-static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
-                                   const struct tide_cluster_map *map, struct tide_diag *diag)
+/* Returns the configuration of this process with these cluster settings. The map of a cloned
+ * cluster is that of a writer until the files apply, so blocks.read_only holds if either side has
+ * it. */
+static enum tide_err config_with_locked(const struct cluster_settings *cluster_settings,
+                                        struct tide_slice settings, struct tide_config *out,
+                                        struct tide_diag *diag)
 {
-    struct tide_buf settings = {0};
-    struct tide_config next;
-    enum tide_err err;
+    const enum tide_err err = tide_config_with_settings(cluster_settings->own, settings, out, diag);
 
-    tide_buf_slice(&settings, tide_buf_view(&map->settings));
-    err = tide_buf_ok(&settings);
-    if (err == TIDE_OK)
-        err =
-            tide_config_with_settings(cluster_settings->own, tide_buf_view(&settings), &next, diag);
-    if (err == TIDE_OK && (!cluster_settings->owned ||
-                           cluster_settings->previous_store_id != map->previous_store_id ||
-                           !same_store(&cluster_settings->now, &next))) {
-        err = store_set(cluster_settings, cluster_settings->own, &next,
-                        tide_buf_view(&map->previous_store), map->previous_store_id, diag);
+    if (err == TIDE_OK && cluster_settings->is_file_read_only) {
+        out->blocks_read_only = true;
+        out->cold_store.is_read_only = true;
+    }
+    return err;
+}
+
+/* Applies the settings of a cluster. The parameters are the fields of its map. */
+static enum tide_err apply_locked(struct cluster_settings *cluster_settings,
+                                  struct tide_slice settings, struct tide_slice previous_store,
+                                  uint64_t previous_store_id, struct tide_diag *diag)
+{
+    struct tide_config next;
+    enum tide_err err = config_with_locked(cluster_settings, settings, &next, diag);
+
+    if (err == TIDE_OK &&
+        (!cluster_settings->owned || cluster_settings->previous_store_id != previous_store_id ||
+         !same_store(&cluster_settings->now, &next))) {
+        err = store_set(cluster_settings, cluster_settings->own, &next, previous_store,
+                        previous_store_id, diag);
         if (err != TIDE_OK)
             tide_config_deinit(&next);
     }
+    return err == TIDE_OK ? take_locked(cluster_settings, &next) : err;
+}
+
+/* Follows blocks.read_only in the reloaded configuration of a process of a cluster. */
+static enum tide_err reload_read_only_locked(struct cluster_settings *cluster_settings,
+                                             bool is_read_only)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_OK;
+
+    if (cluster_settings->is_file_read_only == is_read_only)
+        return TIDE_OK;
+    cluster_settings->is_file_read_only = is_read_only;
+    if (cluster_settings->owned)
+        err = apply_locked(cluster_settings, tide_buf_view(&cluster_settings->settings),
+                           tide_buf_view(&cluster_settings->previous_store),
+                           cluster_settings->previous_store_id, &diag);
+    if (err != TIDE_OK) /* The next reload tries again. */
+        cluster_settings->is_file_read_only = !is_read_only;
+    return err;
+}
+
+static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
+                                   const struct tide_cluster_map *map, struct tide_diag *diag)
+{
+    struct tide_buf settings = {0}, previous_store = {0};
+    enum tide_err err;
+
+    tide_buf_slice(&settings, tide_buf_view(&map->settings));
+    tide_buf_slice(&previous_store, tide_buf_view(&map->previous_store));
+    err = previous_store.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&settings);
     if (err == TIDE_OK)
-        err = take_locked(cluster_settings, &next);
+        err = apply_locked(cluster_settings, tide_buf_view(&settings),
+                           tide_buf_view(&previous_store), map->previous_store_id, diag);
     if (err != TIDE_OK) {
         tide_buf_deinit(&settings);
+        tide_buf_deinit(&previous_store);
         return err;
     }
     tide_buf_deinit(&cluster_settings->settings);
     cluster_settings->settings = settings;
+    tide_buf_deinit(&cluster_settings->previous_store);
+    cluster_settings->previous_store = previous_store;
     memcpy(cluster_settings->cluster_id, map->cluster_id, sizeof(cluster_settings->cluster_id));
     cluster_settings->version = map->version;
     cluster_settings->previous_store_id = map->previous_store_id;
@@ -373,6 +433,20 @@ void cluster_settings_apply_map(struct cluster_settings *cluster_settings,
     pthread_mutex_unlock(&cluster_settings->lock);
 }
 
+int64_t cluster_settings_bucket_age_ms(struct cluster_settings *cluster_settings)
+{
+    const struct tide_config *now = &cluster_settings->now;
+    int64_t age_ms = INT64_MAX;
+
+    pthread_mutex_lock(&cluster_settings->lock);
+    if (tide_objects_url_is_bucket(now->cold_store.url))
+        age_ms = now->tiering.after_ms;
+    if (tide_objects_url_is_bucket(now->blocks_store))
+        age_ms = tide_min_i64(age_ms, now->blocks_flush_delay_ms + MEAN_FLUSH_WAIT_MS);
+    pthread_mutex_unlock(&cluster_settings->lock);
+    return age_ms;
+}
+
 void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
                                    struct tide_ingester *ingester)
 {
@@ -412,6 +486,7 @@ enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
     cluster_settings->given = next->cluster_settings_given;
     next->cluster_settings_given = (struct tide_buf){0};
     if (cluster_settings->own->in_cluster) {
+        err = reload_read_only_locked(cluster_settings, next->blocks_read_only);
         log_mismatches_locked(cluster_settings);
         tide_config_deinit(next);
     } else {
@@ -536,11 +611,11 @@ enum tide_err cluster_settings_config(struct cluster_settings *cluster_settings,
     enum tide_err err;
 
     pthread_mutex_lock(&cluster_settings->lock);
-    err = tide_config_with_settings(cluster_settings->own,
-                                    tide_buf_view(cluster_settings->owned
-                                                      ? &cluster_settings->settings
-                                                      : &cluster_settings->own->cluster_settings),
-                                    out, diag);
+    err = config_with_locked(cluster_settings,
+                             tide_buf_view(cluster_settings->owned
+                                               ? &cluster_settings->settings
+                                               : &cluster_settings->own->cluster_settings),
+                             out, diag);
     pthread_mutex_unlock(&cluster_settings->lock);
     return err;
 }
@@ -672,6 +747,7 @@ enum tide_err cluster_settings_new(const struct tide_config *own, struct cluster
     pthread_mutex_init(&cluster_settings->locations_lock, NULL);
     cluster_settings->own = own;
     cluster_settings->now = *own;
+    cluster_settings->is_file_read_only = own->in_cluster && own->blocks_read_only;
     cluster_settings->now_since_ms = tide_clock_mono_ms();
     cluster_settings->routing = tide_routing_initial(own->shards);
     tide_buf_slice(&cluster_settings->given, tide_buf_view(&own->cluster_settings_given));
@@ -703,6 +779,7 @@ void cluster_settings_free(struct cluster_settings *cluster_settings)
         tide_config_deinit(&cluster_settings->now);
     tide_buf_deinit(&cluster_settings->given);
     tide_buf_deinit(&cluster_settings->settings);
+    tide_buf_deinit(&cluster_settings->previous_store);
     store_locations_deinit(&cluster_settings->locations);
     tide_objects_close(cluster_settings->objects);
     tide_limits_free(cluster_settings->limits);

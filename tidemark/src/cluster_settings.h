@@ -1,6 +1,6 @@
 /* The settings that all processes of a cluster share: retention, limits, and where blocks are. The
- * cluster keeps them in its map, and they may change at any time. A process without a cluster takes
- * them from its own configuration. */
+ * cluster keeps them in its map (docs/design/settings.md), and they may change at any time. A
+ * process without a cluster takes them from its own configuration. */
 #ifndef TIDE_TIDEMARK_CLUSTER_SETTINGS_H
 #define TIDE_TIDEMARK_CLUSTER_SETTINGS_H
 
@@ -27,14 +27,17 @@ void cluster_settings_apply_map(struct cluster_settings *cluster_settings,
 void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
                                    struct tide_ingester *ingester);
 /* Takes ownership of next, the configuration as it was read again. Without a cluster its retention,
- * limits and block store apply from now on. In a cluster the cluster's still apply, and the
- * differences are logged again. Errors: TIDE_ERR_NO_MEMORY, nothing has changed. */
+ * limits and block store apply from now on. In a cluster the cluster's still apply, except that
+ * blocks.read_only holds if either has it, and the differences are logged again. Errors:
+ * TIDE_ERR_NO_MEMORY, nothing has changed. */
 TIDE_CHECK_RESULT enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
                                                         struct tide_config *next);
 
 /* Implements tide_ingester_options.store_copied; context is the cluster_settings. */
 void cluster_settings_store_migrated(void *context, uint64_t store_id);
 
+/* Returns the age from which data is usually in a bucket, or INT64_MAX if there is no bucket. */
+int64_t cluster_settings_bucket_age_ms(struct cluster_settings *cluster_settings);
 /* Returns the block store. It follows blocks.store, and may be unreachable. Lives as long as
  * cluster_settings. */
 struct tide_objects *cluster_settings_objects(const struct cluster_settings *cluster_settings);

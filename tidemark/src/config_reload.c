@@ -78,6 +78,8 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
             err = tide_auth_reload(process->auth, diag);
         if (err == TIDE_OK && process->scraper != NULL)
             err = process_apply_file_jobs_locked(process, jobs);
+        if (err == TIDE_OK && process->member != NULL)
+            err = member_declare(process->member, &config);
         tide_scrape_config_unref(jobs);
         if (err != TIDE_OK)
             tide_config_deinit(&config);

@@ -5,6 +5,7 @@
 #include "tide/admin/admin.h"
 #include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
+#include "tide/base/memory_limit.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 #include "tide/base/rfc3339.h"
@@ -21,6 +22,9 @@
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
 #define STATUS_TIMEOUT_MS 5000
+/* The longest retention of Prometheus. Its clients would take 0s for its default of 15 days. */
+#define RETENTION_FOREVER "100y"
+#define DURATION_BYTES 65
 
 static void respond_text(struct tide_http_exchange *x, int status, const char *text)
 {
@@ -254,21 +258,63 @@ static void handle_blocks_of_all(void *context, struct tide_http_exchange *x)
     answer_blocks(context, (struct tide_slice){NULL, 0}, x);
 }
 
+/* These routes need no right for the tenant, so only its readers get its own retention. */
+static struct tide_signal_retention visible_retention(const struct process *process,
+                                                      const struct tide_http_exchange *x)
+{
+    return cluster_settings_retention(process->cluster_settings,
+                                      tide_http_has_right(x, TIDE_RIGHT_READ) ? tide_http_tenant(x)
+                                                                              : TIDE_SLICE(""));
+}
+
+static const char *duration_text(int64_t ms, char text[DURATION_BYTES])
+{
+    text[tide_duration_format(ms, text)] = '\0';
+    return text;
+}
+
+static const char *retention_text(const struct process *process, const struct tide_http_exchange *x,
+                                  char text[DURATION_BYTES])
+{
+    const int64_t time_ms = visible_retention(process, x).time_ms;
+
+    return time_ms == 0 ? RETENTION_FOREVER : duration_text(time_ms, text);
+}
+
+/* Serves /api/v1/status/config for tools that take this for a Prometheus. The text is made of two
+ * values, and has nothing of the real files, which may hold secrets. */
+static void handle_config(void *context, struct tide_http_exchange *x)
+{
+    const struct process *process = context;
+    const int64_t given_ms = process->config->http_status_scrape_interval_ms;
+    const int64_t interval_ms = given_ms > 0 ? given_ms : atomic_load(&process->scrape_interval_ms);
+    const struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    char interval[DURATION_BYTES], retention[DURATION_BYTES];
+
+    tide_buf_printf(&body,
+                    "{\"status\":\"success\",\"data\":{\"yaml\":\""
+                    "global:\\n  scrape_interval: %s\\n"
+                    "storage:\\n  tsdb:\\n    retention:\\n      time: %s\\n\"}}",
+                    duration_text(interval_ms, interval), retention_text(process, x, retention));
+    respond_json(x, tide_buf_ok(&body), &diag, &body);
+}
+
 /* Serves /api/v1/status/flags for tools that take this for a Prometheus: how long samples are kept,
  * and which calls are allowed. */
 static void handle_flags(void *context, struct tide_http_exchange *x)
 {
-    const struct tide_config *c = ((const struct process *)context)->config;
+    const struct process *process = context;
+    const struct tide_config *c = process->config;
     const struct tide_diag diag = {{0}};
     struct tide_buf body = {0};
-    char retention[65];
+    char retention[DURATION_BYTES];
 
-    retention[tide_duration_format(c->retention.of[TIDE_SIGNAL_METRICS].time_ms, retention)] = '\0';
     tide_buf_printf(&body,
                     "{\"status\":\"success\",\"data\":{\"query.max-concurrency\":\"%u\","
                     "\"storage.tsdb.retention.time\":\"%s\",\"web.enable-admin-api\":\"%s\","
                     "\"web.enable-remote-write-receiver\":\"true\"}}",
-                    c->query_concurrent_max, retention,
+                    c->query_concurrent_max, retention_text(process, x, retention),
                     c->http_admin == TIDE_HTTP_ADMIN_OFF ? "false" : "true");
     respond_json(x, tide_buf_ok(&body), &diag, &body);
 }
@@ -276,11 +322,11 @@ static void handle_flags(void *context, struct tide_http_exchange *x)
 /* Writes a retention in the form of Prometheus, such as "15d or 1024B". No limit is "". */
 static void write_retention(struct tide_json *json, struct tide_signal_retention retention)
 {
-    char time[65] = "";
+    char time[DURATION_BYTES] = "";
     char text[100];
 
     if (retention.time_ms > 0)
-        time[tide_duration_format(retention.time_ms, time)] = '\0';
+        (void)duration_text(retention.time_ms, time);
     if (retention.bytes_max > 0)
         (void)snprintf(text, sizeof(text), "%s%s%lluB", time, retention.time_ms > 0 ? " or " : "",
                        (unsigned long long)retention.bytes_max);
@@ -300,9 +346,6 @@ static void handle_runtimeinfo(void *context, struct tide_http_exchange *x)
 {
     const struct process *process = context;
     const struct process_reload_status reload = process_reload_status();
-    /* The route needs no right for the tenant, so only its readers get its own retention. */
-    const struct tide_slice tenant =
-        tide_http_has_right(x, TIDE_RIGHT_READ) ? tide_http_tenant(x) : TIDE_SLICE("");
     const struct tide_diag diag = {{0}};
     struct tide_buf body = {0};
     struct tide_json json = tide_json(&body);
@@ -322,7 +365,7 @@ static void handle_runtimeinfo(void *context, struct tide_http_exchange *x)
     write_time(&json, "serverTime", tide_clock_wall_ms());
     tide_json_field_bool(&json, "reloadConfigSuccess", reload.is_successful);
     write_time(&json, "lastConfigTime", reload.success_ms);
-    write_retention(&json, cluster_settings_retention(process->cluster_settings, tenant));
+    write_retention(&json, visible_retention(process, x));
     tide_json_field_u64(&json, "corruptionCount", 0);
     tide_json_field_u64(&json, "goroutineCount", 0);
     tide_json_field_u64(&json, "GOMAXPROCS", 0);
@@ -447,8 +490,18 @@ static void add_pages(struct process *process, struct tide_http_routes *routes)
                                           handle_flags,
                                           process,
                                           TIDE_HTTP_SHARED};
+    const struct tide_http_route config = {"GET",
+                                           "/api/v1/status/config",
+                                           TIDE_HTTP_AUTHENTICATED,
+                                           TIDE_HTTP_POOL_ADMIN,
+                                           IGNORED_BYTES_MAX,
+                                           handle_config,
+                                           process,
+                                           TIDE_HTTP_SHARED};
 
     TIDE_HTTP_ROUTES_ADD(routes, graph);
+    if (process->querier != NULL)
+        tide_http_routes_add(routes, &config, 1);
     if (process->config->http_status_flags)
         tide_http_routes_add(routes, &flags, 1);
     for (const struct tide_web_file *file = tide_web_files; file->path != NULL; file++) {
@@ -521,32 +574,44 @@ static struct tide_diag not_found_message(const struct process *process)
 {
     const struct tide_config *c = process->config;
     const char *others = other_calls(process);
-    const char *signals = c->metrics_only ? ". Logs and traces are turned off by metrics_only" : "";
-    struct tide_diag message = {""};
+    struct tide_diag message = {{0}};
 
     if (others == NULL)
-        tide_diag_set(&message, "not found%s", signals);
+        tide_diag_set(&message, "not found");
     else
-        tide_diag_set(&message, "not found: this process only has the role %s. Send %s%s",
-                      c->role_names, others, signals);
+        tide_diag_set(&message, "not found: this process only has the role %s. Send %s",
+                      c->role_names, others);
     return message;
+}
+
+/* Implements tide_http_options.not_found_hint for metrics_only. */
+static const char *hint_at_metrics_only(struct tide_slice path)
+{
+    static const char *const parts[] = {"/loki/",  "/tempo/", "/jaeger/",       "/elasticsearch",
+                                        "/_bulk",  "/_doc",   "/_refresh",      "/logs",
+                                        "/traces", "/spans",  "/api/prom/push", "/api/prom/rules"};
+
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        if (tide_slice_find(path, tide_slice_str(parts[i])) < path.len)
+            return ". Logs and traces are turned off by metrics_only";
+    return "";
 }
 
 enum tide_err process_start_server(struct process *process, struct tide_diag *diag)
 {
     const struct tide_config *c = process->config;
-    uint32_t cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+    const uint32_t cores = tide_cpu_count();
     const struct tide_diag not_found = not_found_message(process);
     struct tide_http_options options = {
         .listen = c->http_listen,
         .grpc_listen = process->distributor != NULL ? c->otlp_grpc_listen : NULL,
         .prefix = "/prometheus",
         .loop_threads = c->http_threads,
-        .pool_threads = {[TIDE_HTTP_POOL_WRITE] = cores < 2 ? 1 : cores,
+        .pool_threads = {[TIDE_HTTP_POOL_WRITE] = cores,
                          [TIDE_HTTP_POOL_QUERY] = c->query_concurrent_max,
                          [TIDE_HTTP_POOL_ADMIN] = 1,
                          [TIDE_HTTP_POOL_PROBE] = 2,
-                         [TIDE_HTTP_POOL_LOGS] = cores < 2 ? 1 : cores},
+                         [TIDE_HTTP_POOL_LOGS] = cores},
         .pool_queue_max = {[TIDE_HTTP_POOL_WRITE] = 1024,
                            [TIDE_HTTP_POOL_QUERY] = 1024,
                            [TIDE_HTTP_POOL_ADMIN] = 256,
@@ -561,6 +626,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .tenant_required = c->http_tenant_required,
         .origins = c->http_cors_origins,
         .not_found = not_found.text,
+        .not_found_hint = c->metrics_only ? hint_at_metrics_only : NULL,
         .error_body = tide_http_api_error_body,
         .plain_errors_prefix = "/loki/",
         .starts_paused = true};

@@ -14,6 +14,7 @@
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/cluster/conversion.h"
+#include "tide/cluster/declaration.h"
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/shard_service.h"
 #include "tide/logengine/read_ops.h"
@@ -204,6 +205,18 @@ static enum tide_err open_file(void *context, uint32_t shard, const char *name,
                             : tide_ingester_checkpoint_file(ingester, shard, name, out);
 }
 
+/* Implements tide_fetch_response_func. */
+static bool slowest_response(void *context, int64_t *response_ms)
+{
+    struct node *self = context;
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
+
+    if (ingester == NULL)
+        return false;
+    *response_ms = tide_raft_node_slowest_response_ms(tide_ingester_raft(ingester));
+    return true;
+}
+
 static void receive(void *context, uint32_t from, struct tide_buf *frame)
 {
     struct node *self = context;
@@ -244,18 +257,22 @@ static enum tide_err store_id(void *context, uint64_t proposed, uint64_t *store_
 }
 
 /* Implements tide_control_options.validate_settings. */
-static enum tide_err settle(void *context, const struct tide_cluster_map *map,
-                            const struct tide_cluster_command *order, struct tide_cluster_map *next,
-                            struct tide_diag *diag)
+static enum tide_err validate_settings(void *context, const struct tide_cluster_map *map,
+                                       const struct tide_cluster_command *command,
+                                       struct tide_cluster_map *next, struct tide_diag *diag)
 {
     const struct node *self = context;
-    struct tide_buf settled = {0};
-    const enum tide_err err =
-        tide_config_settings_normalize(tide_buf_view(&next->settings), &settled, diag);
+    struct tide_buf normalized = {0};
+    enum tide_err err =
+        tide_config_settings_normalize(tide_buf_view(&next->settings), &normalized, diag);
 
     tide_buf_deinit(&next->settings);
-    next->settings = settled;
-    return err == TIDE_OK ? store_migration_plan(self->config, map, order->force, next, diag) : err;
+    next->settings = normalized;
+    if (err == TIDE_OK)
+        err = store_migration_check_requested(map, command, tide_buf_view(&normalized), diag);
+    if (err != TIDE_OK)
+        return err;
+    return store_migration_plan(self->config, map, command != NULL && command->force, next, diag);
 }
 
 /* Implements tide_control_options.describe_store. */
@@ -291,7 +308,7 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
                                                  .replication = c->replication,
                                                  .settings = tide_buf_view(&c->cluster_settings),
                                                  .describe_store = describe_store,
-                                                 .validate_settings = settle,
+                                                 .validate_settings = validate_settings,
                                                  .placement = {.moves_max = c->moves_max,
                                                                .node_moves_max = c->node_moves_max,
                                                                .split_series = c->split_series},
@@ -343,10 +360,7 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = tide_raft_rpc_serve(server, self->peers);
     if (err == TIDE_OK)
-        err = tide_fetch_serve(server, open_file, self, &self->fetch);
-    /* An ingester that copies blocks faster than by default expects the same of the others. */
-    if (err == TIDE_OK && self->config->copy_bytes_per_s > TIDE_FETCH_BYTES_PER_S_DEFAULT)
-        tide_fetch_server_rate_set(self->fetch, self->config->copy_bytes_per_s);
+        err = tide_fetch_serve(server, open_file, slowest_response, self, &self->fetch);
     if (err == TIDE_OK)
         err = tide_peerstore_serve(self->blocks, server);
     if (err == TIDE_OK)
@@ -357,6 +371,22 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
         err = tide_shard_service_new(server, &self->readiness, &self->shard_service);
     if (err == TIDE_OK)
         err = tide_rpc_server_start(server, self->config->rpc_listen, diag);
+    return err;
+}
+
+/* Returns the configuration with which the shards are opened. The caller calls
+ * tide_config_deinit(). */
+static enum tide_err start_config(const struct node *self, const struct tide_cluster_map *map,
+                                  struct tide_config *out, struct tide_diag *diag)
+{
+    struct tide_buf declared = {0};
+    const enum tide_err err = cluster_settings_config(self->cluster_settings, out, diag);
+
+    /* In a rollout, the map gets new values only after this process has started. */
+    if (err == TIDE_OK && tide_cluster_map_declared(map, &declared) == TIDE_OK)
+        tide_config_keep_own_start_keys(out, self->config, tide_buf_view(&map->settings),
+                                        tide_buf_view(&declared));
+    tide_buf_deinit(&declared);
     return err;
 }
 
@@ -387,7 +417,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     tide_peerstore_node_set(self->blocks, self->identity.node);
     tide_peerstore_suspect_handler_set(self->blocks, block_suspect, self);
     cluster_settings_apply_map(self->cluster_settings, map);
-    err = cluster_settings_config(self->cluster_settings, &config, diag);
+    err = start_config(self, map, &config, diag);
     if (err == TIDE_OK) {
         options =
             process_ingester_options(&config, cluster_settings_objects(self->cluster_settings));
@@ -546,6 +576,12 @@ struct tide_traces_local node_traces(const struct node *self)
 const struct tide_node_identity *node_identity(const struct node *self)
 {
     return &self->identity;
+}
+
+enum tide_err node_declare(struct node *self, const struct tide_config *config)
+{
+    return tide_control_declare(self->control, tide_buf_view(&config->cluster_settings),
+                                config->replication);
 }
 
 void node_map_changed(struct node *self)

@@ -37,5 +37,8 @@ const struct tide_node_identity *node_identity(const struct node *self);
 void node_map_changed(struct node *self);
 /* Returns TIDE_OK if it takes writes and all its replicas follow a leader closely. */
 enum tide_err node_ready(struct node *self, struct tide_diag *diag);
+/* Offers the cluster the settings of a configuration that was read again. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err node_declare(struct node *node, const struct tide_config *config);
 
 #endif

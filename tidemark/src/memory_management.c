@@ -35,6 +35,13 @@
 #define KERNEL_BYTES ((uint64_t)6 << 20)
 #define KERNEL_PART 128u
 
+#ifdef TIDE_JEMALLOC
+/* jemalloc reads this before main(). By default each thread caches freed allocations of up to 32
+ * KiB, which can take 4 MiB. With a hundred threads, these caches grew for hours, and became twice
+ * as large as all that a small process uses. */
+const char *malloc_conf = "tcache_max:4096";
+#endif
+
 static struct {
     uint64_t address_max; /* Limit of address space; UINT64_MAX: there is none. */
     /* The last reading; 0 if there is no limit. Relaxed: it orders nothing. */

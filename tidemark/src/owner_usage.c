@@ -57,7 +57,8 @@ static const struct {
     [LINES] = {"tide_owner_log_lines_total", "counter", "Log lines stored for an owner."},
     [SPANS] = {"tide_owner_spans_total", "counter", "Spans stored for an owner."},
     [STORED] = {"tide_owner_stored_bytes", "gauge",
-                "Estimate of the bytes of an owner in blocks, without replication."}};
+                "An owner's share of the bytes in blocks, by its samples, lines or spans. It is "
+                "not measured."}};
 
 /* The samples of one round. */
 struct exposition {

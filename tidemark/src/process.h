@@ -76,6 +76,7 @@ struct process {
     /* What the scraper runs: the jobs of the file, and then those of each of the operator's
      * objects. Each is a struct tide_scrape_config * with a reference. Guarded by reload_lock. */
     struct tide_buf job_configs;
+    _Atomic int64_t scrape_interval_ms;               /* The global one of the file. */
     struct tide_operator_settings *operator_settings; /* NULL: it watches nothing. */
     struct tide_operator *prometheus_operator;        /* For scrapers, rulers and queriers. */
     struct tide_http_server *server;

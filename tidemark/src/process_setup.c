@@ -43,6 +43,7 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .downsamples = config->blocks_downsample && config->blocks_store != NULL,
         .tiering = config->tiering,
         .deletion_delay_ms = config->blocks_deletion_delay_ms,
+        .archive_interval_ms = config->blocks_archive_interval_ms,
         .take_over = (uint32_t)config->blocks_take_over,
         .durable_keys = durable_keys,
         .backup_title = config->blocks_backup,
@@ -373,14 +374,14 @@ static enum tide_err make_traces_engine(struct process *process)
 static enum tide_err make_querier(struct process *process)
 {
     const struct tide_config *c = process->config;
+    const bool may_split = process->member != NULL || c->blocks_read_only;
     const struct tide_querier_options options = {
         .engine = process->engine,
         .source = process->source,
         .logs = process->logs_engine,
         .traces = process->traces_engine,
         .tenant = tide_tenants_of,
-        .tokens = {process->identity_seed,
-                   process->member != NULL ? TIDE_SHARDS_MAX : process->shard_count},
+        .tokens = {process->identity_seed, may_split ? TIDE_SHARDS_MAX : process->shard_count},
         .bounds = process_query_limits(c),
         .tenant_limits = cluster_settings_limits(process->cluster_settings),
         .tenant_usage = process->tenant_usage,

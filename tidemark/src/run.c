@@ -182,6 +182,8 @@ static void stop_server(struct process *process)
 
     (void)!tide_worker_new(grace_tick, &grace, 1, &worker);
     tide_http_server_stop(process->server, DRAIN_MS);
+    if (process->ingester != NULL) /* Its disk may never be used again. */
+        tide_ingester_archive_now(process->ingester);
     tide_worker_free(worker);
 }
 

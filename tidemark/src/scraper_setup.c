@@ -82,6 +82,7 @@ enum tide_err process_apply_file_jobs_locked(struct process *process,
 {
     const size_t count = process->job_configs.len / CONFIG_BYTES;
 
+    atomic_store(&process->scrape_interval_ms, tide_scrape_config_interval_ms(jobs));
     if (count == 0)
         return apply_locked(process, jobs, NULL, 0);
     return apply_locked(process, jobs, configs_of(&process->job_configs) + 1, count - 1);

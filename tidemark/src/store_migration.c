@@ -7,17 +7,20 @@
 /* Limit for each request to the new store. Meanwhile the leader of group 0 decides nothing else. */
 #define REQUEST_MS 2000
 
-/* Appends the settings that say where blocks are. */
+/* The keys that say where blocks are, in ascending order. */
+static const char *const location_keys[] = {"blocks.s3.endpoint", "blocks.s3.path_style",
+                                            "blocks.s3.region", "blocks.store"};
+#define LOCATION_KEYS (sizeof(location_keys) / sizeof(location_keys[0]))
+
+/* Appends the settings that have these keys. */
 static void store_lines(struct tide_slice settings, struct tide_buf *out)
 {
-    static const char *const keys[] = {"blocks.s3.endpoint", "blocks.s3.path_style",
-                                       "blocks.s3.region", "blocks.store"};
-
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-        const struct tide_slice value = tide_settings_get(settings, tide_slice_str(keys[i]));
+    for (size_t i = 0; i < LOCATION_KEYS; i++) {
+        const struct tide_slice value =
+            tide_settings_get(settings, tide_slice_str(location_keys[i]));
 
         if (value.len > 0)
-            tide_buf_printf(out, "%s=%.*s\n", keys[i], TIDE_SLICE_ARGS(value));
+            tide_buf_printf(out, "%s=%.*s\n", location_keys[i], TIDE_SLICE_ARGS(value));
     }
 }
 
@@ -118,6 +121,33 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
             return err;
     }
     return tide_buf_ok(&next->previous_store);
+}
+
+enum tide_err store_migration_check_requested(const struct tide_cluster_map *map,
+                                              const struct tide_cluster_command *command,
+                                              struct tide_slice settings, struct tide_diag *diag)
+{
+    const char *changed_key = NULL;
+    bool is_requested = command != NULL && command->force;
+
+    for (size_t i = 0; i < LOCATION_KEYS; i++) {
+        const struct tide_slice key = tide_slice_str(location_keys[i]);
+
+        if (command != NULL && tide_settings_get(command->settings, key).len > 0)
+            is_requested = true;
+        if (!tide_slice_eq(tide_settings_get(tide_buf_view(&map->settings), key),
+                           tide_settings_get(settings, key)))
+            changed_key = location_keys[i];
+    }
+    /* A store without a store ID has no blocks. */
+    if (changed_key == NULL || is_requested || map->store_id == 0)
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_INVALID,
+                         "%s: this change needs a migration of all blocks. Start it after the "
+                         "rollout, when all ingesters have the new file, with: "
+                         "tidemark cluster set blocks.store=%.*s",
+                         changed_key,
+                         TIDE_SLICE_ARGS(tide_settings_get(settings, TIDE_SLICE("blocks.store"))));
 }
 
 enum tide_err store_migration_plan(const struct tide_config *own,

@@ -6,9 +6,16 @@
 
 #include "tide/config/config.h"
 
-#include "tide/cluster/map.h"
+#include "tide/cluster/control.h"
 #include "tide/object/claim.h"
 
+/* Refuses settings that would start a migration from the store of map, unless a command asks for it
+ * by naming a new location, or by force. command is NULL for a change of the files. Errors with
+ * diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err
+store_migration_check_requested(const struct tide_cluster_map *map,
+                                const struct tide_cluster_command *command,
+                                struct tide_slice settings, struct tide_diag *diag);
 /* Completes next, the map that results from applying a command to map. If its settings name another
  * block store, the old one becomes the previous store, and the new one is marked as the cluster's
  * own. With force the blocks in the old store are abandoned. own is the configuration of this

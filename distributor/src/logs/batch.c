@@ -102,10 +102,12 @@ void tide__logs_problem(struct tide__logs_batch *batch, const char *problem)
         batch->pairs.problem = problem;
 }
 
-/* Sets a pair whose name is valid. There must be room for one more. */
-static void set_pair(struct tide__logs_pairs *pairs, struct tide_slice name,
-                     struct tide_slice value)
+/* Sets a pair whose name is valid. There must be room for one more. Returns the value that the name
+ * had before, or an empty one. */
+static struct tide_slice set_pair(struct tide__logs_pairs *pairs, struct tide_slice name,
+                                  struct tide_slice value)
 {
+    struct tide_slice before = {0};
     size_t at = 0, end = pairs->count;
 
     TIDE_SEARCH(at, end, mid, tide_slice_cmp(pairs->items[mid].name, name) < 0);
@@ -113,8 +115,11 @@ static void set_pair(struct tide__logs_pairs *pairs, struct tide_slice name,
         memmove(&pairs->items[at + 1], &pairs->items[at],
                 (pairs->count - at) * sizeof(*pairs->items));
         pairs->count++;
+    } else {
+        before = pairs->items[at].value;
     }
     pairs->items[at] = (struct tide_label){name, value};
+    return before;
 }
 
 static struct tide_labels labels_of(const struct tide__logs_pairs *pairs)
@@ -160,16 +165,23 @@ static struct tide_slice valid_name(struct tide__logs_batch *batch, struct tide_
 void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
                      struct tide_slice value)
 {
+    struct tide_slice before;
+
     if (batch->pairs.count == TIDE__LOGS_PAIRS_MAX)
         tide__logs_problem(batch, "there are more than 1024 labels or metadata pairs");
     /* Keeping the order moves the other pairs. */
     if (!tide__bulk_charge(&batch->base, batch->pairs.count / 8) || batch->pairs.problem != NULL)
         return;
-    if (name.len == 0)
+    if (name.len == 0) {
         tide__logs_problem(batch, "the name of a label or of metadata is empty");
-    else
-        set_pair(&batch->pairs, tide_is_identifier(name, false) ? name : valid_name(batch, name),
-                 value);
+        return;
+    }
+    before = set_pair(&batch->pairs,
+                      tide_is_identifier(name, false) ? name : valid_name(batch, name), value);
+    if (before.len > 0 && !tide_slice_eq(before, value))
+        tide__client_errors_note_ignored(&batch->base.outcome->client_errors, 1,
+                                         "two labels or metadata pairs of a line have the same "
+                                         "name, as a.b and a_b do, so only the last one is stored");
 }
 
 struct tide__logs_pairs tide__logs_pairs_save(struct tide__logs_batch *batch)
@@ -288,8 +300,8 @@ void tide__logs_stream(struct tide__logs_batch *batch)
         tide_diag_set(problem, "%s", pairs->problem);
     check_labels(&batch->base.rules.limits, labels_of(pairs), problem);
     if (batch->discovery.service_name)
-        set_pair(pairs, TIDE_SLICE("service_name"),
-                 tide__logs_service_name(labels_of(pairs), batch->service_name));
+        (void)set_pair(pairs, TIDE_SLICE("service_name"),
+                       tide__logs_service_name(labels_of(pairs), batch->service_name));
     batch->service_name.len = 0;
     if (pairs->count == 0)
         tide_diag_set(problem, "the stream has no labels");

@@ -134,6 +134,10 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
 
     if (err != TIDE_OK)
         return err;
+    tide__client_errors_note_ignored(
+        &s->outcome->client_errors, tide_otlp_ignored_count(s->otlp_reader),
+        "an attribute of target_info has no valid name or text, or is longer than "
+        "write.max_label_value_length");
     identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
     /* A shard recognizes a retry only if it gets all deltas of a series or none. So they all count
      * for one minute. */

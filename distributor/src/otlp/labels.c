@@ -30,6 +30,7 @@ struct attributes {
     struct tide_label *items;
     size_t count;
     size_t capacity;
+    size_t unreadable_count; /* Those whose values were left empty. */
 };
 
 static bool is_identifying(struct tide_slice name)
@@ -79,6 +80,7 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field, 
             !is_identifying(out->items[out->count].name) &&
             !is_promoted(of_resource, out->items[out->count].name)) {
             out->items[out->count].value.len = 0;
+            out->unreadable_count++;
             *why = NULL;
         } else if (err != TIDE_OK) {
             return err;
@@ -132,7 +134,8 @@ static enum tide_err identify(struct resource *resource)
 static enum tide_err read_resource(struct tide_otlp_reader *r)
 {
     struct resource *resource = &r->resource;
-    struct attributes attributes = {resource->attributes, 0, resource->attribute_capacity};
+    struct attributes attributes = {.items = resource->attributes,
+                                    .capacity = resource->attribute_capacity};
     enum tide_err err;
 
     if (resource->is_read)
@@ -145,6 +148,7 @@ static enum tide_err read_resource(struct tide_otlp_reader *r)
     resource->attributes = attributes.items;
     resource->attribute_capacity = attributes.capacity;
     resource->attribute_count = err == TIDE_OK ? attributes.count : 0;
+    resource->unreadable_count = attributes.unreadable_count;
     if (err == TIDE_OK)
         err = identify(resource);
     if (err == TIDE_OK || err == TIDE_ERR_INVALID)
@@ -280,7 +284,7 @@ static enum tide_err add_promoted(struct tide_otlp_reader *r, const char **why)
 static enum tide_err add_scope(struct tide_otlp_reader *r, const struct tide_otlp_metric *metric,
                                const char **why)
 {
-    struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
+    struct attributes attributes = {.items = r->attributes, .capacity = r->attribute_capacity};
     struct tide_wire m = tide_wire_of(metric->scope);
     struct tide_slice name = {0}, version = {0};
     enum tide_err err;
@@ -320,7 +324,7 @@ static enum tide_err add_scope(struct tide_otlp_reader *r, const struct tide_otl
 static enum tide_err add_point(struct tide_otlp_reader *r, const struct tide_otlp_series *series,
                                const char **why)
 {
-    struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
+    struct attributes attributes = {.items = r->attributes, .capacity = r->attribute_capacity};
     size_t kept = 0;
     /* The limit is higher before relabeling. */
     const size_t bytes_max = r->limits->label_value_bytes_max > VALUE_BYTES_MAX
@@ -343,22 +347,28 @@ static enum tide_err add_point(struct tide_otlp_reader *r, const struct tide_otl
 static enum tide_err add_target_info(struct tide_otlp_reader *r, const char **why)
 {
     const struct resource *resource = &r->resource;
+    const size_t bytes_max = tide_write_truncated_bytes(r->limits);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < resource->attribute_count && err == TIDE_OK; i++) {
         const struct tide_label *attribute = &resource->attributes[i];
 
+        if (!r->options->keep_identifying && is_identifying(attribute->name))
+            continue;
         tide_buf_reset(&r->text);
         /* An attribute without a name or a text for Prometheus must not cost all others. */
-        if ((r->options->keep_identifying || !is_identifying(attribute->name)) &&
-            tide_slice_is_utf8(attribute->value) &&
+        if (tide_slice_is_utf8(attribute->value) &&
             tide__otlp_label_name(attribute->name, r->options->strategy, &r->text) == NULL)
             err = add_attributes(r, "", attribute, 1, why);
+        else
+            r->ignored_count++;
     }
+    r->ignored_count += resource->unreadable_count;
     /* A command line may be longer than a label. */
-    for (size_t i = 0; i < r->pair_count; i++)
-        r->pairs[i].value =
-            tide_slice_cut_utf8(r->pairs[i].value, tide_write_truncated_bytes(r->limits));
+    for (size_t i = 0; i < r->pair_count; i++) {
+        r->ignored_count += r->pairs[i].value.len > bytes_max;
+        r->pairs[i].value = tide_slice_cut_utf8(r->pairs[i].value, bytes_max);
+    }
     return err;
 }
 
@@ -529,6 +539,7 @@ enum tide_err tide_otlp_labels(struct tide_otlp_reader *r, const struct tide_otl
     const char *why = NULL;
     enum tide_err err = read_resource(r);
 
+    r->ignored_count = 0;
     if (r->label_bytes > LABEL_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                              "the total size of the labels in this request is too large; send "
@@ -551,6 +562,11 @@ enum tide_err tide_otlp_labels(struct tide_otlp_reader *r, const struct tide_otl
         return tide_diag_err(diag, err, "label %.*s: %s",
                              TIDE_SLICE_ARGS(tide_slice_cut_utf8(culprit, QUOTE_BYTES_MAX)), why);
     return tide_diag_err(diag, err, "%s", why);
+}
+
+size_t tide_otlp_ignored_count(const struct tide_otlp_reader *r)
+{
+    return r->ignored_count;
 }
 
 bool tide_otlp_metadata(struct tide_otlp_reader *r, const struct tide_otlp_metric *metric,
@@ -597,7 +613,7 @@ static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_sli
     const struct tide_label ids[] = {
         {TIDE_SLICE("span_id"), hexadecimal(span_id, r->exemplar_arena)},
         {TIDE_SLICE("trace_id"), hexadecimal(trace_id, r->exemplar_arena)}};
-    struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
+    struct attributes attributes = {.items = r->attributes, .capacity = r->attribute_capacity};
     size_t chars = 0, count = 0;
     struct tide_label *pairs;
     const char *ignored = NULL;

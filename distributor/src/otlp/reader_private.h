@@ -23,6 +23,7 @@ struct resource {
     struct tide_label *attributes; /* Sorted by name, which is not yet translated. */
     size_t attribute_count;
     size_t attribute_capacity;
+    size_t unreadable_count; /* Attributes whose values were left empty. */
     struct tide_slice job;
     struct tide_slice instance;
 };
@@ -83,7 +84,8 @@ struct tide_otlp_reader {
     char bound[TIDE_NUMBER_TEXT_MAX];
     struct common common;
     struct name name;
-    size_t label_bytes; /* The length of all labels that were made from this body. */
+    size_t label_bytes;   /* The length of all labels that were made from this body. */
+    size_t ignored_count; /* See tide_otlp_ignored_count(). */
 
     /* For one data point. */
     struct numbers bounds;

@@ -124,8 +124,10 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-/* Replaces protobuf messages in s->decoded by the same metrics as text. diag may be NULL. */
-static enum tide_err validate_text(struct tide__stager *s, struct tide_diag *diag)
+/* Replaces protobuf messages in s->decoded by the same metrics as text. dropped_count is that of
+ * tide_metric_families_print(). It and diag may be NULL. */
+static enum tide_err validate_text(struct tide__stager *s, size_t *dropped_count,
+                                   struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     const char *why = NULL;
@@ -134,7 +136,7 @@ static enum tide_err validate_text(struct tide__stager *s, struct tide_diag *dia
     if (!s->body->lines->is_families)
         return TIDE_OK;
     err = tide_metric_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, NULL,
-                                     &text, &why);
+                                     &text, dropped_count, &why);
     if (err == TIDE_OK) {
         const struct tide_buf messages = s->decoded;
 
@@ -150,10 +152,17 @@ static enum tide_err validate_text(struct tide__stager *s, struct tide_diag *dia
 static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
 {
     struct tide__lines lines = {.s = s, .labels = read_labels};
-    enum tide_err err = validate_text(s, &s->outcome->diag);
+    size_t dropped_count = 0;
+    const enum tide_err err = validate_text(s, &dropped_count, &s->outcome->diag);
 
     (void)body; /* It is in s->decoded. */
-    return err == TIDE_OK ? tide__lines_stage(&lines, tide_buf_view(&s->decoded), read_body) : err;
+    if (err != TIDE_OK)
+        return err;
+    tide__client_errors_note_ignored(
+        &s->outcome->client_errors, dropped_count,
+        "only the count and the sum of native histograms are stored; give them "
+        "classic buckets, or use remote write");
+    return tide__lines_stage(&lines, tide_buf_view(&s->decoded), read_body);
 }
 
 /* Names a line of the text. */
@@ -161,7 +170,7 @@ static bool print(struct tide__stager *s, struct tide_slice body, uint32_t index
                   struct tide_buf *out)
 {
     (void)body;
-    return validate_text(s, NULL) == TIDE_OK &&
+    return validate_text(s, NULL, NULL) == TIDE_OK &&
            tide__lines_print(s, tide_buf_view(&s->decoded), index, out);
 }
 

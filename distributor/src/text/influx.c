@@ -26,6 +26,9 @@ static enum tide_err add_point(struct tide__lines *lines, const struct tide_infl
     const struct tide_hash128 series = tide_hash128(in->series, lines->seed);
     enum tide_err err = TIDE_OK;
 
+    tide__client_errors_note_ignored(
+        &lines->s->outcome->client_errors, in->string_count,
+        "fields with a string are not stored; send them as tags, or leave them out");
     for (size_t i = 0; err == TIDE_OK && i < in->field_count; i++) {
         const struct field field = {in->series, in->fields[i].name};
         struct tide__line_sample sample = {.series = &field,

@@ -157,6 +157,7 @@ static bool deduplicate(struct tide__lines *lines, const struct tide__line_sampl
     struct tide_hash128 key = tide_hash128(time, sample->key.lo);
     struct staged_sample staged = {builder->sample_count, sample->fraction_ns}, *earlier;
     uint32_t at;
+    bool differs;
 
     key.hi ^= sample->key.hi;
     if (lines->staged.failed || builder->values.failed)
@@ -170,12 +171,18 @@ static bool deduplicate(struct tide__lines *lines, const struct tide__line_sampl
     earlier = (struct staged_sample *)(void *)lines->staged.ptr + at;
     /* After a split, the cache may have named another shard for the earlier sample. */
     builder = &tide__stager_stage(lines->s, shard)->builder;
-    if (!lines->s->body->protocol->last_write_wins && !builder->values.failed &&
-        memcmp(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,
-               sizeof(sample->bits)) != 0) {
+    differs = !builder->values.failed &&
+              memcmp(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,
+                     sizeof(sample->bits)) != 0;
+    if (differs && !lines->s->body->protocol->last_write_wins) {
         tide__lines_reject(lines, sample->line, 1, tide_err_text(TIDE_ERR_DUPLICATE_TIMESTAMP));
         return true;
     }
+    /* In InfluxDB, too, a point replaces one with exactly the same time. */
+    tide__client_errors_note_ignored(&lines->s->outcome->client_errors,
+                                     differs && sample->fraction_ns != earlier->fraction_ns,
+                                     "of the points of a series in one millisecond, only the last "
+                                     "one is stored");
     if (!builder->values.failed && sample->fraction_ns >= earlier->fraction_ns) {
         earlier->fraction_ns = sample->fraction_ns;
         memcpy(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,

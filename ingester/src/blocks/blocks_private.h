@@ -3,7 +3,7 @@
 #ifndef TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 #define TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 
-#include "history/history_private.h"
+#include "archive/archive_private.h"
 
 #include "tide/signal/admission_ops.h"
 

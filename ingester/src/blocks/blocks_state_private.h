@@ -104,6 +104,8 @@ struct flush_job;
  * INT64_MIN, no flush is due. Returns whether one is due, or may become due before the shard
  * changes. The caller holds flusher.lock. */
 bool tide__flush_plan(struct flush_job *job);
+/* Does the same for a flush that only the WAL archive needs. Returns whether one is due. */
+bool tide__flush_plan_for_archive(struct flush_job *job);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
  * such a seal ends, samples are kept apart, and at some point rejected. The caller holds
  * flusher.lock, so no blocks are being built. */

@@ -159,6 +159,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     if (err == TIDE_OK && (tide_clock_mono_ns() - start_ns) / 1000000 > TIDE_BLOCK_PUBLISH_MS)
         err = tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     if (err == TIDE_OK) {
+        tide__archive_before_publish(shard, signal);
         err = propose_publish(&m, seal);
         may_be_published = err != TIDE_ERR_CONFLICT;
     }
@@ -240,8 +241,9 @@ static enum tide_err round_run(struct round *round)
     return err;
 }
 
-/* Gets the flush of the first signal that is due in a shard, except for bulk signals. Returns false
- * if there is none. Sets *soon if some may be due before the shard changes. */
+/* Gets the flush of the first signal that is due in a shard, except for the usual ones of bulk
+ * signals. Returns false if there is none. Sets *soon if some may be due before the shard changes.
+ */
 static bool find_due(struct tide_shard *shard, struct flush_job *job, bool *soon)
 {
     if (tide__seal_is_abandoned(shard))
@@ -251,6 +253,8 @@ static bool find_due(struct tide_shard *shard, struct flush_job *job, bool *soon
         return false;
     for (uint32_t id = 0; id < TIDE_SIGNALS; id++) {
         *job = (struct flush_job){.shard = shard, .signal = tide__signal(shard->ingester, id)};
+        if (job->signal != NULL && tide__flush_plan_for_archive(job))
+            return true;
         if (job->signal == NULL || tide__is_bulk(job->signal))
             continue;
         *soon = tide__flush_plan(job) || *soon;
@@ -564,6 +568,17 @@ static bool is_flushed(struct tide_shard *shard, const struct tide_signal *signa
     return has_heads;
 }
 
+/* An adoption may begin a replay, and a requested flush must have its items, too. */
+static enum tide_err await_all_items(struct tide_ingester *ingester, uint32_t id,
+                                     struct tide_diag *diag)
+{
+    enum tide_err err = tide__history_check_store(ingester, diag);
+
+    if (err == TIDE_OK)
+        err = tide__history_check_current(ingester, TIER_HOT, id, diag);
+    return err == TIDE_OK ? tide__archive_await_replay(ingester, id, diag) : err;
+}
+
 enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
                                   struct tide_diag *diag)
 {
@@ -573,6 +588,7 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
 
     if (err != TIDE_OK)
         return err;
+    err = await_all_items(ingester, id, diag);
     pthread_rwlock_rdlock(&ingester->blocks->flusher->lock);
     pthread_mutex_lock(&ingester->blocks->flusher->requests[id % REQUESTS_MAX]);
     state = tide__shard_state(shard);

@@ -201,6 +201,66 @@ static bool plan(struct flush_job *job, struct shard_state *state)
     return pressure >= TIDE_PRESSURE_MODERATE;
 }
 
+struct archive_facts {
+    enum tide_signal_id signal;
+    uint64_t whole_index, purged_index;
+    bool can_cover; /* The shard has an archive, and its flushes count. */
+};
+
+static void read_archive_facts(void *context, const struct shard_state *state)
+{
+    struct archive_facts *facts = context;
+
+    facts->whole_index = state->archive.coverage.of[facts->signal].whole_index;
+    facts->purged_index = state->archive.coverage.purged_index;
+    facts->can_cover = state->marked.archive_floor != 0 && state->archive.replay == 0;
+}
+
+/* Returns the cut of a flush that the WAL archive needs, or INT64_MIN. Only a flush lets segments
+ * go, but none is due if their items have been deleted, or have expired in the heads. */
+static int64_t cut_for_archive(struct tide_shard *shard, struct shard_state *state,
+                               const struct tide_signal *signal)
+{
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const int64_t published_ms =
+        atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
+    struct archive_facts facts = {.signal = signal->id};
+    struct backlog backlog;
+
+    tide__state_read(state, read_archive_facts, &facts);
+    if (!facts.can_cover || now_ms == INT64_MIN)
+        return INT64_MIN;
+    /* Empty heads are flushed, too. Otherwise their next write would cause the purge's flush. */
+    if (facts.whole_index < facts.purged_index)
+        return INT64_MAX;
+    tide__backlog_copy(state, signal->id, false, &backlog);
+    if (backlog.pushed_index <= facts.whole_index)
+        return INT64_MIN;
+    if (published_ms != INT64_MIN && now_ms - published_ms < 2 * signal->partition_ms)
+        return INT64_MIN;
+    if (tide__state_head_totals(state, signal->id).heads_with_items == 0)
+        return INT64_MAX;
+    /* Old items have their own policy, which may be waiting for the end of a backfill. */
+    if (tide__is_bulk(signal) || held_before(state, signal, old_before(shard, signal, now_ms)).some)
+        return INT64_MIN;
+    return old_before(shard, signal, now_ms);
+}
+
+bool tide__flush_plan_for_archive(struct flush_job *job)
+{
+    struct shard_state *state = tide__shard_state(job->shard);
+
+    job->cut_ms = tide__history_is_blocked(job->shard->ingester, job->shard->id)
+                      ? INT64_MIN
+                      : cut_for_archive(job->shard, state, job->signal);
+    if (job->cut_ms == INT64_MAX)
+        job->active_since_ms = tide__flush_active_since(job->shard, state, job->signal);
+    tide__state_unref(state);
+    if (job->cut_ms != INT64_MIN)
+        TIDE_CODE_PROBE("archive: a flush is made for it");
+    return job->cut_ms != INT64_MIN;
+}
+
 bool tide__seal_is_abandoned(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);

@@ -42,19 +42,16 @@ uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester, enum tide_
 static bool has_room(const struct tide_shard *shard, struct shard_state *state,
                      const struct tide_signal *signal)
 {
-    static _Atomic int64_t next_warning_ms; /* Relaxed: it orders nothing. */
+    static struct tide_log_limit warnings;
     const size_t count = tide__state_summary(state).block_count;
 
     if (count < BLOCKS_MAX || tide__state_count_blocks(state, signal->id) < FEW_BLOCKS)
         return true;
-    if (tide_clock_mono_ms() >= atomic_load_explicit(&next_warning_ms, memory_order_relaxed)) {
-        atomic_store_explicit(&next_warning_ms, tide_clock_mono_ms() + WARNING_INTERVAL_MS,
-                              memory_order_relaxed);
+    if (tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
         tide_log(TIDE_LOG_ERROR, "ingester",
                  "a shard has too many blocks to flush a signal, whose pushes will be rejected: "
                  "shorten its retention",
                  "shard=%u blocks=%zu signal=%s", shard->id, count, signal->name);
-    }
     return false;
 }
 

@@ -9,9 +9,6 @@
 
 #include <stdio.h>
 
-/* The format level that has TIDE__ITEM_STOP_WRITES. */
-#define FORMAT_HANDOVER 9u
-
 /* Errors with diag: TIDE_ERR_UNSUPPORTED, this installation cannot hand its store over. */
 static enum tide_err check_possible(struct tide_ingester *ingester, struct tide_diag *diag)
 {
@@ -23,10 +20,11 @@ static enum tide_err check_possible(struct tide_ingester *ingester, struct tide_
     if (tide__tier_is_migrating(ingester))
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "the migration to blocks.store is not complete yet");
-    if (tide_format() < FORMAT_HANDOVER)
+    /* Older programs do not know TIDE__ITEM_STOP_WRITES. */
+    if (tide_format() < TIDE_FORMAT_0_4)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "a handover needs format level %u: set format_upgrade_delay to 0s",
-                             FORMAT_HANDOVER);
+                             TIDE_FORMAT_0_4);
     return TIDE_OK;
 }
 

@@ -46,6 +46,11 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
         chain->last.shard != adoption->shard &&
         tide__tier_is_replicated(adoption->ingester, adoption->tier))
         return TIDE_END;
+    if (written->first == own->first && written->last < own->last && is_reader(adoption))
+        return tide_diag_err(diag, TIDE_ERR_CONFLICT,
+                             "the manifests of shard %u are from after a split that this reader "
+                             "has not repeated yet",
+                             chain->last.shard);
     if (written->first > own->first || written->last < own->last)
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
                              "the manifests of shard %u are from after a split that this "
@@ -172,7 +177,7 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
         (void)tide_rfc3339_write(newest_ms, 1000, 0, newest);
     tide_metric_add(&adoptions, 1);
     tide_log(is_reader(adoption) ? TIDE_LOG_DEBUG : TIDE_LOG_WARN, "ingester",
-             "adopted the blocks in the object store; data that was not flushed is not among them",
+             "adopted the blocks in the object store",
              "shard=%u manifest=%llu blocks=%zu lost_blocks=%zu newest=%s", adoption->shard,
              (unsigned long long)chain->last.id.number, live->count, merge->lost.count, newest);
     for (size_t i = 0; !is_reader(adoption) && i < merge->lost.count && i < LOST_LOGGED_MAX; i++)
@@ -182,6 +187,13 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
                  "dropped deletions that the object store does not have, or has undone; repeat "
                  "those that are still wanted",
                  "shard=%u deletions=%zu", adoption->shard, merge->dropped_deletions);
+}
+
+/* Returns whether an adoption begins a replay of the WAL archive. That of a reader goes on. */
+static bool begins_replay(const struct adoption *adoption)
+{
+    return tide_format() >= TIDE_FORMAT_0_4 && tide__archive_tier(adoption->ingester) != TIERS &&
+           (!is_reader(adoption) || atomic_load(&adoption->state->is_attaching));
 }
 
 /* Proposes the merged history, and that the shard knows the manifest from now on. */
@@ -194,12 +206,16 @@ static enum tide_err propose(const struct adoption *adoption, const struct chain
                                     .catalog_index = merge->merged.live.last};
     History__Edit edit = HISTORY__EDIT__INIT;
     struct last_manifest_message room;
+    struct coverage_message coverage;
 
     if (chain->last.shard == adoption->shard) /* The numbers of an ancestor are not its own. */
         adopted.id = chain->last.id;
     tide__last_manifest_to_message(adoption->tier, &adopted, &room);
     edit.adopted = &room.message;
     edit.uptime_ms = merge->merged.live.uptime_ms;
+    edit.coverage = tide__coverage_to_message(&merge->merged.coverage,
+                                              merge->merged.marked.archive_floor, &coverage);
+    edit.replays = begins_replay(adoption);
     if (!is_reader(adoption))
         edit.settings = chain->description->settings;
     return tide__history_edit(adoption->ingester, adoption->shard, own, &merge->merged, edit);
@@ -323,7 +339,8 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
 /* ---- Adopting a repair ---- */
 
 /* Returns whether the chain is of a repair, and the shard has written the last manifest before it,
- * or a later one. Then it still knows what the lost manifests had. */
+ * or a later one. Then it still knows what the lost manifests had. That of an ancestor is from
+ * before the shard began. */
 static bool knows_more_than_repair(const struct adoption *adoption, const struct chain *chain)
 {
     const History__ManifestId *repaired = chain->description->repaired;
@@ -332,7 +349,8 @@ static bool knows_more_than_repair(const struct adoption *adoption, const struct
     (void)tide__state_last_manifests(adoption->state, known);
     return repaired != NULL && !is_reader(adoption) &&
            known[adoption->tier].origin == MANIFEST_WRITTEN &&
-           known[adoption->tier].id.number >= repaired->number;
+           (chain->last.shard != adoption->shard ||
+            known[adoption->tier].id.number >= repaired->number);
 }
 
 struct repair_lookup {
@@ -370,13 +388,15 @@ static enum tide_err is_intact(void *context, struct tide_slice name, bool *out)
 }
 
 /* Merges the other way round. The shard keeps its marks, deletions, undeletes and KV entries. It
- * gives up the blocks that are lost, and gets those that only the repair has found. */
+ * gives up the blocks that are lost, and gets those that only the repair has found.
+ * The repair of an ancestor gives it none, because it may have rewritten them since the split. */
 static enum tide_err adopt_repair(const struct adoption *adoption, const struct chain *chain,
                                   struct tide_diag *diag)
 {
     struct history own = {.kv = {0}};
+    const struct history nothing = {.kv = {0}};
     struct repair_lookup lookup = {adoption, &own, &chain->history, diag};
-    struct merge merge = {.own = &chain->history,
+    struct merge merge = {.own = chain->last.shard == adoption->shard ? &chain->history : &nothing,
                           .foreign = &own,
                           .tier = TIER_HOT, /* So the own history counts for all blocks. */
                           .checks_all = true,
@@ -461,7 +481,7 @@ enum tide_err tide__adopt(const struct adoption *adoption,
     return err;
 }
 
-/* ---- Attaching ---- */
+/* ---- Shards without manifests ---- */
 
 /* Lists the manifests of the shard, or else those of its nearest ancestor that has any. That one
  * was split, and has not written a manifest since. The list stays empty if there are none. */
@@ -481,6 +501,42 @@ static enum tide_err list_nearest(const struct adoption *adoption, struct tide_o
     return err;
 }
 
+/* Returns TIDE_END unless a repair has written the last of some manifests. */
+static enum tide_err check_repaired(struct tide_objects *store,
+                                    const struct tide_manifest_list *manifests,
+                                    struct tide_diag *diag)
+{
+    const struct tide_manifest_object *last = tide_manifests_last(manifests);
+    const History__Description *description;
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (last == NULL || !last->is_snapshot)
+        return TIDE_END;
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide__snapshot_description(store, last, arena, &description, diag);
+    if (err == TIDE_OK && description->repaired == NULL)
+        err = TIDE_END;
+    tide_arena_free(arena);
+    return err;
+}
+
+enum tide_err tide__adopt_repaired_ancestor(const struct adoption *adoption, struct tide_diag *diag)
+{
+    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
+    struct tide_manifest_list manifests = {0};
+    enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
+
+    if (err == TIDE_OK)
+        err = check_repaired(store, &manifests, diag);
+    if (err == TIDE_OK)
+        err = tide__adopt(adoption, &manifests, diag);
+    tide_mem_free(manifests.list);
+    return err;
+}
+
 static enum tide_err begin_empty(const struct adoption *adoption)
 {
     const struct last_manifest none = {.origin = MANIFEST_RECOVERING};
@@ -491,6 +547,7 @@ static enum tide_err begin_empty(const struct adoption *adoption)
     tide__last_manifest_to_message(TIER_HOT, &none, &room);
     edit.adopted = &room.message;
     edit.seen = tide__state_summary(adoption->state).catalog_index;
+    edit.replays = begins_replay(adoption) && !is_reader(adoption);
     err = tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_EDIT, &edit);
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester", "no store has a manifest of the shard; it begins empty",

@@ -97,7 +97,9 @@ static enum tide_err place_or_revert(const struct history *before, const struct 
 
         if (reverts(before, request, stone)) {
             err = tide__tombstone_note_end(&after->marked, stone, true);
-            (*reverted)++;
+            /* One that only the WAL archive needs has hidden nothing that comes back. */
+            *reverted +=
+                list == &before->live || tide__tombstone_hides_some(list, &stone->tombstone);
         } else {
             err = tide__deletion_place(before, stone, restored, after);
         }

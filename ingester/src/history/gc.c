@@ -112,16 +112,24 @@ static struct gc_policy policy_of(const struct gc_run *run)
     return policy;
 }
 
-/* Returns whether a hot block may have data of a compacted cold one. */
+/* Returns whether a hot block may have data of a compacted cold one. A restorable block counts,
+ * because an undelete or a takeover can make it live again. */
 static bool has_hot_successor_locked(const struct shard_state *state, const struct block *cold)
 {
-    for (size_t i = 0; cold->mark.reason == MARK_COMPACTED && i < state->blocks.count; i++) {
-        const struct block *block = state->blocks.list[i];
+    const struct catalog *const lists[] = {&state->blocks, &state->marked};
 
-        if (block->entry.index > cold->entry.index && is_in_tier(block, TIER_HOT) &&
-            tide__blocks_overlap(&block->entry, &cold->entry)) {
-            TIDE_CODE_PROBE("gc: a cold block waits for its successor");
-            return true;
+    if (cold->mark.reason != MARK_COMPACTED)
+        return false;
+    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        for (size_t k = 0; k < lists[i]->count; k++) {
+            const struct block *block = lists[i]->list[k];
+            const bool counts = lists[i] == &state->blocks || block->mark.state == MARK_RESTORABLE;
+
+            if (counts && block->entry.index > cold->entry.index && is_in_tier(block, TIER_HOT) &&
+                tide__blocks_overlap(&block->entry, &cold->entry)) {
+                TIDE_CODE_PROBE("gc: a cold block waits for its successor");
+                return true;
+            }
         }
     }
     return false;

@@ -2,6 +2,8 @@
  * state, and then proposes the difference. */
 #include "history_private.h"
 
+#include "tide/base/integer.h"
+
 /* A store allows a second for each 128 KiB, and a block is both sent and read back. */
 #define SLOWEST_BYTES_PER_MS 64u
 
@@ -21,7 +23,8 @@ void tide__history_changes_deinit(struct history_changes *changes)
 
 bool tide__history_changes_are_empty(const struct history_changes *changes)
 {
-    return changes->live.len + changes->marked.len + changes->kv.len == 0;
+    return changes->live.len + changes->marked.len + changes->kv.len == 0 &&
+           !changes->changes_coverage;
 }
 
 /* ---- Rules and dashboards ---- */
@@ -84,6 +87,7 @@ static enum tide_err apply_kv(struct kv *kv, struct tide_slice bytes)
 
 struct state_diff {
     const struct history *from;
+    enum tier tier;
     struct history_changes *out;
 };
 
@@ -99,13 +103,22 @@ static void diff_state(void *context, const struct shard_state *state)
     diff_kv(&from->kv, state, &out->kv);
     out->catalog_index = state->blocks.last;
     out->uptime_ms = state->blocks.uptime_ms;
+    out->coverage = state->archive.coverage;
+    if (diff->tier == TIER_COLD) /* Whoever attaches to that store lacks the hot blocks. */
+        out->coverage = tide__coverage_without_hot(out->coverage, &state->blocks);
+    out->archive_floor = state->marked.archive_floor;
+    out->last_child = tide__state_last_child(state);
+    /* The first upload alone is not worth a manifest, and a shard without any needs no coverage. */
+    out->changes_coverage = out->archive_floor != 0 &&
+                            (!tide__coverage_eq(&from->coverage, &out->coverage) ||
+                             out->archive_floor > tide_max_u64(from->marked.archive_floor, 1));
     out->removes_tombstones = removes_live || removes_marked;
 }
 
 enum tide_err tide__history_diff(const struct history *from, struct shard_state *state,
-                                 struct history_changes *out)
+                                 enum tier tier, struct history_changes *out)
 {
-    tide__state_read(state, diff_state, &(struct state_diff){from, out});
+    tide__state_read(state, diff_state, &(struct state_diff){from, tier, out});
     return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -119,6 +132,8 @@ enum tide_err tide__history_as_changes(const struct history *history, struct his
         put_entry(history->kv.list[i], &out->kv);
     out->catalog_index = history->live.last;
     out->uptime_ms = history->live.uptime_ms;
+    out->coverage = history->coverage;
+    out->archive_floor = history->marked.archive_floor;
     return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -132,6 +147,7 @@ enum tide_err tide__history_cut(const struct history *whole, const Store__Range 
         .shard = shard,
         .links = true};
 
+    out->coverage = whole->coverage;
     out->live.last = whole->live.last;
     out->live.uptime_ms = whole->live.uptime_ms;
     return tide__catalog_cut(&whole->live, &whole->marked, &cut, &out->live, &out->marked);
@@ -164,8 +180,10 @@ void tide__description_write(History__Description description, const struct tide
 }
 
 void tide__history_changes_to_manifest(const struct history_changes *changes,
-                                       History__Manifest *out)
+                                       struct coverage_message *room, History__Manifest *out)
 {
+    out->coverage = tide__coverage_to_message(&changes->coverage, changes->archive_floor, room);
+    out->coverage->last_child = changes->last_child;
     out->live = tide_proto_bytes(tide_buf_view(&changes->live));
     out->marked = tide_proto_bytes(tide_buf_view(&changes->marked));
     out->kv = tide_proto_bytes(tide_buf_view(&changes->kv));
@@ -183,6 +201,9 @@ enum tide_err tide__history_apply(struct history *history, const History__Manife
                                   tide_proto_slice(manifest->marked), true);
     if (err == TIDE_OK)
         err = apply_kv(&history->kv, tide_proto_slice(manifest->kv));
+    history->coverage = tide__coverage_from_message(manifest->coverage);
+    history->marked.archive_floor =
+        manifest->coverage == NULL ? 0 : manifest->coverage->floor_index;
     history->live.last = manifest->catalog_index;
     history->live.uptime_ms = manifest->uptime_ms;
     return err;
@@ -191,12 +212,13 @@ enum tide_err tide__history_apply(struct history *history, const History__Manife
 enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard, struct history *out)
 {
     History__Manifest snapshot;
+    struct coverage_message coverage;
     struct history_changes changes = {.catalog_index = 0};
-    enum tide_err err = tide__history_diff(out, state, &changes);
+    enum tide_err err = tide__history_diff(out, state, TIER_HOT, &changes);
 
     history__manifest__init(&snapshot);
     snapshot.shard = shard;
-    tide__history_changes_to_manifest(&changes, &snapshot);
+    tide__history_changes_to_manifest(&changes, &coverage, &snapshot);
     if (err == TIDE_OK)
         err = tide__history_apply(out, &snapshot);
     tide__history_changes_deinit(&changes);

@@ -41,10 +41,12 @@ TIDE_CHECK_RESULT enum tide_err tide__store_manifests(const struct tide_ingester
                                                       struct tide_objects *store, uint32_t shard,
                                                       struct tide_manifest_list *out,
                                                       struct tide_diag *diag);
+/* Returns the first tier whose store another installation can reach. */
+enum tier tide__shared_tier(const struct tide_ingester *ingester);
+/* Returns that tier, which has the WAL archive, or TIERS if all stores are private. */
+enum tier tide__archive_tier(const struct tide_ingester *ingester);
 /* Returns whether the store of a tier is a bucket, and so on no disk of this installation. */
 bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier);
-/* Returns whether this process only reads the stores. */
-bool tide__stores_are_read_only(const struct tide_ingester *ingester);
 /* Returns whether the store of a tier is on a local disk that is running out of space. */
 bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier);
 /* Sets *exists to whether the object of a block is there. Errors with diag: those of the store. */
@@ -74,6 +76,7 @@ TIDE_CHECK_RESULT enum tide_err tide__ownership_renew(struct tide_ingester *inge
 struct history {
     struct catalog live, marked; /* live.last and live.uptime_ms are those of the shard. */
     struct kv kv;                /* Only the entries of tide_ingester_options.durable_keys. */
+    struct coverage coverage;    /* Its floor is marked.archive_floor. */
 };
 void tide__history_deinit(struct history *history);
 
@@ -82,14 +85,19 @@ struct history_changes {
     struct tide_buf live, marked, kv;
     uint64_t catalog_index; /* These two are values of the newer one. */
     int64_t uptime_ms;
+    struct coverage coverage; /* Likewise, with the next two. */
+    uint64_t archive_floor;
+    uint32_t last_child;
+    bool changes_coverage; /* One of those differs from that of the older one. */
     bool removes_tombstones;
 };
 void tide__history_changes_deinit(struct history_changes *changes);
 bool tide__history_changes_are_empty(const struct history_changes *changes);
 
-/* Gets what has changed in a state since `from`. Errors: TIDE_ERR_NO_MEMORY. */
+/* Gets what has changed in a state since `from`, for a manifest in a tier. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_diff(const struct history *from,
-                                                   struct shard_state *state,
+                                                   struct shard_state *state, enum tier tier,
                                                    struct history_changes *out);
 /* Gets the changes that turn an empty history into this one. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_as_changes(const struct history *history,
@@ -107,9 +115,9 @@ void tide__description_write(History__Description description, const struct tide
 /* Applies the changes in a manifest. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_apply(struct history *history,
                                                     const History__Manifest *manifest);
-/* Makes a manifest refer to the changes, which it borrows. */
+/* Makes a manifest refer to the changes and to `room`, which it borrows. */
 void tide__history_changes_to_manifest(const struct history_changes *changes,
-                                       History__Manifest *out);
+                                       struct coverage_message *room, History__Manifest *out);
 /* Fills an empty history from a state. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard,
                                                    struct history *out);
@@ -355,15 +363,29 @@ struct adoption {
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
  * TIDE_END if that is of an ancestor in the peer store, and lacks the shard's keys. Errors
- * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split; those
- * of tide__takeover_check(), tide__chain_read(), tide__merge() and tide__history_edit(). */
+ * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split;
+ * TIDE_ERR_CONFLICT, a reader has to repeat that split first; those of tide__takeover_check(),
+ * tide__chain_read(), tide__merge() and tide__history_edit(). */
 TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
                                             const struct tide_manifest_list *manifests,
                                             struct tide_diag *diag);
+/* Makes a shard without manifests adopt that of its nearest ancestor, if a repair has written it.
+ * The split was then lost with the manifests. Returns TIDE_END otherwise. Errors with diag: those
+ * of tide__adopt(). */
+TIDE_CHECK_RESULT enum tide_err tide__adopt_repaired_ancestor(const struct adoption *adoption,
+                                                              struct tide_diag *diag);
 /* Makes an attaching shard adopt the first manifest that has its keys: its own or that of an
  * ancestor, in the hot or in the cold store. Without any it begins empty. adoption.tier is ignored.
  * Errors with diag: those of tide__adopt(). */
 TIDE_CHECK_RESULT enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag);
+
+/* ---- follow_splits.c ---- */
+
+/* Has a reader repeat the splits in the store of a tier. Errors with diag: TIDE_ERR_CONFLICT, one
+ * is under way; TIDE_ERR_EXISTS, the store has other shards; those of tide__standalone_split() and
+ * of the store. Threads: one at a time. */
+TIDE_CHECK_RESULT enum tide_err tide__follow_splits(struct tide_ingester *ingester, enum tier tier,
+                                                    struct tide_diag *diag);
 
 /* ---- replica_manifests.c ---- */
 
@@ -616,6 +638,10 @@ TIDE_CHECK_RESULT enum tide_err tide__history_check_writer(struct tide_ingester 
 TIDE_CHECK_RESULT enum tide_err tide__history_check_current(struct tide_ingester *ingester,
                                                             enum tier tier, uint32_t shard,
                                                             struct tide_diag *diag);
+/* Returns the role of a shard that this node leads in a tier, as far as it is known. */
+enum writer_role tide__history_role(struct tide_ingester *ingester, enum tier tier, uint32_t shard);
+/* Returns whether the manifests in a tier have all changes of a shard that this node leads. */
+bool tide__history_is_published(struct tide_ingester *ingester, enum tier tier, uint32_t shard);
 /* Returns whether a shard may not add blocks to the hot store, as far as that is known. */
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard);
 /* Returns whether a shard refuses writes, and has found the store released. */

@@ -288,6 +288,8 @@ enum tide_err tide__merge(struct merge *merge)
 
     merge->merged.live.last = own_last > foreign_last ? own_last : foreign_last;
     merge->merged.live.uptime_ms = merge->foreign->live.uptime_ms;
+    merge->merged.coverage = merge->foreign->coverage;
+    merge->merged.marked.archive_floor = merge->foreign->marked.archive_floor;
     err = merge_blocks(merge);
     if (err == TIDE_OK)
         err = merge_tombstones(merge);

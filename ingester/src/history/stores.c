@@ -1,11 +1,15 @@
 /* What kind of store each tier has. */
+#define _GNU_SOURCE /* realpath() */
 #include "history_private.h"
 
 #include "tide/base/file.h"
+#include "tide/ingester/data_dir.h"
 #include "tide/manifest/backups.h"
 #include "tide/object/migration.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 /* A disk lacks space if less than one part in so many is free, or less than so many reserves. */
@@ -69,16 +73,46 @@ static bool leads_elsewhere(const char *folder, const char *dir)
            (S_ISLNK(inner.st_mode) || inner.st_dev != outer.st_dev);
 }
 
+static bool is_below(const char *path, const char *dir)
+{
+    const size_t len = strlen(dir);
+
+    return strncmp(path, dir, len) == 0 && path[len] == '/';
+}
+
+bool tide_ingester_dir_contains(const char *dir, const char *folder)
+{
+    char real_dir[PATH_MAX], real_folder[PATH_MAX];
+
+    if (leads_elsewhere(folder, dir))
+        return false;
+    /* A store's folder is only created when it is first used. */
+    if (realpath(dir, real_dir) == NULL || realpath(folder, real_folder) == NULL)
+        return is_below(folder, dir);
+    return is_below(real_folder, real_dir);
+}
+
 bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier)
 {
     struct tide_objects *store = tide__tier_store(ingester, tier);
-    const size_t len = strlen(ingester->data_dir);
     char folder[TIDE_OBJECT_PATH_BYTES];
 
     if (store == NULL || tide_objects_is_peerstore(store))
         return true;
-    return tide_objects_folder(store, folder) && strncmp(folder, ingester->data_dir, len) == 0 &&
-           folder[len] == '/' && !leads_elsewhere(folder, ingester->data_dir);
+    return tide_objects_folder(store, folder) &&
+           tide_ingester_dir_contains(ingester->data_dir, folder);
+}
+
+enum tier tide__shared_tier(const struct tide_ingester *ingester)
+{
+    return tide__tier_is_private(ingester, TIER_HOT) ? TIER_COLD : TIER_HOT;
+}
+
+enum tier tide__archive_tier(const struct tide_ingester *ingester)
+{
+    const enum tier tier = tide__shared_tier(ingester);
+
+    return tide__tier_is_private(ingester, tier) ? TIERS : tier;
 }
 
 enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
@@ -96,13 +130,6 @@ bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier)
     struct tide_objects *store = tide__tier_store(ingester, tier);
 
     return store != NULL && tide_objects_is_remote(store) && !tide_objects_is_peerstore(store);
-}
-
-bool tide__stores_are_read_only(const struct tide_ingester *ingester)
-{
-    struct tide_objects *store = tide__tier_store(ingester, TIER_HOT);
-
-    return store != NULL && tide_objects_is_read_only(store);
 }
 
 bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier)

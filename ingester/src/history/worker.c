@@ -2,7 +2,7 @@
  * and otherwise once a minute. It writes their manifests and collects their garbage. Every ten
  * minutes it also sweeps the store. Flushes and requests make the same visit on their own threads.
  * With the peer store, the thread of the hot tier also writes the manifests of this node's
- * followers. */
+ * followers. That of a reader also looks for splits in the store. */
 #include "history_private.h"
 
 #include "tide/base/backoff.h"
@@ -25,6 +25,8 @@
 #define REFUSED_RETRY_MS 5000
 /* A reader is not ready after so many failures in a row, which take about ten minutes. */
 #define READER_FAILURES_MAX 16u
+/* The same as a time, for a store that cannot be used, and for a split that does not end. */
+#define READER_FAILING_MS_MAX 600000
 /* The pause after a failure doubles from this up to CHECK_MS. */
 #define RETRY_MS_MIN 500
 /* Leaders change and catalogs race, so a few such failures in a row are not worth a warning. */
@@ -67,6 +69,15 @@ struct tier_shard {
     _Atomic uint32_t seen_verdict; /* The value of replicas_check.version at the last visit. */
 };
 
+/* How a reader keeps up with the shards of its store. Times are by tide_clock_mono_ms(). */
+struct split_following {
+    _Atomic int64_t next_ms;          /* When the next poll of the store is due. */
+    _Atomic int64_t failing_since_ms; /* 0: the last one has succeeded. */
+    _Atomic bool is_refused;          /* It has failed for a cause that does not pass. */
+    uint32_t failures;                /* Consecutive ones. These two are for the thread alone. */
+    uint32_t shard_count;             /* As it was after the last poll. */
+};
+
 struct tier_worker {
     struct tide_ingester *ingester;
     enum tier tier;
@@ -76,6 +87,7 @@ struct tier_worker {
     _Atomic int check_err;              /* enum tide_err: the result of the last check. */
     _Atomic int64_t check_ms, sweep_ms; /* When the next ones are due, by tide_clock_mono_ms(). */
     struct replicas_check replicas;
+    struct split_following splits;
 
     /* For the thread alone, apart from the metrics. */
     int64_t renew_ms, local_sweep_ms;
@@ -317,6 +329,8 @@ static enum tide_err visit(struct tier_worker *worker, uint32_t id,
     atomic_store(&shard->may_delete, run.may_delete);
     if (err != TIDE_OK || collect_err != TIDE_OK) {
         note_failure(shard, err != TIDE_OK ? err : collect_err, &cause);
+        if (err == TIDE_ERR_CONFLICT) /* A reader may have met a split. */
+            atomic_store(&worker->splits.next_ms, 0);
     } else {
         atomic_store(&shard->failures, 0);
         atomic_store(&shard->restorable_bytes, run.restorable_bytes);
@@ -353,7 +367,8 @@ static bool leads(struct tide_ingester *ingester, uint32_t id)
     return state != NULL;
 }
 
-/* Frees what is kept for a shard whose manifests this node no longer writes. The role stays. */
+/* Frees what is kept for a shard whose manifests this node no longer writes. A fence stays. But
+ * the next leader may learn of one, so this node must compare again if it leads again. */
 static void leave(struct tier_worker *worker, uint32_t id)
 {
     struct tier_shard *shard = atomic_load(&worker->shards[id]);
@@ -361,6 +376,8 @@ static void leave(struct tier_worker *worker, uint32_t id)
     if (shard == NULL || atomic_load(&shard->visit_ms) == 0)
         return;
     pthread_mutex_lock(&shard->writer.lock);
+    if (atomic_load(&shard->writer.role) == WRITER_ACTIVE)
+        atomic_store(&shard->writer.role, WRITER_UNKNOWN);
     tide__writer_end_chain(&shard->writer);
     shard->writer.followed = (struct tide_manifest_id){0, 0};
     atomic_store(&shard->visit_ms, 0);
@@ -510,6 +527,56 @@ static bool is_usable(struct tier_worker *worker)
     return true;
 }
 
+/* diag is NULL if the store cannot be used, which its own check reports. */
+static void note_split_failure(struct split_following *splits, enum tide_err err,
+                               const struct tide_diag *diag)
+{
+    const uint32_t before = splits->failures++;
+
+    atomic_store(&splits->next_ms,
+                 tide_clock_mono_ms() + tide_backoff_ms(before, RETRY_MS_MIN, CHECK_MS));
+    atomic_store(&splits->is_refused, err == TIDE_ERR_EXISTS);
+    if (before == 0)
+        atomic_store(&splits->failing_since_ms, tide_clock_mono_ms());
+    if (diag == NULL || err == TIDE_ERR_CANCELED ||
+        (err == TIDE_ERR_CONFLICT && before < QUIET_FAILURES))
+        return;
+    tide_metric_add(&failures, 1);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "failed to follow the shards of the object store; will retry", "error=%s",
+             diag->text[0] != '\0' ? diag->text : tide_err_text(err));
+}
+
+/* Lets a reader repeat the splits of its store. It also fails while the store cannot be used, when
+ * no shard is visited. */
+static void follow_splits(struct tier_worker *worker, bool is_store_usable)
+{
+    struct tide_ingester *ingester = worker->ingester;
+    struct split_following *splits = &worker->splits;
+    struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_ERR_UNAVAILABLE;
+
+    if (tide_clock_mono_ms() < atomic_load(&splits->next_ms) && tide_idle_check() == 0 &&
+        splits->shard_count == ingester->shard_count)
+        return;
+    if (is_store_usable)
+        err = tide__follow_splits(ingester, worker->tier, &diag);
+    if (splits->shard_count != ingester->shard_count) { /* A parent may have waited for this. */
+        splits->shard_count = ingester->shard_count;
+        splits->failures = 0;
+        atomic_fetch_add(&worker->replicas.version, 1);
+    }
+    if (err != TIDE_OK) {
+        note_split_failure(splits, err, is_store_usable ? &diag : NULL);
+        tide_idle_note_busy("the shards differ from those of the store");
+        return;
+    }
+    splits->failures = 0;
+    atomic_store(&splits->failing_since_ms, 0);
+    atomic_store(&splits->is_refused, false);
+    atomic_store(&splits->next_ms, tide_clock_mono_ms() + CHECK_MS);
+}
+
 /* In a cluster without a store, a lost shard is created again, too. It begins empty. */
 static void attach_without_store(struct tide_ingester *ingester)
 {
@@ -521,6 +588,7 @@ static int64_t turn(void *context)
 {
     struct tier_worker *worker = context;
     struct tide_ingester *ingester = worker->ingester;
+    bool is_store_usable;
 
     if (ingester->history->stop)
         return TIDE_WORKER_IDLE;
@@ -530,10 +598,13 @@ static int64_t turn(void *context)
             attach_without_store(ingester);
         return POLL_MS;
     }
-    if (!is_usable(worker)) {
+    is_store_usable = is_usable(worker);
+    if (!is_store_usable)
         tide_idle_note_busy("the store cannot be used");
+    if (tide__stores_are_read_only(ingester) && worker->tier == tide__shared_tier(ingester))
+        follow_splits(worker, is_store_usable);
+    if (!is_store_usable)
         return POLL_MS;
-    }
     if (worker->take_over != tide__take_over_epoch(ingester)) {
         worker->take_over = tide__take_over_epoch(ingester);
         atomic_fetch_add(&worker->replicas.version, 1);
@@ -551,6 +622,21 @@ static int64_t turn(void *context)
 }
 
 /* ---- Other threads ---- */
+
+enum writer_role tide__history_role(struct tide_ingester *ingester, enum tier tier, uint32_t shard)
+{
+    const enum writer_role hot = role_of(ingester, TIER_HOT, shard);
+
+    return hot == WRITER_ACTIVE ? role_of(ingester, tier, shard) : hot;
+}
+
+bool tide__history_is_published(struct tide_ingester *ingester, enum tier tier, uint32_t id)
+{
+    const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+
+    return shard != NULL && atomic_load(&shard->writer.published_version) ==
+                                atomic_load(&ingester->history_versions[id]);
+}
 
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard)
 {
@@ -724,10 +810,28 @@ static bool cannot_follow(struct tide_ingester *ingester, uint32_t id)
     return false;
 }
 
+/* Returns whether a reader has given up on the store as a whole. */
+static bool cannot_follow_splits(struct tide_ingester *ingester)
+{
+    const struct split_following *splits;
+    int64_t since_ms;
+
+    if (ingester->history == NULL)
+        return false;
+    splits = &ingester->history->tiers[tide__shared_tier(ingester)].splits;
+    since_ms = atomic_load(&splits->failing_since_ms);
+    return atomic_load(&splits->is_refused) ||
+           (since_ms != 0 && tide_clock_mono_ms() - since_ms >= READER_FAILING_MS_MAX);
+}
+
 enum tide_err tide_ingester_check_history(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const bool is_reader = tide__stores_are_read_only(ingester);
 
+    if (is_reader && cannot_follow_splits(ingester))
+        return tide_diag_err(diag, TIDE_ERR_CONFLICT,
+                             "is not ready: it cannot follow the object store, and its log says "
+                             "why");
     for (uint32_t id = 0; id < ingester->shard_count; id++) {
         struct tide_shard *shard = tide__shard_use(ingester, id);
         struct shard_state *state;
@@ -736,7 +840,8 @@ enum tide_err tide_ingester_check_history(struct tide_ingester *ingester, struct
         if (shard == NULL)
             continue;
         state = tide__shard_state(shard);
-        is_attaching = atomic_load(&state->is_attaching);
+        is_attaching =
+            atomic_load(&state->is_attaching) || tide__state_summary(state).awaits_listing;
         tide__state_unref(state);
         tide__shard_release(shard);
         if (is_attaching)

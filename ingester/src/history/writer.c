@@ -255,8 +255,10 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
         tide__last_manifest_next(&comparison->manifests, &comparison->known, id);
     const struct tide_manifest_object object = {
         .shard = writer->shard, .id = id, .is_snapshot = description.len > 0};
+    const struct tide_manifest_object none = {.shard = writer->shard};
     History__Manifest manifest;
     struct last_manifest_message item;
+    struct coverage_message coverage;
     uint64_t bytes = 0;
     char path[PATH_BYTES];
     enum tide_err err = TIDE_OK;
@@ -272,11 +274,13 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     manifest.logged = comparison->is_replicated ? NULL : &item.message;
     manifest.writer_age_ms = TIDE__LEGACY_WRITER_AGE_MS;
     manifest.description = tide_proto_bytes(description);
-    tide__history_changes_to_manifest(changes, &manifest);
+    tide__history_changes_to_manifest(changes, &coverage, &manifest);
     (void)temp_path(writer, path);
     if (!comparison->is_follower)
         err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST,
                                     &item.message);
+    if (err == TIDE_OK && !comparison->is_replicated && comparison->manifests.count == 0)
+        err = tide_manifest_pointer_put(comparison->store, &none, path, comparison->diag);
     if (err == TIDE_OK)
         err = tide_manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
     /* The other replicas on the ingesters' disks have manifests of their own, and need no pointer.
@@ -331,9 +335,7 @@ static bool needs_snapshot(const struct comparison *comparison, struct tide_slic
  * writer runs, and it puts the store ahead of any snapshot of a volume that is some minutes old. */
 static bool needs_heartbeat(const struct manifest_writer *writer)
 {
-    const bool is_hot_private = tide__tier_is_private(writer->ingester, TIER_HOT);
-
-    return writer->tier == (is_hot_private ? TIER_COLD : TIER_HOT) &&
+    return writer->tier == tide__shared_tier(writer->ingester) &&
            tide_clock_mono_ms() >= writer->heartbeat_due_ms;
 }
 
@@ -350,7 +352,7 @@ static enum tide_err write_manifest(const struct comparison *comparison)
     if (err == TIDE_OK && is_snapshot)
         err = begin_chain(comparison, &id);
     if (err == TIDE_OK)
-        err = tide__history_diff(&writer->published, comparison->state, &changes);
+        err = tide__history_diff(&writer->published, comparison->state, writer->tier, &changes);
     if (!is_snapshot)
         description.len = 0;
     if (err == TIDE_OK && !is_snapshot && !comparison->is_follower && !needs_heartbeat(writer) &&
@@ -470,7 +472,9 @@ static enum tide_err adopt(struct comparison *comparison)
     const struct manifest_writer *writer = comparison->writer;
     const struct adoption adoption = {writer->ingester, writer->shard, comparison->state,
                                       writer->tier};
-    const enum tide_err err = tide__adopt(&adoption, &comparison->manifests, comparison->diag);
+    const enum tide_err err = comparison->manifests.count > 0
+                                  ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
+                                  : tide__adopt_repaired_ancestor(&adoption, comparison->diag);
 
     read_state(comparison);
     return err;
@@ -693,6 +697,14 @@ static enum tide_err act(struct comparison *comparison, const struct writer_step
         return declare_takeover(comparison, step);
     if (decision.action == WRITER_ADOPT && step->may_adopt && comparison->manifests.count > 0)
         return adopt(comparison);
+    /* A repair may have given up blocks of a shard that it did not know. */
+    if (decision.is_takeover && step->may_adopt && comparison->manifests.count == 0 &&
+        comparison->known.origin == MANIFEST_WRITTEN) {
+        const enum tide_err err = adopt(comparison);
+
+        if (err != TIDE_END)
+            return err;
+    }
     /* On a full disk, garbage collection has to make room before a record or a manifest fits. */
     if (decision.action != WRITER_DECLARE || !has_foreign(comparison))
         atomic_store(&writer->role, WRITER_ACTIVE);
@@ -764,6 +776,8 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
 
 /* ---- Followers ---- */
 
+#define CONFIRM_MS 2000
+
 /* Returns whether a follower has applied all that its leader has committed. */
 static bool is_current(const struct manifest_writer *writer)
 {
@@ -781,10 +795,18 @@ static bool is_current(const struct manifest_writer *writer)
  * not, the manifests are salvaged ones that its leader did not have. */
 static enum tide_err handle_higher(struct comparison *comparison)
 {
-    if (!is_current(comparison->writer)) {
+    const struct manifest_writer *writer = comparison->writer;
+    struct shard_state *confirmed;
+
+    /* After a restart of all replicas, even the leader's commit index may be behind for a moment.
+     * So only a read that a quorum has confirmed shows what the log has. */
+    if (!is_current(writer) ||
+        tide__current_state(writer->ingester, writer->shard, CONFIRM_MS, &confirmed) != TIDE_OK) {
         TIDE_CODE_PROBE("manifest: a follower replays behind its folder");
         return TIDE_END;
     }
+    tide__state_unref(comparison->state);
+    comparison->state = confirmed;
     read_state(comparison);
     return has_foreign(comparison) && comparison->known.origin == MANIFEST_WRITTEN
                ? set_aside(comparison)

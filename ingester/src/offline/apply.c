@@ -13,8 +13,8 @@
 #define PATH_BYTES 4200u
 
 struct repair_run {
-    struct survey *survey;
-    struct tide_objects *store; /* That of the survey's tier, but writable. */
+    struct inventory *inventory;
+    struct tide_objects *store; /* That of the inventory's tier, but writable. */
     uint32_t epoch;
     char path[PATH_BYTES];
     /* This was the highest index of all shards before any block was rewritten. */
@@ -31,7 +31,7 @@ static enum tide_err open_source(void *context, const struct tide_block_entry *e
     const struct repair_run *run = context;
 
     (void)entry;
-    return tide_objects_get(run->survey->objects, run->source->name, out, diag);
+    return tide_objects_get(run->inventory->objects, run->source->name, out, diag);
 }
 
 /* Implements tide_block_output.add. */
@@ -39,13 +39,13 @@ static enum tide_err store_rewritten(void *context, const struct tide_block_entr
                                      const char *path, struct tide_diag *diag)
 {
     const struct repair_run *run = context;
-    struct catalog *live = &run->survey->shards[made->shard].plan.merged.live;
-    struct tide_mover mover = {.signals = &run->survey->options->signals};
+    struct catalog *live = &run->inventory->shards[made->shard].plan.merged.live;
+    struct tide_mover mover = {.signals = &run->inventory->options->signals};
     struct tide_block_entry entry = *made;
     struct tide_block_name name;
     enum tide_err err = tide_block_name_new(&entry, &name, diag);
 
-    if (err == TIDE_OK && run->survey->tier == TIER_COLD) {
+    if (err == TIDE_OK && run->inventory->tier == TIER_COLD) {
         const struct tide_block_name hot = name;
 
         err = tide_block_name_cold(hot.text, &name, diag);
@@ -68,37 +68,39 @@ static enum tide_err store_rewritten(void *context, const struct tide_block_entr
 static enum tide_err rewrite(struct repair_run *run, const struct stored_block *block,
                              struct tide_diag *diag)
 {
-    struct survey *survey = run->survey;
+    struct inventory *inventory = run->inventory;
     struct tide_block_entry entry = block->entry;
-    const struct tide_reshard reshard = {.input = {.entries = &entry,
-                                                   .count = 1,
-                                                   .context = run,
-                                                   .open = open_source,
-                                                   .identity_seed = survey->identity_seed},
-                                         .output = {run->path, run, store_rewritten},
-                                         .tenant = entry.tenant,
-                                         .sharding = {survey->identity_seed, survey->routing}};
+    const struct tide_reshard reshard = {
+        .input = {.entries = &entry,
+                  .count = 1,
+                  .context = run,
+                  .open = open_source,
+                  .identity_seed = inventory->identity_seed},
+        .output = {run->path, run, store_rewritten},
+        .tenant = entry.tenant,
+        .sharding = {inventory->identity_seed, inventory->routing}};
     enum tide_err err;
 
     run->source = block;
     entry.keys = (struct tide_key_range){0, 0};
-    err = tide_signals_block_ops(&survey->options->signals, entry.signal)->reshard(&reshard, diag);
-    if (entry.shard >= survey->routing.shard_count)
+    err =
+        tide_signals_block_ops(&inventory->options->signals, entry.signal)->reshard(&reshard, diag);
+    if (entry.shard >= inventory->routing.shard_count)
         entry.shard = 0;
-    return err == TIDE_OK ? tide__catalog_put(&survey->shards[entry.shard].plan.merged.marked,
+    return err == TIDE_OK ? tide__catalog_put(&inventory->shards[entry.shard].plan.merged.marked,
                                               &entry, (struct mark){MARK_FINAL, MARK_COMPACTED, 0})
                           : err;
 }
 
 static enum tide_err rewrite_all(struct repair_run *run, struct tide_diag *diag)
 {
-    struct survey *survey = run->survey;
+    struct inventory *inventory = run->inventory;
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t id = 0; id < survey->routing.shard_count; id++)
-        if (run->last_index < survey->shards[id].plan.merged.live.last)
-            run->last_index = survey->shards[id].plan.merged.live.last;
-    TIDE_MAP_EACH (struct stored_block, block, &survey->blocks)
+    for (uint32_t id = 0; id < inventory->routing.shard_count; id++)
+        if (run->last_index < inventory->shards[id].plan.merged.live.last)
+            run->last_index = inventory->shards[id].plan.merged.live.last;
+    TIDE_MAP_EACH (struct stored_block, block, &inventory->blocks)
         if (err == TIDE_OK && block->needs_rewrite)
             err = rewrite(run, block, diag);
     return err;
@@ -109,16 +111,16 @@ static enum tide_err rewrite_all(struct repair_run *run, struct tide_diag *diag)
 /* Returns the settings of a shard, or else those of another one, which are the same. If none are
  * left, the store keeps all of each signal that it has, and a takeover has to begin with that.
  * Returns NULL if there is no memory. */
-static Store__Settings *settings_of(const struct survey *survey, uint32_t id)
+static Store__Settings *settings_of(const struct inventory *inventory, uint32_t id)
 {
     struct tide_tenant_retention internal = {.tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL)};
-    struct shard_settings *settings = tide_arena_new_array(survey->arena, 1, sizeof(*settings));
+    struct shard_settings *settings = tide_arena_new_array(inventory->arena, 1, sizeof(*settings));
     struct tide_tenant_retention *tenants =
-        tide_arena_new_array(survey->arena, 1, sizeof(internal));
+        tide_arena_new_array(inventory->arena, 1, sizeof(internal));
 
-    for (uint32_t i = 0; i < survey->routing.shard_count; i++) {
+    for (uint32_t i = 0; i < inventory->routing.shard_count; i++) {
         const History__Description *description =
-            survey->shards[(id + i) % survey->routing.shard_count].description;
+            inventory->shards[(id + i) % inventory->routing.shard_count].description;
 
         if (description != NULL && description->settings->retention != NULL)
             return description->settings;
@@ -130,18 +132,18 @@ static Store__Settings *settings_of(const struct survey *survey, uint32_t id)
     *tenants = internal;
     *settings = (struct shard_settings){
         .retention = internal.retention, .tenants = tenants, .tenant_count = 1};
-    TIDE_MAP_EACH (struct stored_block, block, &survey->blocks) {
+    TIDE_MAP_EACH (struct stored_block, block, &inventory->blocks) {
         const uint32_t signal = tide_block_name_signal(block->name);
 
         if (signal < TIDE_SIGNALS &&
             tide_block_name_tenant_hash(block->name) != tide_tenant_hash(internal.tenant))
             settings->retention.of[signal].time_ms = 0;
     }
-    return tide__shard_settings_to_message(settings, 1, survey->arena);
+    return tide__shard_settings_to_message(settings, 1, inventory->arena);
 }
 
 /* Returns the number of the last manifest that a writer has stored for a shard, or 0. */
-static uint64_t last_written_number(const struct surveyed_shard *shard)
+static uint64_t last_written_number(const struct inventory_shard *shard)
 {
     const struct tide_manifest_object *newest = tide_manifests_last(&shard->manifests);
 
@@ -151,23 +153,23 @@ static uint64_t last_written_number(const struct surveyed_shard *shard)
 }
 
 /* Appends the description of a shard. */
-static void describe(const struct survey *survey, uint32_t id, struct tide_buf *out)
+static void describe(const struct inventory *inventory, uint32_t id, struct tide_buf *out)
 {
-    const struct tide_shard_range range = tide_routing_range(&survey->routing, id);
-    const History__Description *own = survey->shards[id].description;
+    const struct tide_shard_range range = tide_routing_range(&inventory->routing, id);
+    const History__Description *own = inventory->shards[id].description;
     History__Description description = HISTORY__DESCRIPTION__INIT;
     History__ManifestId repaired = HISTORY__MANIFEST_ID__INIT;
 
-    repaired.number = last_written_number(&survey->shards[id]);
-    if (!survey->holds_backups && !survey->options->is_of_ingester)
+    repaired.number = last_written_number(&inventory->shards[id]);
+    if (!inventory->holds_backups && !inventory->is_of_ingester)
         description.repaired = &repaired;
-    description.identity_seed = survey->identity_seed;
-    description.settings = settings_of(survey, id);
+    description.identity_seed = inventory->identity_seed;
+    description.settings = settings_of(inventory, id);
     if (own != NULL)
         description.cluster_settings = own->cluster_settings;
     out->failed = description.settings == NULL;
-    tide__description_write(description, &survey->routing, survey->routing.shard_count - 1, &range,
-                            out);
+    tide__description_write(description, &inventory->routing, inventory->routing.shard_count - 1,
+                            &range, out);
 }
 
 /* In the folder of an ingester, a shard without manifests gets the lowest id. So any manifest that
@@ -176,51 +178,52 @@ static enum tide_err next_id(const struct repair_run *run, uint32_t id,
                              struct tide_manifest_id *out, struct tide_diag *diag)
 {
     const struct tide_manifest_object *newest =
-        tide_manifests_last(&run->survey->shards[id].manifests);
+        tide_manifests_last(&run->inventory->shards[id].manifests);
     uint32_t random = 0;
     const enum tide_err err = tide_random_bytes(&random, sizeof(random), diag);
 
-    if (run->survey->options->is_of_ingester)
+    if (run->inventory->is_of_ingester)
         *out = (struct tide_manifest_id){newest == NULL ? 1 : newest->id.number + 1, 0};
     else /* Until a promotion is complete, nobody takes a snapshot with this chain for a backup. */
-        *out = (struct tide_manifest_id){
-            tide_manifest_first_number(run->epoch),
-            tide_manifest_backup_chain(run->survey->identity_seed, TIDE_SLICE(""), true, random)};
+        *out = (struct tide_manifest_id){tide_manifest_first_number(run->epoch),
+                                         tide_manifest_backup_chain(run->inventory->identity_seed,
+                                                                    TIDE_SLICE(""), true, random)};
     return err;
 }
 
 static enum tide_err put_snapshot(const struct repair_run *run, uint32_t id, struct tide_diag *diag)
 {
-    const struct survey *survey = run->survey;
+    const struct inventory *inventory = run->inventory;
     struct tide_manifest_object object = {.shard = id, .is_snapshot = true};
     History__ManifestId id_message = HISTORY__MANIFEST_ID__INIT;
     struct history_changes changes = {.catalog_index = 0};
     struct tide_buf description = {0};
+    struct coverage_message coverage;
     History__Manifest manifest;
     uint64_t bytes;
     enum tide_err err = next_id(run, id, &object.id, diag);
 
-    describe(survey, id, &description);
+    describe(inventory, id, &description);
     if (err == TIDE_OK)
         err = tide_buf_ok(&description);
     if (err == TIDE_OK)
-        err = tide__history_as_changes(&survey->shards[id].plan.merged, &changes);
+        err = tide__history_as_changes(&inventory->shards[id].plan.merged, &changes);
     id_message.number = object.id.number;
     id_message.chain = object.id.chain;
     history__manifest__init(&manifest);
     /* The level of a live store stays, so that the repair does not prevent a downgrade. */
-    manifest.format_level = survey->format_level == 0 || survey->holds_backups
+    manifest.format_level = inventory->format_level == 0 || inventory->holds_backups
                                 ? tide_format_supported()
-                                : survey->format_level;
+                                : inventory->format_level;
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
     manifest.shard = id;
     manifest.id = &id_message;
     manifest.writer_age_ms = TIDE__LEGACY_WRITER_AGE_MS;
     manifest.description = tide_proto_bytes(tide_buf_view(&description));
-    tide__history_changes_to_manifest(&changes, &manifest);
+    tide__history_changes_to_manifest(&changes, &coverage, &manifest);
     if (err == TIDE_OK)
         err = tide_manifest_put(run->store, &manifest, run->path, &bytes, diag);
-    if (err == TIDE_OK && !survey->options->is_of_ingester)
+    if (err == TIDE_OK && !inventory->is_of_ingester)
         err = tide_manifest_pointer_put(run->store, &object, run->path, diag);
     tide__history_changes_deinit(&changes);
     tide_buf_deinit(&description);
@@ -229,19 +232,20 @@ static enum tide_err put_snapshot(const struct repair_run *run, uint32_t id, str
 
 /* ---- The store ---- */
 
-/* Fences the writer. Errors: TIDE_ERR_CONFLICT, it has written a manifest since the survey. */
+/* Fences the writer. Errors: TIDE_ERR_CONFLICT, it has written a manifest since the inventory was
+ * taken. */
 static enum tide_err fence(const struct repair_run *run, struct tide_diag *diag)
 {
-    const struct survey *survey = run->survey;
+    const struct inventory *inventory = run->inventory;
     const struct tide_writer_record record = {true, run->epoch, TIDE_WRITER_REPAIR};
     struct tide_manifest_list now = {0};
     enum tide_err err = tide_writer_record_put(run->store, record, run->path, diag);
 
-    if (err == TIDE_OK && !survey->holds_backups)
+    if (err == TIDE_OK && !inventory->holds_backups)
         err = tide_manifests_list(run->store, TIDE_MANIFEST_ALL_SHARDS, &now, diag);
     for (size_t i = 0; err == TIDE_OK && i < now.count; i++) {
         const struct tide_manifest_object *seen =
-            tide_manifests_last(&survey->shards[now.list[i].shard].manifests);
+            tide_manifests_last(&inventory->shards[now.list[i].shard].manifests);
 
         if (seen == NULL || tide_manifest_id_compare(now.list[i].id, seen->id) > 0)
             err = tide_diag_err(diag, TIDE_ERR_CONFLICT,
@@ -258,7 +262,7 @@ static enum tide_err set_surplus_aside(const struct repair_run *run, struct tide
     size_t first = 0;
     enum tide_err err = tide_manifests_list(run->store, TIDE_MANIFEST_ALL_SHARDS, &all, diag);
 
-    while (first < all.count && all.list[first].shard < run->survey->routing.shard_count)
+    while (first < all.count && all.list[first].shard < run->inventory->routing.shard_count)
         first++;
     if (err == TIDE_OK && first < all.count)
         err = tide__replica_manifests_set_aside(run->store, &all.list[first], all.count - first,
@@ -269,11 +273,11 @@ static enum tide_err set_surplus_aside(const struct repair_run *run, struct tide
 
 static enum tide_err claim_store(const struct repair_run *run, struct tide_diag *diag)
 {
-    const struct survey *survey = run->survey;
-    struct tide_objects_claim claim = {survey->identity_seed, survey->claim.store_id};
+    const struct inventory *inventory = run->inventory;
+    struct tide_objects_claim claim = {inventory->identity_seed, inventory->claim.store_id};
     enum tide_err err = TIDE_OK;
 
-    if (survey->tier == TIER_COLD)
+    if (inventory->tier == TIER_COLD)
         claim.store_id = TIDE__COLD_STORE_ID;
     while (err == TIDE_OK && claim.store_id == 0)
         err = tide_random_bytes(&claim.store_id, sizeof(claim.store_id), diag);
@@ -282,7 +286,7 @@ static enum tide_err claim_store(const struct repair_run *run, struct tide_diag 
 
 static enum tide_err repair_store(struct repair_run *run, struct tide_diag *diag)
 {
-    const struct survey *survey = run->survey;
+    const struct inventory *inventory = run->inventory;
     enum tide_err err = fence(run, diag);
 
     /* The identity keeps a new seed, in case the rest has to be repeated. */
@@ -291,11 +295,11 @@ static enum tide_err repair_store(struct repair_run *run, struct tide_diag *diag
     if (err == TIDE_OK)
         err = rewrite_all(run, diag);
     /* Children come first, because until then only their parents have their keys. */
-    for (uint32_t id = survey->routing.shard_count; err == TIDE_OK && id-- > 0;)
+    for (uint32_t id = inventory->routing.shard_count; err == TIDE_OK && id-- > 0;)
         err = put_snapshot(run, id, diag);
     if (err == TIDE_OK)
         err = set_surplus_aside(run, diag);
-    if (err == TIDE_OK && survey->holds_backups)
+    if (err == TIDE_OK && inventory->holds_backups)
         err = tide_objects_remove(run->store, TIDE_OBJECTS_REPOSITORY, diag);
     return err;
 }
@@ -304,21 +308,21 @@ static enum tide_err repair_folder(const struct repair_run *run, struct tide_dia
 {
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t id = 0; err == TIDE_OK && id < run->survey->routing.shard_count; id++)
-        if (run->survey->shards[id].is_damaged)
+    for (uint32_t id = 0; err == TIDE_OK && id < run->inventory->routing.shard_count; id++)
+        if (run->inventory->shards[id].is_damaged)
             err = put_snapshot(run, id, diag);
     return err;
 }
 
-enum tide_err tide__plan_apply(struct survey *survey, struct tide_diag *diag)
+enum tide_err tide__plan_apply(struct inventory *inventory, struct tide_diag *diag)
 {
-    const struct tide_offline_options *options = survey->options;
-    struct tide_objects_options place = survey->tier == TIER_HOT ? options->hot : options->cold;
-    struct repair_run run = {.survey = survey, .epoch = survey->writer.epoch + 1};
+    const struct tide_offline_options *options = inventory->options;
+    struct tide_objects_options place = inventory->tier == TIER_HOT ? options->hot : options->cold;
+    struct repair_run run = {.inventory = inventory, .epoch = inventory->writer.epoch + 1};
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t id = 0; id < survey->routing.shard_count; id++)
-        if (survey->shards[id].plan.merged.live.count > TIDE__BLOCKS_MAX)
+    for (uint32_t id = 0; id < inventory->routing.shard_count; id++)
+        if (inventory->shards[id].plan.merged.live.count > TIDE__BLOCKS_MAX)
             return tide_diag_err(diag, TIDE_ERR_LIMIT, "shard %u would have too many blocks", id);
     if (run.epoch >= TIDE_WRITER_EPOCH_MAX)
         return tide_diag_err(diag, TIDE_ERR_LIMIT, "the store has used up its epochs");
@@ -326,7 +330,7 @@ enum tide_err tide__plan_apply(struct survey *survey, struct tide_diag *diag)
     place.is_read_only = false;
     err = tide_objects_open(&place, &run.store, diag);
     if (err == TIDE_OK)
-        err = options->is_of_ingester ? repair_folder(&run, diag) : repair_store(&run, diag);
+        err = inventory->is_of_ingester ? repair_folder(&run, diag) : repair_store(&run, diag);
     tide_objects_close(run.store);
     return err;
 }

@@ -13,33 +13,33 @@
 /* ---- Showing ---- */
 
 /* The content of a record says where it was written. It is only a hint, so errors are ignored. */
-static void print_record_text(const struct survey *survey)
+static void print_record_text(const struct inventory *inventory)
 {
     struct tide_buf text = {0};
     struct tide_blob blob;
     char name[TIDE_WRITER_NAME_BYTES];
 
-    if (tide_objects_get(survey->store, tide_writer_record_name(survey->writer.record, name), &blob,
-                         NULL) != TIDE_OK)
+    if (tide_objects_get(inventory->store, tide_writer_record_name(inventory->writer.record, name),
+                         &blob, NULL) != TIDE_OK)
         return;
     if (blob.size > 0 && blob.size <= TIDE_WRITER_TEXT_BYTES_MAX &&
         blob.read(blob.context, 0, (size_t)blob.size, &text, NULL) == TIDE_OK) {
-        fputs(", declared by ", survey->options->out);
+        fputs(", declared by ", inventory->options->out);
         for (size_t i = 0; i < text.len && text.ptr[i] >= ' ' && text.ptr[i] <= '~'; i++)
-            fputc(text.ptr[i], survey->options->out);
+            fputc(text.ptr[i], inventory->options->out);
     }
     tide_buf_deinit(&text);
     tide_blob_close(&blob);
 }
 
-static void print_writer(const struct survey *survey)
+static void print_writer(const struct inventory *inventory)
 {
-    const struct tide_writer_status *writer = &survey->writer;
-    FILE *out = survey->options->out;
+    const struct tide_writer_status *writer = &inventory->writer;
+    FILE *out = inventory->options->out;
     char time[TIDE_RFC3339_TEXT_MAX] = "never";
 
     fputs("writer:       ", out);
-    if (survey->holds_backups) {
+    if (inventory->holds_backups) {
         fputs("none: it holds backups\n", out);
         return;
     }
@@ -51,7 +51,7 @@ static void print_writer(const struct survey *survey)
         fputs("none: it was repaired", out);
     } else {
         fprintf(out, "%016" PRIx64, writer->record.id);
-        print_record_text(survey);
+        print_record_text(inventory);
     }
     if (writer->active_ms != 0)
         (void)tide_rfc3339_write(writer->active_ms, 1000, 0, time);
@@ -60,21 +60,21 @@ static void print_writer(const struct survey *survey)
             writer->epoch + 1);
 }
 
-static void print_data(const struct survey *survey)
+static void print_data(const struct inventory *inventory)
 {
-    FILE *out = survey->options->out;
+    FILE *out = inventory->options->out;
     uint64_t bytes = 0;
 
-    TIDE_MAP_EACH (struct stored_block, block, &survey->blocks)
+    TIDE_MAP_EACH (struct stored_block, block, &inventory->blocks)
         bytes += block->bytes;
     fprintf(out, "shards:       %u\nsize:         %" PRIu64 " bytes in %zu blocks\n",
-            survey->routing.shard_count, bytes, survey->blocks.count);
+            inventory->routing.shard_count, bytes, inventory->blocks.count);
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
         char oldest[TIDE_RFC3339_TEXT_MAX], newest[TIDE_RFC3339_TEXT_MAX];
         int64_t min_ms = INT64_MAX, max_ms = INT64_MIN;
 
-        for (uint32_t id = 0; id < survey->routing.shard_count; id++) {
-            const struct catalog *live = &survey->shards[id].base.live;
+        for (uint32_t id = 0; id < inventory->routing.shard_count; id++) {
+            const struct catalog *live = &inventory->shards[id].base.live;
 
             for (size_t i = 0; i < live->count; i++) {
                 if (tide__catalog_at(live, i)->signal != signal)
@@ -90,22 +90,22 @@ static void print_data(const struct survey *survey)
     }
 }
 
-static enum tide_err print_retention(const struct survey *survey)
+static enum tide_err print_retention(const struct inventory *inventory)
 {
     const History__Description *description = NULL;
     struct shard_settings settings;
     struct tide_buf text = {0};
     enum tide_err err;
 
-    for (uint32_t id = 0; description == NULL && id < survey->routing.shard_count; id++)
-        description = survey->shards[id].description;
+    for (uint32_t id = 0; description == NULL && id < inventory->routing.shard_count; id++)
+        description = inventory->shards[id].description;
     if (description == NULL || description->settings->retention == NULL)
         return TIDE_OK;
     err = tide__shard_settings_from_message(description->settings, &settings);
     if (err != TIDE_OK)
         return err;
     tide__retention_print(&settings, &text);
-    fprintf(survey->options->out, "retention:    %.*s\n", TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    fprintf(inventory->options->out, "retention:    %.*s\n", TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
     tide__shard_settings_deinit(&settings);
     return TIDE_OK;
@@ -113,52 +113,110 @@ static enum tide_err print_retention(const struct survey *survey)
 
 enum tide_err tide_offline_show(const struct tide_offline_options *options, struct tide_diag *diag)
 {
-    struct survey survey;
-    enum tide_err err = tide__survey_open(options, &survey, diag);
+    struct inventory inventory;
+    enum tide_err err = tide__inventory_open(options, &inventory, diag);
 
     if (err == TIDE_OK) {
-        print_writer(&survey);
-        print_data(&survey);
-        err = print_retention(&survey);
+        print_writer(&inventory);
+        print_data(&inventory);
+        err = tide__archive_show(&inventory, diag);
     }
-    if (err == TIDE_OK && survey.damage_count > 0)
+    if (err == TIDE_OK)
+        err = print_retention(&inventory);
+    if (err == TIDE_OK && inventory.damage_count > 0)
         fputs("The store is damaged, so this may be wrong. Run `tidemark store check`.\n",
               options->out);
-    tide__survey_close(&survey);
+    tide__inventory_close(&inventory);
     return err;
 }
 
 /* ---- Checking ---- */
 
-static void print_caveats(const struct survey *survey)
+static void print_caveats(const struct inventory *inventory)
 {
-    FILE *out = survey->options->out;
+    FILE *out = inventory->options->out;
 
-    if (survey->tier == TIER_COLD)
+    if (inventory->tier == TIER_COLD && !tide__inventory_is_second(inventory))
         fputs("Only tiering.store has a history. Blocks that had not moved there do not count.\n",
               out);
-    if (survey->damage_count > 0 && survey->writer.may_be_running && !survey->holds_backups)
+    if (inventory->damage_count > 0 && inventory->writer.may_be_running &&
+        !inventory->holds_backups)
         fputs("The writer may still be running. Objects that it changes meanwhile can seem missing "
               "or unreferenced.\n",
               out);
 }
 
+/* A check or a change goes through the first store with a history, and perhaps the cold one. */
+struct pass {
+    struct tide_offline_options options;
+    bool has_faults;    /* This pass or the one before has found something to change. */
+    bool has_next;      /* The cold store is still to come. */
+    uint32_t take_over; /* This epoch is above those of all stores so far. */
+};
+
+static void end_pass(struct pass *pass, struct inventory *inventory)
+{
+    pass->has_next = inventory->tier == TIER_HOT && pass->options.is_hot_private &&
+                     pass->options.cold.url != NULL && !inventory->holds_backups;
+    tide__inventory_close(inventory);
+}
+
+/* Returns false if there is no further pass. */
+static bool begin_next_pass(struct pass *pass)
+{
+    if (!pass->has_next)
+        return false;
+    pass->options.hot.url = NULL;
+    fputs("\ntiering.store has manifests of its own:\n", pass->options.out);
+    return true;
+}
+
+/* Returns TIDE_END if the second pass finds a cold store that is still empty. */
+static enum tide_err open_inventory(const struct pass *pass, struct inventory *out,
+                                    struct tide_diag *diag)
+{
+    struct tide_diag why = {{0}};
+    const enum tide_err err = tide__inventory_open(&pass->options, out, &why);
+
+    if (err == TIDE_ERR_NOT_FOUND && out->store == NULL && tide__inventory_is_second(out)) {
+        fputs("There are none yet.\n", pass->options.out);
+        return TIDE_END;
+    }
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
+}
+
+static enum tide_err check_once(struct pass *pass, struct tide_diag *diag)
+{
+    struct inventory inventory;
+    size_t lost_segments = 0;
+    enum tide_err err = open_inventory(pass, &inventory, diag);
+
+    inventory.spares_recent = true;
+    if (err == TIDE_OK)
+        err = tide__plan_make(&inventory, diag);
+    if (err == TIDE_OK && !pass->options.is_quick)
+        err = tide__earlier_manifests_check(&inventory, diag);
+    if (err == TIDE_OK) {
+        print_caveats(&inventory);
+        fprintf(pass->options.out, "checked %zu manifests and %zu blocks: %zu faults\n",
+                inventory.manifests.count, inventory.blocks.count, inventory.damage_count);
+    }
+    if (err == TIDE_OK)
+        err = tide__archive_check(&inventory, &lost_segments, diag);
+    pass->has_faults = pass->has_faults || inventory.damage_count + lost_segments > 0;
+    end_pass(pass, &inventory);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
 enum tide_err tide_offline_check(const struct tide_offline_options *options, bool *needs_repair,
                                  struct tide_diag *diag)
 {
-    struct survey survey;
-    enum tide_err err = tide__survey_open(options, &survey, diag);
+    struct pass pass = {.options = *options};
+    enum tide_err err = check_once(&pass, diag);
 
-    survey.spares_recent = true;
-    if (err == TIDE_OK)
-        err = tide__plan_make(&survey, diag);
-    if (err == TIDE_OK) {
-        print_caveats(&survey);
-        fprintf(options->out, "checked %zu manifests and %zu blocks: %zu faults\n",
-                survey.manifests.count, survey.blocks.count, survey.damage_count);
-    }
-    *needs_repair = survey.damage_count > 0;
-    tide__survey_close(&survey);
+    if (err == TIDE_OK && begin_next_pass(&pass))
+        err = check_once(&pass, diag);
+    *needs_repair = pass.has_faults;
     return err;
 }
 
@@ -203,7 +261,7 @@ static void print_deletions(FILE *out, const struct catalog *list, const struct 
 }
 
 /* Returns whether data may come back that was deleted. */
-static bool print_shard_plan(FILE *out, uint32_t id, const struct surveyed_shard *shard)
+static bool print_shard_plan(FILE *out, uint32_t id, const struct inventory_shard *shard)
 {
     const struct merge *plan = &shard->plan;
 
@@ -223,25 +281,29 @@ static bool print_shard_plan(FILE *out, uint32_t id, const struct surveyed_shard
     return shard->is_damaged || shard->added.live.count > 0;
 }
 
-static bool has_lost_manifests(const struct survey *survey)
+static bool has_lost_manifests(const struct inventory *inventory)
 {
-    for (uint32_t id = 0; id < survey->routing.shard_count; id++)
-        if (survey->shards[id].is_damaged)
+    for (uint32_t id = 0; id < inventory->routing.shard_count; id++)
+        if (inventory->shards[id].is_damaged)
             return true;
     return false;
 }
 
-static void print_plan(const struct survey *survey)
+static void print_plan(const struct inventory *inventory)
 {
-    FILE *out = survey->options->out;
-    size_t rewritten_count = 0;
+    FILE *out = inventory->options->out;
+    size_t rewritten_count = 0, lost_count = 0;
     bool may_undo = false;
 
-    print_caveats(survey);
+    print_caveats(inventory);
     fputs("\nThe plan:\n", out);
-    for (uint32_t id = 0; id < survey->routing.shard_count; id++)
-        may_undo = print_shard_plan(out, id, &survey->shards[id]) || may_undo;
-    TIDE_MAP_EACH (struct stored_block, block, &survey->blocks)
+    for (uint32_t id = 0; id < inventory->routing.shard_count; id++) {
+        may_undo = print_shard_plan(out, id, &inventory->shards[id]) || may_undo;
+        lost_count += inventory->shards[id].plan.lost.count;
+    }
+    if (lost_count > 0)
+        fputs(TIDE_GIVEN_UP_BLOCKS_WARNING, out);
+    TIDE_MAP_EACH (struct stored_block, block, &inventory->blocks)
         rewritten_count += block->needs_rewrite;
     if (rewritten_count > 0)
         fprintf(out,
@@ -252,65 +314,89 @@ static void print_plan(const struct survey *survey)
         fputs("Deletions that only lost manifests had, or that are older than the blocks that are "
               "taken in, may be undone. Repeat them afterwards.\n",
               out);
-    if (has_lost_manifests(survey))
+    if (has_lost_manifests(inventory))
         fputs("Undeletes, rules and dashboards may have been lost with the manifests. The last "
               "writer keeps them if it takes over with its data directories. Otherwise repeat "
               "them, within blocks.deletion_delay.\n",
               out);
-    if (survey->holds_backups)
+    if (inventory->holds_backups)
         fputs("Make this backup the history of the store. ALL OTHER BACKUPS IN THIS PLACE END, and "
               "their blocks stay unreferenced.\n",
               out);
-    if (!survey->options->is_of_ingester)
+    if (!inventory->is_of_ingester)
         fprintf(out, "Write new manifests in epoch %u. That fences the writer, if it runs.\n",
-                survey->writer.epoch + 1);
+                inventory->writer.epoch + 1);
 }
 
-static enum tide_err change_once(const struct tide_offline_options *options, bool promotes,
-                                 bool applies, bool *has_changes, struct tide_diag *diag)
+/* is_forced: it changes the store even if that has no fault. */
+static enum tide_err change_once(struct pass *pass, bool promotes, bool is_forced, bool applies,
+                                 struct tide_diag *diag)
 {
-    struct survey survey;
-    enum tide_err err = tide__survey_open(options, &survey, diag);
+    struct inventory inventory;
+    enum tide_err err = open_inventory(pass, &inventory, diag);
+    uint32_t epoch = inventory.writer.epoch;
+    bool has_changes;
 
-    if (err == TIDE_OK && survey.holds_backups != promotes)
+    if (err == TIDE_OK && inventory.holds_backups != promotes)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             promotes ? "blocks.store holds no backups"
                                      : "the store holds backups, which the next backup repairs");
     if (err == TIDE_OK)
-        err = tide__plan_make(&survey, diag);
-    *has_changes = *has_changes || promotes || survey.damage_count > 0;
-    if (err == TIDE_OK && !*has_changes)
-        fputs("There is nothing to repair.\n", options->out);
-    if (err == TIDE_OK && *has_changes)
-        print_plan(&survey);
-    if (err == TIDE_OK && *has_changes && applies) {
-        fflush(options->out);
-        err = tide__plan_apply(&survey, diag);
-        if (err == TIDE_OK)
-            fprintf(options->out, "Done. Take the store over with blocks.take_over=%u.\n",
-                    survey.writer.epoch + (options->is_of_ingester ? 1 : 2));
+        err = tide__plan_make(&inventory, diag);
+    has_changes = is_forced || inventory.damage_count > 0;
+    if (err == TIDE_OK && !has_changes)
+        fputs("There is nothing to repair.\n", pass->options.out);
+    if (err == TIDE_OK && has_changes)
+        print_plan(&inventory);
+    if (err == TIDE_OK && has_changes && applies) {
+        fflush(pass->options.out);
+        err = tide__plan_apply(&inventory, diag);
+        epoch += !inventory.is_of_ingester;
     }
-    tide__survey_close(&survey);
+    if (pass->take_over <= epoch)
+        pass->take_over = epoch + 1;
+    pass->has_faults = pass->has_faults || has_changes;
+    end_pass(pass, &inventory);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+static enum tide_err repair_once(struct pass *pass, bool applies, struct tide_diag *diag)
+{
+    struct tide_diag why = {{0}};
+    const enum tide_err err = change_once(pass, false, false, applies, &why);
+
+    if (err != TIDE_ERR_CONFLICT)
+        return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
+    fprintf(pass->options.out, "Beginning again: %s.\n", why.text);
+    return change_once(pass, false, true, applies, diag);
+}
+
+static enum tide_err end_change(const struct pass *pass, enum tide_err err, bool applies,
+                                bool *has_changes)
+{
+    if (err == TIDE_OK && applies && (pass->has_faults || pass->options.reports_epoch))
+        fprintf(pass->options.out, "Done. Take the store over with blocks.take_over=%u.\n",
+                pass->take_over);
+    *has_changes = pass->has_faults;
     return err;
 }
 
 enum tide_err tide_offline_repair(const struct tide_offline_options *options, bool applies,
                                   bool *has_changes, struct tide_diag *diag)
 {
-    struct tide_diag why = {{0}};
-    enum tide_err err;
+    struct pass pass = {.options = *options};
+    enum tide_err err = repair_once(&pass, applies, diag);
 
-    *has_changes = false;
-    err = change_once(options, false, applies, has_changes, &why);
-    if (err != TIDE_ERR_CONFLICT)
-        return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
-    fprintf(options->out, "Beginning again: %s.\n", why.text);
-    return change_once(options, false, applies, has_changes, diag);
+    if (err == TIDE_OK && begin_next_pass(&pass))
+        err = repair_once(&pass, applies, diag);
+    return end_change(&pass, err, applies, has_changes);
 }
 
 enum tide_err tide_offline_promote(const struct tide_offline_options *options, bool applies,
                                    bool *has_changes, struct tide_diag *diag)
 {
-    *has_changes = false;
-    return change_once(options, true, applies, has_changes, diag);
+    struct pass pass = {.options = *options};
+    const enum tide_err err = change_once(&pass, true, true, applies, diag);
+
+    return end_change(&pass, err, applies, has_changes);
 }

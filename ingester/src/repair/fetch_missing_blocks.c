@@ -202,6 +202,7 @@ bool tide__repair_copy(struct repair *repair)
     struct block_record block;
     uint32_t shard = 0;
     struct repair_task *repair_task = choose(repair, &shard);
+    const int64_t began_ms = tide_clock_mono_ms();
     enum tide_err err;
 
     if (repair_task == NULL)
@@ -223,5 +224,7 @@ bool tide__repair_copy(struct repair *repair)
     }
     tide__repair_copy_done(repair, shard, (size_t)(repair_task - repair->repairs[shard].list),
                            err == TIDE_OK);
+    if (err == TIDE_OK)
+        tide__repair_note_copied(repair, block.entry.bytes, tide_clock_mono_ms() - began_ms);
     return true;
 }

@@ -40,6 +40,15 @@ struct files {
     size_t count, capacity;
 };
 
+/* How fast blocks were copied lately. */
+struct repair_progress {
+    _Atomic uint64_t bytes_per_s; /* 0: none was copied yet. Relaxed. */
+
+    /* For the worker alone. */
+    double measured_bytes, measured_ms; /* Sums over the last copies. */
+    int64_t next_log_ms;                /* No other estimate is logged before this time. */
+};
+
 /* Most names that readers may have reported and that were not checked yet. */
 #define SUSPECTS_MAX 64u
 
@@ -47,7 +56,9 @@ struct repair {
     struct tide_ingester *ingester;
     struct tide_objects *folder; /* The blocks of this node. Borrowed. */
     struct tide_worker *worker;
-    char copy_path[4200]; /* Where a block is written before it is checked. */
+    char copy_path[4200];      /* Where a block is written before it is checked. */
+    uint64_t copy_bytes_per_s; /* The rate limit of copies. */
+    struct repair_progress progress;
 
     pthread_mutex_t lock; /* Guards what follows. Also held while a block of a shard that has moved
                              away is removed, and while this node reports its blocks to another:
@@ -68,7 +79,7 @@ struct repair {
     int64_t silent_ms[TIDE_CLUSTER_NODES_MAX]; /* By the index of a node in the map: it gets no
                                                   request before this time. */
     struct repair_list *repairs;               /* One for each shard of the map. */
-    struct tide_mover mover;                   /* Copying and scrubbing share its rate. */
+    struct tide_mover mover;                   /* For copying and scrubbing, at different rates. */
     struct dirty_tracker dirty;
     struct files due;       /* Blocks that are to be read next. */
     int64_t due_ms;         /* Wall clock time up to which due was filled. */
@@ -123,6 +134,18 @@ bool tide__repair_stays(const struct repair *repair, uint32_t shard);
 /* Copies the next block that needs repair: live ones before restorable ones, corrupted ones first,
  * and then by their newest sample. Returns whether there was one. */
 bool tide__repair_copy(struct repair *repair);
+
+/* ---- progress.c ---- */
+
+/* What all replicas of this node lack. */
+struct repair_totals {
+    uint64_t missing_blocks, missing_bytes, lost_blocks;
+    uint64_t remaining_s; /* The time that copying them will take. 0 until a block was copied. */
+};
+/* Threads: any. */
+struct repair_totals tide__repair_totals(const struct repair *repair);
+/* Records a copied block for the estimate, and logs that once a minute. */
+void tide__repair_note_copied(struct repair *repair, uint64_t bytes, int64_t took_ms);
 
 /* ---- scrub.c ---- */
 

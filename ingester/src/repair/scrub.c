@@ -5,9 +5,13 @@
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
+
+/* Unlike repair, scrubbing is not urgent. At this rate it reads 20 TB in its cycle of a week. */
+#define SCRUB_BYTES_PER_S_MAX ((uint64_t)32 << 20)
 
 TIDE_COUNTER(checked_bytes, "tide_ingester_scrubbed_bytes_total", "",
              "Bytes of blocks read to verify their checksums.");
@@ -27,8 +31,10 @@ static void check(struct repair *repair, uint32_t shard, const char *name)
     tide_metric_add(&checked_bytes, (int64_t)file.size);
     tide_blob_close(&file);
     tide__block_lookup(repair->ingester, shard, name, &block);
+    repair->mover.bytes_per_s = tide_min_u64(repair->copy_bytes_per_s, SCRUB_BYTES_PER_S_MAX);
     err = tide_mover_verify(&repair->mover, repair->folder, name,
                             block.has_entry ? &block.entry : NULL, &diag);
+    repair->mover.bytes_per_s = repair->copy_bytes_per_s;
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
         return;
     tide_metric_add(&damaged, 1);

@@ -17,7 +17,7 @@
 
 #define POLL_MS 200
 
-#define BYTES_PER_S_DEFAULT ((uint64_t)32 << 20)
+#define BYTES_PER_S_DEFAULT ((uint64_t)1 << 30)
 
 #define LOOK_SOON_MS 1000
 
@@ -258,26 +258,22 @@ static void collect(void *context, struct tide_buf *out)
         {"tide_ingester_blocks_under_replicated",
          "Blocks that this ingester should have and has not copied from other replicas yet."},
         {"tide_ingester_blocks_under_replicated_bytes", "Size of the under-replicated blocks."},
+        {"tide_ingester_repair_remaining_seconds",
+         "Estimated time until the under-replicated blocks are copied."},
         {"tide_ingester_blocks_lost", "Under-replicated blocks of which no ingester has an intact "
                                       "copy. Queries that need one fail."},
         {"tide_ingester_handoff_pending_blocks", "Blocks of moved shards that this ingester keeps "
                                                  "until the new replicas have copied them."},
         {"tide_ingester_handoff_pending_bytes", "Size of the blocks pending handoff."}};
     struct repair *repair = context;
-    uint64_t values[5] = {[3] = atomic_load_explicit(&repair->moved_count, memory_order_relaxed),
-                          [4] = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed)};
+    const struct repair_totals totals = tide__repair_totals(repair);
+    const uint64_t values[] = {totals.missing_blocks,
+                               totals.missing_bytes,
+                               totals.remaining_s,
+                               totals.lost_blocks,
+                               atomic_load_explicit(&repair->moved_count, memory_order_relaxed),
+                               atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed)};
 
-    for (uint32_t i = 0; i < atomic_load(&repair->ingester->shard_count); i++) {
-        struct tide_shard *shard = tide__shard_use(repair->ingester, i);
-
-        if (shard == NULL)
-            continue;
-        values[0] +=
-            atomic_load_explicit(&shard->repair_part->missing_blocks, memory_order_relaxed);
-        values[1] += atomic_load_explicit(&shard->repair_part->missing_bytes, memory_order_relaxed);
-        values[2] += atomic_load_explicit(&shard->repair_part->lost_blocks, memory_order_relaxed);
-        tide__shard_release(shard);
-    }
     for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
         tide_metrics_family(out, gauges[i].name, "gauge", gauges[i].help);
         tide_metrics_sample(out, gauges[i].name, "", (double)values[i]);
@@ -344,11 +340,12 @@ enum tide_err tide__repair_start(struct tide_ingester *ingester)
     snprintf(repair->copy_path, sizeof(repair->copy_path), "%s/copied-block", ingester->data_dir);
     repair->mover = (struct tide_mover){.signals = &ingester->options.signals,
                                         .temp_path = repair->copy_path,
-                                        .bytes_per_s = ingester->options.copy_bytes_per_s,
                                         .reserve_bytes = ingester->options.disk_free_bytes_min,
                                         .stop = &repair->stop};
-    if (repair->mover.bytes_per_s == 0)
-        repair->mover.bytes_per_s = BYTES_PER_S_DEFAULT;
+    repair->copy_bytes_per_s = ingester->options.copy_bytes_per_s;
+    if (repair->copy_bytes_per_s == 0)
+        repair->copy_bytes_per_s = BYTES_PER_S_DEFAULT;
+    repair->mover.bytes_per_s = repair->copy_bytes_per_s;
     pthread_mutex_init(&repair->lock, NULL);
     ingester->repair = repair;
     tide_metrics_collector_add(collect, repair);

@@ -100,10 +100,8 @@ static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, 
     return TIDE_OK;
 }
 
-/* Stores the first state of a new shard like a checkpoint that was fetched, and appends its
- * descriptor. */
-static enum tide_err first_state_save(struct tide_shard *shard, struct shard_state *state,
-                                      struct tide_buf *out, struct tide_diag *diag)
+enum tide_err tide__first_state_save(struct tide_shard *shard, struct shard_state *state,
+                                     struct tide_buf *out, struct tide_diag *diag)
 {
     Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
     char path[4096];
@@ -121,8 +119,8 @@ static enum tide_err first_state_save(struct tide_shard *shard, struct shard_sta
     return tide_buf_ok(out);
 }
 
-/* Does the same for a shard that begins from its manifests. All its initial replicas make the same
- * state. */
+/* Stores the first state of a shard that begins from its manifests. All its initial replicas make
+ * the same state. */
 static enum tide_err attaching_state_save(struct tide_shard *shard, const struct slot *slot,
                                           struct tide_buf *out, struct tide_diag *diag)
 {
@@ -138,7 +136,7 @@ static enum tide_err attaching_state_save(struct tide_shard *shard, const struct
     err = tide__state_new_attaching(shard->ingester, &routing, shard->id, incarnation, &state);
     if (err != TIDE_OK)
         return err;
-    err = first_state_save(shard, state, out, diag);
+    err = tide__first_state_save(shard, state, out, diag);
     tide__state_unref(state);
     return err;
 }
@@ -160,7 +158,7 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
         /* A recovery has repeated a complete split. No other replica builds this state. */
         if (slot->initial_count == 1 && shard->id < shard->ingester->complete_count)
             tide__state_invalidate_refs(slot->first_state);
-        err = first_state_save(shard, slot->first_state, &descriptor, diag);
+        err = tide__first_state_save(shard, slot->first_state, &descriptor, diag);
     }
     /* A shard from a split never begins empty. Without its first state, a replica fetches it. */
     if (is_initial(slot, shard->replica) &&

@@ -13,6 +13,14 @@ struct Cluster__ShardReport;
 TIDE_CHECK_RESULT enum tide_err tide__shards_open(struct tide_ingester *ingester,
                                                   struct tide_diag *diag);
 
+/* Makes the split that creates the next shard of such a process, which is a reader. After an error,
+ * call it again with the same split. Errors with diag: TIDE_ERR_EXISTS, the process cannot have
+ * another shard; TIDE_ERR_CONFLICT, the parent is busy; those of files and of the log. Threads: one
+ * at a time. */
+TIDE_CHECK_RESULT enum tide_err tide__standalone_split(struct tide_ingester *ingester,
+                                                       struct tide_split split,
+                                                       struct tide_diag *diag);
+
 /* ---- lifecycle.c ---- */
 
 /* Prepares the part for a cluster; the Raft node is not open yet. After a failure, too, the caller
@@ -52,6 +60,9 @@ uint64_t tide__lost_replica(const struct tide_ingester *ingester, uint32_t shard
 /* Returns whether a shard may have changed since the last call, or other replicas are here now.
  * Threads: one at a time. */
 bool tide__replicas_have_changed(struct tide_ingester *ingester);
+/* Has the reports of this node ask for the split that has created `child` in the store of a reader.
+ */
+void tide__split_request(struct tide_ingester *ingester, uint32_t child, struct tide_split split);
 /* Adds to a report how far the replica is with a planned split. */
 void tide__replica_report_splits(const struct tide_shard *shard, struct Cluster__ShardReport *out);
 

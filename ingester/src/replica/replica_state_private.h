@@ -146,7 +146,20 @@ struct replica_part {
      * monotonic time before which no automatic split should begin. */
     _Atomic uint64_t prepared_split, failed_split;
     _Atomic int64_t split_after_ms;
+    /* For a reader: the last split of this shard that it has found in its store. The position is
+     * set first. The shard is 0 if there is none. */
+    _Atomic uint32_t store_split_shard;
+    _Atomic uint64_t store_split_position;
 };
+
+/* ---- lifecycle.c ---- */
+
+/* Stores the first state of a new shard like a checkpoint that was fetched, and appends its
+ * descriptor. Errors with diag: those of tide__checkpoint_save(). */
+TIDE_CHECK_RESULT enum tide_err tide__first_state_save(struct tide_shard *shard,
+                                                       struct shard_state *state,
+                                                       struct tide_buf *out,
+                                                       struct tide_diag *diag);
 
 /* ---- split_copies.c; for the splitter ---- */
 
@@ -164,6 +177,22 @@ TIDE_CHECK_RESULT enum tide_err tide__split_copies_take(const struct split_copie
 void tide__split_copies_clear(struct split_copies *copies);
 
 /* ---- split.c ---- */
+
+/* Links the blocks for the split that creates `child`, proposes it, and waits. Errors with diag:
+ * TIDE_ERR_CONFLICT, the blocks have changed meanwhile; those of the store and of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__split_propose(struct tide_shard *shard, uint32_t child,
+                                                    uint64_t position, struct tide_diag *diag);
+/* Has the new shard of a split begin with the upper half of the retired state `whole`. */
+typedef enum tide_err (*tide__child_starter)(struct tide_shard *parent,
+                                             const struct shard_state *whole,
+                                             struct shard_state *upper, struct tide_diag *diag);
+/* Builds the halves of a shard's state if that is retired, passes on the upper one, and goes on
+ * with the lower one. After an error, the shard is still paused. Errors with diag: those of
+ * checkpoints and of start_child. */
+TIDE_CHECK_RESULT enum tide_err tide__split_complete(struct tide_shard *shard,
+                                                     struct split_copies *copies,
+                                                     tide__child_starter start_child,
+                                                     struct tide_diag *diag);
 
 /* Start, stop and free the threads that split shards. */
 TIDE_CHECK_RESULT enum tide_err tide__splits_start(struct tide_ingester *ingester);

@@ -93,7 +93,7 @@ static bool is_outdated(struct replicas *replicas)
 
 struct block_search {
     Store__Split *split;
-    struct names *names;
+    struct names *names; /* NULL: only the hash is wanted. */
 };
 
 /* Lists the blocks of the new shard that have not been copied, and sets the hash of them all. */
@@ -102,7 +102,8 @@ static void find_uncopied(void *context, const struct shard_state *state)
     const struct block_search *search = context;
     const struct tide_catalog_sink sink = {search->names, note_uncopied, NULL};
 
-    search->split->blocks_hash = tide__split_blocks(state, search->split->position, &sink);
+    search->split->blocks_hash =
+        tide__split_blocks(state, search->split->position, search->names == NULL ? NULL : &sink);
 }
 
 static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *state,
@@ -128,6 +129,42 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
                   : copy_block(shard->ingester, name, split, diag);
     }
     tide_buf_deinit(&names.text);
+    return err;
+}
+
+/* Links the blocks of the new shard, and sets their hash. A reader needs no links: in the store of
+ * another installation, a link is only a name for its target. */
+static enum tide_err link_blocks(struct tide_shard *shard, Store__Split *split,
+                                 struct tide_diag *diag)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    enum tide_err err = TIDE_OK;
+
+    split->links = true;
+    if (shard->ingester->replicas == NULL || tide__stores_are_read_only(shard->ingester))
+        tide__state_read(state, find_uncopied, &(struct block_search){split, NULL});
+    else
+        err = copy_blocks(shard, state, split, diag);
+    tide__state_unref(state);
+    return err;
+}
+
+enum tide_err tide__split_propose(struct tide_shard *shard, uint32_t child, uint64_t position,
+                                  struct tide_diag *diag)
+{
+    Store__Split split = STORE__SPLIT__INIT;
+    struct tide_buf item = {0};
+    enum tide_err err;
+
+    split.shard = child;
+    split.position = position;
+    pthread_rwlock_rdlock(&shard->ingester->publish_lock);
+    err = link_blocks(shard, &split, diag);
+    if (err == TIDE_OK) {
+        tide__item_write(TIDE__ITEM_SPLIT_LINKS, &split, &item);
+        err = tide__shard_propose_wait(shard, &item, NULL);
+    }
+    pthread_rwlock_unlock(&shard->ingester->publish_lock);
     return err;
 }
 
@@ -160,35 +197,57 @@ static bool has_manifests(const struct tide_ingester *ingester, uint32_t child)
     return found;
 }
 
+/* Checks that a planned split gives the new shard no other keys than it has in the store. */
+static enum tide_err check_plan(struct tide_shard *shard, const Store__Split *split,
+                                struct tide_diag *diag)
+{
+    const struct replica_part *part = shard->replica_part;
+    struct shard_state *state;
+    bool is_allowed;
+
+    if (tide__stores_are_read_only(shard->ingester)) {
+        if (part->store_split_shard == split->shard &&
+            part->store_split_position == split->position)
+            return TIDE_OK;
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "a reader makes only the splits that its object store has");
+    }
+    state = tide__shard_state(shard);
+    is_allowed = may_change_routing(shard, state) && !has_manifests(shard->ingester, split->shard);
+    tide__state_unref(state);
+    if (is_allowed)
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "another copy of this cluster has used the object store");
+}
+
+static enum tide_err link_planned(struct tide_shard *shard, uint32_t child, uint64_t position,
+                                  struct tide_diag *diag)
+{
+    Store__Split split = STORE__SPLIT__INIT;
+    enum tide_err err;
+
+    split.shard = child;
+    split.position = position;
+    err = check_plan(shard, &split, diag);
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_rdlock(&shard->ingester->publish_lock);
+    err = link_blocks(shard, &split, diag);
+    pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    return err;
+}
+
 /* Links the blocks for a split, and proposes it unless it is only planned. Returns false after a
  * failure, which is logged. Otherwise it may still have to be repeated. */
 static bool advance(struct tide_shard *shard, uint32_t child, uint64_t position, uint64_t planned)
 {
-    struct shard_state *state = tide__shard_state(shard);
-    Store__Split split = STORE__SPLIT__INIT;
     struct tide_diag diag = {{0}};
-    struct tide_buf item = {0};
-    enum tide_err err = TIDE_OK;
+    const enum tide_err err = planned != 0 ? link_planned(shard, child, position, &diag)
+                                           : tide__split_propose(shard, child, position, &diag);
 
-    split.shard = child;
-    split.position = position;
-    split.links = true;
-    /* The new shard would write manifests that the routing of the original does not have. */
-    if (planned != 0 &&
-        (!may_change_routing(shard, state) || has_manifests(shard->ingester, child)))
-        err = tide_diag_err(&diag, TIDE_ERR_UNAVAILABLE,
-                            "another copy of this cluster has used the object store");
-    pthread_rwlock_rdlock(&shard->ingester->publish_lock);
-    if (err == TIDE_OK)
-        err = copy_blocks(shard, state, &split, &diag);
-    if (err == TIDE_OK && planned != 0) {
+    if (err == TIDE_OK && planned != 0)
         shard->replica_part->prepared_split = planned;
-    } else if (err == TIDE_OK) {
-        tide__item_write(TIDE__ITEM_SPLIT_LINKS, &split, &item);
-        err = tide__shard_propose_wait(shard, &item, NULL);
-    }
-    pthread_rwlock_unlock(&shard->ingester->publish_lock);
-    tide__state_unref(state);
     if (err == TIDE_OK || err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER)
         return true;
     tide_log(TIDE_LOG_WARN, "ingester", "failed to split a shard; retrying", "shard=%u error=%s",
@@ -349,16 +408,20 @@ static void install_lower(void *context, uint64_t applied)
     tide__shard_state_set(halves->shard, tide__state_ref(halves->lower));
 }
 
-static void pass_upper(const struct halves *halves)
+/* Implements tide__child_starter. */
+static enum tide_err pass_upper(struct tide_shard *parent, const struct shard_state *whole,
+                                struct shard_state *upper, struct tide_diag *diag)
 {
-    struct replicas *replicas = halves->shard->ingester->replicas;
-    struct slot *slot = &replicas->slots[halves->whole->split_shard];
+    struct replicas *replicas = parent->ingester->replicas;
+    struct slot *slot = &replicas->slots[whole->split_shard];
 
+    (void)diag;
     pthread_mutex_lock(&replicas->lock);
     if (slot->first_state == NULL)
-        slot->first_state = tide__state_ref(halves->upper);
+        slot->first_state = tide__state_ref(upper);
     pthread_mutex_unlock(&replicas->lock);
     tide_worker_wake(replicas->openers);
+    return TIDE_OK;
 }
 
 /* Makes one half of the state. What has not been copied ahead goes through a checkpoint file. */
@@ -418,25 +481,22 @@ static void step_down(struct tide_shard *shard)
                  "shard=%u", shard->id);
 }
 
-/* Returns false if the replica is still paused. */
-static bool split_replica(struct tide_shard *shard)
+enum tide_err tide__split_complete(struct tide_shard *shard, struct split_copies *copies,
+                                   tide__child_starter start_child, struct tide_diag *diag)
 {
     const int64_t start_ns = tide_clock_mono_ns();
-    struct halves halves = {.shard = shard,
-                            .whole = tide__shard_state(shard),
-                            .copies = &shard->ingester->replicas->splits.copies};
-    struct tide_diag diag = {{0}};
+    struct halves halves = {.shard = shard, .whole = tide__shard_state(shard), .copies = copies};
     enum tide_err err;
 
     if (!tide__state_is_retired(halves.whole)) {
         tide__state_unref(halves.whole);
-        return true;
+        return TIDE_OK;
     }
-    err = halves_build(&halves, &diag);
-    if (err == TIDE_OK) {
-        pass_upper(&halves);
+    err = halves_build(&halves, diag);
+    if (err == TIDE_OK)
+        err = start_child(shard, halves.whole, halves.upper, diag);
+    if (err == TIDE_OK)
         err = tide_raft_group_call(shard->group, install_lower, &halves);
-    }
     if (err == TIDE_OK) {
         const double seconds = (double)(tide_clock_mono_ns() - start_ns) / 1e9;
 
@@ -448,16 +508,26 @@ static bool split_replica(struct tide_shard *shard)
         tide_log(TIDE_LOG_INFO, "ingester", "split a replica",
                  "shard=%u new_shard=%u seconds=%.3f heads_copied_ahead=%zu", shard->id,
                  halves.whole->split_shard, seconds, halves.copied_heads);
-    } else {
-        tide_log(TIDE_LOG_ERROR, "ingester", "failed to split a replica; retrying",
-                 "shard=%u error=%s", shard->id,
-                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-        step_down(shard);
     }
     tide__state_unref(halves.upper);
     tide__state_unref(halves.lower);
     tide__state_unref(halves.whole);
-    return err == TIDE_OK;
+    return err;
+}
+
+/* Returns false if the replica is still paused. */
+static bool split_replica(struct tide_shard *shard)
+{
+    struct tide_diag diag = {{0}};
+    const enum tide_err err =
+        tide__split_complete(shard, &shard->ingester->replicas->splits.copies, pass_upper, &diag);
+
+    if (err == TIDE_OK)
+        return true;
+    tide_log(TIDE_LOG_ERROR, "ingester", "failed to split a replica; retrying", "shard=%u error=%s",
+             shard->id, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    step_down(shard);
+    return false;
 }
 
 /* Gets the split that the map has planned or begun. Returns false if there is none. */

@@ -77,6 +77,18 @@ bool tide__replicas_have_changed(struct tide_ingester *ingester)
     return any || replicas->reported != before;
 }
 
+void tide__split_request(struct tide_ingester *ingester, uint32_t child, struct tide_split split)
+{
+    struct tide_shard *parent = tide__shard_use(ingester, split.parent);
+
+    if (parent == NULL)
+        return;
+    parent->replica_part->store_split_position = split.position;
+    parent->replica_part->store_split_shard = child;
+    tide__shard_changed(parent);
+    tide__shard_release(parent);
+}
+
 void tide__replica_report_splits(const struct tide_shard *shard, Cluster__ShardReport *out)
 {
     const struct replica_part *part = shard->replica_part;
@@ -84,4 +96,8 @@ void tide__replica_report_splits(const struct tide_shard *shard, Cluster__ShardR
     out->prepared_split = part->prepared_split;
     out->failed_split = part->failed_split;
     out->split_backoff = tide_clock_mono_ms() < part->split_after_ms;
+    if (tide__stores_are_read_only(shard->ingester)) {
+        out->store_split_shard = part->store_split_shard;
+        out->store_split_position = part->store_split_position;
+    }
 }

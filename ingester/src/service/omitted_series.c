@@ -5,9 +5,6 @@
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
 
-/* All distributors know TIDE_ERR_MEMORY_LIMIT from this format level on. */
-#define FORMAT_MEMORY_LIMIT 9u
-
 struct omission {
     tide_push_done done;
     void *done_context;
@@ -123,7 +120,8 @@ void tide__omission_done(void *context, const struct tide_push_result *shorter)
         result.refusal = tide_buf_view(&omission->refusal);
         result.is_owner_limit = false;
     }
-    if (tide_format() < FORMAT_MEMORY_LIMIT)
+    /* All distributors know TIDE_ERR_MEMORY_LIMIT from this format level on. */
+    if (tide_format() < TIDE_FORMAT_0_4)
         report_as_series_limit(&rejects);
     /* A sender that retries must do so with the whole push, so it never gets the shorter one. */
     if (shorter->err != TIDE_OK || refs.failed || rejects.failed)

@@ -2,6 +2,7 @@
 #include "service_state_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/memory_budget.h"
 #include "tide/fragments/fragments.h"
 
@@ -40,6 +41,7 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
             continue;
         out->series += totals.series;
         out->memory_bytes += totals.bytes;
+        out->references_end = (uint32_t)tide_max_u64(out->references_end, totals.refs_end);
     }
     out->stored_bytes = summary.hot_bytes;
     out->block_count = summary.block_count;

@@ -5,6 +5,8 @@
 #include "load_history_private.h"
 #include "service_private.h"
 
+#include "tide/base/log.h"
+
 /* The disk of the data directory: see disk_forecast.c. */
 struct disk {
     struct tide_forecast others; /* All but the blocks of this node. For the background worker. */
@@ -31,8 +33,7 @@ struct service_state {
     struct disk disk;
     struct memory_forecast memory;
     struct wal_purge purge;
-    /* No other rejected push is logged before this time, by tide_clock_mono_ms(). Relaxed. */
-    _Atomic int64_t next_log_ms;
+    struct tide_log_limit invalid_pushes;
 };
 
 /* Where to split a shard by its blocks, and the catalog for which that was calculated. */

@@ -33,6 +33,15 @@ static enum tide_err handle_flush(struct request_call *call)
     return tide_ingester_flush(call->ingester, call->request->shard, call->diag);
 }
 
+static enum tide_err handle_await_adoption(struct request_call *call)
+{
+    const uint32_t shard = call->request->shard;
+    const enum tide_err err =
+        tide__history_check_current(call->ingester, TIER_COLD, shard, call->diag);
+
+    return err == TIDE_OK ? tide__archive_await_replay(call->ingester, shard, call->diag) : err;
+}
+
 static enum tide_err handle_delete(struct request_call *call)
 {
     const Shard__Request *request = call->request;
@@ -44,7 +53,7 @@ static enum tide_err handle_delete(struct request_call *call)
     err = tide_tombstone_from_message(request->tombstone, call->arena, &tombstone);
     if (err != TIDE_OK)
         return err;
-    err = tide__history_check_current(call->ingester, TIER_COLD, request->shard, call->diag);
+    err = handle_await_adoption(call);
     if (err == TIDE_OK)
         err = tide_ingester_delete(call->ingester, request->shard, &tombstone, call->diag);
     tide_tombstone_release(&tombstone);
@@ -132,11 +141,6 @@ static enum tide_err handle_replace(struct request_call *call)
                             call->diag);
 }
 
-static enum tide_err handle_await_adoption(struct request_call *call)
-{
-    return tide__history_check_current(call->ingester, TIER_COLD, call->request->shard, call->diag);
-}
-
 /* ---- Single blocks, and deletion marks ---- */
 
 static enum tide_err handle_blocks_status(struct request_call *call)
@@ -197,9 +201,11 @@ static enum tide_err handle_undelete(struct request_call *call)
                                       .within_ms = request->within_ms,
                                       .is_dry_run = request->is_dry_run};
     struct undelete_result result = {.blocks = 0};
-    const enum tide_err err =
+    enum tide_err err =
         tide__undelete(call->ingester, request->shard, &undelete, &result, call->diag);
 
+    if (err == TIDE_OK && !undelete.is_dry_run && result.tombstones > 0)
+        err = tide__archive_note_undelete(call->ingester, request->shard);
     add_changed_marks(&result, call->response);
     return err;
 }
@@ -208,10 +214,21 @@ static enum tide_err handle_purge(struct request_call *call)
 {
     const Shard__Request *request = call->request;
     struct undelete_result result = {.blocks = 0};
-    const enum tide_err err = tide__purge(call->ingester, request->shard,
-                                          tide_proto_slice(request->tenant), &result, call->diag);
+    const struct tide_slice tenant = tide_proto_slice(request->tenant);
+    enum tide_err err = tide__purge(call->ingester, request->shard, tenant, &result, call->diag);
 
+    if (err == TIDE_OK)
+        err = tide__archive_prepare_purge(call->ingester, request->shard, request->index, tenant,
+                                          &result.tombstones, call->diag);
     add_changed_marks(&result, call->response);
+    return err;
+}
+
+static enum tide_err handle_purge_archive(struct request_call *call)
+{
+    const enum tide_err err = tide__archive_purge(call->ingester, call->request->shard);
+
+    tide__flusher_wake(call->ingester);
     return err;
 }
 
@@ -327,7 +344,7 @@ enum tide_err tide__request_execute(struct tide_ingester *ingester, const struct
                                     const Shard__Request *request, struct tide_buf *response,
                                     struct tide_diag *diag)
 {
-#define HANDLER(name, handler, scope, role, transport, waiting)                                    \
+#define HANDLER(name, handler, scope, role, transport, waiting, audit)                             \
     [SHARD__REQUEST__METHOD__##name] = handler,
     static enum tide_err (*const handlers[])(struct request_call *) = {
         TIDE_SHARD_REQUESTS(HANDLER)};

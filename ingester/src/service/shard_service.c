@@ -7,10 +7,13 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/base/worker.h"
 #include "tide/proto/proto.h"
 #include "tide/rpc/authorize.h"
+#include "tide/shardrpc/request_table.h"
 
 #include "shard.pb-c.h"
 
@@ -25,6 +28,8 @@
  * shards. */
 #define COMPACTOR_MS 300000
 #define COMPACTORS_MAX 64
+/* The audit log has so much of the name of a tenant or block. */
+#define AUDITED_NAME_BYTES_MAX 500u
 
 struct waiting {
     struct tide_rpc_call *call;
@@ -109,6 +114,12 @@ static bool is_for_other_compactor(struct tide_shard_service *service,
             tide__history_is_blocked(ingester, request->shard));
 }
 
+/* Returns whether a request asks for a dry run, and its method has one. */
+static bool is_dry_run(const Shard__Request *request)
+{
+    return request->is_dry_run && request->ask == SHARD__REQUEST__METHOD__UNDELETE;
+}
+
 static enum tide_err serve_request(struct tide_shard_service *service,
                                    const struct tide_rpc_call *call, const Shard__Request *request,
                                    struct tide_buf *response, struct tide_diag *diag)
@@ -118,12 +129,47 @@ static enum tide_err serve_request(struct tide_shard_service *service,
 
     if (!is_allowed(call, request))
         return tide_diag_err(diag, TIDE_ERR_DENIED, "the certificate does not allow this request");
+    if (request->is_dry_run && !is_dry_run(request))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "this request cannot be a dry run");
     if (ingester == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "the ingester has not opened its shards yet");
     if (is_for_other_compactor(service, ingester, request))
         return TIDE_ERR_BUSY;
     return tide__request_execute(ingester, &rpc, request, response, diag);
+}
+
+/* Logs a change with its caller, which may have bypassed the HTTP API and its audit log. Like that
+ * log, it leaves out the matchers of a deletion, since they have the text that is deleted. */
+static void audit(const struct tide_rpc_call *call, const Shard__Request *request,
+                  enum tide_err err)
+{
+    const struct tide_shard_method *row = tide_shard_method_find((int)request->ask);
+    const Store__Tombstone *deleted = request->tombstone;
+    const struct tide_slice tenant =
+        tide_proto_slice(deleted != NULL ? deleted->tenant : request->tenant);
+    const struct tide_slice block =
+        tide_slice_str(request->n_files > 0 ? request->files[0]->name : "");
+    struct tide_rpc_caller caller;
+
+    /* A caller tries one ingester after another until it has found the leader. */
+    if (row == NULL || row->audit != TIDE_METHOD_AUDITED || is_dry_run(request) ||
+        err == TIDE_ERR_NOT_LEADER)
+        return;
+    caller = tide_rpc_call_caller(call);
+    tide_log(TIDE_LOG_INFO, "audit", "received a request to a shard",
+             "user=%s address=%s request=%s shard=%u tenant=%.*s signal=%s min_ms=%lld max_ms=%lld "
+             "block=%.*s result=%s",
+             caller.name, caller.address,
+             tide_proto_enum_name(&shard__request__method__descriptor, (int)request->ask),
+             request->shard, TIDE_SLICE_ARGS(tide_slice_cut_utf8(tenant, AUDITED_NAME_BYTES_MAX)),
+             deleted != NULL && deleted->signal < TIDE_SIGNALS
+                 ? tide_signal_name((enum tide_signal_id)deleted->signal)
+                 : "",
+             deleted != NULL ? (long long)deleted->min_ms : 0,
+             deleted != NULL ? (long long)deleted->max_ms : 0,
+             TIDE_SLICE_ARGS(tide_slice_cut_utf8(block, AUDITED_NAME_BYTES_MAX)),
+             tide_err_name(err));
 }
 
 static enum tide_err serve(struct tide_shard_service *service, const struct tide_rpc_call *call,
@@ -135,8 +181,10 @@ static enum tide_err serve(struct tide_shard_service *service, const struct tide
     const Shard__Request *request =
         tide_proto_read_new(&shard__request__descriptor, bytes, &arena, &err);
 
-    if (request != NULL)
+    if (request != NULL) {
         err = serve_request(service, call, request, response, diag);
+        audit(call, request, err);
+    }
     tide_arena_free(arena);
     return err;
 }

@@ -97,7 +97,6 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
 {
     struct tide_diag diag;
     enum tide_err err;
-    int64_t now_ms;
 
     if (ingester->replicas == NULL && write->signal != NULL)
         return TIDE_OK;
@@ -106,13 +105,9 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
     if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
         return err;
     tide_metric_add(&refused_pushes, 1);
-    now_ms = tide_clock_mono_ms();
-    if (now_ms >= atomic_load_explicit(&ingester->service->next_log_ms, memory_order_relaxed)) {
-        atomic_store_explicit(&ingester->service->next_log_ms, now_ms + LOG_INTERVAL_MS,
-                              memory_order_relaxed);
+    if (tide_log_is_due(&ingester->service->invalid_pushes, LOG_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "ingester", "rejected an invalid push from another process",
                  "shard=%u bytes=%zu error=%s", write->shard, write->bytes.len, diag.text);
-    }
     return err;
 }
 

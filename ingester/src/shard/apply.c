@@ -46,6 +46,7 @@ struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
             tide__backfill_before(shard->ingester, tide__signal(shard->ingester, signal), clock_ms),
         .sealed_ms = tide__sealed_before(state, signal),
         .defer_is_full = tide__defer_is_full(state),
+        .unreplayed_ms = state->archive.incomplete[signal].max_ms,
         .vacuums = state->has_vacuums};
 }
 
@@ -62,7 +63,8 @@ static enum tide_err head_for(struct shard_state *state, const struct tide_signa
         return TIDE_OK;
     if (apply->no_new_series) {
         apply->result.err = TIDE_ERR_MEMORY_SHORT;
-    } else if (state->tenant_counts[signal->id] >= state->settings.tenants_max) {
+    } else if (state->tenant_counts[signal->id] >= state->settings.tenants_max &&
+               !apply->is_replayed) {
         apply->result.err = TIDE_ERR_LIMIT;
     } else {
         err = tide__state_head_new(state, signal, apply->tenant, out);
@@ -86,7 +88,8 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
         return err;
     if (apply->tenant.len == 0) {
         apply->result.err = TIDE_ERR_INVALID;
-    } else if (atomic_load_explicit(&shard->state->refuses_writes, memory_order_relaxed)) {
+    } else if (atomic_load_explicit(&shard->state->refuses_writes, memory_order_relaxed) &&
+               !apply->is_replayed) {
         apply->result.err = TIDE_ERR_FENCED;
     } else if (!tide__state_owns(shard->state, apply->tenant, apply->keys)) {
         TIDE_CODE_PROBE("write: a push has keys that a split has moved");
@@ -104,11 +107,13 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
                               memory_order_relaxed);
     shard->client_index = apply->has_client ? index : 0;
     apply->owners = head->owners;
+    apply->is_archived = !apply->is_replayed && tide__backlog_is_open(shard, signal);
     err = signal->pushes->apply(shard->appliers[signal->id], head->data, apply);
     if (err != TIDE_OK)
         return err;
     TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */
     apply->result.index = index;
+    tide__backlog_add(shard, signal, apply, head->ref_base);
     atomic_fetch_add_explicit(&head->written_bytes, logged_bytes, memory_order_relaxed);
     atomic_fetch_add_explicit(&shard->written_bytes, logged_bytes, memory_order_relaxed);
     return TIDE_OK;
@@ -145,6 +150,7 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
     struct tide_apply apply = {.push = item,
                                .keys = TIDE_KEYS_NONE,
                                .no_new_series = kind == TIDE__ITEM_NO_NEW_SERIES,
+                               .is_replayed = kind == TIDE__ITEM_REPLAYED,
                                .has_client = token != NULL};
     struct tide_buf decompressed = {0};
     enum tide_err err;
@@ -155,14 +161,14 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
         return TIDE_OK;
     }
     shard->state->next_index = index;
-    if (apply.no_new_series)
+    if (apply.no_new_series || apply.is_replayed)
         apply.push = (struct tide_slice){item.ptr + 1, item.len - 1};
 
     if (shard->is_discarded)
         err = TIDE_OK;
     else if (apply.push.len > 0 && apply.push.ptr[0] == TIDE__ITEM_COMPRESSED)
         err = apply_compressed(shard, index, &apply, &decompressed);
-    else if (apply.no_new_series || kind < TIDE__ITEM_FIRST)
+    else if (apply.no_new_series || apply.is_replayed || kind < TIDE__ITEM_FIRST)
         err = apply_push(shard, index, apply.push.len, &apply);
     else
         err = tide__item_apply(shard, index, item, &apply.result.err);
@@ -191,8 +197,14 @@ static void shard_failed(void *context, void *token, enum tide_err err)
 /* Implements tide_raft_app.recovery_item. */
 static void shard_recovery_item(void *context, struct tide_buf *item)
 {
-    (void)context;
-    tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
+    const struct tide_shard *shard = context;
+    Store__Recovery recovery = STORE__RECOVERY__INIT;
+
+    /* The archive may have pushes that only the lost replicas had, even all that it has. */
+    recovery.replays =
+        tide_format() >= TIDE_FORMAT_0_4 &&
+        (shard->state->marked.archive_floor != 0 || atomic_load(&shard->ingester->archives));
+    tide__item_write(TIDE__ITEM_RECOVERY, &recovery, item);
 }
 
 /* Implements tide_raft_app.uses_reserve. */

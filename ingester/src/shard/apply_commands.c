@@ -169,17 +169,22 @@ static enum tide_err apply_move(struct tide_shard *shard, const Store__Move *mov
 
 /* The lost replicas may have given out series references, published uploads, and written manifests.
  */
-static void apply_recovery(struct tide_shard *shard, uint64_t index)
+static void apply_recovery(struct tide_shard *shard, uint64_t index,
+                           const Store__Recovery *recovery)
 {
     struct shard_state *state = shard->state;
 
     tide__state_invalidate_refs(state);
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
+        tide__backlog_drop(state, signal); /* Its records have the old references. */
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
     for (enum tier tier = 0; tier < TIERS; tier++)
         if (state->manifests[tier].origin == MANIFEST_WRITTEN)
             state->manifests[tier].origin = MANIFEST_RECOVERING;
     tide__uploads_doubt(&state->uploads);
+    if (recovery->replays)
+        tide__archive_begin_replay(state, false);
     pthread_rwlock_unlock(&state->lock);
     tide__history_note_change(shard);
 }
@@ -224,13 +229,15 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, enu
     case TIDE__ITEM_MOVE:
         return apply_move(shard, message, outcome);
     case TIDE__ITEM_RECOVERY:
-        apply_recovery(shard, index);
+        apply_recovery(shard, index, message);
         return TIDE_OK;
     case TIDE__ITEM_LAST_MANIFEST:
         return tide__apply_last_manifest(shard, index, message, outcome);
     case TIDE__ITEM_STOP_WRITES:
         atomic_store(&shard->state->refuses_writes, true);
         return TIDE_OK;
+    case TIDE__ITEM_ARCHIVE:
+        return tide__apply_archive(shard, message);
     case TIDE__ITEM_EDIT:
         return tide__apply_edit(shard, message, outcome);
     case TIDE__ITEM_PUT:
@@ -251,6 +258,7 @@ enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index, struct 
     const uint8_t kind = item.ptr[0] == TIDE__ITEM_NEXT ? TIDE__ITEM_CLOCK : item.ptr[0];
     const ProtobufCMessageDescriptor *type = tide__item_type(kind);
     struct tide_arena *arena = tide_arena_new(0);
+    const uint64_t floor_index = tide_max_u64(shard->state->marked.archive_floor, 1);
     const void *message = NULL;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_ERR_CORRUPT;
 
@@ -259,6 +267,11 @@ enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index, struct 
             tide_proto_read(type, (struct tide_slice){item.ptr + 1, item.len - 1}, arena, &err);
     if (message != NULL)
         err = apply_message(shard, index, (enum command_kind)kind, message, outcome);
+    /* Other items raise the floor only if they have had to give up a tombstone that records need.
+     */
+    if (kind != TIDE__ITEM_ARCHIVE && kind != TIDE__ITEM_EDIT &&
+        shard->state->marked.archive_floor > floor_index)
+        tide__backlog_lose_archive(shard->state, index);
     tide_arena_free(arena);
     return err;
 }

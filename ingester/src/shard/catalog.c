@@ -704,9 +704,36 @@ static bool hides_some(const struct tide_tombstone *tombstone, const struct cata
     return false;
 }
 
-/* Ends the undelete of the marked blocks that need a tombstone which cannot be kept. */
+bool tide__tombstone_hides_some(const struct catalog *blocks,
+                                const struct tide_tombstone *tombstone)
+{
+    return hides_some(tombstone, blocks, 0, blocks->count);
+}
+
+/* A tombstone with a step hides only what blocks have of the results of a rule. */
+bool tide__archive_needs(const struct catalog *marked, const struct tide_tombstone *tombstone)
+{
+    return marked->archive_floor != 0 && marked->archive_floor < tombstone->index &&
+           tombstone->step_ms == 0;
+}
+
+/* Returns whether a tombstone is needed for data that is in no block of the list. */
+static bool is_needed_beside_blocks(const struct catalog *blocks,
+                                    const struct tide_tombstone *tombstone)
+{
+    return (blocks->reserved_index != 0 && blocks->reserved_index < tombstone->index) ||
+           tide__archive_needs(blocks, tombstone);
+}
+
+/* Gives up the marked blocks and the records that need a tombstone which cannot be kept. */
 static void finalize_hidden(struct catalog *marked, const struct tide_tombstone *tombstone)
 {
+    if (tide__archive_needs(marked, tombstone)) {
+        marked->archive_floor = tombstone->index;
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "too many deletions; the WAL archive no longer protects what came before this one",
+                 "shard=%u", tombstone->shard);
+    }
     for (size_t i = 0; i < marked->count; i++) {
         struct block *block = marked->list[i];
 
@@ -737,7 +764,7 @@ enum tide_err tide__tombstone_note_end(struct catalog *marked, const struct tomb
  * undelete brings back no data that was deleted on purpose. marked may be NULL. */
 static void retain(struct catalog *marked, struct tombstone *stone)
 {
-    if (marked == NULL || !hides_some(&stone->tombstone, marked, 0, marked->count)) {
+    if (marked == NULL || !tide__tombstone_needed(marked, &stone->tombstone)) {
         tombstone_free(stone);
     } else if (has_room_to_retain(marked) &&
                tide_mem_grow((void **)&marked->tombstones, &marked->tombstone_capacity,
@@ -751,8 +778,8 @@ static void retain(struct catalog *marked, struct tombstone *stone)
 
 bool tide__tombstone_needed(const struct catalog *blocks, const struct tide_tombstone *tombstone)
 {
-    return (blocks->reserved_index != 0 && blocks->reserved_index < tombstone->index) ||
-           hides_some(tombstone, blocks, 0, blocks->count);
+    return is_needed_beside_blocks(blocks, tombstone) ||
+           tide__tombstone_hides_some(blocks, tombstone);
 }
 
 /* Blocks of one tenant that follow each other in the list. */
@@ -791,7 +818,7 @@ static bool is_needed(const struct catalog *blocks, const struct run *runs, size
                       const struct tide_tombstone *tombstone)
 {
     const uint64_t tenant = tide_hash64(tombstone->tenant, 0);
-    bool needed = blocks->reserved_index != 0 && blocks->reserved_index < tombstone->index;
+    bool needed = is_needed_beside_blocks(blocks, tombstone);
     size_t at = 0, high = count;
 
     TIDE_SEARCH(at, high, mid, runs[mid].tenant < tenant);
@@ -947,10 +974,14 @@ enum tide_err tide__tombstones_copy(struct catalog *blocks, const struct tombsto
 void tide__tombstones_add_for_marked(struct catalog *blocks, const Store__Tombstone *message,
                                      uint32_t shard)
 {
+    /* A message with item ids has the step -1, only to keep older programs from misreading it. */
+    const int64_t step_ms = message->item_ids.len > 0 ? 0 : message->step_ms;
     /* The next flush gets this index, so the tombstone applies to all blocks so far, and no other.
      */
     const struct tide_tombstone range = {.signal = (enum tide_signal_id)message->signal,
+                                         .shard = shard,
                                          .index = blocks->last + 2,
+                                         .step_ms = step_ms,
                                          .tenant = tide_proto_slice(message->tenant),
                                          .min_ms = message->min_ms,
                                          .max_ms = message->max_ms};

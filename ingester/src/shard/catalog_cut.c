@@ -91,6 +91,7 @@ enum tide_err tide__catalog_cut(const struct catalog *live, const struct catalog
         err = copy_tombstones(marked, cut->shard, marked_out);
     if (err == TIDE_OK)
         err = tide__ended_put_all(&marked_out->ended, &marked->ended);
+    marked_out->archive_floor = marked->archive_floor;
     live_out->marked = marked_out;
     tide__tombstones_expire(live_out);
     live_out->marked = successor;

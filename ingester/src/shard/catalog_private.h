@@ -86,6 +86,9 @@ struct catalog {
     struct tombstone **tombstones;
     size_t tombstone_count, tombstone_capacity;
     struct ended_tombstones ended; /* Only in the list of marked blocks. */
+    /* Likewise: records in the WAL archive may need the tombstones with a higher index. 0: the
+     * shard has archived nothing. */
+    uint64_t archive_floor;
     /* Index for the blocks that are being built from a seal; 0: none are. Tombstones with a higher
      * index apply to these blocks, too. */
     uint64_t reserved_index;
@@ -196,9 +199,14 @@ bool tide__tombstone_hides(const struct tide_tombstone *tombstone,
 /* Removes tombstones for which there is no older block. Those that marked blocks need go to their
  * list. */
 void tide__tombstones_expire(struct catalog *blocks);
-/* Returns whether a block that exists or is being built may have samples that the tombstone
- * deletes. */
+/* Returns whether a block that exists or is being built, or a record in the WAL archive, may have
+ * samples that the tombstone deletes. */
 bool tide__tombstone_needed(const struct catalog *blocks, const struct tide_tombstone *tombstone);
+/* Returns whether a block that exists may have such samples. */
+bool tide__tombstone_hides_some(const struct catalog *blocks,
+                                const struct tide_tombstone *tombstone);
+/* Returns whether a record in the WAL archive may. `marked` is the list of marked blocks. */
+bool tide__archive_needs(const struct catalog *marked, const struct tide_tombstone *tombstone);
 /* Returns whether there is room for another tombstone of the tenant, if 1/part of all room may be
  * used. */
 bool tide__tombstones_accept(const struct catalog *blocks, struct tide_slice tenant, unsigned part);

@@ -343,7 +343,8 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "freezing shard %u: %s", shard->id, tide_err_text(err));
     pthread_mutex_lock(&shard->files_lock);
-    taken = frozen->state == NULL || frozen->index == shard->checkpoint_index;
+    /* A later one may have come from another replica since the freeze. */
+    taken = frozen->state == NULL || frozen->index <= shard->checkpoint_index;
     pthread_mutex_unlock(&shard->files_lock);
     if (taken)
         return TIDE_OK; /* The log has no new entries since the last checkpoint. */

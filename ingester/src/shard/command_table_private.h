@@ -4,7 +4,7 @@
  *
  * name          The constant, after TIDE__ITEM_.
  * byte          The first byte of the item. It never changes, and is never used again.
- * message       The message that follows, in proto/store.proto or proto/history.proto.
+ * message       The message that follows, in proto/store.proto, history.proto or archive.proto.
  * uses_reserve  The log takes it even if the disk is so full that pushes are rejected. Retention,
  *               compaction and tiering relieve a full disk, and their blocks are deleted only after
  *               a manifest. The log is cut only after a vacuum. */
@@ -46,7 +46,8 @@
     X(UPLOAD, 0x9a, history__upload, true)                                                         \
     X(VACUUM, 0x9c, store__vacuum, true)                                                           \
     X(OWNERS, 0x9d, store__owner_changes, false)                                                   \
-    X(STOP_WRITES, 0x9e, history__stop_writes, true)
+    X(STOP_WRITES, 0x9e, history__stop_writes, true)                                               \
+    X(ARCHIVE, 0xa0, archive__change, true)
 
 enum command_kind {
 #define KIND(name, byte, message, uses_reserve) TIDE__ITEM_##name = (byte),
@@ -56,11 +57,12 @@ enum command_kind {
 
 /* Pushes begin with a lower byte. This one is never in the log, like 0x8c. */
 #define TIDE__ITEM_FIRST 0x80u
-/* These two come before a push, and no message follows them. */
+/* These three come before a push, and no message follows them. */
 #define TIDE__ITEM_NO_NEW_SERIES 0x88u /* a push without new series; only read */
 #define TIDE__ITEM_COMPRESSED 0x9bu    /* a compressed push */
+#define TIDE__ITEM_REPLAYED 0x9fu      /* a push from the WAL archive */
 /* The last kind that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_STOP_WRITES)
+#define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_ARCHIVE)
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

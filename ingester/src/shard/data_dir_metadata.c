@@ -94,40 +94,61 @@ enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
     return tide_format_check(out->level, dir, program, diag);
 }
 
-/* ---- The splits that an attached directory has inherited ---- */
+/* ---- The splits of a process without a cluster ---- */
 
+/* The file `attached` has the splits that the directory has inherited from its store. The file
+ * `splits` has those that it has repeated since. */
 #define ATTACHED_HEADER "tidemark-attached 1\n"
-#define ATTACHED_BYTES_MAX ((size_t)TIDE_SHARDS_MAX * 32)
+#define SPLITS_HEADER "tidemark-splits 1\n"
+#define SPLITS_BYTES_MAX ((size_t)TIDE_SHARDS_MAX * 32)
+
+static void append_split(struct tide_buf *text, struct tide_split split)
+{
+    tide_buf_printf(text, "split %u %016llx\n", split.parent, (unsigned long long)split.position);
+}
+
+/* Replaces a file, and frees the text. */
+static enum tide_err splits_save(const char *dir, const char *name, struct tide_buf *text,
+                                 struct tide_diag *diag)
+{
+    char path[4096];
+    enum tide_err err;
+
+    snprintf(path, sizeof(path), "%s/%s", dir, name);
+    err = tide_file_save_checksummed(path, text, diag);
+    tide_buf_deinit(text);
+    return err;
+}
 
 static enum tide_err attached_write(const char *dir, const struct tide_store_description *store,
                                     struct tide_diag *diag)
 {
     struct tide_buf text = {0};
-    char path[4096];
-    enum tide_err err;
 
-    snprintf(path, sizeof(path), "%s/attached", dir);
     tide_buf_str(&text, ATTACHED_HEADER);
     for (uint32_t i = 0; i < store->shard_count - store->initial_count; i++)
-        tide_buf_printf(&text, "split %u %016llx\n", store->splits[i].parent,
-                        (unsigned long long)store->splits[i].position);
-    err = tide_file_save_checksummed(path, &text, diag);
-    tide_buf_deinit(&text);
-    return err;
+        append_split(&text, store->splits[i]);
+    return splits_save(dir, "attached", &text, diag);
 }
 
-/* Adds the splits in the lines, which have created the last shards, to the ingester's table. */
-static bool add_splits(struct tide_ingester *ingester, const char *lines)
+enum tide_err tide__repeated_splits_write(const struct tide_ingester *ingester,
+                                          const struct tide_routing *routing,
+                                          struct tide_diag *diag)
 {
-    const uint32_t shard_count = ingester->options.shard_count;
-    uint32_t count = 0;
+    struct tide_buf text = {0};
 
-    for (const char *at = lines; *at != '\0'; at++)
-        count += *at == '\n';
-    if (count >= shard_count)
-        return false;
-    ingester->initial_count = shard_count - count;
-    for (uint32_t shard = ingester->initial_count; shard < shard_count; shard++) {
+    tide_buf_str(&text, SPLITS_HEADER);
+    for (uint32_t shard = ingester->options.shard_count; shard < routing->shard_count; shard++)
+        append_split(&text, tide_routing_split(routing, shard));
+    return splits_save(ingester->data_dir, "splits", &text, diag);
+}
+
+/* Adds the splits in the lines to the ingester's table. They have created the shards from `first`
+ * to before `end`. */
+static bool add_splits(struct tide_ingester *ingester, const char *lines, uint32_t first,
+                       uint32_t end)
+{
+    for (uint32_t shard = first; shard < end; shard++) {
         unsigned long long position;
         unsigned parent;
 
@@ -140,19 +161,56 @@ static bool add_splits(struct tide_ingester *ingester, const char *lines)
     return true;
 }
 
-static enum tide_err attached_read(struct tide_ingester *ingester, struct tide_diag *diag)
+/* Reads one of the two files into the ingester's table, and gets the number of its splits. The
+ * inherited ones lead up to the number of shards in the file `store`, and the others go on from it.
+ */
+static enum tide_err splits_read(struct tide_ingester *ingester, bool are_inherited,
+                                 uint32_t *count, struct tide_diag *diag)
 {
-    const struct tide_slice header = TIDE_SLICE(ATTACHED_HEADER);
+    const struct tide_slice header =
+        tide_slice_str(are_inherited ? ATTACHED_HEADER : SPLITS_HEADER);
+    const uint32_t base = ingester->options.shard_count;
+    const uint32_t count_max = are_inherited ? base - 1 : TIDE__SHARDS_MAX_STANDALONE - base;
     struct tide_buf text = {0};
     char path[4096];
     enum tide_err err;
+    uint32_t first;
 
-    snprintf(path, sizeof(path), "%s/attached", ingester->data_dir);
-    err = tide_file_read_checksummed(path, ATTACHED_BYTES_MAX, &text, diag);
-    if (err == TIDE_OK && (!tide_slice_starts(tide_buf_view(&text), header) ||
-                           !add_splits(ingester, (const char *)text.ptr + header.len)))
+    snprintf(path, sizeof(path), "%s/%s", ingester->data_dir,
+             are_inherited ? "attached" : "splits");
+    err = tide_file_read_checksummed(path, SPLITS_BYTES_MAX, &text, diag);
+    *count = 0;
+    for (size_t i = header.len; err == TIDE_OK && i < text.len; i++)
+        *count += text.ptr[i] == '\n';
+    first = are_inherited ? base - *count : base;
+    if (err == TIDE_OK &&
+        (!tide_slice_starts(tide_buf_view(&text), header) || *count > count_max ||
+         !add_splits(ingester, (const char *)text.ptr + header.len, first, first + *count)))
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the splits do not fit the shards", path);
     tide_buf_deinit(&text);
+    return err;
+}
+
+static enum tide_err attached_read(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    uint32_t count;
+    const enum tide_err err = splits_read(ingester, true, &count, diag);
+
+    if (err == TIDE_OK)
+        ingester->initial_count = ingester->options.shard_count - count;
+    return err;
+}
+
+enum tide_err tide__repeated_splits_read(struct tide_ingester *ingester, uint32_t *shard_count,
+                                         struct tide_diag *diag)
+{
+    uint32_t count = 0;
+    const enum tide_err err = has_file(ingester->data_dir, "splits")
+                                  ? splits_read(ingester, false, &count, diag)
+                                  : TIDE_OK;
+
+    if (err == TIDE_OK)
+        *shard_count = ingester->options.shard_count + count;
     return err;
 }
 
@@ -359,10 +417,10 @@ static bool has_splits(const char *dir)
 
     snprintf(path, sizeof(path), "%s/attached", dir);
     /* A damaged file may have had some. */
-    has = tide_file_read_checksummed(path, ATTACHED_BYTES_MAX, &text, NULL) != TIDE_ERR_NOT_FOUND &&
+    has = tide_file_read_checksummed(path, SPLITS_BYTES_MAX, &text, NULL) != TIDE_ERR_NOT_FOUND &&
           !tide_slice_eq(tide_buf_view(&text), TIDE_SLICE(ATTACHED_HEADER));
     tide_buf_deinit(&text);
-    return has;
+    return has || has_file(dir, "splits");
 }
 
 enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_dir *out,

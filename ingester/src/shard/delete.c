@@ -103,6 +103,7 @@ static enum tide_err delete_in_head(struct shard_state *state, const struct tide
 static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Deletion *deletion,
                                       const struct tide_tombstone *t, enum tide_err *outcome)
 {
+    tide__archive_note_deletion(shard->state);
     if (!is_needed(&shard->state->blocks, t)) {
         TIDE_CODE_PROBE("deletion: only marked blocks need a tombstone");
         tombstone_add_for_marked(shard, deletion->tombstone, deletion->takes_index);
@@ -184,20 +185,45 @@ static bool has_room(struct shard_state *state, const struct tide_tombstone *t)
     return has;
 }
 
-static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tombstone *t)
+/* Proposes the steps that come before the last one. */
+static enum tide_err propose_plan(struct tide_shard *shard, const struct tide_tombstone *t)
 {
     struct shard_state *state = tide__shard_state(shard);
     struct head *head = tide__state_head_use(state, t->signal, t->tenant);
-    struct tide_buf item = {0};
-    enum tide_err err = has_room(state, t) ? TIDE_OK : TIDE_ERR_LIMIT;
+    enum tide_err err = TIDE_OK;
 
-    if (atomic_load(&state->is_attaching)) /* Its blocks would come later, without a tombstone. */
-        err = TIDE_ERR_UNAVAILABLE;
-    if (err == TIDE_OK && head != NULL)
+    if (head != NULL)
         err = head->signal->deletions->delete_plan(
             head->data, t, &(struct tide_deletion_sink){shard, propose_step});
     tide__state_head_unref(head);
     tide__state_unref(state);
+    return err;
+}
+
+enum tide_err tide__delete_in_heads(struct tide_shard *shard, const struct tide_tombstone *t)
+{
+    const struct tide_deletion items = {.tombstone = t, .items = true, .keys = TIDE_KEYS_ALL};
+    const struct tide_deletion attachments = {.tombstone = t, .attachments = true};
+    enum tide_err err = propose_plan(shard, t);
+
+    if (err != TIDE_OK || tide_tombstone_has_regex(t))
+        return err;
+    err = propose_step(shard, &items);
+    return err == TIDE_OK ? propose_step(shard, &attachments) : err;
+}
+
+static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tombstone *t)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    struct tide_buf item = {0};
+    enum tide_err err = has_room(state, t) ? TIDE_OK : TIDE_ERR_LIMIT;
+
+    /* Blocks or replayed items would come later, and escape the deletion. */
+    if (atomic_load(&state->is_attaching) || tide__state_summary(state).replay != 0)
+        err = TIDE_ERR_UNAVAILABLE;
+    tide__state_unref(state);
+    if (err == TIDE_OK)
+        err = propose_plan(shard, t);
     if (err != TIDE_OK)
         return err;
     tide__deletion_write(t->item_ids.len > 0           ? TIDE__ITEM_DELETE_IDS

@@ -187,6 +187,8 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     pthread_rwlock_wrlock(&state->lock);
     err = tide__catalog_add_all(&state->blocks, shard->id, state->blocks.reserved_index,
                                 publish->blocks, publish->n_blocks);
+    if (!publish->is_partial)
+        tide__archive_note_flush(state);
     state->blocks.reserved_index = 0;
     tide__uploads_publish(&state->uploads, publish->upload);
     pthread_rwlock_unlock(&state->lock);

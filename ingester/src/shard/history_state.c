@@ -119,6 +119,8 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
         err = tide__catalog_apply(&state->marked, shard, tide_proto_slice(edit->marked), true);
     if (err != TIDE_OK)
         return err;
+    if (edit->adopted != NULL)
+        tide__archive_adopt(state, edit->coverage);
     tide__tombstones_expire(&state->marked);
     if (edit->adopted != NULL) {
         /* Whatever a shard that attaches finds in the other tier is from before it, too. */
@@ -131,6 +133,8 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
             blocks->last = edit->adopted->catalog_index + edit->adopted->catalog_index % 2;
     }
     (void)tide__catalog_next_index(blocks); /* Other edits that have seen the old index fail. */
+    if (edit->adopted != NULL && edit->replays)
+        tide__archive_begin_replay(state, origin_of(edit->adopted) == MANIFEST_FOLLOWED);
     /* A running compaction may be erasing what a tombstone has hidden until now. */
     if (edit->live.len > 0)
         blocks->split_index = blocks->last;
@@ -178,7 +182,7 @@ enum tide_err tide__apply_edit(struct tide_shard *shard, const History__Edit *ed
 
 /* ---- Checkpoints ---- */
 
-void tide__history_state_write(const struct shard_state *state, struct tide_buf *out)
+void tide__history_state_write(struct shard_state *state, struct tide_buf *out)
 {
     const struct catalog empty = {.count = 0};
     const size_t tombstone_count = state->blocks.tombstone_count;
@@ -210,6 +214,7 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
     message.is_attaching = atomic_load(&state->is_attaching);
     tide_proto_write(&message, out);
     tide__uploads_write(&state->uploads, out);
+    tide__archive_state_write(state, out);
     out->failed = out->failed || marked.failed;
     tide_buf_deinit(&marked);
     tide_mem_free(added_ms);
@@ -218,6 +223,8 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
 static enum tide_err restore(struct shard_state *state, uint32_t shard,
                              const History__State *message)
 {
+    enum tide_err err;
+
     if (message->n_tombstones_added_ms != state->blocks.tombstone_count ||
         tide_magnitude(message->uptime_ms) > UPTIME_MS_MAX)
         return TIDE_ERR_CORRUPT;
@@ -235,6 +242,9 @@ static enum tide_err restore(struct shard_state *state, uint32_t shard,
     state->incarnation = message->incarnation;
     atomic_store(&state->refuses_writes, message->refuses_writes);
     atomic_store(&state->is_attaching, message->is_attaching);
+    err = tide__archive_state_restore(state, message->archive);
+    if (err != TIDE_OK)
+        return err;
     return tide__catalog_apply(&state->marked, shard, tide_proto_slice(message->marked), true);
 }
 
@@ -246,7 +256,7 @@ enum tide_err tide__history_state_restore(struct shard_state *state, uint32_t sh
     enum tide_err err;
 
     if (bytes.len == 0) /* A checkpoint of 0.2.0 or earlier has none. */
-        return TIDE_OK;
+        return tide__archive_state_restore(state, NULL);
     message = tide_proto_read_new(&history__state__descriptor, bytes, &arena, &err);
     if (message != NULL)
         err = restore(state, shard, message);

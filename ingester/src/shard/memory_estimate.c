@@ -15,6 +15,8 @@
 #define CHECKPOINT_BYTES_PER_SERIES 128u
 /* It also lists the sealed chunks, with 8 bytes for about 60 samples. */
 #define CHECKPOINT_SAMPLES_PER_BYTE 7u
+/* It copies the backlogs of the WAL archive, and encodes that copy. */
+#define CHECKPOINT_BACKLOG_COPIES 2u
 
 /* The sum of some heads. Series and samples are only those of metrics. */
 struct heads_size {
@@ -58,18 +60,32 @@ static uint64_t frozen_bytes(const struct heads_size *size)
            size->samples / CHECKPOINT_SAMPLES_PER_BYTE;
 }
 
+static uint64_t backlog_bytes(struct shard_state *state)
+{
+    uint64_t bytes = 0;
+
+    pthread_mutex_lock(&state->archive.backlog_lock);
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
+        bytes += state->archive.backlogs[signal].records.len;
+    pthread_mutex_unlock(&state->archive.backlog_lock);
+    return bytes;
+}
+
 uint64_t tide__checkpoint_memory_bytes(struct shard_state *state)
 {
     const struct heads_size size = heads_measure(state, NULL);
 
-    return frozen_bytes(&size) + tide_min_u64(size.bytes, TIDE_FRAGMENTS_MEMORY_BYTES);
+    return frozen_bytes(&size) + tide_min_u64(size.bytes, TIDE_FRAGMENTS_MEMORY_BYTES) +
+           CHECKPOINT_BACKLOG_COPIES * backlog_bytes(state);
 }
 
 uint64_t tide__split_memory_bytes(struct shard_state *state)
 {
     const struct heads_size size = heads_measure(state, NULL);
 
-    return size.bytes + frozen_bytes(&size); /* The halves are copied by checkpoints. */
+    /* The halves are copied by checkpoints, and each inherits the backlogs. */
+    return size.bytes + frozen_bytes(&size) +
+           (CHECKPOINT_BACKLOG_COPIES + 2) * backlog_bytes(state);
 }
 
 /* The index is serialized, and a new one is read from that. It is up to half of a head, unless the

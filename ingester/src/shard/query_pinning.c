@@ -409,10 +409,21 @@ static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
     return tide_keys_contain(keys, wanted) && tide_keys_contain(wanted, keys);
 }
 
+/* Returns whether a shard of a single process has given keys to one that is not among shard_count.
+ * Its querier states no ranges, because it uses the routing of the ingester. */
+static bool has_unknown_child(const struct shard_state *state, uint32_t shard_count)
+{
+    const uint32_t epoch = state->routing_epoch;
+
+    return state->ingester->replicas == NULL && epoch != TIDE__EPOCH_RETIRED &&
+           epoch >= shard_count;
+}
+
 /* Leaves out the shards that would give wrong answers. One that is attaching lacks its blocks. If a
- * split has given one other keys than the querier expects, some would be missed, or read twice. */
-static enum tide_err drop_unfit(struct tide_pinned *pinned, const struct tide_query_limits *limits,
-                                struct tide_diag *diag)
+ * split has given one other keys than the querier expects, some would be missed, or read twice.
+ * shard_count is from before the shards were pinned. */
+static enum tide_err drop_unfit(struct tide_pinned *pinned, uint32_t shard_count,
+                                const struct tide_query_limits *limits, struct tide_diag *diag)
 {
     const bool has_expected = limits != NULL && limits->expected.count > 0;
     const uint32_t tenant_hash = has_expected ? tide_tenant_hash(pinned->tenant) : 0;
@@ -422,8 +433,9 @@ static enum tide_err drop_unfit(struct tide_pinned *pinned, const struct tide_qu
     for (size_t i = 0; i < pinned->count; i++) {
         const struct tide_pin pin = pinned->pins[i];
         const bool is_attaching = atomic_load(&pin.state->is_attaching);
-        const bool is_stale =
-            has_expected && !has_expected_keys(&pin, tenant_hash, &limits->expected);
+        const bool is_stale = has_expected
+                                  ? !has_expected_keys(&pin, tenant_hash, &limits->expected)
+                                  : has_unknown_child(pin.state, shard_count);
 
         if (err != TIDE_OK || (!is_attaching && !is_stale)) {
             pinned->pins[kept++] = pin;
@@ -454,18 +466,32 @@ static int by_keys(const void *a, const void *b)
     return (x->first > y->first) - (x->first < y->first);
 }
 
+/* Returns whether a shard may lack items that a query asks for, until it has replayed them. */
+static bool is_incomplete(struct shard_state *state, const struct tide_pin_request *select)
+{
+    struct time_range lacking;
+
+    if (!atomic_load(&state->archive.is_incomplete))
+        return false;
+    pthread_rwlock_rdlock(&state->lock);
+    lacking = state->archive.incomplete[select->signal];
+    pthread_rwlock_unlock(&state->lock);
+    return lacking.min_ms <= lacking.max_ms && lacking.min_ms <= select->max_ms &&
+           lacking.max_ms >= select->min_ms;
+}
+
 enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
                                 const struct tide_pin_request *select,
                                 const struct tide_query_limits *limits, struct tide_pinned *out,
                                 struct tide_diag *diag)
 {
-    const size_t count =
-        select->shards == NULL ? atomic_load(&ingester->shard_count) : select->shard_count;
+    const uint32_t shard_count = atomic_load(&ingester->shard_count);
+    const size_t count = select->shards == NULL ? shard_count : select->shard_count;
     enum tide_err err;
 
     *out = (struct tide_pinned){
         .ingester = ingester, .signal = select->signal, .tenant = select->tenant};
-    if (ingester->replicas != NULL && atomic_load(&ingester->shard_count) == 0)
+    if (ingester->replicas != NULL && shard_count == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
     out->pins = tide_mem_array(count, sizeof(*out->pins));
     if (out->pins == NULL)
@@ -479,14 +505,17 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
         err = pin_confirmed(ingester, select, count, limits, out, diag);
     TIDE_ASSERT(out->count <= count);
     if (err == TIDE_OK)
-        err = drop_unfit(out, limits, diag);
+        err = drop_unfit(out, shard_count, limits, diag);
     if (err == TIDE_OK)
         qsort(out->pins, out->count, sizeof(*out->pins), by_keys);
     if (err != TIDE_OK)
         tide_pinned_release(out);
-    for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)
+    for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++) {
+        if (is_incomplete(out->pins[i].state, select))
+            tide_query_note_incomplete(limits);
         out->pins[i].head =
             tide__state_head_use(out->pins[i].state, select->signal, select->tenant);
+    }
     return err;
 }
 

@@ -85,9 +85,8 @@ void tide__shard_drain(struct tide_shard *shard)
 
 void tide__shards_free(struct tide_ingester *ingester)
 {
-    const uint32_t shard_count = atomic_load(&ingester->shard_count);
-
-    for (uint32_t i = 0; ingester->shards != NULL && i < shard_count; i++)
+    /* A split that has failed may have left a shard beyond shard_count. */
+    for (uint32_t i = 0; ingester->shards != NULL && i < TIDE_SHARDS_MAX; i++)
         tide__shard_free(ingester->shards[i]);
     tide_mem_free(ingester->shards);
 }

@@ -12,7 +12,8 @@ static void set_first_range(struct tide_shard *shard)
     const struct tide_ingester *ingester = shard->ingester;
     struct shard_state *state = shard->state;
 
-    if (ingester->is_attached) { /* The splits were made before its log began. */
+    if (ingester->is_attached && shard->id < ingester->options.shard_count) {
+        /* These splits were made before its log began. */
         const struct tide_routing routing = {ingester->splits, ingester->initial_count,
                                              ingester->options.shard_count};
 
@@ -82,6 +83,7 @@ void tide__shard_free(struct tide_shard *shard)
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (shard->appliers[i] != NULL)
             shard->ingester->options.signals.of[i]->lifecycle->applier_free(shard->appliers[i]);
+    tide_buf_deinit(&shard->record);
     tide_mem_free(shard->replica_part);
     tide_mem_free(shard->blocks_part);
     tide_mem_free(shard->repair_part);

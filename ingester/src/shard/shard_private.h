@@ -6,6 +6,7 @@
 #ifndef TIDE_INGESTER_SHARD_SHARD_PRIVATE_H
 #define TIDE_INGESTER_SHARD_SHARD_PRIVATE_H
 
+#include "archive_records_private.h"
 #include "catalog_private.h"
 #include "command_table_private.h"
 #include "kv_private.h"
@@ -147,6 +148,7 @@ struct shard_state {
     int64_t selectors_ms; /* The reference time of retention by selector; INT64_MIN: not known. */
     struct kv kv;
     struct quotas quotas;
+    struct archive_state archive;
 
     /* For the applier alone: the loop thread of the shard, or the thread that restores it before
      * that. */
@@ -242,7 +244,8 @@ struct tide_shard {
 
     /* For the applier alone. */
     void *appliers[TIDE_SIGNALS];
-    uint64_t client_index; /* Index of the push that is applied; 0: no client waits for it. */
+    uint64_t client_index;  /* Index of the push that is applied; 0: no client waits for it. */
+    struct tide_buf record; /* Temporary memory of archive_backlog.c. */
 
     pthread_mutex_t freeze_lock; /* Level 1. Held while heads are frozen: each has one snapshot. */
 
@@ -338,6 +341,7 @@ struct tide_ingester {
     struct replicas *replicas; /* NULL: no cluster. */
     struct quota_state *quota;
     struct history_workers *history; /* NULL without an object store. */
+    struct archive *archive;         /* NULL without an object store. */
     struct blocks_state *blocks;
     struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
     struct service_state *service;
@@ -346,11 +350,11 @@ struct tide_ingester {
 
     /* ---- The routing of keys to shards ---- */
 
-    /* In a cluster 0 until the first map, and then it may rise. It includes a shard that is being
-     * split off. The next two are set before it. */
+    /* In a cluster 0 until the first map. It rises with each split, and in a cluster it includes a
+     * shard that is being split off. The next two are set before it. */
     _Atomic uint32_t shard_count;
     uint32_t initial_count;
-    struct tide_split_table *splits; /* Without a cluster, only those of an attached store. */
+    struct tide_split_table *splits; /* Without a cluster, only those that its store has had. */
     _Atomic uint32_t complete_count; /* shard_count without a shard that is being split off. */
     /* For each shard: the first of its children that is not durable yet; 0: all are. */
     _Atomic uint16_t pending_children[TIDE_SHARDS_MAX];
@@ -377,6 +381,11 @@ struct tide_ingester {
     _Atomic int64_t backfill_ms;
     /* Retention has deleted so many in shards that this node leads. Relaxed: a statistic. */
     _Atomic uint64_t samples_deleted;
+
+    /* Appliers keep records for the WAL archive. Relaxed: a push without one becomes a gap. */
+    _Atomic bool archives;
+    /* The size of the records of each signal in all backlogs. Relaxed: it only bounds memory. */
+    _Atomic uint64_t backlog_bytes[TIDE_SIGNALS];
 
     /* ---- Locks that keep the work of several folders apart ---- */
 
@@ -413,12 +422,27 @@ static inline void tide__catalog_note_change(struct tide_shard *shard)
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
 }
 
+/* ---- read_only.c ---- */
+
+/* Returns whether this process only reads the object stores. Threads: any. */
+bool tide__stores_are_read_only(const struct tide_ingester *ingester);
+
 /* ---- data_dir_metadata.c ---- */
 
 /* Sets identity_seed from the file DATA/store, which says what may never change about the
  * directory. Makes the file in a new directory. */
 TIDE_CHECK_RESULT enum tide_err tide__data_dir_open(struct tide_ingester *ingester,
                                                     struct tide_diag *diag);
+
+/* Adds the splits that a single process has repeated as a reader to its table, and gets the number
+ * of shards with them. Errors with diag: TIDE_ERR_CORRUPT; those of files. */
+TIDE_CHECK_RESULT enum tide_err tide__repeated_splits_read(struct tide_ingester *ingester,
+                                                           uint32_t *shard_count,
+                                                           struct tide_diag *diag);
+/* Stores those that lead to a routing. Errors with diag: those of files. */
+TIDE_CHECK_RESULT enum tide_err tide__repeated_splits_write(const struct tide_ingester *ingester,
+                                                            const struct tide_routing *routing,
+                                                            struct tide_diag *diag);
 
 /* The text files of the data directory have a line with their name and version, then lines of a key
  * and a value, then a checksum. */
@@ -867,7 +891,7 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_last_manifest(struct tide_shard *sha
 TIDE_CHECK_RESULT enum tide_err tide__apply_edit(struct tide_shard *shard,
                                                  const History__Edit *edit, enum tide_err *outcome);
 /* Appends a message history.State. For the applier. */
-void tide__history_state_write(const struct shard_state *state, struct tide_buf *out);
+void tide__history_state_write(struct shard_state *state, struct tide_buf *out);
 /* Reads it into a state that has its catalog already. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY.
  */
 TIDE_CHECK_RESULT enum tide_err
@@ -908,6 +932,10 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64
 TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
                                                      const Store__Deletion *deletion,
                                                      enum tide_err *outcome);
+/* Deletes the items of a tombstone in the shard's heads alone, and waits for that. Errors: those of
+ * tide_deletion_ops.delete_plan and of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__delete_in_heads(struct tide_shard *shard,
+                                                      const struct tide_tombstone *t);
 /* Writes the item of a deletion; the keys are for TIDE__ITEM_DELETE_PART. */
 void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
                           uint32_t last_key, struct tide_buf *item);

@@ -227,8 +227,7 @@ enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *sp
     if (split->shard <= state->routing_epoch)
         return TIDE_OK; /* A leader has proposed it again. */
     if (split->shard <= shard->id || split->shard >= TIDE_SHARDS_MAX ||
-        split->position <= state->range.first || split->position > state->range.last ||
-        shard->ingester->replicas == NULL) {
+        split->position <= state->range.first || split->position > state->range.last) {
         *outcome = TIDE_ERR_INVALID;
         return TIDE_OK;
     }
@@ -296,6 +295,7 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
     half->routing_epoch = upper ? 0 : whole->split_shard;
     if (upper) {
         half->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
+        tide__backlog_renumber(half, TIDE_RAFT_FIRST_CHECKPOINT, 0);
         tide__kv_deinit(&half->kv);           /* The KV store stays in the initial shards. */
         tide__uploads_deinit(&half->uploads); /* Their objects have the names of the parent. */
         for (enum tier tier = 0; tier < TIERS; tier++) /* It numbers its own manifests. */

@@ -42,6 +42,7 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
         atomic_init(&state->published_ms[i], INT64_MIN);
         atomic_init(&state->full_before_ms[i], INT64_MIN);
     }
+    tide__archive_state_init(&state->archive);
     pthread_rwlock_init(&state->lock, NULL);
     *out = state;
     return TIDE_OK;
@@ -102,6 +103,7 @@ void tide__state_unref(struct shard_state *state)
     tide__catalog_deinit(&state->blocks);
     tide__catalog_deinit(&state->marked);
     tide__uploads_deinit(&state->uploads);
+    tide__backlogs_deinit(state);
     tide__kv_deinit(&state->kv);
     tide__quotas_deinit(&state->quotas);
     tide__owner_tables_deinit(state);

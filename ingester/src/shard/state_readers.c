@@ -2,6 +2,7 @@
 
 #include "shard_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
@@ -119,6 +120,7 @@ struct head_totals tide__state_head_totals(struct shard_state *state, enum tide_
         totals.series += usage.series;
         totals.bytes += usage.bytes;
         totals.mapped_bytes += usage.mapped_bytes;
+        totals.refs_end = tide_max_u64(totals.refs_end, (uint64_t)head->ref_base + usage.refs);
     }
     pthread_rwlock_unlock(&state->lock);
     return totals;
@@ -183,14 +185,17 @@ struct state_summary tide__state_summary(struct shard_state *state)
     struct state_summary summary;
 
     pthread_rwlock_rdlock(&state->lock);
-    summary = (struct state_summary){.block_count = state->blocks.count,
-                                     .hot_bytes = state->blocks.hot_bytes,
-                                     .is_sealed = state->blocks.reserved_index != 0,
-                                     .has_settings =
-                                         state->settings.tenants_max != TIDE__TENANTS_MAX_NONE,
-                                     .future_skew_ms_max = state->settings.future_skew_ms_max,
-                                     .incarnation = state->incarnation,
-                                     .catalog_index = state->blocks.last};
+    summary = (struct state_summary){
+        .block_count = state->blocks.count,
+        .hot_bytes = state->blocks.hot_bytes,
+        .is_sealed = state->blocks.reserved_index != 0,
+        .replay = state->archive.replay,
+        .archive_floor = state->marked.archive_floor,
+        .awaits_listing = state->archive.incomplete[0].min_ms == INT64_MIN,
+        .has_settings = state->settings.tenants_max != TIDE__TENANTS_MAX_NONE,
+        .future_skew_ms_max = state->settings.future_skew_ms_max,
+        .incarnation = state->incarnation,
+        .catalog_index = state->blocks.last};
     pthread_rwlock_unlock(&state->lock);
     return summary;
 }
@@ -224,6 +229,16 @@ bool tide__state_lists_block(struct shard_state *state, struct tide_slice name)
     is_listed = tide__catalog_has(&state->blocks, name) || tide__catalog_has(&state->marked, name);
     pthread_rwlock_unlock(&state->lock);
     return is_listed;
+}
+
+int64_t tide__state_oldest_hot(struct shard_state *state, enum tide_signal_id signal)
+{
+    int64_t oldest_ms;
+
+    pthread_rwlock_rdlock(&state->lock);
+    oldest_ms = tide__oldest_hot_ms(&state->blocks, signal);
+    pthread_rwlock_unlock(&state->lock);
+    return oldest_ms;
 }
 
 size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id signal)

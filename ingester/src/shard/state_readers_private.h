@@ -48,6 +48,7 @@ uint32_t tide__state_head_count(struct shard_state *state, enum tide_signal_id s
 struct head_totals {
     uint64_t heads_with_items;
     uint64_t series, bytes, mapped_bytes;
+    uint64_t refs_end; /* No head has given out this reference, or a higher one. */
 };
 struct head_totals tide__state_head_totals(struct shard_state *state, enum tide_signal_id signal);
 
@@ -64,13 +65,16 @@ int64_t tide__state_ended_before(struct shard_state *state, enum tide_signal_id 
 /* ---- Single values ---- */
 
 struct state_summary {
-    size_t block_count; /* The live blocks of all signals. */
-    uint64_t hot_bytes; /* The size of those that are in the hot store. */
-    bool is_sealed;     /* A flush has begun, and not ended. */
-    bool has_settings;  /* The log has had settings. */
+    size_t block_count;  /* The live blocks of all signals. */
+    uint64_t hot_bytes;  /* The size of those that are in the hot store. */
+    bool is_sealed;      /* A flush has begun, and not ended. */
+    bool awaits_listing; /* It does not know yet which times it has to replay. */
+    bool has_settings;   /* The log has had settings. */
     int64_t future_skew_ms_max;
     uint64_t incarnation;
     uint64_t catalog_index; /* The last change of the catalog has this index. */
+    uint64_t replay;        /* See struct archive_state. */
+    uint64_t archive_floor; /* See struct catalog. */
 };
 /* Takes constant time. */
 struct state_summary tide__state_summary(struct shard_state *state);
@@ -83,6 +87,8 @@ struct tide_slice tide__state_owner_label(struct shard_state *state, struct tide
 bool tide__state_has_block(struct shard_state *state, struct tide_slice name);
 /* Returns whether it has a live or a marked one. */
 bool tide__state_lists_block(struct shard_state *state, struct tide_slice name);
+/* Does what tide__oldest_hot_ms() does. It goes through the whole catalog. */
+int64_t tide__state_oldest_hot(struct shard_state *state, enum tide_signal_id signal);
 /* Returns the number of live blocks of a signal. It goes through the whole catalog. */
 size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id signal);
 

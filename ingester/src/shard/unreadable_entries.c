@@ -35,7 +35,8 @@ static uint8_t inner_kind(struct tide_slice item)
 {
     size_t at = 0;
 
-    at += at < item.len && item.ptr[at] == TIDE__ITEM_NO_NEW_SERIES;
+    at += at < item.len &&
+          (item.ptr[at] == TIDE__ITEM_NO_NEW_SERIES || item.ptr[at] == TIDE__ITEM_REPLAYED);
     at += at < item.len && item.ptr[at] == TIDE__ITEM_COMPRESSED;
     return at < item.len ? item.ptr[at] : 0;
 }

@@ -99,6 +99,8 @@ enum tide_err tide__deletion_await_adoption(const struct deletion *deletion)
 
 bool tide__deletion_retry(const struct deletion *deletion, enum tide_err *err)
 {
+    if (*err == TIDE_OK) /* What is replayed later would escape the deletion. */
+        *err = tide__call_require_complete(deletion->call);
     return tide_clock_mono_ms() < deletion->retry_until_ms &&
            tide__call_retry(deletion->call, err, &deletion->call->diag);
 }

@@ -1,8 +1,16 @@
 /* Deletes samples. Source: Prometheus documentation, "TSDB Admin APIs". */
 #include "deletion_private.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/number.h"
+#include "tide/base/rfc3339.h"
+#include "tide/model/downsample_overlap.h"
+
 /* Limits the regular expressions of all selectors, which are in memory together. */
 #define INSTRUCTIONS_MAX 2000000u
+/* A deletion works while the bucket is away, so it waits no longer than this for its warning. */
+#define WARNING_WAIT_MS 10000
 
 /* Returns whether one of `count` selections has a series. */
 static bool is_selected(const struct selection *selections, size_t count, struct tide_labels labels)
@@ -91,6 +99,78 @@ static enum tide_err delete_all(const struct deletion *deletion, const struct se
     return err;
 }
 
+/* ---- Downsampled data, which loses whole intervals ---- */
+
+/* Returns the finest resolution that selected series have around a time at which they have no raw
+ * samples, or 0. Errors count as 0, because a deletion may be the remedy for a damaged block. */
+static int64_t resolution_at(struct call *call, const struct selection *selections, size_t count,
+                             int64_t time_ms)
+{
+    const struct tide_source *source = &call->querier->source;
+    const int64_t coarsest_ms = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
+    unsigned resolutions_read[TIDE_OVERLAPS] = {0};
+
+    if (time_ms <= -TIDE_TIME_MS_MAX || time_ms >= TIDE_TIME_MS_MAX) /* The range is open. */
+        return 0;
+    for (size_t i = 0; i < count; i++) {
+        struct tide_select select = selections[i].select;
+        struct tide_diag ignored = {{0}};
+        struct tide_series_set *set;
+
+        select.present = false;
+        select.mint_ms = tide_downsample_interval_start(time_ms, coarsest_ms);
+        select.maxt_ms = tide_downsample_interval_end(time_ms, coarsest_ms);
+        select.downsample.resolutions_read = resolutions_read;
+        if (source->select(source->context, &select, &call->limits, &set, &ignored) == TIDE_OK)
+            set->ops->free(set);
+    }
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+        if ((resolutions_read[TIDE_OVERLAP_ANY] & 1u << i) != 0)
+            return tide_resolutions_ms[i];
+    return 0;
+}
+
+/* Says how far a deletion reaches beyond its range: in the response of a dry run, and otherwise in
+ * the log, since clients of Prometheus expect no body. */
+static void warn_of_edge(struct deletion *deletion, const char *direction, int64_t time_ms)
+{
+    char time[TIDE_RFC3339_TEXT_MAX];
+    struct tide_diag warning = {{0}};
+    struct tide_slice text;
+
+    tide_diag_set(&warning,
+                  "only downsampled data is left, which loses whole intervals, so the deletion "
+                  "reaches %s %s",
+                  direction, tide_rfc3339_write(time_ms, 1000, 3, time));
+    if (!deletion->is_dry_run) {
+        tide_log(TIDE_LOG_WARN, "querier", "a deletion exceeds its time range",
+                 "tenant=%.*s warning=%s", TIDE_SLICE_ARGS(deletion->scope.tenant), warning.text);
+        return;
+    }
+    text = tide__list_text(&deletion->warnings, tide_slice_str(warning.text));
+    (void)tide__list_add(&deletion->warnings, &text);
+}
+
+static void warn_of_whole_intervals(struct deletion *deletion, const struct selection *selections,
+                                    size_t count)
+{
+    const int64_t min_ms = deletion->scope.min_ms, max_ms = deletion->scope.max_ms;
+    struct tide_query_limits *limits = &deletion->call->limits;
+    const int64_t deadline_mono_ms = limits->deadline_mono_ms;
+    int64_t first_ms, last_ms;
+
+    limits->deadline_mono_ms = tide_clock_mono_ms() + WARNING_WAIT_MS;
+    first_ms = resolution_at(deletion->call, selections, count, min_ms);
+    last_ms = resolution_at(deletion->call, selections, count, max_ms);
+    limits->deadline_mono_ms = deadline_mono_ms;
+    if (first_ms != 0 && tide_downsample_interval_start(min_ms, first_ms) < min_ms)
+        warn_of_edge(deletion, "back to", tide_downsample_interval_start(min_ms, first_ms));
+    if (last_ms != 0 && tide_downsample_interval_end(max_ms, last_ms) > max_ms)
+        warn_of_edge(deletion, "up to", tide_downsample_interval_end(max_ms, last_ms));
+}
+
+/* ---- The request ---- */
+
 static size_t instructions_of(const struct tide_select *select)
 {
     size_t instructions = 0;
@@ -122,9 +202,11 @@ static enum tide_err serve(struct deletion *deletion)
             err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
                                 "the regular expressions are too large for a deletion: split them");
     }
-    if (err == TIDE_END)
+    if (err == TIDE_END) {
+        warn_of_whole_intervals(deletion, list.items, list.count);
         err = deletion->is_dry_run ? count_all(deletion, list.items, list.count)
                                    : delete_all(deletion, list.items, list.count);
+    }
     for (size_t i = 0; i < list.count; i++)
         tide__selection_end((struct selection *)list.items + i);
     tide__list_deinit(&list);

@@ -21,8 +21,6 @@ void tide__handle_unused(void *context, struct tide_http_exchange *x)
         const char *data;
     } answers[] = {
         {"/api/v1/notifications", "[]"},
-        /* Our own configuration is not for everybody who can reach the port. */
-        {"/api/v1/status/config", "{\"yaml\":\"\"}"},
         /* The log was replayed before the port opened. */
         {"/api/v1/status/walreplay", "{\"min\":0,\"max\":0,\"current\":0}"},
     };

@@ -382,9 +382,11 @@ void tide__handle_federate(void *context, struct tide_http_exchange *x)
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
-    do
+    do {
         err = gather_all(&items);
-    while (tide__call_retry(&call, &err, &call.diag));
+        if (err == TIDE_END && tide__call_require_complete(&call) != TIDE_OK)
+            err = TIDE_ERR_UNAVAILABLE;
+    } while (tide__call_retry(&call, &err, &call.diag));
     if (err == TIDE_END) {
         tide__list_sort(&items, compare, true);
         response(&items);

@@ -3,14 +3,17 @@
 #include "metric_usage_private.h"
 #include "series_list_private.h"
 
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/formats/remote_read.h"
 #include "tide/formats/write_encode.h"
 #include "tide/formats/write_request.h"
+#include "tide/model/downsample_overlap.h"
 
 /* Largest request: it has only matchers. */
 #define REQUEST_BYTES_MAX (4u << 20)
 #define FLUSH_BYTES (128u << 10)
+#define WARNING_INTERVAL_MS 60000
 
 struct reading {
     struct call *call;
@@ -23,6 +26,7 @@ struct reading {
     struct tide_buf chunks;          /* Scratch memory for frames. */
     struct tide_query_memory memory; /* For result and out. It owns the arena of the batch. */
     struct tide_downsample_hints downsample;
+    unsigned resolutions_read[TIDE_OVERLAPS]; /* See struct tide_downsample_hints. */
     bool reads_counts; /* The values of sums are replaced by their numbers of samples. */
     bool streaming;    /* The response has begun. */
 };
@@ -219,7 +223,9 @@ static enum tide_err read_query(struct reading *r, size_t query)
         if (set->count > 0)
             tide__metric_usage_record(call->querier->options.usage, call->tenant, select.matchers,
                                       select.matcher_count);
-        err = read_series(r, set, query);
+        err = tide__call_require_complete(call);
+        if (err == TIDE_OK)
+            err = read_series(r, set, query);
         set->ops->free(set);
     }
     if (err == TIDE_OK && !r->request.streamed) {
@@ -256,6 +262,19 @@ static void send_samples(struct reading *r, struct tide_buf *body)
     tide_buf_deinit(body);
 }
 
+/* The protocol has no place for a warning. */
+static void log_downsampled(const struct reading *r)
+{
+    static struct tide_log_limit warnings;
+
+    if (r->resolutions_read[TIDE_OVERLAP_ANY] != 0 && !r->downsample.is_exact &&
+        tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "querier",
+                 "only downsampled data is left for a part of a remote read, which gets the first "
+                 "and last sample of each interval",
+                 "tenant=%.*s", TIDE_SLICE_ARGS(r->call->tenant));
+}
+
 static void response(struct reading *r)
 {
     struct call *call = r->call;
@@ -269,6 +288,7 @@ static void response(struct reading *r)
         for (size_t i = 0; err == TIDE_OK && i < r->request.query_count; i++)
             err = read_query(r, i);
     } while (!r->streaming && tide__call_retry(call, &err, &call->diag));
+    log_downsampled(r);
     if (err == TIDE_OK && r->request.streamed)
         err = flush(r);
     if (r->streaming) {
@@ -304,6 +324,7 @@ static enum tide_err read_resolution(struct reading *r)
     if (resolution_ms != 0 && resolution_ms != tide_resolutions_ms[0] &&
         resolution_ms != tide_resolutions_ms[1])
         return tide__param_invalid(call, "resolution", "0, 5m or 1h");
+    r->downsample.resolutions_read = r->resolutions_read;
     r->downsample.resolution_max_ms = resolution_ms;
     r->downsample.is_exact = tide__param_text(call, "resolution").len > 0;
     if (aggregate.len == 0)

@@ -53,7 +53,9 @@ void tide__tempo_response_begin(struct response *response, struct call *call,
         add_warning(header, if_partial);
     if (result->stats.truncated > 0)
         add_warning(header, TIDE__TRACES_TRUNCATED);
-    if (tide__missing_any(call))
+    if (atomic_load(&call->limits.is_incomplete))
+        add_warning(header, TIDE__STILL_REPLAYING);
+    else if (tide__missing_any(call))
         add_warning(header, "some shards are missing");
     if (header[0] != '\0')
         tide_http_add_header(call->x, "Warning", header);

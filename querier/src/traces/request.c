@@ -171,7 +171,8 @@ enum tide_err tide__traces_get(struct call *call, struct tide_traces_result **ou
         return err;
     tide_traces_result_free(*out);
     *out = NULL;
-    return tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND, "trace not found");
+    err = tide__call_require_complete(call);
+    return err != TIDE_OK ? err : tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND, "trace not found");
 }
 
 void tide__traces_response_end(struct response *response, const struct tide_traces_result *result)

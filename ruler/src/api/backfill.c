@@ -202,8 +202,11 @@ static enum tide_err step(struct tide_ruler *ruler, struct request *request,
                                        .name = request->group,
                                        .is_logql = request->is_logql};
     const size_t at = tide__rule_set_find(&ruler->set, &wanted);
-    struct tide__backfill backfill = {
-        .times = times, .rule = request->rule, .steps = TIDE__BACKFILL_STEPS_MAX};
+    struct tide_diag warning = {{0}};
+    struct tide__backfill backfill = {.times = times,
+                                      .rule = request->rule,
+                                      .steps = TIDE__BACKFILL_STEPS_MAX,
+                                      .warning = &warning};
     struct tide__group_state state;
     enum tide_err err;
 
@@ -220,7 +223,10 @@ static enum tide_err step(struct tide_ruler *ruler, struct request *request,
     tide_json_field_i64(json, "nextMs", backfill.times.from_ms);
     tide_json_field_u64(json, "written", backfill.written);
     tide_json_field_u64(json, "refused", backfill.refused);
+    tide_json_field_u64(json, "skipped", backfill.skipped);
     tide_json_field_u64(json, "failed", backfill.failed);
+    if (warning.text[0] != '\0')
+        tide_json_field_str(json, "warning", warning.text);
     if (backfill.failed > 0)
         tide_json_field_str(
             json, "lastError",

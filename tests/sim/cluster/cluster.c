@@ -1,3 +1,4 @@
+#define _GNU_SOURCE /* fopencookie() */
 #include "cluster.h"
 
 #include "tide/base/assert.h"
@@ -15,6 +16,7 @@
 
 int ingester_count;
 static char settings[SETTINGS_MAX][SETTING_BYTES]; /* KEY=VALUE. An empty one ends them. */
+static char machine_settings[SIM_MACHINES_MAX][SETTINGS_MAX][SETTING_BYTES]; /* These win. */
 static bool uses_zones, has_all_roles, is_single, is_supervised[SIM_MACHINES_MAX];
 static char gateway_roles[64] = "distributor,querier";
 static struct {
@@ -24,21 +26,37 @@ static size_t file_count;
 
 /* ---- Settings ---- */
 
-void cluster_configure(const char *format, ...)
+TIDE_PRINTF(2, 0)
+static void configure(char list[SETTINGS_MAX][SETTING_BYTES], const char *format, va_list arguments)
 {
     char setting[SETTING_BYTES];
-    va_list arguments;
     size_t place = 0;
 
-    va_start(arguments, format);
     vsnprintf(setting, sizeof(setting), format, arguments);
-    va_end(arguments);
     sim_log("%s", setting);
-    while (settings[place][0] != '\0' &&
-           strncmp(settings[place], setting, strcspn(setting, "=") + 1) != 0)
+    while (list[place][0] != '\0' && strncmp(list[place], setting, strcspn(setting, "=") + 1) != 0)
         place++;
     TIDE_ASSERT(place + 1 < SETTINGS_MAX);
-    memcpy(settings[place], setting, strlen(setting) + 1);
+    memcpy(list[place], setting, strlen(setting) + 1);
+}
+
+void cluster_configure(const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    configure(settings, format, arguments);
+    va_end(arguments);
+}
+
+void cluster_configure_machine(const struct sim_machine *machine, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    configure(machine == NULL ? settings : machine_settings[machine - sim_machines], format,
+              arguments);
+    va_end(arguments);
 }
 
 void cluster_configure_owners(void)
@@ -125,6 +143,8 @@ void cluster_start(struct sim_machine *machine)
     if (!is_single)
         append_membership(machine, &line);
     cluster_append_settings("", &line);
+    for (size_t i = 0; machine_settings[machine - sim_machines][i][0] != '\0'; i++)
+        tide_buf_printf(&line, " --set %s", machine_settings[machine - sim_machines][i]);
     tide_buf_byte(&line, '\0');
     for (size_t i = 0; i < file_count; i++)
         sim_disk_provide(machine, files[i].name, files[i].text);
@@ -233,6 +253,35 @@ int cluster_run(struct sim_machine *machine, const char *format, ...)
     return machine->exit_status;
 }
 
+struct tee {
+    FILE *file;
+    struct tide_buf *copy;
+};
+
+static ssize_t tee_write(void *context, const char *bytes, size_t len)
+{
+    const struct tee *tee = context;
+
+    tide_buf_add(tee->copy, bytes, len);
+    fwrite(bytes, 1, len, tee->file);
+    fflush(tee->file);
+    return (ssize_t)len;
+}
+
+/* All simulated processes share the standard output of the real one. */
+int cluster_run_into(const char *arguments, struct tide_buf *out)
+{
+    struct tee tee = {stdout, out};
+    int status;
+
+    stdout = fopencookie(&tee, "w", (cookie_io_functions_t){.write = tee_write});
+    TIDE_ASSERT(stdout != NULL);
+    status = cluster_run(CONSOLE, "%s", arguments);
+    fclose(stdout);
+    stdout = tee.file;
+    return status;
+}
+
 int cluster_command(const char *format, ...)
 {
     char command[256];
@@ -271,6 +320,7 @@ struct response cluster_request(struct sim_machine *machine, const struct reques
             tide_buf_add(request->into, text, in.len - 1 - (size_t)(text - (const char *)in.ptr));
         }
         response.status = atoi((const char *)in.ptr + strlen("HTTP/1.0 "));
+        response.is_incomplete = strstr((const char *)in.ptr, "still being replayed") != NULL;
         response.json = json_loads(text, JSON_DECODE_INT_AS_REAL, NULL);
         snprintf(response.text, sizeof(response.text), "%.*s", (int)strcspn(text, "\n"), text);
     }

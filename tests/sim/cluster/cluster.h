@@ -23,6 +23,9 @@ extern int ingester_count;
 
 /* Adds KEY=VALUE to the configuration of all processes that start from now on. */
 void cluster_configure(const char *format, ...) TIDE_PRINTF(1, 2);
+/* Does the same for one machine, which then keeps its own value. NULL stands for all others. */
+void cluster_configure_machine(const struct sim_machine *machine, const char *format, ...)
+    TIDE_PRINTF(2, 3);
 /* Turns cost attribution on. Call it before the cluster is created. */
 void cluster_configure_owners(void);
 /* Gives the gateway one more role. Call it before the cluster is created. */
@@ -50,9 +53,10 @@ void cluster_allow_exit(const struct sim_machine *machine);
 void cluster_stop(struct sim_machine *machine, void (*how)(struct sim_machine *));
 
 struct response {
-    int status;     /* 0: there was no response. */
-    json_t *json;   /* The caller owns it. NULL if the body is not JSON. */
-    char text[400]; /* The beginning of the body. */
+    int status;         /* 0: there was no response. */
+    bool is_incomplete; /* It warns that the WAL archive is still being replayed. */
+    json_t *json;       /* The caller owns it. NULL if the body is not JSON. */
+    char text[400];     /* The beginning of the body. */
 };
 struct request {
     const char *tenant;
@@ -74,6 +78,8 @@ const json_t *cluster_status(void);
 /* Runs `tidemark` with these arguments as soon as a machine is free, and returns its exit status.
  */
 int cluster_run(struct sim_machine *machine, const char *format, ...) TIDE_PRINTF(2, 3);
+/* Runs `tidemark` on the console in the same way, and appends what is printed meanwhile. */
+int cluster_run_into(const char *arguments, struct tide_buf *out);
 /* Runs `tidemark cluster` on the console in the same way. */
 int cluster_command(const char *format, ...) TIDE_PRINTF(1, 2);
 /* Flushes and compacts everything. */

@@ -16,6 +16,8 @@
 /* A clone has up to three ingesters, on the last machines. */
 #define CLONES_MAX 3
 #define CLONES (&sim_machines[INGESTERS_MAX - CLONES_MAX])
+/* A write reaches the WAL archive within this time. */
+#define ARCHIVE_DELAY_US (15 * SIM_SECOND)
 
 /* Sends a request to which any response will do. */
 static void try_post(struct sim_machine *machine, const char *tenant, const char *path,
@@ -77,14 +79,21 @@ static const char *next_takeover(void)
 
 /* ---- Attaching ---- */
 
-/* A new installation refuses reads until it has adopted, so its results always count. */
-static void attach_anew(void)
+/* A new installation refuses reads until it has adopted, and warns until it has replayed. So its
+ * results always count. It must have the writes before archived_us, unless that is 0. */
+static void lose_disks_and_attach(int64_t archived_us)
 {
+    int64_t point_us;
+
     sim_log("disaster: all disks are lost");
     stop_all();
     for (int i = 0; i < ingester_count; i++)
         sim_disk_replace(&sim_machines[i]);
-    model_lose_disks();
+    point_us = stores_recovery_point();
+    /* An ingester without writes uploads nothing, so the point of its shards may be older. */
+    if (cluster_is_single() && archived_us != 0 && point_us < archived_us)
+        sim_fail("the WAL archive lacks writes before %.3f", (double)archived_us / SIM_SECOND);
+    model_lose_disks(point_us > archived_us ? point_us : archived_us);
     if (!stores_have_hot_bucket()) /* The marked blocks on the disks are lost. */
         model_forget_restorable();
     if (!cluster_is_single())
@@ -96,10 +105,18 @@ static void attach_anew(void)
 
 void disasters_lose_all_disks(void)
 {
+    int64_t archived_us = 0;
+
     if (sim_one_in(2))
         operations_leave_tombstones();
+    /* Without a fault since the last flush there is no gap, but a cold store gets flushes late. */
+    if (stores_have_hot_bucket() && sim_one_in(3)) {
+        stores_flush();
+        archived_us = sim_now();
+        sim_sleep(ARCHIVE_DELAY_US);
+    }
     await_bad_moment();
-    attach_anew();
+    lose_disks_and_attach(archived_us);
 }
 
 /* ---- Older copies ---- */
@@ -260,6 +277,7 @@ static void run_exact_clone_first(void)
     await_bad_moment();
     stop_all();
     take_snapshots(snapshots);
+    model_clone();
     queries_expect_results(false);
     invariants_expect_writer(NETWORK_CLONE);
     start_clones(snapshots);
@@ -332,14 +350,15 @@ void disasters_recover(void)
     await_silence();
     survivor->cut_off = 0;
     queries_expect_results(false);
+    await_silence(); /* Its late response may complete a write whose other part is lost. */
     model_roll_back(current_us, false);
     if (ingester_count > 3) /* It lacks some shards. */
-        model_lose_disks();
+        model_lose_disks(0);
     if (!recover_without_all_but(survivor)) {
         if (ingester_count == 3)
             sim_fail("the cluster cannot be recovered");
         /* The survivor may lack the cluster map. Then a new cluster has to attach. */
-        attach_anew();
+        lose_disks_and_attach(0);
         requests_expect_service(false);
     }
     start_all();

@@ -4,6 +4,8 @@
 
 #include "tide/base/knobs.h"
 
+#define MOVE_BATCHES_MAX 64
+
 /* Returns the value of a knob, which is in its range in so many percent of the seeds. */
 static int64_t draw(const char *name, int64_t standard, int64_t min, int64_t max, const char *unit,
                     int percent)
@@ -26,5 +28,9 @@ void knobs_draw(void)
 #define DRAW(name, type, standard, min, max, unit, reason)                                         \
     knobs.name = (type)draw(#name, standard, min, max, unit, percent);
     TIDE_KNOB_MAP(DRAW)
+    /* Writes wait while a segment is moved. A release needs a few syncs for that, but a large
+     * segment in tiny batches would need thousands. */
+    if (knobs.wal_move_bytes < knobs.wal_segment_bytes / MOVE_BATCHES_MAX)
+        knobs.wal_move_bytes = knobs.wal_segment_bytes / MOVE_BATCHES_MAX;
     sim_set_knobs(&knobs);
 }

@@ -1,5 +1,7 @@
 #include "model.h"
 
+#include "kinds/kinds.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
@@ -23,6 +25,7 @@ static struct {
     int64_t from_us, to_us;
 } losses[LOSSES_MAX];
 static int loss_count;
+static int64_t cloned_us = SIM_NEVER;
 
 struct client *model_add_client(struct client client)
 {
@@ -105,6 +108,9 @@ void model_begin_deletion(struct client *client, size_t count, const struct dele
             (deletion->series >= 0 && item->series != deletion->series) ||
             item->presence == ITEM_ABSENT)
             continue;
+        /* A deletion by ids misses an item that only the WAL archive has. */
+        if (item->presence == ITEM_PRESENT || kind_of(client)->is_metric)
+            item->was_undeleted = false;
         /* Only what was in blocks can be undeleted. */
         if (item->presence == ITEM_PRESENT && item->stored_us != SIM_NEVER)
             item->restorable_us = sim_now() + deletion_delay_us - UPTIME_ERROR_US;
@@ -177,6 +183,7 @@ void model_end_undelete(void)
     EACH_ITEM (item) {
         if (!item->was_deleted || item->presence == ITEM_PRESENT)
             continue;
+        item->was_undeleted = sim_now() >= item->restorable_us;
         if (sim_now() < item->restorable_us)
             set(item, ITEM_PRESENT);
         else
@@ -209,11 +216,23 @@ static bool is_in_store(const struct item *item)
            model_expectation(item, published_since_us) == ITEM_ABSENT;
 }
 
-static void note_loss(void)
+/* The other changes reach the store in manifests. */
+static bool is_archived(const struct client *client, const struct item *item, int64_t archived_us)
+{
+    return client->kind != CLIENT_DASHBOARDS && !item->was_deleted &&
+           model_expectation(item, archived_us) == ITEM_PRESENT;
+}
+
+static void note_loss(int64_t archived_us)
 {
     TIDE_ASSERT(loss_count < LOSSES_MAX);
-    losses[loss_count].from_us = stored_since_us;
+    losses[loss_count].from_us = archived_us > stored_since_us ? archived_us : stored_since_us;
     losses[loss_count++].to_us = sim_now();
+    /* The WAL archive may still have what was deleted in a head. The operator has wanted it back.
+     */
+    EACH_ITEM (item)
+        if (item->presence == ITEM_ABSENT && item->was_undeleted)
+            forget(item);
 }
 
 int model_loss_count(void)
@@ -229,17 +248,27 @@ bool model_may_have_lost(int64_t from_us, int64_t to_us)
     return false;
 }
 
-void model_lose_disks(void)
+void model_clone(void)
 {
-    note_loss();
+    cloned_us = sim_now();
+}
+
+bool model_was_cloned(int64_t from_us, int64_t to_us)
+{
+    return from_us <= cloned_us && cloned_us <= to_us;
+}
+
+void model_lose_disks(int64_t archived_us)
+{
+    note_loss(archived_us);
     EACH_ITEM (item)
-        if (!is_in_store(item))
+        if (!is_in_store(item) && !is_archived(owner, item, archived_us))
             forget(item);
 }
 
 void model_roll_back(int64_t snapshot_us, bool had_blocks)
 {
-    note_loss();
+    note_loss(0);
     EACH_ITEM (item) {
         /* The disks keep what they had, even if it was deleted after the snapshot. */
         const bool was_on_disks = had_blocks || item->stored_us >= snapshot_us;

@@ -26,6 +26,8 @@ struct item {
     enum presence presence;
     bool is_in_request; /* A request that changes it has not been acknowledged yet. */
     bool was_deleted;
+    bool
+        was_undeleted; /* An undelete has not had to bring it back, and no deletion has followed. */
 };
 
 /* Each has a file in kinds/. */
@@ -107,11 +109,13 @@ void model_end_undelete(void);
 void model_forget_restorable(void);
 /* Notes that the items which a retention has removed are back, and ends that retention. */
 void model_undelete_expired(struct client *client);
-/* Notes that only the object store is left. */
-void model_lose_disks(void);
+/* Notes that only the object store is left, whose WAL archive has the writes before a time. */
+void model_lose_disks(int64_t archived_us);
 /* Notes that only the object store is left, and the disks as they were at this time. had_blocks:
  * the hot store is on these disks. */
 void model_roll_back(int64_t snapshot_us, bool had_blocks);
+/* The disks are copied for a clone, whose blocks the original will adopt. */
+void model_clone(void);
 
 /* ---- For workloads that have a model of their own ---- */
 
@@ -119,5 +123,7 @@ void model_roll_back(int64_t snapshot_us, bool had_blocks);
 int model_loss_count(void);
 /* Returns whether one of these events may have undone a change from between these two times. */
 bool model_may_have_lost(int64_t from_us, int64_t to_us);
+/* Returns whether model_clone() was called between these two times. */
+bool model_was_cloned(int64_t from_us, int64_t to_us);
 
 #endif

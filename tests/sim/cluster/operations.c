@@ -165,9 +165,16 @@ static void delete_and_attach(void)
     reader_check();
 }
 
+static void maybe_split_and_flush(void)
+{
+    if (!cluster_is_single() && sim_one_in(2))
+        faults_split();
+    operations_delete_and_flush();
+}
+
 static void follow(void)
 {
-    reader_check_following(operations_delete_and_flush);
+    reader_check_following(maybe_split_and_flush);
 }
 
 /* Marks become due, and uploads expire. */

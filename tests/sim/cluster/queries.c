@@ -45,6 +45,10 @@ static enum presence expectation(const struct query *query, const struct item *i
         return ITEM_ABSENT;
     if (!query->ignores_retention && model_is_expired(query->client, item))
         return ITEM_UNCERTAIN;
+    /* The WAL archive may still have what was deleted in a head. The operator has wanted it back.
+     */
+    if (query->machine == READER && item->presence == ITEM_ABSENT && item->was_undeleted)
+        return ITEM_UNCERTAIN;
     if (item->presence == ITEM_ABSENT && item->changed_us < query->published_us)
         return ITEM_ABSENT;
     return model_expectation(item, query->since_us);

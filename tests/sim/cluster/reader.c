@@ -2,13 +2,14 @@
 
 #include "cluster.h"
 #include "faults.h"
-#include "manifests.h"
 #include "queries.h"
 
 #define POLL_US (200 * SIM_MS)
 #define POLLS_MAX (RECOVERY_US_MAX / POLL_US)
 /* A suspension lets the requests of a starting process time out, and it exits. */
 #define STARTS_MAX 10
+/* A reader has this long to adopt new manifests, and to repeat a split. */
+#define FOLLOW_US (20 * SIM_SECOND)
 
 static bool is_reserved;
 
@@ -23,7 +24,7 @@ static void reserve(void)
 static void append_read_only(struct tide_buf *options)
 {
     tide_buf_str(options, " --set blocks.read_only=true");
-    if (!cluster_is_single()) /* Only a cluster can serve shards that were split. */
+    if (!cluster_is_single()) /* Only a cluster takes over the settings in the store. */
         tide_buf_str(options, " --seeds reader:9095 --advertise reader:9095"
                               " --set cluster.replication_factor=1");
 }
@@ -40,28 +41,15 @@ static void start(struct tide_slice options)
     tide_buf_deinit(&line);
 }
 
-static int count_shards_with_manifests(void)
-{
-    int count = 0;
-
-    for (enum bucket bucket = 0; bucket < BUCKETS; bucket++)
-        for (int shard = 0; shard < MANIFEST_SHARDS_MAX; shard++)
-            count += newest_manifests[bucket][shard].id.number > 0;
-    return count;
-}
-
 static void start_and_await(struct tide_slice options)
 {
     const struct request ready = {.tenant = "operator", .path = "/-/ready"};
-    int starts = 0, shard_count = 0;
+    int starts = 0;
 
     sim_log("start a reader");
     for (int polls = 0; polls < POLLS_MAX; polls++) {
         struct response response;
 
-        if (shard_count != count_shards_with_manifests()) /* A reader cannot follow a split. */
-            sim_kill(READER);
-        shard_count = count_shards_with_manifests();
         if (!READER->is_running && starts++ == STARTS_MAX)
             sim_fail("the reader exits with status %d", READER->exit_status);
         if (!READER->is_running)
@@ -113,7 +101,7 @@ void reader_check_following(void (*meanwhile)(void))
     attach();
     meanwhile();
     faults_fast_forward(SIM_MINUTE); /* It looks for new manifests once a minute. */
-    sim_sleep(3 * SIM_SECOND);
+    sim_sleep(FOLLOW_US);
     compare_and_stop(model_stored_since(), 0);
 }
 

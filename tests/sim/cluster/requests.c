@@ -15,6 +15,8 @@ void requests_expect_service(bool is_expected)
 
 static bool has_succeeded(const struct request *request, const struct response *response)
 {
+    if (response->is_incomplete)
+        return false;
     if (request->may_be_rejected && (response->status == 400 || response->status == 422))
         return true;
     if (request->method == NULL)
@@ -36,7 +38,7 @@ struct outcome requests_send(struct sim_machine *machine, const struct request *
     /* Anything but a write gets the time to go on to other replicas by itself. */
     const bool is_write = request->body.len > 0 && request->into == NULL;
     const int64_t timeout_us = is_write ? ATTEMPT_US : OUTAGE_US_MAX;
-    const int64_t start_us = sim_now();
+    int64_t start_us = sim_now();
 
     for (int attempt = 0;; attempt++) {
         const int64_t sent_us = sim_now();
@@ -44,7 +46,9 @@ struct outcome requests_send(struct sim_machine *machine, const struct request *
         const int64_t since_us = start_us > expected_since_us ? start_us : expected_since_us;
         const char *failure = NULL;
 
-        if (must_be_served(machine, request) && sim_now() - since_us >= OUTAGE_US_MAX)
+        if (response.is_incomplete && attempt < ATTEMPTS_MAX) /* A replay takes its time. */
+            start_us = sim_now();
+        else if (must_be_served(machine, request) && sim_now() - since_us >= OUTAGE_US_MAX)
             failure = "no service for 10 s";
         else if (has_succeeded(request, &response))
             return (struct outcome){response.json, sent_us, response.status, attempt > 0};

@@ -2,6 +2,8 @@
 
 #include "cluster.h"
 
+#include "tide/base/thread.h"
+
 #include <inttypes.h>
 
 #define MIB (INT64_C(1024) * 1024)
@@ -12,7 +14,8 @@ static const struct {
     int64_t noise; /* So much growth over a month is no sign of a leak. */
 } resources[SIM_RESOURCES] = {
     [SIM_HEAP_BYTES] = {"bytes of memory", 128 * MIB, MIB},
-    [SIM_THREADS] = {"threads", 160, 4}, /* With all roles at work, a process has about 135. */
+    /* With all roles at work, a process has about 135, and more while a query fetches pages. */
+    [SIM_THREADS] = {"threads", 160 + TIDE_THREAD_IO_LOOP_MAX, 4},
     [SIM_DESCRIPTORS] = {"file descriptors", 256, 8},
     [SIM_STREAMS] = {"RPC streams", 128, 8},
     [SIM_DISK_BYTES] = {"bytes on disk", 128 * MIB, 16 * MIB}, /* A segment of the WAL. */

@@ -9,6 +9,7 @@
 #include "queries.h"
 #include "requests.h"
 #include "resources.h"
+#include "settings.h"
 #include "stale_reads.h"
 #include "timing.h"
 #include "workload.h"
@@ -345,6 +346,7 @@ const struct scenario scenarios[] = {
     {"busy-heads", busy_heads_run, .weight = 8},
     {"stale-reads", stale_reads_run, .weight = 2},
     {"corruption", corruption_run, .weight = 4},
+    {"settings", settings_run, .weight = 2},
     {"history", history_ordinary, .weight = 5},
     {"all-disks-lost", history_all_disks_lost, .weight = 5},
     {"rollback", history_rollback, .weight = 5},

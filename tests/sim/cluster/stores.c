@@ -6,8 +6,13 @@
 #include "workload.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/number.h"
+
+#include <stdio.h>
 
 #define OTHER_TENANTS_MAX 8
+/* The clocks of the machines are off by no more than this, unless they have a fault. */
+#define CLOCK_ERROR_US (100 * SIM_MS)
 
 static bool has_hot, has_cold;
 static const char *other_tenants[OTHER_TENANTS_MAX];
@@ -25,6 +30,8 @@ void stores_configure(bool has_hot_bucket, bool has_cold_bucket)
     has_hot = has_hot_bucket;
     has_cold = has_cold_bucket;
     invariants_begin();
+    if (sim_one_in(2))
+        cluster_configure("blocks.archive_interval=1s");
     if (has_hot)
         configure_bucket("blocks", "hot");
     if (has_cold) {
@@ -43,6 +50,30 @@ bool stores_have_hot_bucket(void)
 bool stores_have_bucket(void)
 {
     return has_hot || has_cold;
+}
+
+int64_t stores_recovery_point(void)
+{
+    struct tide_buf line = {0}, output = {0};
+    const char *text;
+    char time[32];
+    int64_t point_ms, point_us = 0;
+
+    tide_buf_str(&line, "store show");
+    cluster_append_settings("blocks.s", &line);
+    cluster_append_settings("tiering.s", &line);
+    tide_buf_byte(&line, '\0');
+    (void)cluster_run_into((const char *)line.ptr, &output);
+    tide_buf_byte(&output, '\0');
+    text = strstr((const char *)output.ptr, "all writes before ");
+    if (text != NULL && strstr(text, "perhaps only what was flushed") == NULL &&
+        sscanf(text, "all writes before %31[0-9T:Z-]", time) == 1 &&
+        tide_time_parse(tide_slice_str(time), &point_ms))
+        point_us = point_ms * SIM_MS - (sim_wall() - sim_now()) - CLOCK_ERROR_US;
+    sim_log("the recovery point is %.3f", (double)point_us / SIM_SECOND);
+    tide_buf_deinit(&line);
+    tide_buf_deinit(&output);
+    return point_us;
 }
 
 void stores_add_tenant(const char *tenant)

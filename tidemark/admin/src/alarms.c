@@ -4,6 +4,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 #include "tide/base/worker.h"
 
 #include "cluster.pb-c.h"
@@ -302,6 +303,39 @@ static void list_exceeded_memory(const Cluster__Status *known, struct tide_diag 
     }
 }
 
+/* Returns whether the file of an ingester is not the one that the cluster has applied. That also
+ * shows keys that were removed from it. */
+static bool has_other_file(const struct tide_cluster_map *map, const Cluster__Report *report)
+{
+    const struct tide_cluster_node *node = tide_cluster_map_node(map, report->node);
+
+    return node != NULL && tide_cluster_node_declares(node) && map->declared_hash != 0 &&
+           report->declaration_hash != 0 && report->declaration_hash != map->declared_hash;
+}
+
+/* Appends why the files are not applied, or which ingesters have another one. */
+static void list_other_files(const struct tide_cluster_status *status, struct tide_diag *out)
+{
+    const Cluster__Status *known = status->known;
+    size_t len = strlen(out->text);
+
+    if (known->settings_refusal[0] != '\0') {
+        const struct tide_slice reason = tide_slice_cut_utf8(
+            tide_slice_str(known->settings_refusal), sizeof(out->text) - len - sizeof("; "));
+
+        snprintf(out->text + len, sizeof(out->text) - len, "; %.*s", TIDE_SLICE_ARGS(reason));
+        return;
+    }
+    for (size_t i = 0; i < known->n_nodes; i++) {
+        const Cluster__NodeStatus *node = known->nodes[i];
+
+        len = strlen(out->text);
+        if (node->alive && node->report != NULL && has_other_file(status->map, node->report))
+            snprintf(out->text + len, sizeof(out->text) - len, "; node %u has another file",
+                     node->id);
+    }
+}
+
 struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
                                      enum tide_alarm alarm)
 {
@@ -316,6 +350,8 @@ struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
         (void)list_wrong_clocks(status, &out);
     if (alarm == TIDE_ALARM_MEMORY_EXCEEDED)
         list_exceeded_memory(status->known, &out);
+    if (alarm == TIDE_ALARM_SETTINGS_MISMATCH)
+        list_other_files(status, &out);
     if (alarm == TIDE_ALARM_QUORUM_IN_ONE_ZONE)
         (void)list_critical_zones(status->map, &out);
     for (size_t i = 0; alarm == TIDE_ALARM_UNHEALTHY_NODE && i < status->known->n_nodes; i++) {
@@ -364,7 +400,8 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
         counts[TIDE_ALARM_DISK_FILLING_UP] +=
             report->disk_full_ms != 0 && (int64_t)report->disk_full_ms < soon_ms;
         counts[TIDE_ALARM_NO_COMPACTOR] += report->no_compactor != 0;
-        counts[TIDE_ALARM_SETTINGS_MISMATCH] += report->settings_mismatched > 0;
+        counts[TIDE_ALARM_SETTINGS_MISMATCH] +=
+            report->settings_mismatched > 0 || has_other_file(status->map, report);
     }
     for (size_t i = 0; i < status->known->n_processes; i++)
         counts[TIDE_ALARM_SETTINGS_MISMATCH] += status->known->processes[i]->differing > 0;

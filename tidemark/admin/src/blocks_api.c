@@ -4,6 +4,7 @@
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/random.h"
 #include "tide/codec/json.h"
 #include "tide/object/migration.h"
 #include "tide/proto/proto.h"
@@ -320,6 +321,13 @@ static void edit_marks(const struct tide_blocks_api *api, struct tide_http_excha
     (void)tide_http_param(x, "tenant", &tenant);
     request.tenant = tide_proto_bytes(tenant);
     err = ask_all(api, request, add_counts, &sum, &diag);
+    /* Shards share the segments of the WAL archive, so all have to give up what one has deleted. */
+    if (err == TIDE_OK && request.ask == SHARD__REQUEST__METHOD__PURGE && sum.tombstones > 0) {
+        Shard__Request second = SHARD__REQUEST__INIT;
+
+        second.ask = SHARD__REQUEST__METHOD__PURGE_ARCHIVE;
+        err = ask_all(api, second, NULL, NULL, &diag);
+    }
     respond_begin(&json);
     tide_json_field_object(&json, "data");
     tide_json_field_i64(&json, "blocks", (int64_t)sum.blocks);
@@ -380,8 +388,10 @@ static void handle_purge(void *context, struct tide_http_exchange *x)
     Shard__Request request = SHARD__REQUEST__INIT;
     struct tide_diag diag = {""};
     bool force;
-    const enum tide_err err = read_choice(x, "force", "false", "true", &force, &diag);
+    enum tide_err err = read_choice(x, "force", "false", "true", &force, &diag);
 
+    if (err == TIDE_OK)
+        err = tide_random_bytes(&request.index, sizeof(request.index), &diag);
     request.ask = SHARD__REQUEST__METHOD__PURGE;
     request.force = force;
     if (err == TIDE_OK)

@@ -1,5 +1,7 @@
 #include "cluster_status_private.h"
 
+#include "tide/cluster/declaration.h"
+
 const char *tide__node_state_name(enum tide_node_state state)
 {
     static const char *const names[] = {"active", "draining", "drained", "removed"};
@@ -122,6 +124,18 @@ static bool is_control_group_changing(const struct tide_cluster_status *status)
     return voters < candidates && voters < CONTROL_VOTERS_MIN;
 }
 
+uint32_t tide_cluster_nodes_missing_for_drain(const struct tide_cluster_map *map)
+{
+    uint32_t active = 0;
+    bool is_draining = false;
+
+    for (uint32_t i = 0; i < map->node_count; i++) {
+        active += map->nodes[i].state == TIDE_NODE_ACTIVE;
+        is_draining = is_draining || map->nodes[i].state == TIDE_NODE_DRAINING;
+    }
+    return is_draining && active < map->replication ? map->replication - active : 0;
+}
+
 bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = status->map;
@@ -159,8 +173,38 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, map->is_splitting || map->planned_split != 0, "shards being split");
     problem_add(&problems, misled, "shards not led by their preferred leader");
     problem_add(&problems, draining, "draining nodes");
+    problem_add(&problems, tide_cluster_nodes_missing_for_drain(map),
+                "nodes too few for the replication factor, so the drain cannot finish");
     tide_diag_set(diag, "%s", problems.text);
     return problems.text[0] == '\0';
+}
+
+static bool depends_on(const struct tide_cluster_status *status,
+                       const struct tide_cluster_shard *group, uint32_t node)
+{
+    uint32_t voters = 0, alive = 0;
+    bool has_node = false;
+
+    for (uint32_t i = 0; i < group->replica_count; i++) {
+        const struct tide_cluster_replica *replica = &group->replicas[i];
+
+        if (replica->state == TIDE_REPLICA_JOINING || replica->state == TIDE_REPLICA_LEAVING)
+            continue;
+        voters++;
+        if (!tide__node_alive(status, TIDE_RAFT_NODE_OF(replica->id)))
+            continue;
+        alive++;
+        has_node = has_node || TIDE_RAFT_NODE_OF(replica->id) == node;
+    }
+    return has_node && alive < voters && alive == voters / 2 + 1;
+}
+
+bool tide_cluster_needs_node_for_quorum(const struct tide_cluster_status *status, uint32_t node)
+{
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(status->map); shard++)
+        if (depends_on(status, &status->map->shards[shard], node))
+            return true;
+    return depends_on(status, &status->map->control, node);
 }
 
 /* Entries that a replica may lack and still follow closely: under load there are always some. */
@@ -339,4 +383,23 @@ uint32_t tide__node_leads(const struct tide_cluster_status *status, uint32_t nod
         count += state.leader == node;
     }
     return count;
+}
+
+void tide__overrides_visit(const struct tide_cluster_map *map,
+                           void (*visit)(const struct tide_setting_pair *pair, void *context),
+                           void *context)
+{
+    struct tide_buf effective = {0}, declared = {0};
+
+    tide_cluster_map_effective(map, &effective);
+    if (tide_buf_ok(&effective) == TIDE_OK &&
+        tide_cluster_map_declared(map, &declared) == TIDE_OK) {
+        struct tide_slice left = tide_buf_view(&effective), right = tide_buf_view(&declared);
+        struct tide_setting_pair pair;
+
+        while (tide_settings_next_difference(&left, &right, &pair))
+            visit(&pair, context);
+    }
+    tide_buf_deinit(&effective);
+    tide_buf_deinit(&declared);
 }

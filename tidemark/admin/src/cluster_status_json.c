@@ -136,6 +136,31 @@ static void json_processes(const struct tide_cluster_status *status, struct tide
     tide_json_array_end(json);
 }
 
+static void json_value(const char *name, struct tide_slice value, struct tide_json *json)
+{
+    tide_json_key_str(json, name);
+    if (value.ptr == NULL)
+        tide_json_null(json);
+    else
+        tide_json_string(json, value);
+}
+
+void tide_setting_json(const struct tide_setting_pair *pair, const char *source,
+                       struct tide_json *json)
+{
+    tide_json_object_begin(json);
+    tide_json_field_string(json, "key", pair->key);
+    json_value("value", pair->left, json);
+    json_value("declared", pair->right, json);
+    tide_json_field_str(json, "source", source);
+    tide_json_object_end(json);
+}
+
+static void json_override(const struct tide_setting_pair *pair, void *json)
+{
+    tide_setting_json(pair, "override", json);
+}
+
 static void json_alarms(const struct tide_cluster_status *status, struct tide_json *json)
 {
     uint64_t counts[TIDE_ALARM_COUNT];
@@ -173,6 +198,9 @@ void tide_cluster_status_json(const struct tide_cluster_status *status, struct t
     json_alarms(status, &json);
     json_format(status, &json);
     json_migration(status, &json);
+    tide_json_field_array(&json, "overrides");
+    tide__overrides_visit(map, json_override, &json);
+    tide_json_array_end(&json);
     json_processes(status, &json);
     tide_json_field_array(&json, "nodes");
     for (uint32_t i = 0; i < map->node_count; i++)

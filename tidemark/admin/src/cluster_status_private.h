@@ -28,5 +28,9 @@ struct tide__store_migration {
     const char *failure;              /* Why a node cannot copy blocks; "" if all can. */
 };
 struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status);
+/* Calls visit with the effective and the declared value of each override. */
+void tide__overrides_visit(const struct tide_cluster_map *map,
+                           void (*visit)(const struct tide_setting_pair *pair, void *context),
+                           void *context);
 
 #endif

@@ -136,6 +136,13 @@ static void table_migration(const struct tide_cluster_status *status, FILE *out)
                 copying.failure);
 }
 
+static void table_override(const struct tide_setting_pair *pair, void *out)
+{
+    fprintf(out, "override: %.*s=%.*s (the files have %.*s)\n", TIDE_SLICE_ARGS(pair->key),
+            TIDE_SLICE_ARGS(tide_setting_text(pair->left)),
+            TIDE_SLICE_ARGS(tide_setting_text(pair->right)));
+}
+
 static void table_processes(const struct tide_cluster_status *status, FILE *out)
 {
     const struct tide_format_state *format = &status->map->format;
@@ -176,6 +183,7 @@ void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *o
     table_nodes(status, out);
     table_moved(status, out);
     table_processes(status, out);
+    tide__overrides_visit(map, table_override, out);
     fprintf(out, "\n%-6s %-7s %6s %10s  %s\n", "shard", "leader", "term", "series",
             "replicas (node, lag)");
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {

@@ -127,7 +127,7 @@ struct rule {
 /* Returns the first role that may use a method, or a kind of request to a shard. */
 static enum role role_for(const char *method)
 {
-#define REQUEST(name, handler, scope, role, transport, waiting)                                    \
+#define REQUEST(name, handler, scope, role, transport, waiting, audit)                             \
     {"/tide.Shard/Ask/" #name, ROLE_##role},
     static const struct rule requests[] = {TIDE_SHARD_REQUESTS(REQUEST)};
 #undef REQUEST

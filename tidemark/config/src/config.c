@@ -13,13 +13,13 @@
 #include <unistd.h>
 
 #define SELF_SCRAPE_MS_MIN 1000
+/* With less memory than this needs, the memory budget shrinks the cache. */
+#define BLOCKS_CACHE_BYTES_MIN ((uint64_t)256 << 20)
 #define BULK_HEAD_BYTES_MAX ((uint64_t)128 << 20)
 
 static uint32_t cores(void)
 {
-    long n = sysconf(_SC_NPROCESSORS_ONLN);
-
-    return n < 1 ? 1 : n > 256 ? 256 : (uint32_t)n;
+    return (uint32_t)tide_min_u64(tide_cpu_count(), 256);
 }
 
 /* Compaction has a low priority, so it may use all cores. A CPU quota ignores priorities, however:
@@ -27,7 +27,8 @@ static uint32_t cores(void)
 static uint32_t compaction_cores(void)
 {
     const uint64_t quota = tide_cpu_quota("");
-    const uint64_t count = quota < cores() ? (quota + 1) / 2 : cores();
+    const bool is_limited = quota < (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
+    const uint64_t count = is_limited ? (quota + 1) / 2 : cores();
 
     return count < TIDE_COMPACTOR_THREADS_MAX ? (uint32_t)count : TIDE_COMPACTOR_THREADS_MAX;
 }
@@ -46,6 +47,7 @@ static void set_computed_defaults(struct tide_config *c)
     c->query_concurrent_max = cores() * 2;
     c->query_threads = cores();
     c->query_cache_bytes_max = memory / 64;
+    c->blocks_cache_bytes_max = tide_max_u64(memory / 16, BLOCKS_CACHE_BYTES_MIN);
     c->memory_bytes_max = memory / 100 * TIDE_MEMORY_WRITE_LIMIT_PERCENT;
     c->logs_share.memory_bytes_max =
         memory / 16 < BULK_HEAD_BYTES_MAX ? memory / 16 : BULK_HEAD_BYTES_MAX;
@@ -221,19 +223,27 @@ void tide_config_deinit(struct tide_config *config)
     *config = (struct tide_config){.arena = NULL};
 }
 
+static bool is_reloaded(const struct config_key *key, bool in_cluster)
+{
+    if ((key->properties & CONFIG_RELOADS) != 0)
+        return true;
+    if (!in_cluster)
+        return (key->properties & CONFIG_RELOADS_STANDALONE) != 0;
+    /* The cluster's value applies, which follows the files of the ingesters. */
+    return (key->properties & CONFIG_CLUSTER_WIDE) != 0 &&
+           (key->properties & CONFIG_READ_AT_START) == 0;
+}
+
 size_t tide_config_restart_keys(const struct tide_config *running, const struct tide_config *next,
                                 struct tide_buf *out)
 {
-    /* A cluster-wide key does not wait for a restart either: the cluster's value applies. */
-    const unsigned applied =
-        CONFIG_RELOADS | (next->in_cluster ? CONFIG_CLUSTER_WIDE : CONFIG_RELOADS_STANDALONE);
     struct tide_buf before = {0}, after = {0};
     size_t count = 0;
 
     for (size_t i = 0; i < tide__config_root_table.count; i++) {
         const struct config_key *key = &tide__config_root_table.keys[i];
 
-        if (key->name == NULL || (key->properties & applied) != 0)
+        if (key->name == NULL || is_reloaded(key, next->in_cluster))
             continue;
         tide_buf_reset(&before);
         tide_buf_reset(&after);

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 /* The maximum number of a command's own options. */
-#define OWN_OPTIONS_MAX 8
+#define OWN_OPTIONS_MAX 12
 /* The maximum number of keys that have a flag. */
 #define FLAGS_MAX 24
 

@@ -22,7 +22,7 @@
 #define KIB UINT64_C(1024)
 #define MIB (1024 * KIB)
 
-/* Changes at run time: by `tidemark cluster set` in a cluster, else by a reload. */
+/* Changes at run time by a reload; in a cluster, when all ingesters have reloaded. */
 #define SHARED (CONFIG_CLUSTER_WIDE | CONFIG_RELOADS_STANDALONE)
 #define RULER (CONFIG_RULER | CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY)
 
@@ -125,15 +125,18 @@ static const struct config_key keys[] = {
     {NULL, CONFIG_STRING, AT(defaults.name), NULL, CONFIG_REQUIRED,
      .help = "The tenant ID, as in the `X-Scope-OrgID` header.",
      .tenant = "name"},
-    {"retention", CONFIG_RETENTION, RETENTION(METRICS, time_ms), "0s", SHARED,
+    {"retention", CONFIG_RETENTION, RETENTION(METRICS, time_ms), "0s",
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "Older samples are rejected and deleted. 0 keeps samples forever. A shorter retention "
              "deletes existing data only after a grace period of one hour.",
      .tenant = "retention", .flag = "--retention",
      .also_known_as = "retention_period compactor_blocks_retention_period"},
-    {"retention_size", CONFIG_SIZE, RETENTION(METRICS, bytes_max), "0", SHARED,
+    {"retention_size", CONFIG_SIZE, RETENTION(METRICS, bytes_max), "0",
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "If a tenant's blocks exceed this size, the oldest are deleted. 0 means no limit.",
      .tenant = "retention_size", .also_known_as = "retention_bytes"},
-    {"retention_selectors", CONFIG_LIST, LIST(defaults.retention_selectors), NULL, SHARED,
+    {"retention_selectors", CONFIG_LIST, LIST(defaults.retention_selectors), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "Series that are kept for a shorter or longer time than the others. A tenant's list "
              "replaces the global one.",
      .tenant = "retention_selectors", .items = &selectors, .max = CONFIG_SELECTORS_MAX},
@@ -207,9 +210,11 @@ static const struct config_key keys[] = {
     {"http.cors_origins", CONFIG_STRING, AT(http_cors_origins), NULL, 0,
      .help = "The origins that may use the API from a browser, separated by commas. `*` allows "
              "all."},
-    {"http.status_flags", CONFIG_BOOL, AT(http_status_flags), "false", 0,
-     .help = "Enables `/api/v1/status/flags`. Some versions of Grafana then treat Tidemark as "
-             "Thanos."},
+    {"http.status_flags", CONFIG_BOOL, AT(http_status_flags), "true", 0,
+     .help = "Enables `/api/v1/status/flags`. Turn it off if an old Grafana treats Tidemark as Thanos."},
+    {"http.status_scrape_interval", CONFIG_DURATION, AT(http_status_scrape_interval_ms), NULL, 0,
+     .help = "The scrape interval that `/api/v1/status/config` tells clients such as Kiali.",
+     .default_help = "that of `scraper.config_file` if the process scrapes, else `1m`"},
 
     /* ---- write ---- */
 
@@ -293,12 +298,13 @@ static const struct config_key keys[] = {
              "exact results."},
     {"query.max_concurrency", CONFIG_INTEGER, AT(query_concurrent_max), NULL,
      CONFIG_ZERO_IS_DEFAULT,
-     .help = "The maximum number of running queries per tenant. Further queries wait.",
-     .max = 1024, .flag = "--query.max-concurrency", .default_help = "twice the number of cores",
+     .help = "The maximum number of running queries per tenant. Further queries wait. One that "
+             "has had to wait for a bucket does not count.",
+     .max = 1024, .flag = "--query.max-concurrency", .default_help = "twice the number of cores or the CPU quota",
      .also_known_as = "concurrent_max"},
     {"query.threads", CONFIG_INTEGER, AT(query_threads), NULL, CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of threads that one query may use.",
-     .max = 256, .default_help = "the number of cores"},
+     .max = 256, .default_help = "the number of cores, or the CPU quota"},
     {"query.max_memory_per_query", CONFIG_SIZE, AT(query_memory_bytes_max), "1GiB", CONFIG_RELOADS,
      .help = "The memory limit of one query.",
      .min = MIB, .also_known_as = "memory_bytes_max"},
@@ -428,7 +434,7 @@ static const struct config_key keys[] = {
      .help = "Queries that are rejected. A tenant's list replaces the global one.",
      .tenant = "blocked_queries", .items = &blocked_queries, .max = 256},
     {"limits.max_global_exemplars_per_user", CONFIG_INTEGER, AT(exemplars_per_tenant_max), "100000",
-     CONFIG_CLUSTER_WIDE | CONFIG_ZERO_IS_DEFAULT,
+     CONFIG_CLUSTER_WIDE | CONFIG_READ_AT_START | CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of exemplars that are kept per tenant.",
      .max = 100000000, .also_known_as = "exemplars_per_tenant_max"},
     {"limits.max_future_skew", CONFIG_DURATION, AT(future_skew_ms_max), "10m", SHARED,
@@ -464,15 +470,18 @@ static const struct config_key keys[] = {
 
     /* ---- logs: storage ---- */
 
-    {"logs.retention", CONFIG_RETENTION, RETENTION(LOGS, time_ms), NULL, SHARED,
+    {"logs.retention", CONFIG_RETENTION, RETENTION(LOGS, time_ms), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "Older log lines are rejected and deleted. 0 keeps them forever. `retention` does not "
              "apply to logs. A shorter retention deletes only after a grace period of one hour.",
      .tenant = "logs_retention", .default_help = "forever"},
-    {"logs.retention_size", CONFIG_SIZE, RETENTION(LOGS, bytes_max), NULL, SHARED,
+    {"logs.retention_size", CONFIG_SIZE, RETENTION(LOGS, bytes_max), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "If a tenant's blocks of logs exceed this size, the oldest are deleted. 0 means no "
              "limit.",
      .tenant = "logs_retention_size", .default_help = "no limit"},
-    {"logs.retention_selectors", CONFIG_LIST, LIST(defaults.logs_retention_selectors), NULL, SHARED,
+    {"logs.retention_selectors", CONFIG_LIST, LIST(defaults.logs_retention_selectors), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "Streams that are kept for a shorter or longer time than the others. A tenant's list "
              "replaces the global one.",
      .tenant = "logs_retention_selectors", .items = &selectors, .max = CONFIG_SELECTORS_MAX,
@@ -491,24 +500,29 @@ static const struct config_key keys[] = {
 
     /* ---- traces: storage ---- */
 
-    {"traces.retention", CONFIG_RETENTION, RETENTION(TRACES, time_ms), NULL, SHARED,
+    {"traces.retention", CONFIG_RETENTION, RETENTION(TRACES, time_ms), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "Older spans are rejected and deleted. 0 keeps them forever. `retention` does not "
              "apply to traces. A shorter retention deletes only after a grace period of one hour.",
      .tenant = "traces_retention", .default_help = "forever", .also_known_as = "block_retention"},
-    {"traces.retention_size", CONFIG_SIZE, RETENTION(TRACES, bytes_max), NULL, SHARED,
+    {"traces.retention_size", CONFIG_SIZE, RETENTION(TRACES, bytes_max), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "If a tenant's blocks of traces exceed this size, the oldest are deleted. 0 means no "
              "limit.",
      .tenant = "traces_retention_size", .default_help = "no limit"},
-    {"traces.sample_after", CONFIG_RETENTION, AT(defaults.trace_sampling.after_ms), NULL, SHARED,
+    {"traces.sample_after", CONFIG_RETENTION, AT(defaults.trace_sampling.after_ms), NULL,
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "Tiered retention: of older traces, compaction keeps only those with an error, slow "
              "ones, those that exemplars point to, and a fraction of the rest. 0 keeps all. A "
              "change deletes only after a grace period of one hour.",
      .tenant = "traces_sample_after", .default_help = "never"},
-    {"traces.keep_slower_than", CONFIG_DURATION, AT(defaults.trace_sampling.slow_ms), "1s", SHARED,
+    {"traces.keep_slower_than", CONFIG_DURATION, AT(defaults.trace_sampling.slow_ms), "1s",
+     SHARED | CONFIG_HIGHER_DELETES,
      .help = "`traces.sample_after` keeps traces that take at least this long. 0 keeps none for "
              "being slow.",
      .tenant = "traces_keep_slower_than"},
-    {"traces.keep_fraction", CONFIG_FRACTION, AT(defaults.trace_sampling.fraction), "0.01", SHARED,
+    {"traces.keep_fraction", CONFIG_FRACTION, AT(defaults.trace_sampling.fraction), "0.01",
+     SHARED | CONFIG_LOWER_DELETES,
      .help = "`traces.sample_after` keeps this fraction of all other traces, by their ids.",
      .tenant = "traces_keep_fraction"},
     {"traces.head_memory_limit", CONFIG_SIZE, AT(traces_share.memory_bytes_max), NULL, 0,
@@ -627,9 +641,10 @@ static const struct config_key keys[] = {
     {"storage.min_free_disk_space", CONFIG_SIZE, AT(disk_free_bytes_min), "256MiB", 0,
      .help = "With less free disk space, writes get 503. Queries still work.",
      .min = MIB, .also_known_as = "disk_free_bytes_min"},
-    {"storage.repair_rate_limit", CONFIG_SIZE, AT(copy_bytes_per_s), "32MiB", 0,
-     .help = "The bytes per second at which an ingester copies missing blocks from its peers and "
-             "scrubs its own.",
+    {"storage.repair_rate_limit", CONFIG_SIZE, AT(copy_bytes_per_s), "1GiB", 0,
+     .help = "The most bytes per second at which an ingester copies missing blocks from its peers. "
+             "They send more slowly while that delays writes. It also limits scrubbing, which never "
+             "exceeds 32 MiB per second.",
      .min = 64 * KIB, .also_known_as = "copy_bytes_per_s"},
     {"storage.memory_limit", CONFIG_SIZE, AT(memory_bytes_max), NULL, CONFIG_RELOADS,
      .help = "With more resident memory, apart from that of queries and caches, writes get 503.",
@@ -643,7 +658,7 @@ static const struct config_key keys[] = {
              "ingesters' own disks, or `none` to keep all samples in memory. After a change, "
              "existing blocks are migrated to the new store.",
      .default_help = "`blocks` in `data_dir`; `cluster` in a cluster"},
-    {"blocks.flush_delay", CONFIG_DURATION, AT(blocks_flush_delay_ms), "1h", CONFIG_CLUSTER_WIDE,
+    {"blocks.flush_delay", CONFIG_DURATION, AT(blocks_flush_delay_ms), "1h", CONFIG_CLUSTER_WIDE | CONFIG_READ_AT_START,
      .help = "Samples are flushed from memory to a block this long after the end of their two-hour "
              "partition.",
      .also_known_as = "after"},
@@ -652,6 +667,11 @@ static const struct config_key keys[] = {
              "[can be undeleted](../how-to/undeleting.md). On a local disk that runs out of "
              "space, it goes earlier.",
      .default_help = "`48h`"},
+    {"blocks.archive_interval", CONFIG_DURATION, AT(blocks_archive_interval_ms), NULL, SHARED,
+     .help = "How often acknowledged writes are uploaded to the "
+             "[WAL archive](recovery.md#wal-archive), if `blocks.store` or `tiering.store` is outside "
+             "of the data directories. At least `1s`; `0` turns it off.",
+     .default_help = "`10s`"},
     {"blocks.read_only", CONFIG_BOOL, AT(blocks_read_only), NULL, CONFIG_CLUSTER_WIDE,
      .help = "[Follows another installation](../how-to/disaster-recovery.md#read-only) that writes to "
              "`blocks.store` and `tiering.store`, and changes nothing there.",
@@ -669,14 +689,15 @@ static const struct config_key keys[] = {
      .help = "With `blocks.read_only` and backups in `blocks.store`: the "
              "[backup to serve](../how-to/backup.md#serving-a-backup), as `tidemark restore --list` names it.",
      .default_help = "the newest one of all tenants"},
-    {"blocks.cache_size", CONFIG_SIZE, AT(blocks_cache_bytes_max), "256MiB", 0,
+    {"blocks.cache_size", CONFIG_SIZE, AT(blocks_cache_bytes_max), NULL, 0,
      .help = "The size of the cache for the pages of blocks that queries read. Ingesters have another "
              "quarter of it for logs.",
-     .min = MIB, .also_known_as = "cache_bytes_max"},
-    {"blocks.disk_cache_size", CONFIG_SIZE, AT(blocks_disk_cache_bytes_max), "1GiB", 0,
-     .help = "The size of the cache in `data_dir` for what queries read from the bucket of "
-             "`tiering.store`. If the key is given, it also serves a bucket in `blocks.store`. 0 "
-             "turns it off."},
+     .min = MIB, .default_help = "1/16 of the memory, and at least `256MiB`",
+     .also_known_as = "cache_bytes_max"},
+    {"blocks.disk_cache_size", CONFIG_SIZE, AT(blocks_disk_cache_bytes_max), NULL, 0,
+     .help = "The size of the cache in `data_dir` for what queries read from buckets. It shrinks "
+             "before the disk gets full. 0 turns it off.",
+     .default_help = "1/10 of the disk, and at most twice the memory"},
     {"blocks.compaction_concurrency", CONFIG_INTEGER, AT(blocks_compaction_concurrency), NULL,
      CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of shards that this process compacts at a time.",
@@ -693,11 +714,11 @@ static const struct config_key keys[] = {
              "little at scrape intervals of 30 s or more.",
      .default_help = "`false`"},
     {"blocks.retention_5m", CONFIG_RETENTION, RETENTION(METRICS, rows_ms[0]), NULL,
-     SHARED | CONFIG_ZERO_IS_UNLIMITED,
+     SHARED | CONFIG_LOWER_DELETES | CONFIG_ZERO_IS_UNLIMITED,
      .help = "How long data downsampled to 5 minutes is kept. 0 keeps it forever.",
      .tenant = "retention_5m", .default_help = "as `retention`"},
     {"blocks.retention_1h", CONFIG_RETENTION, RETENTION(METRICS, rows_ms[1]), NULL,
-     SHARED | CONFIG_ZERO_IS_UNLIMITED,
+     SHARED | CONFIG_LOWER_DELETES | CONFIG_ZERO_IS_UNLIMITED,
      .help = "How long data downsampled to 1 hour is kept. 0 keeps it forever.",
      .tenant = "retention_1h", .default_help = "as `retention`"},
     {"blocks.s3.endpoint", CONFIG_STRING, AT(s3.endpoint), NULL, SHARED,
@@ -897,18 +918,22 @@ static const struct config_key keys[] = {
      .max = TIDE_CLUSTER_ZONE_BYTES - 1, .flag = "--zone",
      .also_known_as = "instance_availability_zone"},
     {"cluster.replication_factor", CONFIG_INTEGER, AT(replication), "3",
-     CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
+     SHARED | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of replicas of each shard: 1, 3 or 5.",
      .max = 5, .also_known_as = "replication"},
     {"cluster.bootstrap", CONFIG_BOOL, AT(bootstrap), "true", 0,
      .help = "Whether this ingester may create a new cluster if it is a seed. With `false` it only joins an existing one."},
+    {"cluster.activate_on_start", CONFIG_BOOL, AT(activates_on_start), "false", 0,
+     .help = "Whether a draining or drained ingester takes replicas again when it starts. The Helm "
+             "chart sets this."},
     {"cluster.dead_node_timeout", CONFIG_DURATION, AT(dead_after_ms), "5m", 0,
      .help = "An ingester's replicas are replaced after it has been unreachable for this long. 0 "
              "means never.",
      .also_known_as = "dead_after"},
-    {"cluster.split_series", CONFIG_INTEGER, AT(split_series), "500000", 0,
-     .help = "A shard with more in-memory series is split. Shards are also split until they fill "
-             "all ingesters, and by the size and number of their blocks. 0 turns all of this off.",
+    {"cluster.split_series", CONFIG_INTEGER, AT(split_series), "4000000", 0,
+     .help = "A shard with more in-memory series is split, and a smaller one if its ingesters have "
+             "little memory. Shards are also split until they fill all ingesters, and by the size "
+             "and number of their blocks. 0 turns all of this off.",
      .max = 10000000},
     {"cluster.max_concurrent_moves", CONFIG_INTEGER, AT(moves_max), "8", CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of shards whose replicas are moved at a time.",

@@ -37,7 +37,10 @@ enum config_property {
     CONFIG_SECRET = 1 << 6,            /* Not accepted on the command line, which others can see. */
     CONFIG_ZERO_IS_DEFAULT = 1 << 7,   /* 0 selects the default. */
     CONFIG_ZERO_IS_UNLIMITED = 1 << 8, /* 0 is stored as the maximum of the member's type. */
-    CONFIG_RULER = 1 << 9              /* The ruler reads the value; there is no member. */
+    CONFIG_RULER = 1 << 9,             /* The ruler reads the value; there is no member. */
+    CONFIG_LOWER_DELETES = 1 << 10,  /* A lower value keeps less. A time or size of 0 keeps all. */
+    CONFIG_HIGHER_DELETES = 1 << 11, /* A higher value keeps less, and 0 keeps the least. */
+    CONFIG_READ_AT_START = 1 << 12   /* Although it is cluster-wide, an ingester reads it once. */
 };
 
 struct config_key {

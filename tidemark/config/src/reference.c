@@ -36,11 +36,9 @@ static const char introduction[] =
     "\n"
     "- *restart*: the process must be restarted.\n"
     "- *reload*: SIGHUP or `POST /-/reload` applies it.\n"
-    "- *cluster-wide*: all processes of a cluster share the value. A new cluster takes it from "
-    "its\n"
-    "  first seed; after that, `tidemark cluster set` changes it. The other word applies without "
-    "a\n"
-    "  cluster.\n";
+    "- *cluster-wide*: all processes of a cluster share the value. It changes when\n"
+    "  [all ingesters have it](../how-to/configuration.md#cluster-settings), unless it is "
+    "overridden.\n";
 
 /* Returns the length of a name's part up to its first dot. */
 static size_t first_part(const char *name)
@@ -90,6 +88,23 @@ static void write_default(const struct config_table *table, const struct config_
         tide_buf_str(out, key->default_help);
 }
 
+/* Returns how a new value of a key takes effect. */
+static const char *change_of(const struct config_key *key)
+{
+    const unsigned has = key->properties;
+    const bool is_cluster_wide = (has & CONFIG_CLUSTER_WIDE) != 0;
+
+    if ((has & CONFIG_REQUIRED) != 0)
+        return "";
+    if ((has & CONFIG_RELOADS) != 0)
+        return "reload";
+    if ((has & CONFIG_RELOADS_STANDALONE) != 0)
+        return is_cluster_wide ? "reload" : "reload; restart in a cluster";
+    if (is_cluster_wide && (has & (CONFIG_MAP_FIELD | CONFIG_READ_AT_START)) == 0)
+        return "restart; reload in a cluster";
+    return "restart";
+}
+
 static void write_row(const struct config_table *table, const struct config_key *key,
                       bool with_change, struct tide_buf *out)
 {
@@ -100,12 +115,7 @@ static void write_row(const struct config_table *table, const struct config_key 
     tide_buf_str(out, " | ");
     write_default(table, key, out);
     if (with_change)
-        tide_buf_printf(out, " | %s%s",
-                        (has & CONFIG_REQUIRED) != 0             ? ""
-                        : (has & CONFIG_RELOADS) != 0            ? "reload"
-                        : (has & CONFIG_RELOADS_STANDALONE) == 0 ? "restart"
-                        : (has & CONFIG_CLUSTER_WIDE) != 0       ? "reload"
-                                                                 : "reload; restart in a cluster",
+        tide_buf_printf(out, " | %s%s", change_of(key),
                         (has & CONFIG_CLUSTER_WIDE) != 0 ? ", cluster-wide" : "");
     tide_buf_printf(out, " | %s", key->help);
     if (key->flag != NULL && !table->of_tenant)

@@ -2,12 +2,18 @@
 #include "resolve_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/cluster/settings.h"
+#include "tide/cluster/declaration.h"
+
+#include <stdio.h>
+#include <stdlib.h>
 
 #define STORE "blocks.store"
 #define COLD_STORE "tiering.store"
 #define BACKUP_STORE "backup.store"
 #define DELETION_DELAY_MS (48 * INT64_C(3600000))
+/* An upload may take five seconds, and writes still reach the store within 15. */
+#define ARCHIVE_INTERVAL_MS 10000
+#define ARCHIVE_INTERVAL_MS_MIN 1000
 #define TIERING_AFTER_MS (INT64_C(30) * 24 * 3600 * 1000)
 #define TIERING_INTERVAL_MS 60000
 
@@ -127,6 +133,12 @@ enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_dia
      * have the key. */
     if (tide__config_given(c->values, "blocks.deletion_delay") == NULL)
         c->blocks_deletion_delay_ms = DELETION_DELAY_MS;
+    if (tide__config_given(c->values, "blocks.archive_interval") == NULL) /* Likewise for 0.3.0. */
+        c->blocks_archive_interval_ms = ARCHIVE_INTERVAL_MS;
+    if (c->blocks_archive_interval_ms > 0 &&
+        c->blocks_archive_interval_ms < ARCHIVE_INTERVAL_MS_MIN)
+        return tide__config_fail(c->values, "blocks.archive_interval", diag,
+                                 "must be at least 1s, or 0");
     c->cold_store.is_read_only = c->blocks_read_only;
     c->blocks_store_is_default = c->blocks_store == NULL && !c->in_cluster;
     if (c->blocks_store_is_default) {
@@ -309,4 +321,78 @@ enum tide_err tide_config_settings_normalize(struct tide_slice settings, struct 
     err = tide__config_settings_write(config.values, true, out);
     tide_config_deinit(&config);
     return err;
+}
+
+enum tide_err tide_config_default_declaration(struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct config_key *replication =
+        tide__config_key_find(&tide__config_root_table, TIDE_SLICE(TIDE_SETTING_REPLICATION));
+    struct tide_buf settings = {0};
+    const enum tide_err err = tide_config_settings_normalize(TIDE_SLICE(""), &settings, diag);
+
+    tide_declaration_write(tide_buf_view(&settings),
+                           (uint32_t)strtoul(replication->fallback, NULL, 10), out);
+    tide_buf_deinit(&settings);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+void tide_config_keep_own_start_keys(struct tide_config *config, const struct tide_config *own,
+                                     struct tide_slice effective, struct tide_slice declared)
+{
+    for (size_t i = 0; i < tide__config_root_table.count; i++) {
+        const struct config_key *key = &tide__config_root_table.keys[i];
+
+        if ((key->properties & CONFIG_READ_AT_START) != 0 &&
+            tide_slice_eq(tide_settings_get(effective, tide_slice_str(key->name)),
+                          tide_settings_get(declared, tide_slice_str(key->name))))
+            memcpy((char *)config + key->offset, (const char *)own + key->offset, key->size);
+    }
+}
+
+/* ---- Comparing ---- */
+
+/* Returns the value that applies for a key. A tenant without one has the global value. */
+static struct tide_slice applied_value(struct tide_slice settings, struct tide_slice name,
+                                       const struct config_key *key)
+{
+    const struct tide_slice value = tide_settings_get(settings, name);
+
+    return value.ptr != NULL ? value : tide_settings_get(settings, tide_slice_str(key->name));
+}
+
+/* Returns a number that is higher if a value keeps more history. Without a value, that is all. */
+static uint64_t history_kept(const struct config_key *key, struct tide_slice text)
+{
+    char copy[64];
+    struct tide_config_value value = {.key = key, .text = copy};
+    struct tide_diag ignored = {""};
+
+    snprintf(copy, sizeof(copy), "%.*s", TIDE_SLICE_ARGS(text));
+    if (tide__config_scalar_parse(&value, &ignored) != TIDE_OK)
+        return UINT64_MAX;
+    if ((key->properties & CONFIG_HIGHER_DELETES) != 0)
+        return value.number == 0 ? 0 : UINT64_MAX - value.number;
+    if (key->type == CONFIG_FRACTION)
+        return value.number; /* The bits of positive doubles have the order of their values. */
+    return value.number == 0 ? UINT64_MAX : value.number;
+}
+
+bool tide_config_may_shorten_retention(struct tide_slice before, struct tide_slice after,
+                                       struct tide_slice key)
+{
+    struct tide_slice old_value, new_value;
+    struct config_path path;
+
+    if (tide__config_path_parse(key, &path, NULL) != TIDE_OK ||
+        (path.key->properties & (CONFIG_LOWER_DELETES | CONFIG_HIGHER_DELETES)) == 0)
+        return false;
+    old_value = applied_value(before, key, path.key);
+    new_value = applied_value(after, key, path.key);
+    if (tide_slice_eq(old_value, new_value))
+        return false;
+    /* Downsampled data without a retention of its own has that of the raw samples. */
+    if (path.key->type == CONFIG_LIST ||
+        (new_value.ptr == NULL && strstr(path.key->name, "blocks.") != NULL))
+        return true;
+    return history_kept(path.key, new_value) < history_kept(path.key, old_value);
 }

@@ -102,7 +102,7 @@ static void query_gauges(struct session *session, struct response *out)
     tide_buf_str(&expression, "max by (__name__) ({__name__=~\"");
     for (int i = 0; i < GAUGE_COUNT; i++)
         tide_buf_printf(&expression, "%s%s", i > 0 ? "|" : "", tide__doctor_gauge_names[i]);
-    tide_buf_str(&expression, "\"})");
+    tide_buf_str(&expression, "\"} >= 0)"); /* That leaves out those that are NaN. */
     if (tide_buf_ok(&expression) == TIDE_OK)
         query(session, tide_buf_view(&expression), out);
     else

@@ -51,6 +51,8 @@ static const char *const healthy[SOURCE_COUNT] = {
         GAUGE("tide_backup_last_success_timestamp_seconds", "1799999000") ","
         GAUGE("tide_ingester_object_store_unavailable", "0") ","
         GAUGE("tide_ingester_fenced_shards", "0") ","
+        GAUGE("tide_ingester_archive_lag_seconds", "4.2") ","
+        GAUGE("tide_ingester_archive_gap_seconds", "0") ","
         GAUGE("tide_ingester_blocks_missing", "0") ","
         GAUGE("tide_ingester_retention_grace_samples", "0") "]}}",
     [SOURCE_SELF_SCRAPES] = "{'data':{'result':[{'value':[1,'3']}]}}",
@@ -201,6 +203,10 @@ static const struct example examples[] = {
     FAILS("flushing", FLUSHES, "[]", "[{'value':[1,'2']}]",
           "Flushes to s3://history/a have failed"),
     UNKNOWN("flushing", GAUGES, "fenced_shards", "renamed", "tide_ingester_fenced_shards"),
+    FAILS("recovery-point", GAUGES, "'4.2'", "'90'", "last 90 seconds"),
+    FAILS("recovery-point", GAUGES, "gap_seconds'},'value':[1,'0", "gap_seconds'},'value':[1,'600",
+          "gap of 10m"),
+    FAILS("recovery-point", GAUGES, "archive_lag", "absent", "no WAL archive"),
     FAILS("lost-blocks", GAUGES, "missing'},'value':[1,'0", "missing'},'value':[1,'7", "least 7"),
     FAILS("lost-blocks", GAUGES, "'result':[",
           "'result':[" GAUGE("tide_ingester_blocks_lost", "2") ",", "least 2"),
@@ -443,7 +449,7 @@ static void test_report__exits_with_0_only_if_all_is_passed_or_accepted(void **s
     tide_buf_byte(&text, '\0');
     assert_non_null(strstr((const char *)text.ptr,
                            "accepted: deletion-delay\n  Seen:   blocks.deletion_delay is 1h.\n"));
-    assert_non_null(strstr((const char *)text.ptr, "0 unchecked, 3 accepted, 25 passed"));
+    assert_non_null(strstr((const char *)text.ptr, "0 unchecked, 3 accepted, 26 passed"));
     tide_buf_deinit(&text);
 }
 

@@ -12,14 +12,17 @@
 #include "prometheus.pb-c.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdio.h>
 
 /* The time range of one block, as Prometheus makes them. */
 #define SLICE_MS INT64_C(7200000)
+/* The shortest interval of downsampled data. */
+#define CHECK_STEP_MS INT64_C(300000)
 /* The longest time range that is skipped at once, in slices. */
 #define SLICES_MAX 65536
-/* The longest response with one label name. It may have a warning for each shard. */
-#define LABELS_BYTES_MAX ((size_t)16 << 20)
+/* The longest response with one label name or one series. It may have a warning for each shard. */
+#define JSON_BYTES_MAX ((size_t)16 << 20)
 
 _Static_assert(TIDE_OPTION_TEXTS_MAX <= TIDE_READ_QUERIES_MAX, "each selector needs a query");
 
@@ -28,6 +31,7 @@ struct tide_export {
     const char *dir;
     struct tide_promql selectors[TIDE_READ_QUERIES_MAX];
     struct tide_read_query queries[TIDE_READ_QUERIES_MAX]; /* Their matchers, and a slice. */
+    const char *texts[TIDE_READ_QUERIES_MAX];              /* The same as text, in `matchers`. */
     size_t query_count;
     struct tide_arena *matchers;
     struct tide_buf parameters; /* The selectors for a URL, each after "&match[]=". */
@@ -37,6 +41,7 @@ struct tide_export {
     struct tide_arena *frame;
     struct tide_tsdb_writer *writer; /* NULL: no samples of the slice have come yet. */
     uint64_t samples, blocks;
+    uint64_t warned_blocks; /* Blocks that may lack samples. */
 };
 
 /* ---- One slice ---- */
@@ -162,14 +167,13 @@ static enum tide_err export_slice(struct tide_export *export, struct tide_diag *
 
 /* ---- All ---- */
 
-static enum tide_err take_labels(void *context, struct tide_slice bytes, struct tide_diag *diag)
+static enum tide_err take_json(void *context, struct tide_slice bytes, struct tide_diag *diag)
 {
     struct tide_export *export = context;
 
     (void)diag;
     tide_buf_slice(&export->stream, bytes);
-    return export->stream.len > LABELS_BYTES_MAX ? TIDE_ERR_TOO_LARGE
-                                                 : tide_buf_ok(&export->stream);
+    return export->stream.len > JSON_BYTES_MAX ? TIDE_ERR_TOO_LARGE : tide_buf_ok(&export->stream);
 }
 
 /* Finds out whether the time range is certain to have no samples. It asks for label names, because
@@ -177,7 +181,7 @@ static enum tide_err take_labels(void *context, struct tide_slice bytes, struct 
  * a warning leaves the question open. */
 static enum tide_err check_empty(struct tide_export *export, bool *is_empty, struct tide_diag *diag)
 {
-    const struct tide_client_sink sink = {begin_slice, take_labels, export};
+    const struct tide_client_sink sink = {begin_slice, take_json, export};
     struct tide_client_answer answer = {.status = 0};
     struct tide_buf path = {0};
     enum tide_err err;
@@ -194,6 +198,60 @@ static enum tide_err check_empty(struct tide_export *export, bool *is_empty, str
                                               TIDE_SLICE("{\"status\":\"success\",\"data\":[]}"));
     tide_buf_deinit(&path);
     return err;
+}
+
+/* Sets `warning` if a query of the selector in the time range has one, or fails. Only a window
+ * that ends within downsampled data has a warning, so one ends in each interval of the slice: a
+ * millisecond before its end. */
+static void find_warning(struct tide_export *export, const char *selector,
+                         struct tide_diag *warning)
+{
+    const struct tide_client_sink sink = {begin_slice, take_json, export};
+    const int64_t last_ms = export->end_ms - 1;
+    const int64_t first_ms = export->start_ms + (last_ms - export->start_ms) % CHECK_STEP_MS;
+    struct tide_client_answer answer = {.status = 0};
+    struct tide_diag why = {{0}};
+    struct tide_buf path = {0};
+    const json_t *first;
+    json_t *root;
+    enum tide_err err;
+
+    tide_buf_printf(&path,
+                    "/api/v1/query_range?nocache=1&start=%.3f&end=%.3f&step=%" PRId64
+                    "ms&query=count(last_over_time(",
+                    (double)first_ms / 1000, (double)last_ms / 1000, CHECK_STEP_MS);
+    tide_buf_percent_encoded(&path, tide_slice_str(selector));
+    tide_buf_printf(&path, "%%5B%" PRId64 "ms%%5D))", CHECK_STEP_MS);
+    tide_buf_byte(&path, 0);
+    err = tide_buf_ok(&path);
+    if (err == TIDE_OK)
+        err = tide_client_get(export->client, (const char *)path.ptr, &sink, &answer, &why);
+    tide_buf_deinit(&path);
+    if (err != TIDE_OK || answer.status != 200) {
+        tide_diag_set(warning, "cannot check for downsampled data: %s",
+                      err == TIDE_OK ? answer.text : why.text);
+        return;
+    }
+    root = json_loadb((const char *)export->stream.ptr, export->stream.len, 0, NULL);
+    first = json_array_get(json_object_get(root, "warnings"), 0);
+    if (json_is_string(first))
+        tide_diag_set(warning, "%s", json_string_value(first));
+    json_decref(root);
+}
+
+/* Counts the block that was just written if it may lack samples, and says why for the first one.
+ * Remote read has no warnings, so a query asks whether only downsampled data is left. */
+static void check_block(struct tide_export *export)
+{
+    struct tide_diag warning = {{0}};
+
+    for (size_t i = 0; i < export->query_count && warning.text[0] == '\0'; i++)
+        find_warning(export, export->texts[i], &warning);
+    if (warning.text[0] == '\0')
+        return;
+    if (export->warned_blocks == 0)
+        fprintf(stderr, "tidemark export: warning: %s\n", warning.text);
+    export->warned_blocks++;
 }
 
 /* Refuses a folder that has blocks of this time range already. Otherwise the samples would be there
@@ -246,10 +304,12 @@ static enum tide_err export_all(struct tide_export *export, int64_t from_ms, int
             slices /= 2;
             continue;
         }
-        if (export->blocks > blocks)
+        if (export->blocks > blocks) {
+            check_block(export);
             slices = 1;
-        else if (slices < SLICES_MAX)
+        } else if (slices < SLICES_MAX) {
             slices *= 2;
+        }
         export->start_ms = export->end_ms;
     }
     return err;
@@ -261,9 +321,12 @@ static enum tide_err add_selector(struct tide_export *export, const char *text,
                                   struct tide_diag *diag)
 {
     struct tide_promql *selector = &export->selectors[export->query_count];
-    const enum tide_err err =
-        tide_promql_parse_selector(tide_slice_str(text), export->matchers, selector, diag);
+    enum tide_err err;
 
+    export->texts[export->query_count] = tide_arena_printf(export->matchers, "%s", text);
+    if (export->texts[export->query_count] == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_promql_parse_selector(tide_slice_str(text), export->matchers, selector, diag);
     if (err != TIDE_OK)
         return err;
     tide_buf_str(&export->parameters, "&match%5B%5D=");
@@ -317,11 +380,18 @@ enum tide_err tide_export_run(struct tide_export *export, const struct tide_expo
     enum tide_err err = tide_client_new(&options->client, &export->client, diag);
 
     export->dir = options->dir;
+    printf("exemplars, metadata and start timestamps are not exported\n");
     if (err == TIDE_OK)
         err = export_all(export, options->from_ms, options->to_ms, diag);
     tide_tsdb_writer_abort(export->writer);
     tide_client_free(export->client);
     printf("wrote %" PRIu64 " samples in %" PRIu64 " blocks\n", export->samples, export->blocks);
+    if (export->warned_blocks > 0)
+        fprintf(
+            stderr,
+            "tidemark export: %" PRIu64 " of the blocks have a warning. Of downsampled data, "
+            "they have only the first and last sample of each interval; a backup has all of it\n",
+            export->warned_blocks);
     if (err != TIDE_OK && export->blocks > 0) {
         printf("failed; resume with --from ");
         print_time(export->start_ms);

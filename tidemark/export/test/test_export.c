@@ -65,10 +65,13 @@ enum tide_err tide_client_get(struct tide_client *client, const char *path,
                               const struct tide_client_sink *sink, struct tide_client_answer *out,
                               struct tide_diag *diag)
 {
-    const double start_s = strtod(strstr(path, "start=") + strlen("start="), NULL);
-    const double end_s = strtod(strstr(path, "end=") + strlen("end="), NULL);
+    double start_s, end_s;
 
     (void)client;
+    if (strstr(path, "/api/v1/query_range?") != NULL)
+        return respond(TIDE_SLICE("{\"status\":\"success\"}"), sink, out, diag);
+    start_s = strtod(strstr(path, "start=") + strlen("start="), NULL);
+    end_s = strtod(strstr(path, "end=") + strlen("end="), NULL);
     if (samples_in(llround(start_s * 1000), llround(end_s * 1000)).count == 0)
         return respond(TIDE_SLICE("{\"status\":\"success\",\"data\":[]}"), sink, out, diag);
     return respond(TIDE_SLICE("{\"status\":\"success\",\"data\":[\"__name__\"]}"), sink, out, diag);

@@ -404,6 +404,14 @@ static int compare_tasks(const void *a, const void *b)
     return order != 0 ? order : tide_compare_u32(&x->part, &y->part);
 }
 
+static bool has_downsampled_task(const struct import_plan *plan)
+{
+    for (size_t i = 0; i < plan->task_count; i++)
+        if (plan->tasks[i].resolution_ms > 0)
+            return true;
+    return false;
+}
+
 enum tide_err tide__import_plan_make(const struct tide_import_options *options,
                                      struct import_plan *plan, struct tide_diag *diag)
 {
@@ -416,6 +424,10 @@ enum tide_err tide__import_plan_make(const struct tide_import_options *options,
         all += plan->tasks[i].share;
     for (size_t i = 0; i < plan->task_count; i++)
         plan->tasks[i].share /= all;
+    if (err == TIDE_OK && !options->verify && has_downsampled_task(plan))
+        fputs("tidemark import: downsampled data hides the raw samples that Tidemark has for the "
+              "same series and time; if it has some, end the import before them with --to\n",
+              stderr);
     return err;
 }
 

@@ -117,6 +117,9 @@ TIDE_CHECK_RESULT enum tide_err tide_otlp_read(struct tide_otlp_reader *reader,
 TIDE_CHECK_RESULT enum tide_err tide_otlp_labels(struct tide_otlp_reader *reader,
                                                  const struct tide_otlp_series *series,
                                                  struct tide_labels *out, struct tide_diag *diag);
+/* Returns how many attributes the last call of tide_otlp_labels() has truncated or left out. That
+ * happens only to those of target_info. */
+size_t tide_otlp_ignored_count(const struct tide_otlp_reader *reader);
 /* Gets the metadata of a metric, under its translated name. Valid until the next call. Returns
  * false if there is none. */
 bool tide_otlp_metadata(struct tide_otlp_reader *reader, const struct tide_otlp_metric *metric,

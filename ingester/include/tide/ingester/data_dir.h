@@ -28,6 +28,10 @@ struct tide_standalone_dir {
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_inspect_dir(const char *dir, struct tide_standalone_dir *out, struct tide_diag *diag);
 
+/* Returns whether a folder is a part of the data directory, and so is lost with it. A symbolic link
+ * or another file system in it is not. Paths that exist may be spelled in any way. */
+bool tide_ingester_dir_contains(const char *dir, const char *folder);
+
 /* Makes the directory of a standalone process that of the only node in a cluster's first map, with
  * the replicas that the map names. It cannot be undone. After a crash or an error, call it again
  * with the same map. Errors with diag: those of files and of the Raft log. */

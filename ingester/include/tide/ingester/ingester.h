@@ -148,6 +148,9 @@ struct tide_ingester_options {
     struct tide_tiering tiering;
     /* How long a block that retention or a deletion has removed can be undeleted. At least 0. */
     int64_t deletion_delay_ms;
+    /* How often applied pushes are uploaded to the WAL archive, if a store is outside the data
+     * directories (docs/design/wal-archive.md). 0: never. */
+    int64_t archive_interval_ms;
     /* The writer epoch with which this installation is to take its stores over, unless they have
      * reached it already (docs/design/history.md). 0: none. */
     uint32_t take_over;
@@ -172,7 +175,7 @@ struct tide_ingester_options {
                                      cluster. NULL: all samples stay in memory. */
     int64_t flush_delay_ms;       /* A partition of a signal is flushed this long after its end. */
     int64_t query_timeout_ms;     /* How long queries may read blocks that were replaced. */
-    uint64_t copy_bytes_per_s;    /* Rate limit for repair and scrubbing. 0: 32 MiB. */
+    uint64_t copy_bytes_per_s;    /* Rate limit for repair and scrubbing. 0: 1 GiB. */
     /* Returns what the memory policy has decided. NULL: memory has no limit. Threads: any. */
     struct tide_memory_decision (*memory)(void);
     /* Without a cluster: called with the store ID of the previous object store when its
@@ -187,11 +190,11 @@ struct tide_ingester_options {
 TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
                                                    struct tide_ingester **out,
                                                    struct tide_diag *diag);
-/* Changes retention, tenants, selectors, downsamples, deletion_delay_ms, take_over, tenants_max,
- * limits and future_skew_ms_max to those of options; its other fields are ignored. The leader of
- * each shard writes them into its log shortly afterwards, and they apply from that entry on. If
- * they would delete existing data of the shard, the previous retention applies for another hour.
- * Threads: any. Errors: TIDE_ERR_NO_MEMORY: nothing changes. */
+/* Changes retention, tenants, selectors, downsamples, deletion_delay_ms, archive_interval_ms,
+ * take_over, tenants_max, limits and future_skew_ms_max to those of options; its other fields are
+ * ignored. The leader of each shard writes them into its log shortly afterwards, and they apply
+ * from that entry on. If they would delete existing data of the shard, the previous retention
+ * applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY: nothing changes. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
@@ -217,6 +220,9 @@ uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
  * follow the store. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_check_history(struct tide_ingester *ingester,
                                                             struct tide_diag *diag);
+/* Uploads what the WAL archive lacks, unless the last upload has failed. It is for a process that
+ * is about to stop, and waits for the store. */
+void tide_ingester_archive_now(struct tide_ingester *ingester);
 /* Takes a checkpoint of every shard, and waits until all are taken. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester,
                                                          struct tide_diag *diag);

@@ -8,14 +8,27 @@
 
 #include <stdio.h>
 
+/* What each command that gives up lost blocks tells the operator. */
+#define TIDE_GIVEN_UP_BLOCKS_WARNING                                                               \
+    "Restore the times of the blocks that are given up soon, because backup.keep and --keep go "   \
+    "on "                                                                                          \
+    "deleting the backups that have them. If such a block was downsampled, its downsampled "       \
+    "blocks "                                                                                      \
+    "stay, and queries read them in place of the restored samples.\n"
+
 /* Everything is borrowed during the call. */
 struct tide_offline_options {
     struct tide_objects_options hot, cold; /* A url of NULL: there is no such store. */
     /* `hot` is the folder of one ingester of a cluster, which has only a part of the blocks. */
     bool is_of_ingester;
+    /* The hot store is in the data directory. A takeover then also depends on the manifests of the
+     * cold store, so a check and a repair go through those, too. */
+    bool is_hot_private;
     const char *backup_title; /* As in tide_ingester_options. */
     struct tide_signals signals;
-    bool is_quick;        /* Listed blocks are judged by their sizes, and are not read. */
+    bool is_quick;      /* Listed blocks are judged by their sizes, and are not read. */
+    bool reports_epoch; /* A takeover follows, so a repair names its epoch even if nothing changes.
+                         */
     const char *temp_dir; /* A folder that nobody else uses. Only for changes. */
     FILE *out;            /* Gets the report, which is for people. */
 };
@@ -42,5 +55,17 @@ TIDE_CHECK_RESULT enum tide_err tide_offline_repair(const struct tide_offline_op
 TIDE_CHECK_RESULT enum tide_err tide_offline_promote(const struct tide_offline_options *options,
                                                      bool applies, bool *has_changes,
                                                      struct tide_diag *diag);
+
+/* Moves all that a data directory has besides its stores into a new folder in it, and reports that.
+ * The next start finds a new data directory with a store. The caller holds the directory's lock,
+ * and may repeat the call after an error.
+ *
+ * stores  The addresses of all configured stores. Each may be NULL. `blocks` always stays.
+ *
+ * Errors with diag: those of files. */
+TIDE_CHECK_RESULT enum tide_err tide_offline_set_aside(const char *data_dir,
+                                                       const char *const *stores,
+                                                       size_t store_count, FILE *out,
+                                                       struct tide_diag *diag);
 
 #endif

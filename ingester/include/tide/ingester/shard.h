@@ -41,7 +41,10 @@ struct tide_push_bounds {
      * deferred: they must survive tide_flush_ops.flush_commit. */
     int64_t sealed_ms;
     bool defer_is_full; /* Reject a push with such items with TIDE_ERR_OVERLOADED. */
-    bool vacuums;       /* The value that tide_flush_commit.vacuums will have. */
+    /* The WAL archive may have items up to this time that the head lacks. INT64_MIN: it has none.
+     */
+    int64_t unreplayed_ms;
+    bool vacuums; /* The value that tide_flush_commit.vacuums will have. */
 };
 
 /* Returns the bounds for a push whose sender's clock showed clock_ms. */
@@ -84,6 +87,8 @@ struct tide_pin_request {
     struct tide_slice tenant; /* Empty: no heads are pinned. */
     const uint32_t *shards;   /* NULL: all. */
     size_t shard_count;
+    /* The query is incomplete if a shard still has to replay items between these times. */
+    int64_t min_ms, max_ms;
 };
 
 /* The states of some shards, which stay in memory until they are released. It may be moved by

@@ -94,10 +94,11 @@ enum tide_err tide__cluster_map_copy_room(const struct tide_cluster_map *map, ui
     /* Relaxed: the map holds it already. */
     if (copy->memory != NULL)
         atomic_fetch_add_explicit(&copy->memory->refs, 1, memory_order_relaxed);
-    copy->settings = copy->previous_store = (struct tide_buf){0};
+    copy->settings = copy->declared_patch = copy->previous_store = (struct tide_buf){0};
     tide_buf_slice(&copy->settings, tide_buf_view(&map->settings));
+    tide_buf_slice(&copy->declared_patch, tide_buf_view(&map->declared_patch));
     tide_buf_slice(&copy->previous_store, tide_buf_view(&map->previous_store));
-    if (tide_buf_ok(&copy->settings) != TIDE_OK || tide_buf_ok(&copy->previous_store) != TIDE_OK) {
+    if (copy->settings.failed || copy->declared_patch.failed || copy->previous_store.failed) {
         tide_cluster_map_free(copy);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -134,6 +135,7 @@ void tide_cluster_map_free(struct tide_cluster_map *map)
     tide_mem_free(map->nodes);
     tide_mem_free(map->shards);
     tide_buf_deinit(&map->settings);
+    tide_buf_deinit(&map->declared_patch);
     tide_buf_deinit(&map->previous_store);
     memory_release(map->memory);
     tide_mem_free(owned);
@@ -231,7 +233,8 @@ enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct
 
     if (fault == NULL)
         fault = splits_fault(map);
-    if (fault == NULL && !tide_settings_valid(tide_buf_view(&map->settings)))
+    if (fault == NULL && (!tide_settings_valid(tide_buf_view(&map->settings)) ||
+                          !tide_settings_valid(tide_buf_view(&map->declared_patch))))
         fault = "its settings are malformed";
     if (fault == NULL && (!tide_settings_valid(tide_buf_view(&map->previous_store)) ||
                           (map->previous_store.len == 0) != (map->previous_store_id == 0)))
@@ -403,6 +406,8 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.planned_parent = map->planned.parent;
     message.planned_position = map->planned.position;
     message.settings = tide_proto_bytes(tide_buf_view(&map->settings));
+    message.declared_patch = tide_proto_bytes(tide_buf_view(&map->declared_patch));
+    message.declared_hash = map->declared_hash;
     message.previous_store = tide_proto_bytes(tide_buf_view(&map->previous_store));
     message.previous_store_id = map->previous_store_id;
     message.format = map->format.level;
@@ -502,6 +507,8 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     map->planned_split = from->planned_split;
     map->planned = (struct tide_split){from->planned_parent, from->planned_position};
     tide_buf_slice(&map->settings, tide_proto_slice(from->settings));
+    tide_buf_slice(&map->declared_patch, tide_proto_slice(from->declared_patch));
+    map->declared_hash = from->declared_hash;
     tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
     map->previous_store_id = from->previous_store_id;
     map->format = (struct tide_format_state){.level = from->format,
@@ -533,9 +540,8 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
     if (!map_read(message, map))
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
                             "cluster map: a field is too long, missing or invalid");
-    else
-        err = tide_buf_ok(&map->settings) == TIDE_OK ? tide_buf_ok(&map->previous_store)
-                                                     : TIDE_ERR_NO_MEMORY;
+    else if (map->settings.failed || map->declared_patch.failed || map->previous_store.failed)
+        err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
         err = tide__cluster_map_check(map, diag);
     if (err == TIDE_OK)
@@ -654,4 +660,17 @@ enum tide_err tide__cluster_map_load(const char *path, struct tide_cluster_map *
         err = tide_diag_err(diag, err, "%s: %s", path, reason.text);
     tide_buf_deinit(&bytes);
     return err;
+}
+
+uint32_t tide__cluster_map_staying_count(const struct tide_cluster_map *map)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < map->node_count; i++) {
+        const enum tide_node_state state = map->nodes[i].state;
+
+        count +=
+            state != TIDE_NODE_DRAINING && state != TIDE_NODE_DRAINED && state != TIDE_NODE_REMOVED;
+    }
+    return count;
 }

@@ -35,4 +35,7 @@ TIDE_CHECK_RESULT enum tide_err tide__cluster_map_save(const char *path,
 TIDE_CHECK_RESULT enum tide_err
 tide__cluster_map_load(const char *path, struct tide_cluster_map **out, struct tide_diag *diag);
 
+/* Returns how many nodes are neither draining, drained nor decommissioned. They may be down. */
+uint32_t tide__cluster_map_staying_count(const struct tide_cluster_map *map);
+
 #endif

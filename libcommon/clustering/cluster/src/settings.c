@@ -56,31 +56,99 @@ struct tide_slice tide_settings_get(struct tide_slice settings, struct tide_slic
     return (struct tide_slice){NULL, 0};
 }
 
-static void add(const struct tide_setting *setting, struct tide_buf *out)
+/* ---- Comparing ---- */
+
+bool tide_settings_next_pair(struct tide_slice *left, struct tide_slice *right,
+                             struct tide_setting_pair *out)
 {
-    tide_buf_slice(out, setting->key);
+    struct tide_slice left_rest = *left, right_rest = *right;
+    struct tide_setting a, b;
+    const bool has_left = tide_settings_next(&left_rest, &a);
+    const bool has_right = tide_settings_next(&right_rest, &b);
+
+    *out = (struct tide_setting_pair){{NULL, 0}, {NULL, 0}, {NULL, 0}};
+    if (has_left && (!has_right || tide_slice_cmp(a.key, b.key) <= 0)) {
+        out->key = a.key;
+        out->left = a.value;
+        *left = left_rest;
+    }
+    if (has_right && (!has_left || tide_slice_cmp(b.key, a.key) <= 0)) {
+        out->key = b.key;
+        out->right = b.value;
+        *right = right_rest;
+    }
+    return has_left || has_right;
+}
+
+bool tide_setting_values_equal(struct tide_slice a, struct tide_slice b)
+{
+    return (a.ptr == NULL) == (b.ptr == NULL) && tide_slice_eq(a, b);
+}
+
+bool tide_settings_next_difference(struct tide_slice *left, struct tide_slice *right,
+                                   struct tide_setting_pair *out)
+{
+    while (tide_settings_next_pair(left, right, out))
+        if (!tide_setting_values_equal(out->left, out->right))
+            return true;
+    return false;
+}
+
+struct tide_slice tide_setting_text(struct tide_slice value)
+{
+    return value.ptr == NULL ? TIDE_SLICE("unset") : value;
+}
+
+/* ---- Changing ---- */
+
+static void add(struct tide_slice key, struct tide_slice value, struct tide_buf *out)
+{
+    tide_buf_slice(out, key);
     tide_buf_byte(out, '=');
-    tide_buf_slice(out, setting->value);
+    tide_buf_slice(out, value);
     tide_buf_byte(out, '\n');
+}
+
+/* Applies changes whose values, unless they are empty, begin with a prefix of so many bytes. */
+static void apply(struct tide_slice settings, struct tide_slice changes, size_t prefix_bytes,
+                  struct tide_buf *out)
+{
+    struct tide_setting_pair pair;
+
+    while (tide_settings_next_pair(&settings, &changes, &pair)) {
+        const struct tide_slice change = pair.right;
+
+        if (change.ptr == NULL)
+            add(pair.key, pair.left, out);
+        else if (change.len > 0)
+            add(pair.key, (struct tide_slice){change.ptr + prefix_bytes, change.len - prefix_bytes},
+                out);
+    }
 }
 
 void tide_settings_merge(struct tide_slice settings, struct tide_slice changes,
                          struct tide_buf *out)
 {
-    struct tide_setting old, change;
-    bool has_old = tide_settings_next(&settings, &old);
-    bool has_change = tide_settings_next(&changes, &change);
+    apply(settings, changes, 0, out);
+}
 
-    while (has_old || has_change) {
-        const int order = !has_old ? 1 : !has_change ? -1 : tide_slice_cmp(old.key, change.key);
+void tide_settings_patch(struct tide_slice settings, struct tide_slice patch, struct tide_buf *out)
+{
+    apply(settings, patch, strlen("+"), out);
+}
 
-        if (order < 0)
-            add(&old, out);
-        else if (change.value.len > 0)
-            add(&change, out);
-        if (order <= 0)
-            has_old = tide_settings_next(&settings, &old);
-        if (order >= 0)
-            has_change = tide_settings_next(&changes, &change);
-    }
+void tide_settings_patch_add(struct tide_slice key, struct tide_slice value, struct tide_buf *out)
+{
+    tide_buf_slice(out, key);
+    tide_buf_str(out, value.ptr == NULL ? "=" : "=+");
+    tide_buf_slice(out, value);
+    tide_buf_byte(out, '\n');
+}
+
+void tide_settings_diff(struct tide_slice from, struct tide_slice to, struct tide_buf *out)
+{
+    struct tide_setting_pair pair;
+
+    while (tide_settings_next_difference(&from, &to, &pair))
+        tide_settings_patch_add(pair.key, pair.right, out);
 }

@@ -493,6 +493,7 @@ enum tide_err tide_cluster_view_new(const struct tide_cluster_view_options *opti
         return TIDE_ERR_NO_MEMORY;
     tide_metric_register(&map_version);
     snprintf(view->zone, sizeof(view->zone), "%s", options->zone == NULL ? "" : options->zone);
+    view->bucket_age_ms = INT64_MAX;
     view->changed = options->changed;
     view->context = options->context;
     pthread_mutex_init(&view->lock, NULL);

@@ -109,6 +109,16 @@ bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
     return until_ms != 0 && tide_clock_mono_ms() < until_ms;
 }
 
+void tide_cluster_view_set_bucket_age(struct tide_cluster_view *view, int64_t age_ms)
+{
+    atomic_store_explicit(&view->bucket_age_ms, age_ms, memory_order_relaxed);
+}
+
+int64_t tide_cluster_view_bucket_age_ms(const struct tide_cluster_view *view)
+{
+    return atomic_load_explicit(&view->bucket_age_ms, memory_order_relaxed);
+}
+
 const char *tide_cluster_view_zone(const struct tide_cluster_view *view)
 {
     return view->zone;

@@ -61,6 +61,7 @@ struct tide_cluster_view {
     char zone[TIDE_CLUSTER_ZONE_BYTES];
     /* Until when the nodes with this remainder of their id are suspect. Relaxed: only a hint. */
     _Atomic int64_t suspect_until_ms[TIDE_CLUSTER_NODES_MAX];
+    _Atomic int64_t bucket_age_ms; /* Relaxed: only a hint. */
     struct tide__request_handler answerer;
     /* See tide_cluster_view_is_leaderless(). Changed under the lock. Relaxed: only a hint. */
     atomic_bool is_leaderless[LEADERS];

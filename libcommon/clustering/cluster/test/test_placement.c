@@ -262,6 +262,24 @@ static void test_placement__one_dead_of_three_and_no_other_drains_nothing(void *
     model_deinit(&model);
 }
 
+static void test_placement__group_0_shrinks_with_the_replication_factor(void **state)
+{
+    struct model model;
+
+    (void)state;
+    model_init(&model, 4, 3, 0, 8, 3);
+    model_set_state(&model, 1, TIDE_NODE_DRAINING);
+    model_set_state(&model, 2, TIDE_NODE_DRAINING);
+    assert_true(model_settle(&model, 500));
+    assert_int_equal(model.map->control.replica_count, 3);
+    model.map->replication = 1;
+    assert_true(model_settle(&model, 2000));
+    assert_int_equal(model.map->control.replica_count, 1);
+    assert_int_equal(tide_cluster_map_node(model.map, 1)->state, TIDE_NODE_DRAINED);
+    assert_int_equal(tide_cluster_map_node(model.map, 2)->state, TIDE_NODE_DRAINED);
+    model_deinit(&model);
+}
+
 static uint32_t replicas_on(const struct tide_cluster_map *map, uint32_t node)
 {
     uint32_t count = 0;
@@ -638,6 +656,7 @@ int main(void)
         cmocka_unit_test(test_placement__dead_nodes_are_replaced_when_there_is_another),
         cmocka_unit_test(test_placement__a_short_silence_moves_leads_only),
         cmocka_unit_test(test_placement__one_dead_of_three_and_no_other_drains_nothing),
+        cmocka_unit_test(test_placement__group_0_shrinks_with_the_replication_factor),
         cmocka_unit_test(test_placement__a_node_in_a_state_of_a_newer_program_keeps_its_replicas),
         cmocka_unit_test(test_placement__zones_are_mended_when_there_is_a_choice),
         cmocka_unit_test(test_placement__a_growing_cluster_forms_copysets),

@@ -94,8 +94,8 @@ static enum tide_err set(struct tide_cluster_map **map, const struct tide_cluste
 {
     struct tide_cluster_map *next = NULL;
     struct tide_diag diag = {""};
-    const enum tide_err err =
-        tide__settings_apply(*map, command, validate_settings, NULL, &next, &diag);
+    const struct tide__settings_change change = {.command = command, .validate = validate_settings};
+    const enum tide_err err = tide__settings_apply(*map, &change, &next, &diag);
 
     if (err != TIDE_OK || next == NULL)
         return err != TIDE_OK ? err : TIDE_END;

@@ -19,6 +19,10 @@
 static struct {
     struct tide_cluster_map *map;
     uint64_t series, bytes_per_second;
+    struct memory {
+        uint64_t limit_bytes; /* Each node has this limit. 0: it reports none. */
+        uint64_t series_bytes;
+    } memory;
     struct blocks {
         uint64_t bytes, count;
         uint64_t stream_bytes; /* Further bytes, which all have one key. */
@@ -30,7 +34,8 @@ static struct {
     Cluster__ShardReport shards[NODES_MAX][SHARDS_MAX], *lists[NODES_MAX][SHARDS_MAX];
 } c;
 
-static const struct tide_placement_options options = {8, 2, 500000, false};
+static const struct tide_placement_options options = {8, 2, TIDE_PLACEMENT_SPLIT_SERIES_DEFAULT,
+                                                      false};
 
 static void report_shard(const struct tide_routing *routing, uint32_t number)
 {
@@ -50,6 +55,7 @@ static void report_shard(const struct tide_routing *routing, uint32_t number)
         report->prepared_split = c.map->planned_split;
         report->n_members = shard->replica_count;
         report->series = c.series * tide_keys_count(keys) >> 32;
+        report->memory_bytes = report->series * c.memory.series_bytes;
         report->write_bytes_per_second = c.bytes_per_second * tide_keys_count(keys) >> 32;
         report->split_position = report->series_split_position =
             tide_position(7, keys.first + (uint32_t)(tide_keys_count(keys) / 2));
@@ -73,6 +79,7 @@ static void report(void)
     for (uint32_t i = 0; i < c.map->node_count; i++) {
         cluster__report__init(&c.reports[i]);
         c.reports[i].map_version = c.map->version;
+        c.reports[i].memory_limit_bytes = c.memory.limit_bytes;
         c.reports[i].disk_bytes = 1000 * GIB;
         c.reports[i].disk_free_bytes = 1000 * GIB - c.blocks.used_bytes;
         c.reports[i].shards = c.lists[i];
@@ -147,10 +154,57 @@ static void shards_follow_size_load_and_nodes(void **state)
     assert_int_equal(shards_for(6, 0, 50000000), 8);
 }
 
+static uint32_t shards_in(struct memory memory, uint64_t series)
+{
+    uint32_t count;
+
+    c.memory = memory;
+    count = shards_for(6, series, 1000);
+    c.memory = (struct memory){0};
+    return count;
+}
+
+static void shards_are_as_large_as_the_memory_allows(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_in((struct memory){54 * GIB, 300}, 100000000), 32);
+    /* More memory does not lift split_series. */
+    assert_int_equal(shards_in((struct memory){1000 * GIB, 300}, 100000000), 32);
+    assert_int_equal(shards_in((struct memory){8 * GIB, 300}, 100000000), 64);
+    /* Native histograms take more memory. */
+    assert_int_equal(shards_in((struct memory){54 * GIB, 4000}, 100000000), 128);
+    /* No shard of up to 500,000 series is split for its memory. */
+    assert_int_equal(shards_in((struct memory){GIB, 4000}, 8000000), 16);
+    /* A lower split_series holds even below that. */
+    assert_true(tide_placement_shard_series_max(100, (double)(54 * GIB), 300) == 100);
+}
+
+static void the_smallest_node_of_a_shard_decides_its_size(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_in((struct memory){54 * GIB, 300}, 24000000), 8);
+    assert_false(step());
+    c.reports[TIDE_RAFT_NODE_OF(c.map->shards[5].replicas[2].id) - 1].memory_limit_bytes = 8 * GIB;
+    assert_true(step());
+}
+
 /* Returns the report of the leader of a shard. */
 static Cluster__ShardReport *leader_report(uint32_t shard)
 {
     return &c.shards[TIDE_RAFT_NODE_OF(c.map->shards[shard].replicas[0].id) - 1][shard];
+}
+
+static void a_large_shard_is_split_when_its_references_get_scarce(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_in((struct memory){54 * GIB, 300}, 24000000), 8);
+    leader_report(5)->references_end = 1000000000;
+    assert_false(step());
+    leader_report(5)->references_end = 1500000000;
+    leader_report(6)->references_end = 2000000000;
+    leader_report(6)->series = 500000;
+    assert_true(step());
+    assert_int_equal(c.map->planned.parent, 5);
 }
 
 static void a_burst_of_writes_splits_no_shard(void **state)
@@ -208,7 +262,9 @@ static void shards_follow_their_blocks(void **state)
     assert_int_equal(shards_with((struct blocks){.bytes = 120 * GIB, .count = 20000}), 1);
     assert_int_equal(shards_with((struct blocks){.bytes = 900 * GIB}), 8);
     assert_int_equal(shards_with((struct blocks){.bytes = 900 * GIB, .in_s3 = true}), 1);
-    assert_int_equal(shards_with((struct blocks){.bytes = 50000 * GIB, .in_s3 = true}), 32);
+    /* The large blocks of samples split no shard in a bucket, but the small ones of logs do. */
+    assert_int_equal(shards_with((struct blocks){50000 * GIB, .count = 4000, .in_s3 = true}), 1);
+    assert_int_equal(shards_with((struct blocks){50000 * GIB, .count = 200000, .in_s3 = true}), 32);
     assert_int_equal(shards_with((struct blocks){.count = 70000}), 4);
     /* Rewriting the halves would fill the disks. */
     assert_int_equal(shards_with((struct blocks){.bytes = 800 * GIB, .used_bytes = 800 * GIB}), 1);
@@ -362,6 +418,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(shards_follow_size_load_and_nodes),
+        cmocka_unit_test(shards_are_as_large_as_the_memory_allows),
+        cmocka_unit_test(the_smallest_node_of_a_shard_decides_its_size),
+        cmocka_unit_test(a_large_shard_is_split_when_its_references_get_scarce),
         cmocka_unit_test(a_burst_of_writes_splits_no_shard),
         cmocka_unit_test(a_shard_without_a_write_rate_makes_no_other_seem_large),
         cmocka_unit_test(a_flushed_shard_makes_no_other_seem_large),

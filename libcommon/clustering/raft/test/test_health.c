@@ -150,6 +150,8 @@ static void test_health__finds_and_names_one_slow_node_which_then_recovers(void 
             assert_string_equal(fault_of(1), cases[i].name);
             run_ms(60000);
             assert_true(tide__health_peer_is_unhealthy(&nodes[0].health, 2));
+            assert_true(tide__health_slowest_ms(&nodes[0].health) >=
+                        cases[i].link_ms + cases[i].check.write_ms);
             nodes[1].check = fast;
             nodes[1].link_ms = 0;
             run_ms(6000);

@@ -15,4 +15,8 @@ TIDE_CHECK_RESULT enum tide_err tide__fetch(struct tide_cluster_view *view, uint
                                             const struct tide__fetch_limits *limits,
                                             const _Atomic bool *stop, struct tide_diag *diag);
 
+/* Limits the bytes a second that all files together may take, for tests. 0 removes the limit, which
+ * is the default. Threads: any. */
+void tide__fetch_server_limit_set(struct tide_fetch_server *server, uint64_t bytes_per_s);
+
 #endif

@@ -1,10 +1,12 @@
 /* Sends files to other nodes. One worker serves all transfers in turn, one piece at a time. It
  * skips transfers whose stream has no room, and waits when it is ahead of the rate. */
-#include "tide/shardrpc/fetch.h"
+#include "fetch_private.h"
 
 #include "file_transfer_wire_private.h"
+#include "transfer_rate_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -20,6 +22,8 @@
 #define STREAM_BYTES_MAX (2 * tide_knobs.fetch_piece_bytes)
 /* After a pause, at most this much time is made up for. */
 #define BURST_NS 20000000
+/* After so long without a transfer, the last rate says nothing about what is idle now. */
+#define RATE_KEPT_MS 600000
 
 TIDE_COUNTER(sent_bytes, "tide_file_transfer_sent_bytes_total", "",
              "Bytes of files read to be sent to other nodes.");
@@ -40,14 +44,20 @@ struct transfer {
 
 struct tide_fetch_server {
     tide_fetch_open_func open;
+    tide_fetch_response_func response;
     void *context;
     struct tide_worker *worker;
-    int64_t next_ns; /* The worker's own: when the rate lets the next piece be read; monotonic. */
+
+    /* For the worker alone. The times are monotonic. */
+    struct tide__transfer_rate rate;
+    int64_t next_ns;     /* When the rate lets the next piece be read. */
+    int64_t step_ms;     /* When the rate was last adapted, */
+    uint64_t step_bytes; /* and what was read since. */
 
     pthread_mutex_t lock;   /* Guards what follows. A stream's own lock is taken under it. */
     struct transfer *first; /* All transfers, in the order of their turns. */
     struct transfer *last;
-    uint64_t rate;
+    uint64_t bytes_per_s_max; /* 0: only the rate limits the transfers. */
 };
 
 /* ---- The list ---- */
@@ -183,12 +193,33 @@ static size_t turn_locked(struct tide_fetch_server *server, struct transfer *t)
 static void throttle_locked(struct tide_fetch_server *server, size_t bytes)
 {
     const int64_t now_ns = tide_clock_mono_ns();
+    uint64_t bytes_per_s = server->rate.bytes_per_s;
 
-    if (server->rate == 0 || bytes == 0)
+    if (bytes == 0)
         return;
+    if (server->bytes_per_s_max > 0)
+        bytes_per_s = tide_min_u64(bytes_per_s, server->bytes_per_s_max);
+    server->step_bytes += bytes;
     if (server->next_ns < now_ns - BURST_NS)
         server->next_ns = now_ns - BURST_NS;
-    server->next_ns += (int64_t)((double)bytes * 1e9 / (double)server->rate);
+    server->next_ns += (int64_t)((double)bytes * 1e9 / (double)bytes_per_s);
+}
+
+/* Adapts the rate if that is due. */
+static void adapt_rate(struct tide_fetch_server *server)
+{
+    const int64_t now_ms = tide_clock_mono_ms(), passed_ms = now_ms - server->step_ms;
+    int64_t response_ms;
+
+    if (passed_ms < TIDE__TRANSFER_STEP_MS)
+        return;
+    if (passed_ms > RATE_KEPT_MS)
+        server->rate = tide__transfer_rate_initial();
+    if (server->response(server->context, &response_ms))
+        tide__transfer_rate_step(&server->rate, server->step_bytes * 1000 / (uint64_t)passed_ms,
+                                 response_ms);
+    server->step_ms = now_ms;
+    server->step_bytes = 0;
 }
 
 static int64_t send_piece(void *context)
@@ -202,6 +233,7 @@ static int64_t send_piece(void *context)
         return TIDE_WORKER_IDLE;
     if (early_ns > 0)
         return early_ns / 1000000 + 1;
+    adapt_rate(server);
     pthread_mutex_lock(&server->lock);
     t = take_locked(server);
     if (t != NULL)
@@ -279,7 +311,8 @@ static void *opened(void *context, struct tide_rpc_stream *stream,
 /* ---- From the outside ---- */
 
 enum tide_err tide_fetch_serve(struct tide_rpc_server *rpc, tide_fetch_open_func open,
-                               void *context, struct tide_fetch_server **out)
+                               tide_fetch_response_func response, void *context,
+                               struct tide_fetch_server **out)
 {
     struct tide_fetch_server *server = tide_mem_new(sizeof(*server));
     const struct tide_rpc_streaming streaming = {
@@ -291,7 +324,8 @@ enum tide_err tide_fetch_serve(struct tide_rpc_server *rpc, tide_fetch_open_func
     tide_metrics_register("tide_file_transfer_");
     server->open = open;
     server->context = context;
-    server->rate = TIDE_FETCH_BYTES_PER_S_DEFAULT;
+    server->response = response;
+    server->rate = tide__transfer_rate_initial();
     pthread_mutex_init(&server->lock, NULL);
     err = tide_worker_new(send_piece, server, 1, &server->worker);
     if (err == TIDE_OK)
@@ -304,10 +338,10 @@ enum tide_err tide_fetch_serve(struct tide_rpc_server *rpc, tide_fetch_open_func
     return TIDE_OK;
 }
 
-void tide_fetch_server_rate_set(struct tide_fetch_server *server, uint64_t bytes_per_second)
+void tide__fetch_server_limit_set(struct tide_fetch_server *server, uint64_t bytes_per_s)
 {
     pthread_mutex_lock(&server->lock);
-    server->rate = bytes_per_second;
+    server->bytes_per_s_max = bytes_per_s;
     pthread_mutex_unlock(&server->lock);
 }
 

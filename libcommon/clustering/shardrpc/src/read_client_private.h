@@ -14,6 +14,7 @@ struct tide_read_session {
     pthread_mutex_t lock; /* Guards the fields below and all calls. */
     pthread_cond_t moved; /* An index or a page has arrived, or a stream has closed. */
     uint32_t refs;
+    bool should_yield; /* A call has begun to wait for a bucket since the query last yielded. */
 };
 struct tide_read_session *tide__read_session_new(void);
 void tide__read_session_leave(struct tide_read_session *session);
@@ -40,6 +41,7 @@ struct tide_read_call {
     bool is_abandoned;              /* Its shards are requested from other nodes. */
     bool is_silent;                 /* The node has not responded to the last liveness probe. */
     bool is_lagging;                /* It has not responded to that in good time. */
+    bool is_waiting;                /* The node has had to wait for a bucket. */
     struct tide_read_call *primary; /* The slow call that this one hedges, or NULL. */
     bool is_hedged;                 /* Other calls request its shards, too. */
     bool loses;                     /* The other side of the hedge has responded first. */

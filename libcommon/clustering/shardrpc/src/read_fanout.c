@@ -200,6 +200,8 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
     local->limits.missing_context = round;
     err = fan->handler->run_local(fan->context, local, &diag);
     local->limits.missing = NULL;
+    if (atomic_load(&local->limits.is_incomplete))
+        tide_query_note_incomplete(fan->limits);
     if (err == TIDE_OK)
         return TIDE_OK;
     err = tide_query_memory_explain(&local->limits, err, "an ingester", &diag);
@@ -257,6 +259,14 @@ static enum tide_err wait_all(struct tide__read_round *round)
     for (size_t i = round->first_call; err == TIDE_OK && i < fan->call_count;) {
         struct tide_read_call *call = fan->calls[i];
 
+        if (fan->session->should_yield) {
+            TIDE_CODE_PROBE("read: a node waits for the bucket");
+            fan->session->should_yield = false;
+            pthread_mutex_unlock(&fan->session->lock);
+            tide_query_yield(fan->limits);
+            pthread_mutex_lock(&fan->session->lock);
+            continue;
+        }
         if (tide__read_is_done_locked(round, call)) {
             i++;
             continue;
@@ -294,6 +304,10 @@ static enum tide_err take_response(struct tide__read_round *round, struct tide_s
 
     if (part == READ__RESPONSE__PART__NOT_SET)
         return fan->handler->result(fan->context, bytes, arena);
+    if (part == READ__RESPONSE__PART_INCOMPLETE) {
+        tide_query_note_incomplete(fan->limits);
+        return TIDE_OK;
+    }
     response = tide_proto_read(&read__response__descriptor, bytes, arena, &err);
     if (response == NULL)
         return err;

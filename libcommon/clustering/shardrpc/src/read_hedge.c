@@ -37,6 +37,8 @@ bool tide__read_is_slow_locked(const struct tide__read_round *round,
         return false;
     if (call->is_lagging)
         return true;
+    if (call->is_waiting) /* Another replica would have to fetch all of it again. */
+        return false;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         const struct tide_read_call *other = fan->calls[i];
         const int64_t ms = (other->done_ms - other->begun_ms) * (int64_t)call->shard_count /

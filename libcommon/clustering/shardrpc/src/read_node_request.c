@@ -155,7 +155,7 @@ static enum tide_err keep_locked(struct tide_read_call *call, struct tide_buf *b
 static void on_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *bytes)
 {
     struct tide_read_call *call = context;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
     bool wakes;
 
     pthread_mutex_lock(&call->session->lock);
@@ -163,6 +163,8 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     call->is_silent = call->is_lagging = false;
     if (call->err != TIDE_OK) /* A message was lost, so later ones must not complete the call. */
         err = call->err;
+    else if (bytes->len == 1 && bytes->ptr[0] == TIDE__READ_WAITING)
+        call->is_waiting = call->session->should_yield = true;
     else if (bytes->len == 0 || bytes->ptr[0] != TIDE__READ_PAGE)
         err = keep_locked(call, bytes);
     else if (call->handler->page == NULL)
@@ -174,7 +176,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
         tide_rpc_stream_cancel(stream);
     }
     /* Results are of no use to the caller before the stream has closed. */
-    wakes = call->opened || call->err != TIDE_OK;
+    wakes = call->opened || call->err != TIDE_OK || call->session->should_yield;
     pthread_mutex_unlock(&call->session->lock);
     if (wakes) /* The stream's reference keeps the session. */
         pthread_cond_broadcast(&call->session->moved);

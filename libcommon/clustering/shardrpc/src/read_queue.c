@@ -1,5 +1,6 @@
 #include "read_queue_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/hash.h"
 #include "tide/codec/protobuf.h"
 #include "tide/labels/policy.h"
@@ -41,15 +42,37 @@ static bool is_below_limit(void *context, struct tide_fair_item *item)
 struct tide__read_task *tide__read_queue_take(struct tide__read_queue *queue, uint32_t running_max)
 {
     struct limit limit = {queue, running_max};
-    struct tide_fair_item *item = tide_fair_queue_pop(&queue->tasks, is_below_limit, &limit);
+    struct tide_fair_item *item = queue->running_count > running_max
+                                      ? NULL
+                                      : tide_fair_queue_pop(&queue->tasks, is_below_limit, &limit);
     struct tide__read_task *task = TIDE_CONTAINER_OF(item, struct tide__read_task, queued);
 
-    if (task != NULL)
+    if (task != NULL) {
         queue->running[task->lane]++;
+        queue->running_count++;
+    }
     return task;
 }
 
-void tide__read_queue_done(struct tide__read_queue *queue, uint32_t lane)
+bool tide__read_queue_yield(struct tide__read_queue *queue, struct tide__read_task *task)
 {
-    queue->running[lane]--;
+    TIDE_ASSERT(!task->has_yielded);
+    if (queue->yielded_count == TIDE__READ_YIELDED_MAX ||
+        queue->yielded[task->lane] == TIDE__READ_YIELDED_MAX / 2)
+        return false;
+    tide__read_queue_done(queue, task);
+    task->has_yielded = true;
+    queue->yielded[task->lane]++;
+    queue->yielded_count++;
+    return true;
+}
+
+void tide__read_queue_done(struct tide__read_queue *queue, const struct tide__read_task *task)
+{
+    uint32_t *of_lane = &(task->has_yielded ? queue->yielded : queue->running)[task->lane];
+    uint32_t *of_all = task->has_yielded ? &queue->yielded_count : &queue->running_count;
+
+    TIDE_ASSERT(*of_lane > 0 && *of_all >= *of_lane);
+    --*of_lane;
+    --*of_all;
 }

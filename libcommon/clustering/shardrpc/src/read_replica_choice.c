@@ -1,6 +1,8 @@
 /* Chooses the replica that serves each shard in a round of a read. */
 #include "read_round_private.h"
 
+#include "tide/base/hash.h"
+#include "tide/labels/policy.h"
 #include "tide/raft/node.h"
 
 #include <stdatomic.h>
@@ -22,20 +24,30 @@ static bool is_in_zone(const struct tide_cluster_map *map, uint32_t node, const 
     return in_map != NULL && strcmp(in_map->zone, zone) == 0;
 }
 
+/* Returns the weight of a node for the blocks of a shard, by rendezvous hashing (Thaler and
+ * Ravishankar, 1998). All queriers agree on it, and it lasts through restarts. */
+static uint32_t cache_weight(struct tide_slice tenant, uint32_t shard, uint32_t node)
+{
+    return (uint32_t)tide_hash64(tide_policy_tenant_name(tenant), (uint64_t)shard << 32 | node);
+}
+
 /* Returns a higher number for a better node. Each criterion outweighs all later ones. The leader
- * waits for no other replica to catch up, so it is preferred once something has failed. The
- * queries of a rule group stay in their process if they can, since rulers have spread the groups
- * already. */
-static unsigned rank_of(const struct tide__read_round *round, const struct tide_cluster_map *map,
+ * waits for no other replica to catch up, so it is preferred once something has failed. Blocks in a
+ * bucket are always read on the same replica, so that no other has to fetch them. The queries of a
+ * rule group stay in their process if they can, since rulers have spread the groups already. */
+static uint64_t rank_of(const struct tide__read_round *round, const struct tide_cluster_map *map,
                         const struct tide__read_shard *wanted, uint32_t node)
 {
     struct tide_cluster_view *view = round->fan->view;
     const bool is_suspect = tide_cluster_view_is_suspect(view, node);
-    unsigned rank = is_suspect ? 0 : 16;
+    uint64_t rank = is_suspect ? 0 : 2;
 
     if ((is_suspect || wanted->why != TIDE_OK) &&
         tide_cluster_view_leader(view, wanted->shard, NULL) == node)
-        rank += 8;
+        rank += 1;
+    rank <<= 32;
+    if (round->fan->age_ms > tide_cluster_view_bucket_age_ms(view))
+        return rank + cache_weight(round->fan->tenant, wanted->shard, node);
     if (is_in_zone(map, node, tide_cluster_view_zone(view)))
         rank += 4;
     if (round->begun_ns != 0 && round->fan->has_local && node == round->fan->local_node)
@@ -62,7 +74,8 @@ static void choose_replica(const struct tide__read_round *round, const struct ti
                            struct tide__read_shard *wanted, uint32_t turn)
 {
     const struct tide_cluster_shard *shard = &map->shards[wanted->shard];
-    unsigned candidates, best_rank = 0;
+    uint64_t best_rank = 0;
+    unsigned candidates;
 
     if (untried(map, wanted) == 0) /* All have failed: begin again. */
         wanted->tried = 0;
@@ -70,7 +83,7 @@ static void choose_replica(const struct tide__read_round *round, const struct ti
     for (uint32_t k = 0; k < shard->replica_count; k++) {
         const uint32_t at = (turn % shard->replica_count + k) % shard->replica_count;
         const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[at].id);
-        const unsigned rank =
+        const uint64_t rank =
             (candidates >> at & 1) == 0 ? 0 : 1 + rank_of(round, map, wanted, node);
 
         if (rank <= best_rank)

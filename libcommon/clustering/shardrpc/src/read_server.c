@@ -1,5 +1,5 @@
 /* Each stream is one call. Its messages are queued for dedicated threads, because a signal's
- * operations may block. */
+ * operations may block. A task that waits for a bucket yields: another thread takes its place. */
 #include "tide/shardrpc/read_server.h"
 
 #include "lz4_compression_private.h"
@@ -12,6 +12,7 @@
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
+#include "tide/base/memory_limit.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 #include "tide/base/worker.h"
@@ -19,7 +20,6 @@
 #include "tide/tracing/trace.h"
 
 #include <pthread.h>
-#include <unistd.h>
 
 /* Longest time a call may take, so that the set of a client that hangs is freed some day. */
 #define TIMEOUT_MS_MAX 3600000
@@ -48,7 +48,9 @@ struct tide_read_server {
     struct tide__read_queue queue;
     uint64_t call_count;
     bool stopping;
-    struct tide_arena *scratch[THREADS_MAX]; /* Arenas for pages that no task uses now. */
+    uint32_t thread_count;
+    /* Arenas for pages that no task uses now. */
+    struct tide_arena *scratch[THREADS_MAX + TIDE__READ_YIELDED_MAX];
     uint32_t scratch_count;
     struct arrival arrivals[TIDE_KNOB_MAX(read_arrivals)]; /* By a hash of the read. */
 
@@ -74,6 +76,9 @@ struct call {
     bool failed;
     bool is_finished; /* This side has ended the stream, and takes no more tasks. */
     bool is_released;
+
+    struct tide__read_task *opening; /* The first task, while it runs. Under the server's lock. */
+    atomic_bool announces_waiting; /* The client accepts TIDE__READ_WAITING, and has not got it. */
 
     const struct tide_read_ops *ops;
     struct tide_read_cursor cursor;
@@ -298,6 +303,36 @@ static int64_t first_arrival_ns(struct tide_read_server *server, const Read__Req
     return first_ns;
 }
 
+/* Implements tide_query_limits.yield. Only the task that opens a call reads blocks. */
+static void yield_thread(void *context)
+{
+    struct call *call = context;
+    struct tide_read_server *server = call->server;
+
+    pthread_mutex_lock(&server->lock);
+    if (call->opening != NULL && !call->opening->has_yielded && !server->stopping &&
+        tide__read_queue_yield(&server->queue, call->opening)) {
+        /* Without another thread, tasks wait for one of those that there are. */
+        if (server->thread_count < server->tenant_max + 1 + server->queue.yielded_count &&
+            tide_worker_add_thread(server->worker) == TIDE_OK)
+            server->thread_count++;
+        tide_worker_wake_one(server->worker);
+    }
+    pthread_mutex_unlock(&server->lock);
+    if (atomic_exchange(&call->announces_waiting, false)) {
+        struct tide_buf message = {0};
+
+        tide_buf_byte(&message, TIDE__READ_WAITING);
+        /* This must not wait for a slow client, because others may wait for the thread's fetches.
+         */
+        pthread_mutex_lock(&call->lock);
+        if (!message.failed && call->stream != NULL)
+            (void)!tide_rpc_stream_send(call->stream, &message, SIZE_MAX);
+        pthread_mutex_unlock(&call->lock);
+        tide_buf_deinit(&message);
+    }
+}
+
 static void limits_set(struct call *call, const Read__Request *request)
 {
     const uint64_t left_ms = request->timeout_ms == 0 || request->timeout_ms > TIMEOUT_MS_MAX
@@ -311,6 +346,9 @@ static void limits_set(struct call *call, const Read__Request *request)
     call->limits.samples_max = request->samples_max;
     call->limits.series_max = request->series_max;
     call->limits.budget = &call->server->budget;
+    call->limits.yield = yield_thread;
+    call->limits.yield_context = call;
+    call->announces_waiting = request->accepts_waiting;
     call->limits.read_consistency = &call->read_consistency;
     tide_memory_consumer_begin(&call->consumer,
                                request->is_rule ? TIDE_MEMORY_RULE : TIDE_MEMORY_QUERY,
@@ -360,6 +398,8 @@ static enum tide_err signal_open(struct responses *responses, const Read__Reques
     /* The shards that a canceled query has missed must not be requested from other replicas. */
     if (err == TIDE_OK && tide_memory_verdict(&call->consumer) != TIDE_MEMORY_GRANTED)
         err = TIDE_ERR_CANCELED;
+    if (err == TIDE_OK && atomic_load(&call->limits.is_incomplete))
+        tide__read_incomplete_write(&responses->message);
     if (err == TIDE_OK && responses->catalog.len > 0)
         tide__read_catalog_write(tide_buf_view(&responses->catalog), &responses->message);
     if (err == TIDE_OK)
@@ -442,7 +482,6 @@ static int64_t run_next(void *context)
     struct tide_arena *scratch = NULL;
     struct tide__read_task *task;
     struct call *call;
-    uint32_t lane;
 
     tide_thread_lower_priority(); /* Writes come first. */
     pthread_mutex_lock(&server->lock);
@@ -455,24 +494,28 @@ static int64_t run_next(void *context)
         tide_worker_wake_one(server->worker);
     if (server->scratch_count > 0)
         scratch = server->scratch[--server->scratch_count];
+    call = task->call;
+    if (task->opens)
+        call->opening = task;
     pthread_mutex_unlock(&server->lock);
 
-    call = task->call;
-    lane = task->lane;
     run_task(task, &scratch);
+
+    pthread_mutex_lock(&server->lock);
+    if (task->opens)
+        call->opening = NULL;
+    tide__read_queue_done(&server->queue, task);
+    if (scratch != NULL) {
+        TIDE_ASSERT(server->scratch_count < server->thread_count); /* Each has at most one. */
+        server->scratch[server->scratch_count++] = scratch;
+    }
+    pthread_mutex_unlock(&server->lock);
+
     tide_buf_deinit(&task->message);
     tide_mem_free(task);
     pthread_mutex_lock(&call->lock);
     call->tasks--;
     call_unlock(call);
-
-    pthread_mutex_lock(&server->lock);
-    tide__read_queue_done(&server->queue, lane);
-    if (scratch != NULL) {
-        TIDE_ASSERT(server->scratch_count < THREADS_MAX); /* Each thread has at most one. */
-        server->scratch[server->scratch_count++] = scratch;
-    }
-    pthread_mutex_unlock(&server->lock);
     return 0;
 }
 
@@ -610,8 +653,7 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
     struct tide_read_server *read = tide_mem_new(sizeof(*read));
     struct tide_rpc_streaming streaming = {
         .method = "/tide.Read/Stream", .open = on_open, .context = read, .multiplexed = true};
-    const long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    uint32_t wanted = options->threads != 0 ? options->threads : cores < 1 ? 1 : (uint32_t)cores;
+    const uint32_t wanted = options->threads != 0 ? options->threads : tide_cpu_count();
     enum tide_err err;
 
     if (read == NULL)
@@ -621,7 +663,8 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
     pthread_mutex_init(&read->lock, NULL);
     pthread_cond_init(&read->idle, NULL);
     read->tenant_max = wanted < THREADS_MAX ? wanted : THREADS_MAX - 1;
-    err = tide_worker_new(run_next, read, read->tenant_max + 1, &read->worker);
+    read->thread_count = read->tenant_max + 1;
+    err = tide_worker_new(run_next, read, read->thread_count, &read->worker);
     tide_metrics_register("tide_shardrpc_read");
     if (err == TIDE_OK)
         err = tide_rpc_server_streaming(server, &streaming);

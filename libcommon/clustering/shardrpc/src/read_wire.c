@@ -51,6 +51,7 @@ enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
     request.timeout_ms = options->timeout_ms;
     request.memory_bytes_max = options->memory_bytes_max;
     request.anywhere = options->anywhere;
+    request.accepts_waiting = true;
     request.read_process = options->read_process;
     request.read_number = options->read_number;
     request.n_trace = tide_trace_is_recorded(from) ? 3 : 0;
@@ -135,7 +136,8 @@ enum tide_err tide__read_expected(const Read__Request *request, struct tide_aren
 Read__Response__PartCase tide__read_part_of(struct tide_slice message)
 {
     static const Read__Response__PartCase parts[] = {READ__RESPONSE__PART_MISSING,
-                                                     READ__RESPONSE__PART_CATALOG};
+                                                     READ__RESPONSE__PART_CATALOG,
+                                                     READ__RESPONSE__PART_INCOMPLETE};
 
     for (size_t i = 0; message.len > 0 && i < sizeof(parts) / sizeof(parts[0]); i++)
         if (message.ptr[0] == TIDE_WIRE_TAG((unsigned)parts[i], TIDE_WIRE_BYTES))
@@ -165,6 +167,15 @@ void tide__read_missing_write(uint32_t shard, enum tide_err why, const char *det
     missing.shard = shard;
     missing.error = tide__error_code(why);
     missing.detail = (char *)(uintptr_t)(detail == NULL ? "" : detail);
+    tide_proto_write_sized(&response, out);
+}
+
+void tide__read_incomplete_write(struct tide_buf *out)
+{
+    Read__Response response = READ__RESPONSE__INIT;
+
+    response.part_case = READ__RESPONSE__PART_INCOMPLETE;
+    response.incomplete = tide_proto_bytes(TIDE_SLICE(""));
     tide_proto_write_sized(&response, out);
 }
 

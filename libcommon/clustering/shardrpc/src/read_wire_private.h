@@ -18,7 +18,8 @@ enum tide__read_kind {
     TIDE__READ_OPENED,     /* Nothing follows: the index is complete. */
     TIDE__READ_PAGE,
     /* RESPONSES after their total length, and the whole index. */
-    TIDE__READ_SMALL
+    TIDE__READ_SMALL,
+    TIDE__READ_WAITING /* Nothing follows: the read has begun to wait for a bucket. */
 };
 
 /* What differs between the requests of one read. */
@@ -57,6 +58,7 @@ struct tide_reader tide__read_responses_of(struct tide_slice message);
 /* Append a read.Response after its length. */
 void tide__read_missing_write(uint32_t shard, enum tide_err why, const char *detail,
                               struct tide_buf *out);
+void tide__read_incomplete_write(struct tide_buf *out);
 void tide__read_catalog_write(struct tide_slice catalog, struct tide_buf *out);
 
 #endif

@@ -8,10 +8,10 @@
 const struct tide_shard_method *tide_shard_method_find(int method)
 {
     switch ((Shard__Request__Method)method) {
-#define KIND(name, handler, scope, role, transport, waiting)                                       \
+#define KIND(name, handler, scope, role, transport, waiting, audit)                                \
     case SHARD__REQUEST__METHOD__##name: {                                                         \
         static const struct tide_shard_method row = {TIDE_METHOD_##scope, TIDE_METHOD_##transport, \
-                                                     TIDE_METHOD_##waiting};                       \
+                                                     TIDE_METHOD_##waiting, TIDE_METHOD_##audit};  \
         return &row;                                                                               \
     }
         TIDE_SHARD_REQUESTS(KIND)

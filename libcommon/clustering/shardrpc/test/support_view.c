@@ -174,6 +174,12 @@ bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
     return (atomic_load(&view->suspects) >> node & 1) != 0;
 }
 
+int64_t tide_cluster_view_bucket_age_ms(const struct tide_cluster_view *view)
+{
+    (void)view;
+    return INT64_MAX;
+}
+
 uint64_t tide_cluster_view_process_id(const struct tide_cluster_view *view)
 {
     return (uintptr_t)view;

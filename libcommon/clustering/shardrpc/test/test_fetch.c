@@ -60,12 +60,19 @@ static enum tide_err open_file(void *context, uint32_t shard, const char *name,
         fd, (uint64_t)st.st_size + (strcmp(name, "longer") == 0 ? 1000 : 0), name, out);
 }
 
+static bool respond_at_once(void *context, int64_t *response_ms)
+{
+    (void)context;
+    *response_ms = 0;
+    return true;
+}
+
 static void serve(void)
 {
     char address[64];
 
     assert_int_equal(tide_rpc_server_new(view->env, &rpc), TIDE_OK);
-    assert_int_equal(tide_fetch_serve(rpc, open_file, NULL, &files), TIDE_OK);
+    assert_int_equal(tide_fetch_serve(rpc, open_file, respond_at_once, NULL, &files), TIDE_OK);
     snprintf(address, sizeof(address), "127.0.0.1:%u", port);
     assert_int_equal(tide_rpc_server_start(rpc, address, NULL), TIDE_OK);
     port = tide_rpc_server_port(rpc);
@@ -270,14 +277,14 @@ static void test_fetch__goes_on_where_the_connection_broke(void **state)
 
     (void)state;
     make_file("source", size, &content);
-    tide_fetch_server_rate_set(files, 16 << 20);
+    tide__fetch_server_limit_set(files, 16 << 20);
     start_fetch(&b);
     for (int round = 1; round <= 2; round++) {
         wait_sent(before + round * (double)(2 << 20));
         unserve();
         sleep_ms(50);
         serve();
-        tide_fetch_server_rate_set(files, 16 << 20);
+        tide__fetch_server_limit_set(files, 16 << 20);
     }
     pthread_join(b.thread, NULL);
     assert_string_equal(b.diag.text, "");
@@ -296,7 +303,7 @@ static void test_fetch__stops_when_told(void **state)
 
     (void)state;
     make_file("source", 8 << 20, &content);
-    tide_fetch_server_rate_set(files, 1 << 20);
+    tide__fetch_server_limit_set(files, 1 << 20);
     start_fetch(&b);
     wait_sent(before + 1);
     atomic_store(&b.stop, true);
@@ -325,7 +332,7 @@ static void test_fetch__keeps_the_rate_over_all_files(void **state)
 
     (void)state;
     make_file("source", 2 << 20, &content);
-    tide_fetch_server_rate_set(files, 8 << 20);
+    tide__fetch_server_limit_set(files, 8 << 20);
     start_fetch(&b[0]);
     start_fetch(&b[1]);
     for (int i = 0; i < 2; i++) {
@@ -347,7 +354,6 @@ static void test_fetch__the_receiver_has_a_rate_of_its_own(void **state)
 
     (void)state;
     make_file("source", 2 << 20, &content);
-    tide_fetch_server_rate_set(files, 0);
     start_fetch(&b);
     pthread_join(b.thread, NULL);
     assert_int_equal(b.err, TIDE_OK);

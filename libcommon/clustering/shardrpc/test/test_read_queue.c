@@ -37,8 +37,33 @@ static void test_read_queue__leaves_a_thread_for_others(void **state)
     assert_true(tide__read_queue_add(&queue, &tasks[3]));
     assert_ptr_equal(tide__read_queue_take(&queue, 2), &tasks[3]);
     assert_null(tide__read_queue_take(&queue, 2));
-    tide__read_queue_done(&queue, 3);
+    tide__read_queue_done(&queue, &tasks[0]);
     assert_ptr_equal(tide__read_queue_take(&queue, 2), &tasks[2]);
+}
+
+static void test_read_queue__runs_others_while_a_bounded_number_has_yielded(void **state)
+{
+    static struct tide__read_task tasks[3][TIDE__READ_YIELDED_MAX / 2 + 2];
+    struct tide__read_queue queue = {.running = {0}};
+
+    (void)state;
+    for (uint32_t lane = 0; lane < 2; lane++) {
+        for (size_t i = 0; i <= TIDE__READ_YIELDED_MAX / 2; i++) {
+            tasks[lane][i].lane = lane;
+            assert_true(tide__read_queue_add(&queue, &tasks[lane][i]));
+            assert_ptr_equal(tide__read_queue_take(&queue, 1), &tasks[lane][i]);
+            assert_int_equal(tide__read_queue_yield(&queue, &tasks[lane][i]),
+                             i < TIDE__READ_YIELDED_MAX / 2);
+        }
+    }
+    /* The two that could not yield take all places. */
+    tasks[2][0].lane = 2;
+    assert_true(tide__read_queue_add(&queue, &tasks[2][0]));
+    tide__read_queue_done(&queue, &tasks[1][0]);
+    assert_null(tide__read_queue_take(&queue, 1));
+    assert_true(tide__read_queue_yield(&queue, &tasks[1][TIDE__READ_YIELDED_MAX / 2]));
+    assert_ptr_equal(tide__read_queue_take(&queue, 1), &tasks[2][0]);
+    assert_false(tide__read_queue_yield(&queue, &tasks[2][0]));
 }
 
 static void test_read_queue__has_room_for_others_when_one_tenant_asks_much(void **state)
@@ -82,6 +107,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_read_queue__lets_tenants_take_turns),
         cmocka_unit_test(test_read_queue__leaves_a_thread_for_others),
+        cmocka_unit_test(test_read_queue__runs_others_while_a_bounded_number_has_yielded),
         cmocka_unit_test(test_read_queue__has_room_for_others_when_one_tenant_asks_much),
         cmocka_unit_test(test_read_queue__finds_the_tenant_of_a_request),
     };

@@ -31,6 +31,16 @@ bool tide_log_enabled(enum tide_log_level level)
     return level >= atomic_load_explicit(&level_min, memory_order_relaxed);
 }
 
+bool tide_log_is_due(struct tide_log_limit *limit, int64_t interval_ms)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t next_ms = atomic_load_explicit(&limit->next_ms, memory_order_relaxed);
+
+    return now_ms >= next_ms &&
+           atomic_compare_exchange_strong_explicit(&limit->next_ms, &next_ms, now_ms + interval_ms,
+                                                   memory_order_relaxed, memory_order_relaxed);
+}
+
 /* ---- Writing into the bounded line; text that does not fit is cut off ---- */
 
 static void put(struct tide__log_line *line, const char *bytes, size_t len)

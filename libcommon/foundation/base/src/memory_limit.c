@@ -5,6 +5,7 @@
 #include "tide/base/memory_limit.h"
 
 #include "tide/base/file.h"
+#include "tide/base/integer.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 
@@ -254,4 +255,11 @@ struct tide_memory_use tide_memory_use(void)
     return (struct tide_memory_use){
         .resident = (uint64_t)(pages[1] > pages[2] ? pages[1] - pages[2] : 0) * page_bytes,
         .address = (uint64_t)pages[0] * page_bytes};
+}
+
+uint32_t tide_cpu_count(void)
+{
+    const long online = sysconf(_SC_NPROCESSORS_ONLN);
+
+    return online < 1 ? 1 : (uint32_t)tide_min_u64((uint64_t)online, tide_cpu_quota(""));
 }

@@ -128,8 +128,7 @@ struct tide_thread_pool {
 
 /* ---- Temporary helpers ---- */
 
-/* One loop takes at most half of the threads for I/O, so that others get some. */
-#define TEMPORARY_HELPERS_MAX (TIDE_THREAD_IO_MAX / 2)
+#define TEMPORARY_HELPERS_MAX TIDE_THREAD_IO_LOOP_MAX
 _Static_assert(TIDE_THREAD_PARALLEL_MAX - 1 <= TEMPORARY_HELPERS_MAX, "too many helpers");
 
 struct tide_thread_pool tide_thread_pool_default = {
@@ -186,27 +185,38 @@ static bool temporary_start(struct temporary_helper *helper)
     return started;
 }
 
+/* Starts helpers while the loop has indexes left and the pool has threads. Returns an index that
+ * was taken for a helper that could not start, or 0. */
+static size_t temporaries_start(struct tide_thread_pool *pool, struct loop *loop,
+                                struct temporary_helper *helpers, size_t *started)
+{
+    size_t index;
+
+    /* A helper gets its first index before it starts, so that no thread is started in vain. */
+    while (*started < pool->loop_helpers_max && loop_take(loop, &index)) {
+        helpers[*started] =
+            (struct temporary_helper){.pool = pool, .loop = loop, .first_index = index};
+        if (!temporary_start(&helpers[*started]))
+            return index;
+        ++*started;
+    }
+    return 0;
+}
+
 static void run_with_temporary_helpers(struct tide_thread_pool *pool, struct loop *loop)
 {
     struct temporary_helper helpers[TEMPORARY_HELPERS_MAX];
     size_t started = 0;
-    size_t index;
-    size_t orphan = 0; /* An index that was taken for a helper that could not start. 0: none. */
+    size_t index = temporaries_start(pool, loop, helpers, &started);
 
-    /* A helper gets its first index before it starts, so that no thread is started in vain. */
-    while (orphan == 0 && started < pool->loop_helpers_max && loop_take(loop, &index)) {
-        helpers[started] =
-            (struct temporary_helper){.pool = pool, .loop = loop, .first_index = index};
-        if (temporary_start(&helpers[started]))
-            started++;
-        else
-            orphan = index;
-    }
     loop_call(loop, 0);
-    if (orphan != 0)
-        loop_call(loop, orphan);
-    if (loop_take(loop, &index))
-        loop_run(loop, index);
+    /* Other loops may have ended meanwhile, so it tries to start helpers before each call. */
+    while (index != 0 || loop_take(loop, &index)) {
+        const size_t next = temporaries_start(pool, loop, helpers, &started);
+
+        loop_call(loop, index);
+        index = next;
+    }
     if (started > 0 && pool->counts_as_wait)
         tide_waiter_count_wait();
     for (size_t i = 0; i < started; i++)

@@ -34,6 +34,12 @@ enum tide_err tide_waiter_check(bool stalled)
     return current.check == NULL ? TIDE_OK : current.check(current.context, stalled);
 }
 
+void tide_waiter_yield(void)
+{
+    if (current.yield != NULL)
+        current.yield(current.context);
+}
+
 void tide_waiter_count_wait(void)
 {
     waits++;

@@ -15,12 +15,11 @@ struct tide_worker {
     struct tide__idle_watch watch;
     atomic_bool stopping; /* Set under the lock; read without it by long iterations. */
 
-    pthread_mutex_t lock; /* Guards wakes. No other lock is taken while it is held. */
+    pthread_mutex_t lock; /* Guards the rest. No other lock is taken while it is held. */
     pthread_cond_t wake;
     uint64_t wakes;
-
-    uint32_t thread_count;
-    pthread_t threads[];
+    pthread_t *threads; /* None is added once `stopping` is set. */
+    size_t thread_count, thread_capacity;
 };
 
 /* Waits until the worker is woken or stopped, or wait_ms have passed. Returns whether another
@@ -57,11 +56,27 @@ static void *worker_main(void *context)
     return NULL;
 }
 
+enum tide_err tide_worker_add_thread(struct tide_worker *worker)
+{
+    enum tide_err err;
+
+    pthread_mutex_lock(&worker->lock);
+    err = tide_worker_stopping(worker)
+              ? TIDE_ERR_CANCELED
+              : tide_mem_grow((void **)&worker->threads, &worker->thread_capacity,
+                              worker->thread_count + 1, sizeof(*worker->threads));
+    if (err == TIDE_OK &&
+        pthread_create(&worker->threads[worker->thread_count], NULL, worker_main, worker) != 0)
+        err = TIDE_ERR_NO_MEMORY;
+    worker->thread_count += err == TIDE_OK;
+    pthread_mutex_unlock(&worker->lock);
+    return err;
+}
+
 enum tide_err tide_worker_new(tide_worker_fn turn, void *context, uint32_t thread_count,
                               struct tide_worker **out)
 {
-    struct tide_worker *worker =
-        tide_mem_new(sizeof(*worker) + thread_count * sizeof(worker->threads[0]));
+    struct tide_worker *worker = tide_mem_new(sizeof(*worker));
 
     *out = worker;
     if (worker == NULL)
@@ -71,14 +86,12 @@ enum tide_err tide_worker_new(tide_worker_fn turn, void *context, uint32_t threa
     tide__idle_watch_init(&worker->watch, worker);
     pthread_mutex_init(&worker->lock, NULL);
     tide_cond_init(&worker->wake);
-    while (worker->thread_count < thread_count) {
-        if (pthread_create(&worker->threads[worker->thread_count], NULL, worker_main, worker) !=
-            0) {
+    for (uint32_t i = 0; i < thread_count; i++) {
+        if (tide_worker_add_thread(worker) != TIDE_OK) {
             tide_worker_free(worker);
             *out = NULL;
             return TIDE_ERR_NO_MEMORY;
         }
-        worker->thread_count++;
     }
     return TIDE_OK;
 }
@@ -149,5 +162,6 @@ void tide_worker_free(struct tide_worker *worker)
     tide_worker_stop(worker);
     pthread_cond_destroy(&worker->wake);
     pthread_mutex_destroy(&worker->lock);
+    tide_mem_free(worker->threads);
     tide_mem_free(worker);
 }

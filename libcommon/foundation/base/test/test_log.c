@@ -110,6 +110,16 @@ static void test_log__urls_have_no_password(void **state)
     assert_string_equal(tide_log_url("http://host/c"), "http://host/c");
 }
 
+static void test_log__a_limit_allows_one_line_in_its_interval(void **state)
+{
+    struct tide_log_limit limit = {0};
+
+    (void)state;
+    assert_true(tide_log_is_due(&limit, 0));
+    assert_true(tide_log_is_due(&limit, INT32_MAX));
+    assert_false(tide_log_is_due(&limit, 0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +129,7 @@ int main(void)
         cmocka_unit_test(test_log__cuts_what_is_too_long),
         cmocka_unit_test(test_log__levels_are_kept),
         cmocka_unit_test(test_log__urls_have_no_password),
+        cmocka_unit_test(test_log__a_limit_allows_one_line_in_its_interval),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -136,7 +136,7 @@ static bool meet(void *context, size_t index)
 
 static void test_thread_parallel_for__uses_as_many_threads_as_the_pool_allows(void **state)
 {
-    static const unsigned threads[POOLS] = {TIDE_THREAD_PARALLEL_MAX, TIDE_THREAD_IO_MAX / 2 + 1,
+    static const unsigned threads[POOLS] = {TIDE_THREAD_PARALLEL_MAX, TIDE_THREAD_IO_LOOP_MAX + 1,
                                             OWN_THREADS, 1};
 
     (void)state;
@@ -229,12 +229,14 @@ static void test_thread_parallel_for__nests(void **state)
     }
 }
 
-/* Two loops that hold all threads for I/O, and a third one that runs meanwhile. */
-#define HOLDERS (TIDE_THREAD_IO_MAX / 2 + 1)
+/* Loops that hold all threads for I/O, and another one that runs meanwhile. */
+#define HOLDING_LOOPS (TIDE_THREAD_IO_MAX / TIDE_THREAD_IO_LOOP_MAX)
+#define HOLDERS (TIDE_THREAD_IO_LOOP_MAX + 1)
 
 struct shortage {
-    atomic_uint holding, released;
-    struct meeting third;
+    atomic_uint holding, released, ended;
+    tide_thread_loop_fn body; /* That of the other loop, which has four indexes. */
+    struct meeting meeting;
 };
 
 static bool hold(void *context, size_t index)
@@ -246,29 +248,57 @@ static bool hold(void *context, size_t index)
     return await_count(&shortage->released, 1);
 }
 
-static bool hold_or_run_third(void *context, size_t index)
+static bool hold_or_run_other(void *context, size_t index)
 {
     struct shortage *shortage = context;
 
     if (index > 0) {
         tide_thread_parallel_for(&tide_thread_pool_io, HOLDERS, hold, shortage);
+        shortage->ended++;
         return true;
     }
-    if (await_count(&shortage->holding, 2 * HOLDERS))
-        tide_thread_parallel_for(&tide_thread_pool_io, 3, meet, &shortage->third);
+    if (await_count(&shortage->holding, HOLDING_LOOPS * HOLDERS))
+        tide_thread_parallel_for(&tide_thread_pool_io, 4, shortage->body, shortage);
     shortage->released = 1;
     return true;
 }
 
+static bool meet_in_shortage(void *context, size_t index)
+{
+    return meet(&((struct shortage *)context)->meeting, index);
+}
+
 static void test_thread_parallel_for__works_alone_if_the_pool_is_exhausted(void **state)
 {
-    struct shortage shortage = {.third.threads = 1};
+    struct shortage shortage = {.body = meet_in_shortage, .meeting.threads = 1};
 
     (void)state;
-    tide_thread_parallel_for(&tide_thread_pool_default, 3, hold_or_run_third, &shortage);
-    assert_int_equal(shortage.third.arrived, 3);
-    for (size_t i = 0; i < 3; i++)
-        assert_true(pthread_equal(shortage.third.seen[i].thread, pthread_self()));
+    tide_thread_parallel_for(&tide_thread_pool_default, 1 + HOLDING_LOOPS, hold_or_run_other,
+                             &shortage);
+    assert_int_equal(shortage.meeting.arrived, 4);
+    for (size_t i = 0; i < 4; i++)
+        assert_true(pthread_equal(shortage.meeting.seen[i].thread, pthread_self()));
+}
+
+static bool release_or_meet(void *context, size_t index)
+{
+    struct shortage *shortage = context;
+
+    if (index > 0)
+        return meet(&shortage->meeting, index);
+    shortage->released = 1;
+    return await_count(&shortage->ended, HOLDING_LOOPS);
+}
+
+static void test_thread_parallel_for__gets_helpers_when_other_loops_end(void **state)
+{
+    struct shortage shortage = {.body = release_or_meet, .meeting.threads = 3};
+
+    (void)state;
+    tide_thread_parallel_for(&tide_thread_pool_default, 1 + HOLDING_LOOPS, hold_or_run_other,
+                             &shortage);
+    assert_int_equal(shortage.meeting.arrived, 3);
+    assert_false(shortage.meeting.was_too_few);
 }
 
 static void test_thread_pool_new__survives_each_failed_allocation(void **state)
@@ -301,6 +331,7 @@ int main(void)
         cmocka_unit_test(test_thread_parallel_for__a_break_skips_the_other_indexes),
         cmocka_unit_test(test_thread_parallel_for__nests),
         cmocka_unit_test(test_thread_parallel_for__works_alone_if_the_pool_is_exhausted),
+        cmocka_unit_test(test_thread_parallel_for__gets_helpers_when_other_loops_end),
         cmocka_unit_test(test_thread_pool_new__survives_each_failed_allocation),
     };
 

@@ -19,6 +19,13 @@ enum tide_err tide_query_check(const struct tide_query_limits *limits)
     return TIDE_OK;
 }
 
+void tide_query_note_incomplete(const struct tide_query_limits *limits)
+{
+    if (limits != NULL)
+        atomic_store_explicit((_Atomic bool *)(uintptr_t)&limits->is_incomplete, true,
+                              memory_order_relaxed);
+}
+
 /* Implements tide_waiter.check; context is the limits. */
 static enum tide_err check_wait(const void *context, bool stalled)
 {
@@ -33,9 +40,26 @@ static enum tide_err check_wait(const void *context, bool stalled)
                                                                       : TIDE_ERR_UNAVAILABLE;
 }
 
+void tide_query_yield(const struct tide_query_limits *limits)
+{
+    while (limits != NULL && limits->yield == NULL)
+        limits = limits->whole;
+    if (limits != NULL)
+        limits->yield(limits->yield_context);
+}
+
+/* Implements tide_waiter.yield; context is the limits. */
+static void yield(const void *context)
+{
+    tide_query_yield(context);
+}
+
 struct tide_waiter tide_query_waiter(const struct tide_query_limits *limits)
 {
-    return (struct tide_waiter){limits == NULL ? 0 : limits->deadline_mono_ms, check_wait, limits};
+    return (struct tide_waiter){.deadline_mono_ms = limits == NULL ? 0 : limits->deadline_mono_ms,
+                                .check = check_wait,
+                                .yield = yield,
+                                .context = limits};
 }
 
 static enum tide_err count(_Atomic uint64_t *counter, uint64_t max, uint64_t amount)

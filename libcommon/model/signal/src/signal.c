@@ -1,6 +1,7 @@
 #include "tide/signal/signal.h"
 
 #include "tide/signal/admission_ops.h"
+#include "tide/signal/archive_ops.h"
 
 #include <string.h>
 
@@ -34,7 +35,7 @@ const char *tide_signal_incomplete_table(const struct tide_signal *signal)
         {TABLE(bulk), OPTIONAL},         {TABLE(references), OPTIONAL},  {TABLE(series), OPTIONAL},
         {TABLE(owners), OPTIONAL},       {TABLE(admission), OPTIONAL},   {TABLE(expiry), OPTIONAL},
         {TABLE(backups), OPTIONAL},      {TABLE(backfills), OPTIONAL},   {TABLE(vacuums), OPTIONAL},
-        {TABLE(split_copies), OPTIONAL}, {TABLE(repacking), OPTIONAL},
+        {TABLE(split_copies), OPTIONAL}, {TABLE(repacking), OPTIONAL},   {TABLE(archive), OPTIONAL},
     };
 #undef TABLE
     const size_t count = sizeof(tables) / sizeof(tables[0]);

@@ -3,11 +3,10 @@
  * of wrong passwords delays no user who is logged in already. */
 #include "event_loop_private.h"
 
+#include "tide/base/memory_limit.h"
 #include "tide/base/text.h"
 #include "tide/base/thread.h"
 #include "tide/base/worker.h"
-
-#include <unistd.h>
 
 #define QUEUE_MAX 1024u
 
@@ -163,13 +162,13 @@ static int64_t check_next(void *context)
 
 enum tide_err tide__http_logins_start(struct tide_http_server *server)
 {
-    const long cores = sysconf(_SC_NPROCESSORS_ONLN);
+    const uint32_t cores = tide_cpu_count();
 
     if (server->options.auth == NULL)
         return TIDE_OK;
     pthread_mutex_init(&server->logins.lock, NULL);
     server->logins.queue.max = QUEUE_MAX;
-    return tide_worker_new(check_next, &server->logins, cores < 8 ? 1 : (uint32_t)cores / 4,
+    return tide_worker_new(check_next, &server->logins, cores < 8 ? 1 : cores / 4,
                            &server->logins.worker);
 }
 

@@ -83,13 +83,8 @@ static struct tide_slice address_of(const struct sockaddr_storage *peer)
 
 static void log_refused(struct tide_http_server *server, const char *message)
 {
-    const int64_t now_ms = tide_clock_mono_ms();
-    int64_t before = atomic_load_explicit(&server->logged_ms, memory_order_relaxed);
-
     tide_metric_add(&tide__http_connections_refused, 1);
-    if (before != 0 && now_ms - before < LOG_INTERVAL_MS)
-        return;
-    if (atomic_compare_exchange_strong(&server->logged_ms, &before, now_ms))
+    if (tide_log_is_due(&server->refusals, LOG_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "http", message, "connections=%u connections_max=%u",
                  atomic_load_explicit(&server->connections, memory_order_relaxed),
                  server->options.connections_max);

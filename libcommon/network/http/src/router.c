@@ -250,7 +250,10 @@ void tide__http_route(struct tide_http_exchange *x)
     if (x->stream != NULL) {
         tide__http_refuse(x, 404, "unknown method %.*s", TIDE_SLICE_ARGS(x->path));
     } else if (x->allow.len == 0) {
-        tide__http_refuse(x, 404, "%s", x->server->not_found);
+        const struct tide_http_options *options = &x->server->options;
+
+        tide__http_refuse(x, 404, "%s%s", x->server->not_found,
+                          options->not_found_hint != NULL ? options->not_found_hint(x->path) : "");
     } else if (tide_slice_eq(x->head.method, TIDE_SLICE("OPTIONS"))) {
         tide__http_cors_preflight(x);
         tide__http_refuse(x, 204, "%s", "");

@@ -16,6 +16,7 @@
 #include "memory_quota_private.h"
 #include "parse_private.h"
 #include "tide/base/fair_queue.h"
+#include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/http/server.h"
 
@@ -236,7 +237,7 @@ struct tide_http_server {
     atomic_uint connections;            /* Relaxed: used only for a limit. */
     /* Number of connections per address, indexed by hash. Relaxed as well. */
     atomic_uint *addresses;
-    atomic_int_fast64_t logged_ms;  /* When a refused connection was last logged. */
+    struct tide_log_limit refusals; /* For the lines about refused connections. */
     atomic_int_fast64_t audited_ms; /* When a refused change was last logged. */
     /* Set by tide_http_server_stop() in this order. Relaxed, because the loops are woken to check
      * them. */

@@ -1,6 +1,7 @@
 /* Opens blocks: reads footer and header. */
 #include "file/file_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/cond.h"
 #include "tide/base/hash.h"
 #include "tide/base/knobs.h"
@@ -76,7 +77,7 @@ static enum tide_err open_copy(const struct tide_block_format *format, const str
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&block->refs, 1);
     pthread_mutex_init(&block->lock, NULL);
-    tide_cond_init(&block->claim_ended);
+    tide_cond_init(&block->fetch_ended);
     block->format = format;
     block->memory_bytes = format->struct_bytes;
     block->blob = *file;
@@ -140,7 +141,9 @@ void tide_blockfile_unref(struct tide_blockfile *block)
     tide_block_index_close(&block->index);
     block->format->header_close(block);
     tide_blob_close(&block->blob);
-    pthread_cond_destroy(&block->claim_ended);
+    TIDE_ASSERT(block->fetch_count == 0);
+    tide_mem_free(block->fetches);
+    pthread_cond_destroy(&block->fetch_ended);
     pthread_mutex_destroy(&block->lock);
     tide_mem_free(block);
 }

@@ -2,8 +2,11 @@
  * opening takes a request to the object store, and its cached pages go with it. */
 #include "tide/blockfile/open_blocks.h"
 
+#include "file/file_private.h"
+
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/hash.h"
 #include "tide/base/knobs.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
@@ -12,6 +15,7 @@
 #include "tide/base/waiter.h"
 #include "tide/base/worker.h"
 #include "tide/object/migration.h"
+#include "tide/signal/block_name.h"
 
 #include <pthread.h>
 
@@ -24,6 +28,7 @@
 #define IDLE_MS 5000
 /* How long a query retries if blocks are missing from the object store. */
 #define MISSED_MS_MAX 2000
+#define CONDITIONS 256u
 
 TIDE_GAUGE(open_count, "tide_blockstore_open_blocks", "", "Blocks currently open for queries.");
 TIDE_GAUGE(open_bytes, "tide_blockstore_open_bytes", "",
@@ -49,8 +54,9 @@ struct tide_open_blocks {
     uint64_t bytes_max;
     struct tide_worker *trimmer;
 
-    pthread_mutex_t lock;  /* A leaf: guards all below. */
-    pthread_cond_t opened; /* Or failed. */
+    pthread_mutex_t lock; /* A leaf: guards all below. */
+    /* A block was opened, or has failed. By a hash of its name, so that few threads wake. */
+    pthread_cond_t opened[CONDITIONS];
     uint64_t bytes;
     struct tide_map items; /* By name, least recently used first. */
     struct item *stale;    /* Removed from items; the next trim frees them. */
@@ -94,7 +100,8 @@ enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
     blocks->objects = objects;
     blocks->bytes_max = cache_bytes_max / CACHE_PART;
     pthread_mutex_init(&blocks->lock, NULL);
-    tide_cond_init(&blocks->opened);
+    for (size_t i = 0; i < CONDITIONS; i++)
+        tide_cond_init(&blocks->opened[i]);
     tide_metrics_register("tide_blockstore_");
     err = tide_worker_new(trim_turn, blocks, 1, &blocks->trimmer);
     if (err != TIDE_OK) {
@@ -157,7 +164,8 @@ void tide_open_blocks_free(struct tide_open_blocks *blocks)
     }
     items_free(blocks->stale);
     tide_block_cache_free(blocks->cache);
-    pthread_cond_destroy(&blocks->opened);
+    for (size_t i = 0; i < CONDITIONS; i++)
+        pthread_cond_destroy(&blocks->opened[i]);
     pthread_mutex_destroy(&blocks->lock);
     tide_mem_free(blocks);
 }
@@ -206,6 +214,12 @@ void tide_open_blocks_trim(struct tide_open_blocks *blocks)
     items_free(closed);
 }
 
+static bool may_be_in_bucket(const struct tide_open_blocks *blocks, struct tide_slice name)
+{
+    return tide_block_name_is_cold(name) ||
+           (tide_objects_is_remote(blocks->objects) && !tide_objects_is_peerstore(blocks->objects));
+}
+
 static enum tide_err open_one(struct tide_open_blocks *blocks, const struct tide_block_entry *entry,
                               struct tide_blockfile **out, struct tide_diag *diag)
 {
@@ -215,6 +229,8 @@ static enum tide_err open_one(struct tide_open_blocks *blocks, const struct tide
 
     if (err == TIDE_OK)
         err = tide_blockfile_open(blocks->format, &blob, entry, blocks->cache, out, diag);
+    if (err == TIDE_OK)
+        (*out)->is_in_bucket = blob.remote && may_be_in_bucket(blocks, entry->name);
     tide_metric_add(err == TIDE_OK ? &opened : &failures, 1);
     return err;
 }
@@ -239,6 +255,11 @@ struct tide_blockfile *tide_open_blocks_find(struct tide_open_blocks *blocks,
     return found;
 }
 
+static pthread_cond_t *opened_of(struct tide_open_blocks *blocks, struct tide_slice name)
+{
+    return &blocks->opened[tide_hash64(name, 0) % CONDITIONS];
+}
+
 /* Opens the block of a new item. Removes the item if that fails. */
 static enum tide_err item_open(struct tide_open_blocks *blocks, struct item *item,
                                const struct tide_block_entry *entry, struct tide_blockfile **out,
@@ -257,7 +278,7 @@ static enum tide_err item_open(struct tide_open_blocks *blocks, struct item *ite
     } else {
         item_unlink_locked(blocks, item);
     }
-    pthread_cond_broadcast(&blocks->opened);
+    pthread_cond_broadcast(opened_of(blocks, entry->name));
     pthread_mutex_unlock(&blocks->lock);
     if (err != TIDE_OK)
         tide_mem_free(item);
@@ -274,17 +295,19 @@ enum tide_err tide_open_blocks_get(struct tide_open_blocks *blocks,
     pthread_mutex_lock(&blocks->lock);
     /* Another thread is opening it. */
     while ((item = item_get_locked(blocks, name)) != NULL && item->block == NULL) {
-        const bool stalled = tide_clock_mono_ms() - item->begun_ms >= TIDE_WAITER_STALL_MS;
+        const bool stalled = tide__file_has_stalled(item->begun_ms);
         enum tide_err err;
 
         pthread_mutex_unlock(&blocks->lock);
+        if (may_be_in_bucket(blocks, name))
+            tide_waiter_yield();
         err = tide_waiter_check(stalled);
         if (err != TIDE_OK)
             return tide_diag_err(diag, err, "still waiting for the object store");
         pthread_mutex_lock(&blocks->lock);
         item = tide_map_get(&blocks->items, name);
         if (item != NULL && item->block == NULL)
-            tide_cond_wait_until(&blocks->opened, &blocks->lock,
+            tide_cond_wait_until(opened_of(blocks, name), &blocks->lock,
                                  tide_clock_mono_ms() + TIDE_WAITER_POLL_MS);
     }
     if (item != NULL) {

@@ -331,6 +331,9 @@ enum tide_err tide_manifest_remove(struct tide_objects *store,
 
 /* ---- Pointers ---- */
 
+/* This is the content of a pointer that names no manifest yet. */
+#define POINTER_TO_NONE "none"
+
 static const char *pointer_name(uint32_t shard, char out[TIDE_MANIFEST_NAME_BYTES])
 {
     snprintf(out, TIDE_MANIFEST_NAME_BYTES, TIDE_MANIFEST_POINTER_PREFIX "%" PRIu32, shard);
@@ -342,9 +345,11 @@ enum tide_err tide_manifest_pointer_put(struct tide_objects *store,
                                         const char *temp_path, struct tide_diag *diag)
 {
     char name[TIDE_MANIFEST_NAME_BYTES], content[TIDE_MANIFEST_NAME_BYTES];
+    const char *text =
+        object->id.number == 0 ? POINTER_TO_NONE : tide_manifest_name(object, content);
 
-    return tide__object_put(store, pointer_name(object->shard, name),
-                            tide_slice_str(tide_manifest_name(object, content)), temp_path, diag);
+    return tide__object_put(store, pointer_name(object->shard, name), tide_slice_str(text),
+                            temp_path, diag);
 }
 
 enum tide_err tide_manifest_pointer_get(struct tide_objects *store, uint32_t shard,
@@ -364,17 +369,20 @@ enum tide_err tide_manifest_pointer_get(struct tide_objects *store, uint32_t sha
     tide_buf_byte(&content, '\0');
     if (err == TIDE_OK)
         err = tide_buf_ok(&content);
+    if (err == TIDE_OK && strcmp((const char *)content.ptr, POINTER_TO_NONE) == 0)
+        *out = (struct tide_manifest_object){.shard = shard};
     /* A read also finds nothing if the writer has replaced the pointer meanwhile. */
-    if (err == TIDE_ERR_NOT_FOUND ||
-        (err == TIDE_OK &&
-         (!tide_manifest_parse_name((const char *)content.ptr, out) || out->shard != shard)))
+    else if (err == TIDE_ERR_NOT_FOUND ||
+             (err == TIDE_OK &&
+              (!tide_manifest_parse_name((const char *)content.ptr, out) || out->shard != shard)))
         err = TIDE_END;
     tide_buf_deinit(&content);
     return err == TIDE_OK || err == TIDE_END ? err : tide_diag_err(diag, err, "%s", why.text);
 }
 
-/* Checks a shard whose pointer was not found. A writer of pointers stores that of a snapshot before
- * it adds a delta. So the pointer is lost then, and later manifests may be lost with it. */
+/* Checks a shard whose pointer was not found. A writer of pointers stores one before the first
+ * manifest. So the pointer is lost then, and later manifests may be lost with it. The exception is
+ * the snapshot with which such a writer continues the manifests of 0.3.0. */
 static enum tide_err check_without_pointer(struct tide_objects *store,
                                            const struct tide_manifest_object *newest,
                                            struct tide_diag *diag)
@@ -385,14 +393,16 @@ static enum tide_err check_without_pointer(struct tide_objects *store,
     char name[TIDE_MANIFEST_NAME_BYTES];
     enum tide_err err;
 
-    if (newest == NULL || newest->is_snapshot)
+    if (newest == NULL)
         return TIDE_OK;
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide_manifest_get(store, newest, arena, &manifest, diag);
-    /* Only writers of pointers set `logged`. One may have been replacing the pointer just now. */
-    if (err == TIDE_OK && manifest->logged != NULL)
+    /* Only writers of pointers set `logged`. One may have been replacing the pointer just now. A
+     * store has this format level only some time after its writers have begun to store them. */
+    if (err == TIDE_OK && manifest->logged != NULL &&
+        (!newest->is_snapshot || manifest->format_level >= TIDE_FORMAT_0_4))
         err = tide_manifest_pointer_get(store, newest->shard, &named, diag);
     tide_arena_free(arena);
     if (err != TIDE_END)
@@ -419,7 +429,8 @@ enum tide_err tide_manifests_check_complete(struct tide_objects *store,
     err = tide_manifest_pointer_get(store, shard, &named, diag);
     if (err != TIDE_OK)
         return err == TIDE_END ? check_without_pointer(store, newest, diag) : err;
-    if (newest != NULL && tide_manifest_id_compare(named.id, newest->id) <= 0)
+    if (named.id.number == 0 ||
+        (newest != NULL && tide_manifest_id_compare(named.id, newest->id) <= 0))
         return TIDE_OK;
     /* A running writer may have added it since the listing. */
     err = tide_objects_get(store, tide_manifest_name(&named, name), &blob, &why);

@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 #include <time.h>
 
-#define TIDE__CONNECTIONS_MAX 64u
+#define TIDE__CONNECTIONS_MAX 128u
 #define TIDE__REQUEST_HEADERS 3u
 #define TIDE__RESPONSE_BYTES_MAX                                                                   \
     65536u /* Limits a response that is neither an object nor a listing. */

@@ -504,6 +504,7 @@ enum tide_err tide__bucket_send(struct tide__bucket *bucket,
     enum tide_err err = make_url(bucket, request, &prepared.url);
 
     *response = (struct tide__bucket_response){0};
+    tide_waiter_yield();
     if (EVP_Digest(request->body.ptr, request->body.len, response->md5, NULL, EVP_md5(), NULL) != 1)
         err = TIDE_ERR_NO_MEMORY;
     EVP_EncodeBlock((uint8_t *)prepared.md5, response->md5, sizeof(response->md5));

@@ -35,6 +35,9 @@
 #define AGE_MS_MAX (INT64_C(7) * 24 * 3600 * 1000)
 /* A part of the three hours in docs/reference/deletion.md. */
 #define SCAN_MS 1200000
+/* The first scan only counts the pages of an earlier process. The next one follows soon, so that
+ * frequent restarts do not keep deleted data. */
+#define AFTER_START_MS 60000
 /* How often the free space is checked while the cache has pages. */
 #define TRIM_MS 5000
 
@@ -231,7 +234,8 @@ static int64_t turn(void *context)
     if (tide_clock_mono_ms() >= cache->scan_ms) {
         struct tide_map deleted = {0};
 
-        cache->scan_ms = tide_clock_mono_ms() + SCAN_MS;
+        cache->scan_ms =
+            tide_clock_mono_ms() + (atomic_load(&cache->is_counted) ? SCAN_MS : AFTER_START_MS);
         find_deleted(cache, &deleted);
         scan(cache, &deleted);
         tide_map_clear(&deleted, tide_mem_free);
@@ -257,6 +261,11 @@ static struct tide_slice key_of(const struct cached_blob *blob, uint64_t offset,
 static uint64_t checksum_of(struct tide_slice key, struct tide_slice content)
 {
     return tide_hash64(content, tide_hash64(key, 0));
+}
+
+static uint64_t page_start(uint64_t offset)
+{
+    return offset - offset % PAGE_BYTES;
 }
 
 static size_t page_bytes(const struct cached_blob *blob, uint64_t offset)
@@ -289,6 +298,19 @@ static bool page_load(const struct cached_blob *blob, uint64_t offset, struct ti
     return is_intact;
 }
 
+/* Returns whether the cache probably has a page, without reading it. */
+static bool page_is_listed(const struct cached_blob *blob, uint64_t offset)
+{
+    struct key text;
+    const struct tide_slice key = key_of(blob, offset, &text);
+    bool is_listed;
+
+    pthread_mutex_lock(&blob->cache->lock);
+    is_listed = tide_map_get(&blob->cache->pages, key) != NULL;
+    pthread_mutex_unlock(&blob->cache->lock);
+    return is_listed;
+}
+
 static void page_store(const struct cached_blob *blob, uint64_t offset, struct tide_slice content)
 {
     struct tide_disk_cache *cache = blob->cache;
@@ -301,7 +323,6 @@ static void page_store(const struct cached_blob *blob, uint64_t offset, struct t
 
     tide_store_le64(checksum, checksum_of(key, content));
     path_of(cache, key, path);
-    (void)mkdir(cache->dir, 0750);
     /* Not truncated, because another thread may have stored the same bytes for a third to read. */
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
     is_written = fd >= 0 && write(fd, content.ptr, content.len) == (ssize_t)content.len &&
@@ -312,7 +333,6 @@ static void page_store(const struct cached_blob *blob, uint64_t offset, struct t
         remove_file(cache, key);
         tide_metric_add(&failures, 1);
     }
-    (void)trim(cache);
 }
 
 /* ---- Blobs ---- */
@@ -325,39 +345,66 @@ static enum tide_err fetch(const struct cached_blob *blob, uint64_t begin, uint6
     const enum tide_err err =
         blob->remote.read(blob->remote.context, begin, (size_t)(end - begin), out, diag);
 
-    for (uint64_t at = begin; err == TIDE_OK && at < end; at += PAGE_BYTES) {
-        tide_metric_add(&misses, 1);
-        if (atomic_load(&blob->cache->is_counted))
+    if (err != TIDE_OK)
+        return err;
+    tide_metric_add(&misses, (int64_t)((end - begin + PAGE_BYTES - 1) / PAGE_BYTES));
+    if (atomic_load(&blob->cache->is_counted)) {
+        (void)mkdir(blob->cache->dir, 0750);
+        for (uint64_t at = begin; at < end; at += PAGE_BYTES)
             page_store(blob, at,
                        (struct tide_slice){out->ptr + first + (at - begin), page_bytes(blob, at)});
+        (void)trim(blob->cache);
     }
     tide_worker_wake(blob->cache->worker); /* It is idle while the cache is empty. */
     return err;
+}
+
+/* Appends the pages between two offsets. Those from the first to the last one that the cache lacks
+ * are fetched together, because a second request would take longer than the pages in between. */
+static enum tide_err pages_read(const struct cached_blob *blob, uint64_t at, uint64_t end,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const bool is_suspect = atomic_load(&blob->is_suspect);
+
+    while (at < end) {
+        uint64_t until = end;
+        enum tide_err err;
+
+        if (!is_suspect && page_load(blob, at, out)) {
+            at += PAGE_BYTES;
+            continue;
+        }
+        /* If this page is listed although it is damaged, the others may be damaged too. */
+        if (!is_suspect && !page_is_listed(blob, at))
+            while (page_start(until - 1) > at && page_is_listed(blob, page_start(until - 1)))
+                until = page_start(until - 1);
+        err = fetch(blob, at, until, out, diag);
+        if (err != TIDE_OK)
+            return err;
+        at = until;
+    }
+    return TIDE_OK;
 }
 
 static enum tide_err blob_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
                                struct tide_diag *diag)
 {
     const struct cached_blob *blob = context;
-    const uint64_t size = blob->remote.size, begin = offset - offset % PAGE_BYTES;
-    struct tide_buf pages = {0};
-    uint64_t at = begin, end;
+    const uint64_t size = blob->remote.size, begin = page_start(offset);
+    const size_t first = out->len;
+    uint64_t end;
     enum tide_err err;
 
     if (len == 0 || offset > size || len > size - offset)
         return blob->remote.read(blob->remote.context, offset, len, out, diag);
-    end = (offset + len - 1) / PAGE_BYTES * PAGE_BYTES;
+    end = page_start(offset + len - 1);
     end += page_bytes(blob, end);
-    if (tide_buf_reserve(&pages, (size_t)(end - begin) + CHECKSUM_BYTES) == NULL)
+    if (tide_buf_reserve(out, (size_t)(end - begin) + CHECKSUM_BYTES) == NULL)
         return TIDE_ERR_NO_MEMORY;
-    while (at < end && !atomic_load(&blob->is_suspect) && page_load(blob, at, &pages))
-        at += PAGE_BYTES;
-    err = at < end ? fetch(blob, at, end, &pages, diag) : TIDE_OK;
-    if (err == TIDE_OK) {
-        tide_buf_add(out, pages.ptr + (offset - begin), len);
-        err = tide_buf_ok(out);
-    }
-    tide_buf_deinit(&pages);
+    err = pages_read(blob, begin, end, out, diag);
+    if (err == TIDE_OK && offset > begin)
+        memmove(out->ptr + first, out->ptr + first + (offset - begin), len);
+    out->len = first + (err == TIDE_OK ? len : 0);
     return err;
 }
 
@@ -367,7 +414,9 @@ static bool blob_try_remote(void *context, uint64_t *size)
     struct cached_blob *blob = context;
 
     *size = blob->remote.size;
-    return !atomic_exchange(&blob->is_suspect, true);
+    /* Another reader may have set it after this one had read from the cache. */
+    atomic_store(&blob->is_suspect, true);
+    return true;
 }
 
 static void blob_close(void *context)
@@ -395,7 +444,8 @@ void tide_disk_cache_wrap(struct tide_disk_cache *cache, struct tide_blob *blob)
                                .try_other_copy = blob_try_remote,
                                .close = blob_close,
                                .name = blob->name,
-                               .remote = true};
+                               .remote = true,
+                               .alignment = PAGE_BYTES};
 }
 
 /* ---- Opening and closing ---- */

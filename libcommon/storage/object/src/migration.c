@@ -10,7 +10,6 @@ struct migration {
     struct tide_objects objects;
     struct tide_objects *current, *previous, *cold; /* Stores that are opened lazily. */
     struct tide_disk_cache *cache;                  /* May be NULL. */
-    bool caches_current;
     _Atomic uint64_t cold_sets;
     /* The store ID of the previous store. 0: there is none, or the stores are being set. */
     _Atomic uint64_t store_id;
@@ -75,6 +74,15 @@ static enum tide_err migration_copy(struct tide_objects *objects, const char *fr
     }
 }
 
+/* Other objects than blocks, such as segments of the WAL archive, are read only once. */
+static void cache_wrap(const struct migration *migration, const char *name, struct tide_blob *blob)
+{
+    uint32_t shard;
+
+    if (tide_block_name_shard(name, &shard))
+        tide_disk_cache_wrap(migration->cache, blob);
+}
+
 static enum tide_err get_cold(const struct migration *migration, const char *name, uint64_t size,
                               struct tide_blob *out, struct tide_diag *diag)
 {
@@ -85,7 +93,7 @@ static enum tide_err get_cold(const struct migration *migration, const char *nam
                              "the block is in the cold store, but tiering.store is not set");
     err = tide_objects_backend_get(migration->cold, name, size, out, diag);
     if (err == TIDE_OK && size > 0)
-        tide_disk_cache_wrap(migration->cache, out);
+        cache_wrap(migration, name, out);
     return err;
 }
 
@@ -131,7 +139,7 @@ static enum tide_err migration_get(struct tide_objects *objects, const char *nam
 
 static bool is_current_cached(const struct migration *migration)
 {
-    return migration->caches_current && !tide_objects_is_peerstore(migration->current);
+    return !tide_objects_is_peerstore(migration->current);
 }
 
 static enum tide_err migration_get_sized(struct tide_objects *objects, const char *name,
@@ -148,7 +156,7 @@ static enum tide_err migration_get_sized(struct tide_objects *objects, const cha
             tide_objects_backend_get(migration->current, name, size, out, diag);
 
         if (err == TIDE_OK && is_current_cached(migration))
-            tide_disk_cache_wrap(migration->cache, out);
+            cache_wrap(migration, name, out);
         if (sets == atomic_load(&migration->sets))
             return err;
         if (err == TIDE_OK)
@@ -283,11 +291,9 @@ static enum tide_err list_cached(void *context, tide_objects_sink sink, void *si
     return err;
 }
 
-void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache,
-                                      bool all)
+void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache)
 {
     migration_of(objects)->cache = cache;
-    migration_of(objects)->caches_current = all;
     if (cache != NULL)
         tide_disk_cache_set_lister(cache, list_cached, objects);
 }

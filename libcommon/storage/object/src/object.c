@@ -76,12 +76,17 @@ static enum tide_err check_name(const char *name, struct tide_diag *diag)
 
 /* ---- The interface ---- */
 
+bool tide_objects_url_is_bucket(const char *url)
+{
+    return url != NULL && strstr(url, "://") != NULL;
+}
+
 enum tide_err tide__objects_open_now(const struct tide_objects_options *options,
                                      struct tide_objects **out, struct tide_diag *diag)
 {
     if (options->url == NULL || options->url[0] == '\0')
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the object store has no address");
-    if (strstr(options->url, "://") != NULL)
+    if (tide_objects_url_is_bucket(options->url))
         return tide__bucket_open(options, out, diag);
     return tide__folder_open(options->url, !options->skip_check, out, diag);
 }

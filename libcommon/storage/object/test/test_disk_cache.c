@@ -20,6 +20,7 @@
 static char dir[64];
 static uint8_t content[SIZE];
 static unsigned requests;
+static size_t requested_bytes;
 static struct tide_disk_cache *cache;
 static struct tide_blob blob;
 
@@ -29,6 +30,7 @@ static enum tide_err remote_read(void *context, uint64_t offset, size_t len, str
     (void)context, (void)diag;
     assert_true(offset + len <= SIZE);
     requests++;
+    requested_bytes = len;
     tide_buf_add(out, content + offset, len);
     return tide_buf_ok(out);
 }
@@ -117,7 +119,9 @@ static void test_disk_cache__serves_any_range_after_a_restart(void **state)
     (void)state;
     reopen("a", 100, 0);
     assert_int_equal(cost(PAGE - 1, 2), 1);
+    assert_int_equal(cost(10 * PAGE, 1), 1);
     assert_int_equal(cost(5, SIZE - 5), 1);
+    assert_int_equal(requested_bytes, 8 * PAGE); /* Neither end is fetched again. */
     reopen("a", 100, 0);
     for (size_t end = 1; end < sizeof(edges) / sizeof(edges[0]); end++)
         for (size_t begin = 0; begin < end; begin++)
@@ -140,7 +144,8 @@ static void test_disk_cache__replaces_damaged_and_rejected_pages(void **state)
         assert_int_equal(cost(0, SIZE), 0);
     }
     content[7]++;
-    assert_true(blob.try_other_copy(blob.context, &size));
+    for (int readers = 0; readers < 2; readers++)
+        assert_true(blob.try_other_copy(blob.context, &size));
     assert_int_equal(cost(0, 10), 1);
     reopen("a", 100, 0);
     assert_int_equal(cost(0, 10), 0);

@@ -12,6 +12,7 @@
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/thread.h"
 #include "tide/base/worker.h"
 #include "tide/proto/proto.h"
 
@@ -398,7 +399,7 @@ static enum tide_err list_blocks(struct tide_peerstore *blocks, const void *requ
 
 static const struct method methods[] = {
     /* Each process that reads may have TIDE_THREAD_IO_MAX calls under way. */
-    {TIDE__PEERSTORE_READ, &blocks__read__descriptor, 512, READERS, read_range},
+    {TIDE__PEERSTORE_READ, &blocks__read__descriptor, 4 * TIDE_THREAD_IO_MAX, READERS, read_range},
     {TIDE__PEERSTORE_SUSPECT, &blocks__suspect__descriptor, 64, READERS, handle_suspect},
     {TIDE__PEERSTORE_LIST, &blocks__list__descriptor, 64, READERS, list_blocks},
     {TIDE__PEERSTORE_WRITE, &blocks__write__descriptor, 32, WRITERS, write_piece},

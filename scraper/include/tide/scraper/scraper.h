@@ -36,6 +36,8 @@ tide_scrape_config_parse(struct tide_slice text, struct tide_scrape_restrictions
 struct tide_scrape_config *tide_scrape_config_ref(struct tide_scrape_config *config);
 void tide_scrape_config_unref(struct tide_scrape_config *config); /* NULL is allowed. */
 size_t tide_scrape_config_job_count(const struct tide_scrape_config *config);
+/* Returns global.scrape_interval, or its default. */
+int64_t tide_scrape_config_interval_ms(const struct tide_scrape_config *config);
 /* Reads a size as body_size_limit has it, such as "10MB" or "0". Returns false if it is none. */
 bool tide_scrape_size_parse(struct tide_slice text, uint64_t *out_bytes);
 

@@ -62,6 +62,8 @@ static enum tide_err gather_from_cluster(struct gather *gather)
                                       .shard_count = gather->job.shard_count,
                                       .key = scatter->key,
                                       .query = scatter->query,
+                                      /* Their blocks may be only minutes old. */
+                                      .age_ms = INT64_MAX,
                                       .leaders_only = scatter->leaders_only,
                                       /* Shards differ in size, so a slow node need not be ill. */
                                       .no_hedging = true,

@@ -46,8 +46,10 @@ TIDE_CHECK_RESULT enum tide_err tide__flushed_take(const struct tide_push_head *
                                                    const struct tide_push_filter *filter,
                                                    struct tide_push_snapshot *snapshot);
 
-/* ---- split.c ---- */
+/* ---- rewrite.c ---- */
 
+/* Implement tide_head_ops.split and tide_archive_ops.import_record. */
 enum tide_err tide__log_head_split(void *head, uint32_t key, bool upper);
+enum tide_err tide__logs_import_record(void *context, struct tide_record_import *request);
 
 #endif

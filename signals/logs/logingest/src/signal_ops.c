@@ -280,6 +280,13 @@ static const struct tide_bulk_ops bulk_ops = {
     .bulk_bytes = tide_push_heads_bulk_bytes,
 };
 
+static const struct tide_archive_ops archive_ops = {
+    .record = tide_push_head_record,
+    .export_record = tide_push_heads_export_record,
+    .define = tide_push_heads_define,
+    .import_record = tide__logs_import_record,
+};
+
 const struct tide_signal tide_logs_signal = {
     .id = TIDE_SIGNAL_LOGS,
     .name = "logs",
@@ -292,4 +299,5 @@ const struct tide_signal tide_logs_signal = {
     .flushes = &flush_ops,
     .blocks = &tide_logs_block_ops,
     .bulk = &bulk_ops,
+    .archive = &archive_ops,
 };

@@ -67,8 +67,12 @@ static enum tide_err pin(const struct tide_ingester_readiness *readiness,
                          struct tide_diag *diag)
 {
     struct tide_ingester *ingester = tide_ingester_readiness_get(readiness);
-    const struct tide_pin_request request = {TIDE_SIGNAL_LOGS, select->tenant, select->shards,
-                                             select->shard_count};
+    const struct tide_pin_request request = {TIDE_SIGNAL_LOGS,
+                                             select->tenant,
+                                             select->shards,
+                                             select->shard_count,
+                                             select->start_ns / TIDE_NS_PER_MS,
+                                             select->end_ns / TIDE_NS_PER_MS};
 
     if (ingester != NULL)
         return tide_ingester_pin(ingester, &request, select->limits, out, diag);

@@ -137,7 +137,7 @@ static enum tide_err runs_prefetch(const struct tide__read_block *block, bool ba
                                    struct tide_diag *why)
 {
     const struct tide_logs_selection *selection = &block->selection;
-    const uint64_t bytes_max = tide_page_prefetch_bytes(block->file);
+    const uint64_t bytes_max = tide_page_prefetch_bytes(block->file, 1);
     struct tide_extent pages[PREFETCH_RUNS_MAX];
     uint64_t bytes = 0;
     size_t n = 0;

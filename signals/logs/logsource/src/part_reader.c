@@ -5,6 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/base/thread.h"
+#include "tide/blockfile/prefetch_buffer.h"
 
 /* A decoder takes about this many times the size of its chunk. */
 #define DECODER_FACTOR 2u
@@ -32,9 +33,11 @@ struct reading {
     const struct tide__part_sink *sink;
     struct tide__part_reader *reader;
     struct tide__duplicates duplicates;
+    uint64_t block_sequence; /* The highest one of the part's own overlapping runs in blocks. */
     struct tide_diag *diag;
     struct tide_query_memory memory; /* For the decoder. */
     bool sink_failed;
+    struct tide_prefetch_buffer prefetched;
     bool needs_text; /* The pages with the text of lines are prefetched, too. */
 
     /* The current chunk, which is decoded only if a run needs it. */
@@ -81,7 +84,7 @@ static enum tide_err reader_prepare(struct tide__part_reader **reader, size_t to
 /* Prefetches the chunks of a block, if chunk i of a part is the first of them. */
 static bool block_prefetch(void *context, size_t i)
 {
-    const struct reading *r = context;
+    struct reading *r = context;
     const struct tide__part *part = r->part;
     const struct tide__read_block *block = part->chunks[i]->block;
     struct tide_extent pages[PREFETCH_PAGES_MAX];
@@ -95,7 +98,8 @@ static bool block_prefetch(void *context, size_t i)
          i++)
         if (r->sink->decodes == NULL || r->sink->decodes(r->sink->context, part->chunks[i]))
             count += tide_logs_chunk_extents(part->chunks[i]->info, r->needs_text, pages + count);
-    (void)!tide_page_prefetch(block->file, &tide_chunk_page_type, pages, count, NULL);
+    (void)!tide_prefetch_buffer_fill(&r->prefetched, block->file, &tide_chunk_page_type, pages,
+                                     count, NULL);
     return true;
 }
 
@@ -401,11 +405,18 @@ static enum tide_err entries_add(struct reading *r, struct tide__overlap *overla
     return overlap->collides ? run_read(r, overlap->run, overlap, &batch, &kept) : TIDE_OK;
 }
 
-/* The part's own pushes are read in the order of their arrival, so only the runs of other parts
- * need to know them before. */
+/* The part's own pushes are read after its blocks, in the order of their arrival. So only the runs
+ * of other parts need to know them before, and those of blocks that have arrived later. A push from
+ * the WAL archive can be older than a block. */
 static enum tide_err own_entries_add(struct reading *r, struct tide__overlap *overlap)
 {
-    return overlap->is_own && (overlap->chunk->push == NULL || r->duplicates.others_collide)
+    const bool is_in_block = overlap->chunk->push == NULL;
+
+    if (!overlap->is_own)
+        return TIDE_OK;
+    if (is_in_block && overlap->run->sequence > r->block_sequence)
+        r->block_sequence = overlap->run->sequence;
+    return is_in_block || overlap->run->sequence < r->block_sequence || r->duplicates.others_collide
                ? entries_add(r, overlap)
                : TIDE_OK;
 }
@@ -550,12 +561,14 @@ enum tide_err tide__part_read(const struct tide__read *read, struct tide__part *
     r.reader = *reader;
     r.memory.limits = limits;
     r.needs_text = hints->needs_lines && !hints->allows_groups;
+    tide_prefetch_buffer_init(&r.prefetched, limits);
     part_prefetch(&r);
     tide__duplicates_init(&r.duplicates, limits);
     err = overlaps_compare(&r);
     if (err == TIDE_OK)
         err = chunks_read(&r);
     tide__duplicates_deinit(&r.duplicates);
+    tide_prefetch_buffer_deinit(&r.prefetched);
     tide_query_memory_deinit(&r.memory);
     return err;
 }

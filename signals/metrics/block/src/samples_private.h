@@ -6,6 +6,7 @@
 #include "block_private.h"
 
 #include "tide/block/times.h"
+#include "tide/blockfile/prefetch_buffer.h"
 #include "tide/chunk/histogram_read.h"
 
 /* ---- Timestamp columns ---- */
@@ -65,6 +66,8 @@ struct tide__page {
     uint32_t column_count;
     uint32_t chunk_count;
     bool is_converted;
+    /* A bit for each set that has read the page, by a hash of its id. Relaxed: only a hint. */
+    _Atomic uint64_t readers;
     size_t content_bytes;
     uint32_t *first_chunks; /* series + 1 items. */
     struct tide__chunk *chunks;
@@ -126,6 +129,7 @@ struct tide__pinned {
  * thread. */
 struct tide__pins {
     int64_t mint_ms, maxt_ms;
+    uint64_t set_id; /* The pages are read for this set. */
     /* Called before a page is read from the file, to prefetch it with others. May be NULL. */
     enum tide_err (*missed)(void *context, struct tide_diag *diag);
     void *context;
@@ -177,12 +181,14 @@ TIDE_CHECK_RESULT enum tide_err tide__pins_column(struct tide__pins *pins,
 /* The most series for which it makes sense to call tide__samples_prefetch(). */
 #define TIDE__PREFETCH_SERIES_MAX 16384u
 
-/* Prefetches the pages of samples and columns that the first of some series have in a time range:
- * about tide_page_prefetch_bytes() of each. Reduces *count to the number of these series, at
- * least 1. Errors: those of tide_page_load(). */
+/* Prefetches the pages of samples and columns that the first of some series have in a time range.
+ * Without a buffer, about cache_bytes_max of each go into the cache. Reduces *count to
+ * the number of these series, at least 1. Errors: those of tide_prefetch_buffer_fill() and
+ * tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_prefetch(struct tide_block *block,
                                                        const uint32_t *series, size_t *count,
-                                                       int64_t mint_ms, int64_t maxt_ms,
+                                                       struct tide_series_prefetch prefetch,
+                                                       uint64_t cache_bytes_max,
                                                        struct tide_diag *diag);
 
 #endif

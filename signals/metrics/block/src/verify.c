@@ -30,7 +30,10 @@ static enum tide_err read_ahead(void *context, struct tide_diag *diag)
         return TIDE_OK;
     for (; count < TIDE__PREFETCH_SERIES_MAX && c->series + count < c->block->info.series; count++)
         c->numbers[count] = c->series + (uint32_t)count;
-    err = tide__samples_prefetch(c->block, c->numbers, &count, INT64_MIN, INT64_MAX, diag);
+    err = tide__samples_prefetch(
+        c->block, c->numbers, &count,
+        (struct tide_series_prefetch){.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX},
+        tide_page_prefetch_bytes(&c->block->file, 1), diag);
     c->ahead_end = c->series + (uint32_t)count;
     return err;
 }

@@ -38,6 +38,7 @@ struct store {
     atomic_ullong bytes, requests;
     atomic_uint waiting; /* Requests wait until there have been `together` of them. */
     unsigned together;
+    uint32_t alignment;
 };
 
 static enum tide_err store_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
@@ -62,8 +63,11 @@ static enum tide_err store_read(void *context, uint64_t offset, size_t len, stru
 static struct tide_block *store_open(struct store *store, struct tide_block_cache *cache,
                                      bool remote)
 {
-    const struct tide_blob blob = {
-        .context = store, .size = store->file->len, .read = store_read, .remote = remote};
+    const struct tide_blob blob = {.context = store,
+                                   .size = store->file->len,
+                                   .read = store_read,
+                                   .remote = remote,
+                                   .alignment = store->alignment};
     struct tide_block *block;
 
     assert_int_equal(tide_block_open(&blob, cache, &block, NULL), TIDE_OK);
@@ -253,8 +257,8 @@ static void test_pages__short_series_come_back(void **unused)
     assert_in_range(info.pages, 4, 8); /* One series does not cost the parsing of all. */
     assert_int_equal(tide_blob_open_file(path, &blob, NULL), TIDE_OK);
     assert_int_equal(tide_block_open(&blob, NULL, &block, NULL), TIDE_OK);
-    set = select_by(block, "instance", NULL, NULL);
     for (int round = 0; round < 4; round++) { /* The last ones read converted pages. */
+        set = select_by(block, "instance", NULL, NULL);
         assert_int_equal(set->ops->read(set, 0, count, 0, SLICE_MS, &batch), TIDE_OK);
         for (unsigned n = 0; n < count; n++) {
             const struct tide_series_samples *got = &batch.series[n];
@@ -263,9 +267,9 @@ static void test_pages__short_series_come_back(void **unused)
             assert_memory_equal(got->times_ms, times_ms, got->count * sizeof(*times_ms));
             assert_memory_equal(got->values, values, got->count * sizeof(*values));
         }
+        set->ops->free(set);
     }
     tide_arena_free(batch.arena);
-    set->ops->free(set);
     tide_block_unref(block);
 }
 
@@ -384,6 +388,154 @@ static void test_pages__version_1_is_refused(void **unused)
 
 /* ---- Remote stores ---- */
 
+static void prefetch_all(struct tide_series_set *set, struct tide_prefetch_buffer *buffer)
+{
+    set->ops->prefetch(set, 0, set->count,
+                       (struct tide_series_prefetch){.maxt_ms = INT64_MAX, .buffer = buffer});
+}
+
+static void test_pages__a_prefetch_buffer_needs_no_cache_and_is_charged(void **unused)
+{
+    struct store store = {.file = &fleet};
+    struct tide_query_limits limits = {.memory_bytes_max = 0};
+    struct tide_prefetch_buffer dry_run, buffer;
+    struct tide_block_cache *cache;
+    struct tide_block *block;
+    struct tide_series_set *set;
+    uint64_t requests;
+
+    (void)unused;
+    assert_int_equal(tide_block_cache_new(fleet.len / 8, &cache), TIDE_OK);
+    block = store_open(&store, cache, true);
+    set = select_by(block, "instance", NULL, NULL);
+    tide_prefetch_buffer_init(&dry_run, NULL);
+    dry_run.is_dry_run = true;
+    prefetch_all(set, &dry_run);
+    assert_in_range(dry_run.bytes, fleet.len * 3 / 4, fleet.len);
+    assert_true(store.bytes < fleet.len / 8);
+
+    tide_prefetch_buffer_init(&buffer, &limits);
+    prefetch_all(set, &buffer);
+    assert_true(limits.memory_bytes >= dry_run.bytes);
+    requests = store.requests;
+    assert_int_equal(wrong_series(set, 0, 1, 0, SLICES), 0);
+    assert_int_equal(store.requests, requests);
+    assert_true(store.bytes < fleet.len * 9 / 8);
+
+    set->ops->free(set);
+    tide_block_unref(block); /* The buffer keeps it open. */
+    tide_prefetch_buffer_deinit(&buffer);
+    tide_prefetch_buffer_deinit(&dry_run);
+    assert_int_equal(limits.memory_bytes, 0);
+    tide_block_cache_free(cache);
+}
+
+static void test_pages__a_prefetch_buffer_leaves_memory_to_its_query(void **unused)
+{
+    struct store store = {.file = &fleet};
+    struct tide_query_limits limits = {.memory_bytes_max = 2 * fleet.len};
+    struct tide_block *block = store_open(&store, NULL, true);
+    struct tide_series_set *set = select_by(block, "instance", NULL, NULL);
+    struct tide_prefetch_buffer buffer;
+
+    (void)unused;
+    tide_prefetch_buffer_init(&buffer, &limits);
+    prefetch_all(set, &buffer);
+    assert_int_equal(limits.memory_bytes, 0);
+    assert_int_equal(limits.refused_bytes, 0);
+    assert_int_equal(wrong_series(set, 0, 1, 0, SLICES), 0);
+    tide_prefetch_buffer_deinit(&buffer);
+    set->ops->free(set);
+    tide_block_unref(block);
+}
+
+/* A query of all metrics, and one of each. */
+struct dashboard {
+    struct tide_series_set *sets[METRICS + 1];
+    struct tide_query_limits limits[METRICS + 1];
+    struct tide_prefetch_buffer buffers[METRICS + 1];
+};
+
+static bool panel_prefetch(void *context, size_t i)
+{
+    struct dashboard *d = context;
+
+    prefetch_all(d->sets[i], &d->buffers[i]);
+    return true;
+}
+
+static void test_pages__queries_share_what_they_fetch(void **unused)
+{
+    struct store store = {.file = &fleet, .alignment = 32768};
+    struct tide_block *block = store_open(&store, NULL, true);
+    struct dashboard d = {.sets = {select_by(block, "instance", NULL, NULL)}};
+    uint64_t before;
+
+    (void)unused;
+    for (unsigned i = 1; i <= METRICS; i++)
+        d.sets[i] = select_by(block, "__name__", (char[]){'m', (char)('0' + i - 1), 0}, NULL);
+    for (unsigned i = 0; i <= METRICS; i++)
+        tide_prefetch_buffer_init(&d.buffers[i], &d.limits[i]);
+    before = store.bytes;
+    tide_thread_parallel_for(&tide_thread_pool_default, METRICS + 1, panel_prefetch, &d);
+    /* Each panel may have read a unit with the page table, which no buffer holds. */
+    assert_in_range(store.bytes - before, fleet.len * 3 / 4, fleet.len + 4 * store.alignment);
+    before = store.requests;
+    for (unsigned i = 0; i <= METRICS; i++) {
+        assert_int_equal(wrong_series(d.sets[i], i == 0 ? 0 : (i - 1) * TARGETS, 1, 0, SLICES), 0);
+        tide_prefetch_buffer_deinit(&d.buffers[i]);
+        d.sets[i]->ops->free(d.sets[i]);
+    }
+    assert_int_equal(store.requests, before);
+    tide_block_unref(block);
+}
+
+struct rivals {
+    struct store *store;
+    struct tide_series_set *sets[2];
+    struct tide_query_limits limits[2];
+    size_t wrong[2];
+};
+
+/* The second query is about to wait for a fetch of the first, which hangs until it is canceled. */
+static void cancel_first(void *context)
+{
+    struct rivals *r = context;
+
+    r->limits[0].canceled = true;
+}
+
+static bool rival_read(void *context, size_t i)
+{
+    struct rivals *r = context;
+
+    while (i == 1 && r->store->waiting == 0)
+        sched_yield();
+    r->wrong[i] = wrong_series(r->sets[i], 20, TARGETS, 5, 1);
+    return true;
+}
+
+static void test_pages__a_query_outlasts_the_one_whose_fetch_it_shares(void **unused)
+{
+    struct store store = {.file = &fleet};
+    struct tide_block *block = store_open(&store, NULL, true);
+    struct rivals r = {.store = &store, .limits[1] = {.yield = cancel_first, .yield_context = &r}};
+
+    (void)unused;
+    for (size_t i = 0; i < 2; i++) {
+        r.sets[i] = select_by(block, "instance", "20", &r.limits[i]);
+        r.sets[i]->count = 1;
+    }
+    block->file.is_in_bucket = true;
+    store.together = 2;
+    tide_thread_parallel_for(&tide_thread_pool_default, 2, rival_read, &r);
+    assert_int_equal(r.wrong[0], 1);
+    assert_int_equal(r.wrong[1], 0);
+    for (size_t i = 0; i < 2; i++)
+        r.sets[i]->ops->free(r.sets[i]);
+    tide_block_unref(block);
+}
+
 static void test_pages__requests_run_in_parallel_and_end_with_the_query(void **unused)
 {
     struct tide_block_cache *cache;
@@ -397,7 +549,8 @@ static void test_pages__requests_run_in_parallel_and_end_with_the_query(void **u
         struct tide_series_set *set = select_by(block, "instance", "20", &limits);
         struct tide_batch batch = {.arena = tide_arena_new(0)};
 
-        set->ops->prefetch(set, 0, set->count, 0, 1000); /* Loads the page table. */
+        /* This loads the page table. */
+        set->ops->prefetch(set, 0, set->count, (struct tide_series_prefetch){.maxt_ms = 1000});
         /* Each metric has a page of its own, and these are far apart. */
         store.together = stalls ? 1000 : METRICS - 1;
         limits.deadline_mono_ms = tide_clock_mono_ms() + (stalls ? 50 : 60000);
@@ -462,7 +615,7 @@ static unsigned pages_use(struct tide_blockfile *file, uint64_t first, unsigned 
     unsigned hits = 0;
 
     for (uint64_t offset = first; offset < first + count; offset++) {
-        struct tide_cached_page *page = tide_page_find(file, &any_type, offset);
+        struct tide_cached_page *page = tide_block_cache_get(&file->owner, &any_type, offset, true);
 
         hits += page != NULL;
         if (page == NULL) {
@@ -579,6 +732,10 @@ int main(void)
         cmocka_unit_test(test_pages__a_reader_pins_one_group),
         cmocka_unit_test(test_pages__copying_chunks_gives_the_same_file),
         cmocka_unit_test(test_pages__version_1_is_refused),
+        cmocka_unit_test(test_pages__a_prefetch_buffer_needs_no_cache_and_is_charged),
+        cmocka_unit_test(test_pages__a_prefetch_buffer_leaves_memory_to_its_query),
+        cmocka_unit_test(test_pages__queries_share_what_they_fetch),
+        cmocka_unit_test(test_pages__a_query_outlasts_the_one_whose_fetch_it_shares),
         cmocka_unit_test(test_pages__requests_run_in_parallel_and_end_with_the_query),
         cmocka_unit_test(test_pages__threads_read_a_page_once_and_need_no_cache),
         cmocka_unit_test(test_cache__resists_scans_and_follows_the_working_set),

@@ -61,6 +61,8 @@ enum tide_err tide__input_open(const struct tide_block_input *from, uint64_t cac
                                 .sources = tide_mem_array(from->count, sizeof(*out->sources))};
     err =
         out->sources == NULL ? TIDE_ERR_NO_MEMORY : tide_block_cache_new(cache_bytes, &out->cache);
+    if (err == TIDE_OK)
+        tide_block_cache_set_readers(out->cache, from->count);
     for (size_t i = 0; err == TIDE_OK && i < from->count; i++) {
         const struct tide_block_entry *entry = &from->entries[i];
 

@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_buf text = {0};
     const char *why = NULL;
     const enum tide_err err = tide_metric_families_print((struct tide_slice){data, size},
-                                                         TEXT_BYTES_MAX, NULL, &text, &why);
+                                                         TEXT_BYTES_MAX, NULL, &text, NULL, &why);
     struct tide_exposition in = {.rest = tide_buf_view(&text)};
     struct tide_exposition_item item;
     enum tide_err read = TIDE_OK;

@@ -218,7 +218,7 @@ static enum tide_err families_print(void *messages, uint64_t *digest)
     struct tide_buf text = {0};
     const char *why = NULL;
     const enum tide_err err =
-        tide_metric_families_print(tide_buf_view(messages), 10000, &sink, &text, &why);
+        tide_metric_families_print(tide_buf_view(messages), 10000, &sink, &text, NULL, &why);
 
     assert_true(err != TIDE_OK || *digest != 0); /* The sink has been called. */
     digest_add(digest, text.ptr, text.len);

@@ -78,9 +78,9 @@ static void check(const struct message *m, const char *expected)
     struct tide_buf out = {0};
     const char *why = NULL;
 
-    assert_int_equal(
-        tide_metric_families_print((struct tide_slice){m->bytes, m->len}, 10000, NULL, &out, &why),
-        TIDE_OK);
+    assert_int_equal(tide_metric_families_print((struct tide_slice){m->bytes, m->len}, 10000, NULL,
+                                                &out, NULL, &why),
+                     TIDE_OK);
     tide_buf_byte(&out, 0);
     assert_string_equal((const char *)out.ptr, expected);
     tide_buf_deinit(&out);
@@ -140,13 +140,13 @@ static void test_metric_family__errors(void **state)
     put_double(&value, 1, 2.5);
     m = family("x", 1, 2, &value);
     for (size_t len = 1; len < m.len; len++)
-        assert_int_equal(
-            tide_metric_families_print((struct tide_slice){m.bytes, len}, 10000, NULL, &out, &why),
-            TIDE_ERR_CORRUPT);
+        assert_int_equal(tide_metric_families_print((struct tide_slice){m.bytes, len}, 10000, NULL,
+                                                    &out, NULL, &why),
+                         TIDE_ERR_CORRUPT);
     assert_string_equal(why, "a length exceeds the remaining bytes");
     tide_buf_reset(&out);
     assert_int_equal(
-        tide_metric_families_print((struct tide_slice){m.bytes, m.len}, 40, NULL, &out, &why),
+        tide_metric_families_print((struct tide_slice){m.bytes, m.len}, 40, NULL, &out, NULL, &why),
         TIDE_ERR_TOO_LARGE);
     tide_buf_deinit(&out);
 }
@@ -160,7 +160,7 @@ static void test_metric_family__many_without_metrics_are_too_large(void **state)
 
     (void)state;
     assert_int_equal(tide_metric_families_print((struct tide_slice){empty, sizeof(empty)}, 10000,
-                                                NULL, &out, &why),
+                                                NULL, &out, NULL, &why),
                      TIDE_ERR_TOO_LARGE);
     assert_true(out.len < 11000);
     tide_buf_deinit(&out);

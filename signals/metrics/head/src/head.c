@@ -482,7 +482,10 @@ void tide_head_append_keys(struct tide_head *head, struct tide_buf *keys)
 
         tide__head_lock_read(head);
         index = tide__index_hold(head);
-        for (count = 0; count < KEYS_SLICE_SERIES && tide_head_next(head, &ref); ref++)
+        /* A truncation that keeps no series drops the index before their records. */
+        for (count = 0; count < KEYS_SLICE_SERIES && tide_head_next(head, &ref) &&
+                        tide_index_contains(index, ref);
+             ref++)
             slice[count++] = tide_index_order_key(index, ref);
         tide__head_unlock(head);
         tide_index_unref(index);

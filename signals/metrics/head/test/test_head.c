@@ -277,6 +277,29 @@ static void test_append__backfills_in_little_time_and_memory(void **state)
     tide_head_free(head);
 }
 
+/* Keeps no series, and stands for another thread that reads the keys at that moment. */
+static bool read_keys(void *head, uint32_t ref)
+{
+    struct tide_buf keys = {0};
+
+    (void)ref;
+    tide_head_append_keys(head, &keys);
+    assert_true(keys.len == 0 || keys.len == 100 * sizeof(uint32_t));
+    tide_buf_deinit(&keys);
+    return false;
+}
+
+static void test_truncate__lets_others_read_the_keys_meanwhile(void **state)
+{
+    struct tide_head *head = new_head();
+
+    (void)state;
+    for (size_t i = 0; i < 100; i++)
+        append(head, add_series(head, i, 0), 1000, 1);
+    assert_int_equal(tide_head_truncate_keeping(head, INT64_C(1) << 40, read_keys, head), TIDE_OK);
+    tide_head_free(head);
+}
+
 static void test_truncate__gives_the_memory_back(void **state)
 {
     struct tide_head *head = new_head();
@@ -906,6 +929,7 @@ int main(void)
         cmocka_unit_test(test_append__ends_alternation_of_short_chunks),
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
         cmocka_unit_test(test_append__keeps_few_ooo_samples_in_little_memory),
+        cmocka_unit_test(test_truncate__lets_others_read_the_keys_meanwhile),
         cmocka_unit_test(test_truncate__gives_the_memory_back),
         cmocka_unit_test(test_truncate__frees_ooo_samples_and_labels_of_an_import),
         cmocka_unit_test(test_repack__gives_back_labels_of_removed_series),

@@ -47,6 +47,8 @@ void tide__applier_free(void *context)
     tide_buf_deinit(&applier->new_whys);
     tide_buf_deinit(&applier->duplicate_indexes);
     tide_buf_deinit(&applier->explanation);
+    tide_push_builder_deinit(&applier->record);
+    tide_buf_deinit(&applier->skipped_indexes);
     tide_mem_free(applier->rejects.items);
     tide_mem_free(applier);
 }
@@ -101,14 +103,19 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
         return err;
     applier->bounds =
         tide_shard_bounds(applier->shard, TIDE_SIGNAL_METRICS, push->tenant, push->now_ms);
+    if (apply->is_replayed) /* Its samples were accepted once, by another clock. */
+        applier->bounds.newest_ms = SENSIBLE_MS_MAX;
     apply->tenant = push->tenant;
     apply->keys = tide__push_keys(applier->ingest, push);
+    apply->is_derived = push->results && !push->replaces;
     apply->is_backfill = is_backfill(push, bounds->backfill_ms);
 
     if (push->states != NULL)
         return check_states(push, apply);
     if (bounds->clock_is_behind && has_between(push, bounds->newest_ms, SENSIBLE_MS_MAX))
         apply->result.err = TIDE_ERR_CLOCK;
+    else if (push->deltas && has_between(push, INT64_MIN, bounds->unreplayed_ms))
+        apply->result.err = TIDE_ERR_UNAVAILABLE; /* The WAL archive may have their sums already. */
     else if (bounds->defer_is_full && tide__has_sealed(applier, push))
         apply->result.err = TIDE_ERR_OVERLOADED;
     else
@@ -225,7 +232,11 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     TIDE_ASSERT(tenant->owners == apply->owners);
 
     applier->duplicates = 0;
-    if (!push->results && !push->scraped)
+    applier->is_replayed = apply->is_replayed;
+    applier->is_archived = apply->is_archived;
+    tide_push_builder_deinit(&applier->record); /* The backlog may have had no room for the last. */
+    tide_buf_reset(&applier->skipped_indexes);
+    if (!push->results && !push->scraped && !apply->is_replayed)
         tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)

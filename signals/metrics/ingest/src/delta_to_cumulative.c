@@ -399,7 +399,10 @@ static enum tide_err add(struct adding *a, const struct group *group, enum tide_
     if (err != TIDE_OK)
         return err;
     *why = a->applier->rejects.count > 0 ? a->applier->rejects.items[0].why : TIDE_OK;
-    return *why == TIDE_OK ? remember(table, group, a->earlier, is_old) : TIDE_OK;
+    if (*why != TIDE_OK)
+        return TIDE_OK;
+    tide__record_sum(a->applier, a->tenant->ref_base + delta->ref, &a->sum.push);
+    return remember(table, group, a->earlier, is_old);
 }
 
 enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant,

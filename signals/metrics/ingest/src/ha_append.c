@@ -95,6 +95,8 @@ static enum tide_err append_samples(struct applier *applier, struct tenant *tena
             tide__ha_is_flushed(m->table, samples->refs[i], samples->replica, ts_ms);
 
         samples->whys[i] = is_flushed ? TIDE_ERR_EXISTS : TIDE_OK;
+        if (is_flushed) /* A replay would not know that another replica's sample is in a block. */
+            tide__record_skip(applier, index + (uint32_t)i);
     }
     err = tide_head_append_replica(tenant->head, samples, m->range);
     return err == TIDE_OK ? note_outcomes(applier, tenant, samples, index) : err;

@@ -49,6 +49,10 @@ struct applier {
     size_t duplicates; /* Samples that were sent before, or by another replica of an HA pair. */
     struct tide_buf duplicate_indexes; /* uint32_t: those that the last append has found. */
     struct tide_buf explanation;       /* The text of tide_push_result.refusal. */
+
+    bool is_replayed, is_archived;   /* As in struct tide_apply. */
+    struct tide_push_builder record; /* For the WAL archive. It is empty between two pushes. */
+    struct tide_buf skipped_indexes; /* uint32_t: samples that are neither stored nor rejected. */
 };
 
 /* Copies of the late samples that have arrived during a flush; see
@@ -158,6 +162,15 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
 /* ---- admission.c ---- */
 
 extern const struct tide_admission_ops tide__admission_ops;
+
+/* ---- archive.c ---- */
+
+extern const struct tide_archive_ops tide__archive_ops;
+/* Adds the sum of a delta to the record of the present push. `sum` has one sample or histogram, and
+ * ref is that of its series in the log. */
+void tide__record_sum(struct applier *applier, uint32_t ref, const struct tide_push *sum);
+/* Leaves a sample or histogram out of that record, although it is not rejected. */
+void tide__record_skip(struct applier *applier, uint32_t index);
 
 /* ---- exempt_series.c ---- */
 

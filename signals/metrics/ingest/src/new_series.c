@@ -23,11 +23,12 @@ static void set_limits(struct applier *applier, struct tenant *tenant, bool is_e
 /* Makes an exempt series count, because an ordinary push writes to it. Errors: those of a limit. */
 static enum tide_err end_exemption(struct applier *applier, struct tenant *tenant, uint32_t ref)
 {
-    if (tide__limited_series(tenant, TIDE__ALL_SERIES) >=
-        tide_shard_quota(applier->shard, tenant->name, TIDE__ALL_SERIES))
+    if (!applier->is_replayed &&
+        tide__limited_series(tenant, TIDE__ALL_SERIES) >=
+            tide_shard_quota(applier->shard, tenant->name, TIDE__ALL_SERIES))
         return tide_shard_quota_exceeded(applier->shard, tenant->name, TIDE__ALL_SERIES);
     tide__exempt_end(tenant, ref);
-    set_limits(applier, tenant, false);
+    set_limits(applier, tenant, applier->is_replayed);
     return TIDE_OK;
 }
 
@@ -175,7 +176,7 @@ enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
     if (new_refs == NULL || whys == NULL || column == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (push->series_count > 0)
-        set_limits(applier, tenant, push->generated);
+        set_limits(applier, tenant, push->generated || applier->is_replayed);
     err = resolve_new(applier, tenant, push, range, no_new_series, new_refs, whys);
     if (err == TIDE_OK && push->generated)
         err = exempt_column(tenant, push, push->refs, push->times_ms, push->sample_count, new_refs);

@@ -351,5 +351,6 @@ const struct tide_signal tide_metrics_signal = {
     .vacuums = &vacuum_ops,
     .split_copies = &split_copy_ops,
     .repacking = &repack_ops,
+    .archive = &tide__archive_ops,
     .reads = &tide_metrics_read_ops,
 };

@@ -67,7 +67,7 @@ static void test_ha_dedup__go_on_from_what_the_tracker_has_stored(void **state)
 
     store_open(store);
     for (int64_t t = 10000; t <= 60000; t += 10000) {
-        tide_format_set(t <= 30000 ? TIDE_FORMAT_HA_REPLICAS - 1 : TIDE_FORMAT_HA_REPLICAS);
+        tide_format_set(t <= 30000 ? TIDE_FORMAT_0_4 - 1 : TIDE_FORMAT_0_4);
         send(store, "a", 0, t, 1);
         send(store, "b", 0, t + 2000, 2);
         send(store, "b", 1, t, 2);

@@ -72,14 +72,26 @@ void tide_push_add_state(struct tide_push_builder *b, struct tide_hash128 identi
     b->decoded_bytes += sizeof(state);
 }
 
-void tide_push_add_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
-                             const struct tide_histogram *h)
+static void add_histogram_row(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms)
 {
     tide_push_column_add(&b->histogram_refs, &ref, sizeof(ref));
     tide_push_column_add(&b->histogram_times, &ts_ms, sizeof(ts_ms));
-    tide_histogram_encode(h, &b->histograms);
     TIDE_ASSERT(b->histogram_count < UINT32_MAX - b->sample_count);
     b->histogram_count++;
+}
+
+void tide_push_add_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
+                             const struct tide_histogram *h)
+{
+    add_histogram_row(b, ref, ts_ms);
+    tide_histogram_encode(h, &b->histograms);
+}
+
+void tide_push_add_encoded_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
+                                     struct tide_slice histogram)
+{
+    add_histogram_row(b, ref, ts_ms);
+    tide_buf_slice(&b->histograms, histogram);
 }
 
 /* Sets item count-1 of a column that may omit zeros at its end. */
@@ -281,7 +293,7 @@ static uint8_t kind_of(const struct tide_push_builder *b)
         return TIDE_PUSH_REPLACES;
     if (b->results)
         return TIDE_PUSH_RULE_RESULTS;
-    if (b->ha_replica_count > 0 && tide_format() >= TIDE_FORMAT_HA_REPLICAS)
+    if (b->ha_replica_count > 0 && tide_format() >= TIDE_FORMAT_0_4)
         return TIDE_PUSH_HA_KEPT;
     if (b->ha_replica_count > 0)
         return TIDE_PUSH_HA_INTERVALS;

@@ -160,7 +160,7 @@ struct target {
 };
 
 /* Sets the items from at to end-1 to the same number. */
-static enum tide_err put(const struct target *to, size_t at, size_t end, int64_t item)
+static inline enum tide_err put(const struct target *to, size_t at, size_t end, int64_t item)
 {
     if (to->refs == NULL) {
         TIDE_ASSERT(to->times != NULL);

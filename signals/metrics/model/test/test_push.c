@@ -456,7 +456,7 @@ static void test_push__names_its_ha_replicas(void **state)
 
     (void)state;
     for (int i = 0; i < 3; i++) { /* The builder forgets them. */
-        tide_format_set(i < 2 ? TIDE_FORMAT_HA_REPLICAS - 1 : TIDE_FORMAT_HA_REPLICAS);
+        tide_format_set(i < 2 ? TIDE_FORMAT_0_4 - 1 : TIDE_FORMAT_0_4);
         tide_buf_reset(&bytes);
         fill_senders(&b);
         assert_int_equal(tide_push_encode(&b, TIDE_SLICE("t"), 0, &bytes), TIDE_OK);

@@ -103,6 +103,7 @@ static enum tide_err run(struct read *read, struct tide_query_limits *limits,
         .query = tide_buf_view(&query),
         .catalog = request->select.catalog,
         .affinity = request->affinity,
+        .age_ms = request->age_ms,
         .context = read,
         .diag = diag};
     if (err == TIDE_OK)

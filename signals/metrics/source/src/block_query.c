@@ -105,6 +105,16 @@ static void jobs_run(struct job job)
     tide_waiter_set(before);
 }
 
+/* Returns how many of the open blocks are read over a network. */
+static size_t count_remote(const struct tide__block_query *a)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < a->list.block_count; i++)
+        count += a->blocks[i] != NULL && tide_block_is_remote(a->blocks[i]);
+    return count;
+}
+
 enum tide_err tide__block_query_open(struct tide__block_query *a, struct tide_diag *diag)
 {
     size_t closed = 0;
@@ -124,19 +134,10 @@ enum tide_err tide__block_query_open(struct tide__block_query *a, struct tide_di
         a->parallel = closed > 1 && tide_objects_is_remote(a->storage->objects);
         jobs_run((struct job){.query = a});
         /* Some or all blocks of the peer store are on this node. */
-        a->parallel = a->parallel && tide__block_query_remote(a) > 1;
+        a->parallel = a->parallel && count_remote(a) > 1;
     }
     tide_open_blocks_trim(a->storage->blocks);
     return result(a, diag);
-}
-
-size_t tide__block_query_remote(const struct tide__block_query *a)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < a->list.block_count; i++)
-        count += a->blocks[i] != NULL && tide_block_is_remote(a->blocks[i]);
-    return count;
 }
 
 enum tide_err tide__block_query_each(struct tide__block_query *a,
@@ -159,7 +160,8 @@ struct tide_merge_options tide__block_query_merge_options(const struct tide__blo
                                        .limits = a->limits,
                                        .present = select->present,
                                        .mint_ms = select->mint_ms,
-                                       .maxt_ms = select->maxt_ms};
+                                       .maxt_ms = select->maxt_ms,
+                                       .is_cold = a->parallel};
 }
 
 /* ---- Tombstones ---- */

@@ -6,13 +6,11 @@
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
+#include "tide/model/downsample_overlap.h"
 
 #include <stdatomic.h>
 
 #define HASHES_AT_ONCE 256u
-/* What the blocks of one selection prefetch at a time takes at most the size of the page cache
- * divided by this. */
-#define PREFETCH_CACHE_PART 8u
 
 /* The inputs of one block. */
 struct selected {
@@ -24,7 +22,6 @@ struct selected {
 struct selection {
     struct tide__block_query query;
     struct tide_select select;
-    uint64_t prefetch_bytes;         /* For each remote block. */
     struct selected *blocks;         /* One more than there are blocks. */
     struct tide_merge_input *inputs; /* One for each aggregate of each block. Some have no set. */
     atomic_size_t hashes_wanted; /* Series of the blocks that have asked to keep their hashes. */
@@ -74,6 +71,7 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
                                      .shard = tide__input_shard(entry),
                                      .min_ms = entry->min_ms,
                                      .max_ms = entry->max_ms,
+                                     .is_remote = tide_block_is_remote(a->blocks[i]),
                                      .present = select->present && tide__block_query_present(a, i)};
     own.keys = tide_block_select_keys(entry);
     if (select->present && !out->present) /* Some of the first series may be omitted. */
@@ -100,6 +98,7 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
     tide_mem_free(deleted);
     if (err != TIDE_OK)
         return err;
+    tide_block_set_read_in_turns(set, a->list.block_count);
     out->by_labels = select->any_order;
     if (resolution_ms > 0 && tide_downsampled_is_interpolated(&select->downsample, resolution_ms))
         return tide_downsampled_interpolated_set(set, resolution_ms, &select->downsample, a->limits,
@@ -178,17 +177,54 @@ static bool has_finer_resolution(const struct tide__block_list *list,
     return false;
 }
 
-/* Reports the resolution of an input of block i if it is too coarse for the reader's windows. */
-static void report_too_coarse(const struct tide__block_list *list, size_t i,
+/* Returns whether one of some edges lies within an interval of a downsampled input, which begins at
+ * first_ms. */
+static bool cuts_interval(const int64_t *edges_ms, size_t count, int64_t first_ms,
+                          const struct tide_merge_input *input)
+{
+    for (size_t i = 0; i < count && edges_ms[i] <= input->max_ms; i++)
+        if (edges_ms[i] >= first_ms && edges_ms[i] % input->resolution_ms != 0)
+            return true;
+    return false;
+}
+
+/* Returns whether a reader wants some of the time from first_ms to last_ms. */
+static bool wants_time(const struct tide_select *select, int64_t first_ms, int64_t last_ms)
+{
+    const struct tide_window_edges *windows = &select->downsample.windows;
+
+    if (windows->count == 0)
+        return select->mint_ms <= last_ms && select->maxt_ms >= first_ms;
+    for (size_t i = 0; i < windows->count && windows->start_ms[i] < last_ms; i++)
+        if (windows->end_ms[i] >= first_ms)
+            return true;
+    return false;
+}
+
+/* Reports how the reader's windows lie in an input of block i, if that is coarser than the reader
+ * has asked for. */
+static void report_resolution(const struct selection *s, size_t i,
                               const struct tide_merge_input *input)
 {
-    const struct tide_downsample_hints *use = &list->downsample;
+    const struct tide__block_list *list = &s->query.list;
+    const struct tide_downsample_hints *use = &s->select.downsample;
+    const struct tide_window_edges *windows = &use->windows;
+    unsigned bit = 0;
+    int64_t first_ms;
 
-    for (size_t k = 0; use->too_coarse != NULL && k < TIDE_RESOLUTIONS; k++)
-        if (input->resolution_ms == tide_resolutions_ms[k] && input->set->count > 0 &&
-            tide_downsampled_is_too_coarse(use, input->resolution_ms) &&
-            !has_finer_resolution(list, &list->blocks[i]))
-            *use->too_coarse |= 1u << k;
+    if (use->resolutions_read == NULL || input->resolution_ms <= use->resolution_max_ms ||
+        input->set->count == 0 || has_finer_resolution(list, &list->blocks[i]))
+        return;
+    for (size_t k = 0; k < TIDE_RESOLUTIONS; k++)
+        if (input->resolution_ms == tide_resolutions_ms[k])
+            bit = 1u << k;
+    first_ms = tide_downsample_interval_start(input->min_ms, input->resolution_ms);
+    if (wants_time(&s->select, first_ms, input->max_ms))
+        use->resolutions_read[TIDE_OVERLAP_ANY] |= bit;
+    if (cuts_interval(windows->start_ms, windows->count, first_ms, input))
+        use->resolutions_read[TIDE_OVERLAP_CUT_START] |= bit;
+    if (cuts_interval(windows->end_ms, windows->count, first_ms, input))
+        use->resolutions_read[TIDE_OVERLAP_CUT_END] |= bit;
 }
 
 /* ---- All blocks ---- */
@@ -218,16 +254,7 @@ static uint64_t *hashes_room(struct selection *s, size_t i, const struct tide_me
 static enum tide_err input_prepare(struct selection *s, size_t i, struct tide_merge_input *input)
 {
     struct tide__block_query *a = &s->query;
-    const struct tide_block_info *info = tide_block_info(a->blocks[i]);
-    struct tide_series_set *set = input->set;
 
-    if (set->count > 0 && tide_block_is_remote(a->blocks[i])) {
-        const uint64_t series = s->prefetch_bytes / (info->sample_bytes / info->series + 1) + 1;
-
-        input->prefetch_series = series < set->count ? (size_t)series : set->count;
-    }
-    if (a->parallel && input->prefetch_series > 0 && !s->select.present)
-        set->ops->prefetch(set, 0, input->prefetch_series, s->select.mint_ms, s->select.maxt_ms);
     return input_hashes(a, input, hashes_room(s, i, input),
                         a->parallel ? &s->blocks[i].digest : NULL);
 }
@@ -289,7 +316,7 @@ static size_t inputs_gather(struct selection *s)
         for (size_t k = s->blocks[i].first; k < s->blocks[i + 1].first; k++) {
             if (s->inputs[k].set == NULL)
                 continue;
-            report_too_coarse(list, i, &s->inputs[k]);
+            report_resolution(s, i, &s->inputs[k]);
             s->inputs[count++] = s->inputs[k];
         }
     }
@@ -312,8 +339,6 @@ static enum tide_err blocks_select(struct selection *s, size_t *count, struct ti
     s->inputs = tide_mem_array(s->blocks[list->block_count].first + 1, sizeof(*s->inputs));
     if (s->inputs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    s->prefetch_bytes = s->query.storage->cache_bytes_max / PREFETCH_CACHE_PART /
-                        (tide__block_query_remote(&s->query) + 1);
     err = tide__block_query_each(&s->query, block_select, s, diag);
     if (err == TIDE_OK && s->query.parallel)
         err = tide__block_query_each(&s->query, labels_prefetch, s, diag);
@@ -326,9 +351,8 @@ static enum tide_err blocks_select(struct selection *s, size_t *count, struct ti
 static enum tide_err select_all(struct selection *s, struct tide_series_set *recent,
                                 struct tide_series_set **out, struct tide_diag *diag)
 {
-    const struct tide_merge_options options =
-        tide__block_query_merge_options(&s->query, &s->select);
     const size_t counted = recent->count;
+    struct tide_merge_options options;
     struct tide_series_set *set;
     size_t count = 0;
     enum tide_err err = blocks_select(s, &count, diag);
@@ -344,6 +368,7 @@ static enum tide_err select_all(struct selection *s, struct tide_series_set *rec
     else
         s->inputs[count++] =
             (struct tide_merge_input){.set = recent, .shard = TIDE__RECENT_SHARD, .present = true};
+    options = tide__block_query_merge_options(&s->query, &s->select);
     err = tide_merge_sets(&options, s->inputs, count, &set);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "selecting series: %s", tide_err_text(err));

@@ -48,7 +48,6 @@ enum tide_err tide_storage_new(const struct tide_storage_options *options,
         return TIDE_ERR_NO_MEMORY;
     storage->recent = options->recent;
     storage->objects = options->objects;
-    storage->cache_bytes_max = options->cache_bytes_max;
     storage->identity_seed = options->identity_seed;
     storage->oldest_exemplar = options->oldest_exemplar;
     storage->context = options->context;

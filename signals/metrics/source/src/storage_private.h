@@ -85,7 +85,6 @@ struct tide_storage {
     struct tide_open_blocks *blocks;
     struct tide_objects *objects;
     uint64_t identity_seed;
-    uint64_t cache_bytes_max;
     int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant);
     void *context;
 };
@@ -121,8 +120,6 @@ TIDE_CHECK_RESULT enum tide_err tide__block_query_each(struct tide__block_query 
                                                        enum tide_err (*call)(void *context,
                                                                              size_t i),
                                                        void *context, struct tide_diag *diag);
-/* Returns how many of the open blocks are read over a network. */
-size_t tide__block_query_remote(const struct tide__block_query *query);
 /* Returns the options for merging the inputs of a selection. They borrow from query. */
 struct tide_merge_options tide__block_query_merge_options(const struct tide__block_query *query,
                                                           const struct tide_select *select);

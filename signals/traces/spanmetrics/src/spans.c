@@ -2,10 +2,14 @@
 #include "counting_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/log.h"
 #include "tide/tracemodel/source.h"
 
 /* Spans that are prefetched together. */
 #define GROUP_SPANS 16u
+/* OpenTelemetry's Collector retries for so long by default. */
+#define RETRY_MS 300000
+#define WARNING_INTERVAL_MS 3600000
 
 static uint32_t at_most(uint32_t value, uint32_t max)
 {
@@ -127,6 +131,21 @@ static void prepare(const struct counting *c, const struct tide_span_arrival *ar
     out->weight = arrival->settings.extrapolates ? weight_of(c, span) : 1;
 }
 
+static void warn_if_forgetting_early(const struct counting *c)
+{
+    static struct tide_log_limit warnings;
+    const struct generation *newer = &c->state->spans.generations[0];
+    const int64_t remembered_ms = c->clock_ms - newer->begun_ms;
+
+    if (newer->count >= c->spans_max && remembered_ms < RETRY_MS &&
+        tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "span metrics forget spans so soon that a retry may count twice; raise "
+                 "span_metrics.remembered_spans",
+                 "remembered_seconds=%lld spans_in_shard=%zu", (long long)remembered_ms / 1000,
+                 c->spans_max);
+}
+
 static enum tide_err count_span(const struct counting *c, const struct tide_span *span,
                                 const struct prepared *prepared)
 {
@@ -139,6 +158,7 @@ static enum tide_err count_span(const struct counting *c, const struct tide_span
     if (tide__generation_find(&spans->generations[0], prepared->fingerprint) != SIZE_MAX ||
         tide__generation_find(&spans->generations[1], prepared->fingerprint) != SIZE_MAX)
         return TIDE_OK;
+    warn_if_forgetting_early(c);
     tide__window_advance(spans, c->spans_max, c->clock_ms);
     err = tide__window_add(spans, prepared->fingerprint, c->clock_ms, &slot);
     if (err != TIDE_OK)

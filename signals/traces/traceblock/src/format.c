@@ -2,6 +2,7 @@
 #include "block_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/entry_header.h"
 
@@ -282,6 +283,37 @@ static void resources_free(struct tide_cached_page *page)
 static const struct tide_page_type resources_page_type = {"a table of resources", resources_parse,
                                                           resources_free};
 
+static struct tide_chunk_pages columns_of(const struct tide_block_index_reader *reader,
+                                          const struct tide_traces_chunk_info *chunk)
+{
+    return (struct tide_chunk_pages){.reader = *reader,
+                                     .offset = chunk->table.offset + chunk->table.bytes,
+                                     .frame_bytes = chunk->frame_bytes,
+                                     .count = TIDE_CHUNK_PAGES_MAX};
+}
+
+enum tide_err tide_traces_chunk_prefetch(const struct tide_block_index_reader *reader,
+                                         const struct tide_traces_chunk_info *chunk,
+                                         struct tide_prefetch_buffer *buffer)
+{
+    const struct tide_chunk_pages columns = columns_of(reader, chunk);
+    struct tide_extent extents[TIDE_CHUNK_PAGES_MAX + 2];
+    size_t count = tide_chunk_pages_extents(&columns, UINT32_MAX, extents);
+    struct tide_cached_page *first =
+        count == 0 ? NULL : tide_page_peek(reader->block, &tide_chunk_page_type, extents[0]);
+
+    tide_page_unref(first);
+    if (first != NULL)
+        return TIDE_OK;
+    /* A buffer parses nothing, so pages of other types can come with the same request. */
+    TIDE_ASSERT(buffer != NULL);
+    extents[count++] = chunk->table;
+    if (chunk->is_typed)
+        extents[count++] = chunk->resources;
+    return tide_prefetch_buffer_fill(buffer, reader->block, &tide_chunk_page_type, extents, count,
+                                     reader->diag);
+}
+
 static enum tide_err columns_open(const struct tide_block_index_reader *reader,
                                   const struct tide_traces_chunk_info *chunk,
                                   struct tide_traces_chunk_pages *pages)
@@ -289,10 +321,7 @@ static enum tide_err columns_open(const struct tide_block_index_reader *reader,
     struct tide_extent extents[TIDE_CHUNK_PAGES_MAX];
     enum tide_err err = TIDE_OK;
 
-    pages->columns = (struct tide_chunk_pages){.reader = *reader,
-                                               .offset = chunk->table.offset + chunk->table.bytes,
-                                               .frame_bytes = chunk->frame_bytes,
-                                               .count = TIDE_CHUNK_PAGES_MAX};
+    pages->columns = columns_of(reader, chunk);
     /* One request for all pages is faster than one after another for those that are needed. */
     if (reader->block->blob.remote && chunk->frame_bytes[1] > 0)
         err = tide_page_prefetch(reader->block, &tide_chunk_page_type, extents,

@@ -1,4 +1,4 @@
-/* Flushes and splits of a head. Both encode a push again if only some of its spans stay. */
+/* Flushes, splits and replays. Each encodes a push again if only some of its spans stay. */
 #include "traceingest_private.h"
 
 #include "tide/base/mem.h"
@@ -108,6 +108,29 @@ enum tide_err tide__trace_head_split(void *context, uint32_t key, bool upper)
 
     filter_deinit(&filter);
     tide_span_metrics_split(whole->span_metrics, filter.identity_seed, key, upper);
+    return err;
+}
+
+enum tide_err tide__traces_import_record(void *context, struct tide_record_import *request)
+{
+    const struct traces *traces = context;
+    struct filter filter = {.identity_seed = tide_ingester_identity_seed(traces->ingester),
+                            .keys = request->keys,
+                            .tombstones =
+                                tide_arena_new_array(request->arena, request->tombstone_count + 1,
+                                                     sizeof(struct tide_span_deletion)),
+                            .tombstone_count = request->tombstone_count};
+    enum tide_err err;
+
+    if (filter.tombstones == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < request->tombstone_count; i++) {
+        const struct tide_tombstone *t = request->tombstones[i];
+
+        filter.tombstones[i] = (struct tide_span_deletion){t->min_ms, t->max_ms, t->item_ids};
+    }
+    err = tide_push_heads_import_record(&traces->heads, request, filter_push, &filter);
+    filter_deinit(&filter);
     return err;
 }
 

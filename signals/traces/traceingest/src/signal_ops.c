@@ -247,6 +247,13 @@ static enum tide_err flush_commit(void *head, const struct tide_flush_commit *co
     return err;
 }
 
+/* Span metrics are archived as samples, so their commands need no record. */
+static void record(void *applier, const struct tide_apply *apply, struct tide_buf *out)
+{
+    if (!tide_span_command_is(apply->push))
+        tide_push_head_record(applier, apply, out);
+}
+
 static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = traces_open,
     .close = traces_close,
@@ -302,6 +309,13 @@ static const struct tide_expiry_ops expiry_ops = {
     .expire = tide__trace_head_expire,
 };
 
+static const struct tide_archive_ops archive_ops = {
+    .record = record,
+    .export_record = tide_push_heads_export_record,
+    .define = tide_push_heads_define,
+    .import_record = tide__traces_import_record,
+};
+
 const struct tide_signal tide_traces_signal = {
     .id = TIDE_SIGNAL_TRACES,
     .name = "traces",
@@ -315,4 +329,5 @@ const struct tide_signal tide_traces_signal = {
     .blocks = &tide_traces_block_ops,
     .bulk = &bulk_ops,
     .expiry = &expiry_ops,
+    .archive = &archive_ops,
 };

@@ -86,8 +86,9 @@ tide__head_index_operations(struct head_index *index, const struct tide_push_sna
 /* Returns what the record of a tombstone deletes. It borrows from the record. */
 struct tide_span_deletion tide__deletion_of(const struct tide_push_record *record);
 
-/* Implement tide_head_ops.split and tide_flush_ops.flush. */
+/* Implement tide_head_ops.split, tide_archive_ops.import_record and tide_flush_ops.flush. */
 enum tide_err tide__trace_head_split(void *head, uint32_t key, bool upper);
+enum tide_err tide__traces_import_record(void *context, struct tide_record_import *request);
 enum tide_err tide__trace_head_flush(void *head, const struct tide_flush *flush,
                                      struct tide_diag *diag);
 

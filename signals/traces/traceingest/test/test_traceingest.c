@@ -170,7 +170,8 @@ static void list_pinned(void *pinned, struct tide_slice tenant,
 static void update_index(void)
 {
     for (uint32_t shard = 0; shard < SHARDS; shard++) {
-        const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, TENANT, &shard, 1};
+        const struct tide_pin_request request = {
+            .signal = TIDE_SIGNAL_TRACES, .tenant = TENANT, .shards = &shard, .shard_count = 1};
         struct tide_pinned pinned;
         const struct tide_traces_catalog catalog = {shard, &pinned, list_pinned};
 

@@ -18,6 +18,11 @@ if nm --undefined-only "$output.image" | grep ' rocksdb_'; then
     echo "link.sh: tests/sim/cluster/os/rocksdb.c does not replace these functions" >&2
     exit 1
 fi
+# _FORTIFY_SOURCE may turn a call into one of __NAME_chk, which would reach the real system.
+if nm --undefined-only "$output.image" | sed -n 's/.* __\(.*\)_chk$/--wrap=\1/p' | grep -Fxf "$output.options"; then
+    echo "link.sh: tests/sim/cluster/os does not replace the fortified forms of these functions" >&2
+    exit 1
+fi
 # Unique symbols of C++ can only become local after they have become weak.
 nm "$output.image" | sed -n 's/.* u /--weaken-symbol=/p' >"$output.options"
 objcopy "@$output.options" "$output.image"

@@ -183,7 +183,10 @@ static void verify(void)
 
 static void await_flag(const bool *flag, const char *what)
 {
-    for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX; !*flag; sim_sleep(200 * SIM_MS))
+    /* After a disaster, the group may first catch up on an hour, at an interval of a second. */
+    const int64_t wait_us = model_loss_count() > 0 ? 4 * RECOVERY_US_MAX : RECOVERY_US_MAX;
+
+    for (const int64_t deadline_us = sim_now() + wait_us; !*flag; sim_sleep(200 * SIM_MS))
         if (sim_now() > deadline_us)
             sim_fail("the Alertmanager does not hear that %s", what);
 }

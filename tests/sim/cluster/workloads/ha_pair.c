@@ -134,11 +134,13 @@ static void *send_rounds(void *context)
 
 /* ---- Checking ---- */
 
-/* Returns whether the disks may have been rolled back to the middle of a round. They can then add
- * samples that the blocks of the later past have left out. */
+/* Returns whether the disks may have been rolled back or cloned in the middle of a round. Two
+ * copies then choose among different samples, and both choices stay
+ * (docs/reference/known-limits.md). */
 static bool may_be_doubled(const struct round *round)
 {
-    return round->loss_count != model_loss_count();
+    return round->loss_count != model_loss_count() ||
+           model_was_cloned(round->sent_us, round->acknowledged_us);
 }
 
 /* Checks what holds even after a flush in the round: only what was sent, and about one sample for
@@ -232,8 +234,7 @@ static void configure(const struct workload_plan *plan)
 static void start(const struct workload_plan *plan)
 {
     (void)plan;
-    begins_with_tracker =
-        sim_machines[0].is_one_behind && TIDE_FORMAT_LAST == TIDE_FORMAT_HA_REPLICAS;
+    begins_with_tracker = sim_machines[0].is_one_behind && TIDE_FORMAT_LAST == TIDE_FORMAT_0_4;
     stores_add_tenant(TENANT);
     sim_spawn(send_rounds, NULL);
 }

@@ -31,7 +31,7 @@ struct check {
 
 /* ---- table.c ---- */
 
-#define CHECK_COUNT 28
+#define CHECK_COUNT 29
 extern const struct check tide__doctor_checks[CHECK_COUNT]; /* In the order of the checklist. */
 
 /* Returns the index of the check with a name, or -1. */
@@ -81,6 +81,7 @@ struct finding tide__check_recovery_drill(const struct facts *facts);
 /* ---- losses.c: data that is not stored, is stored twice, or is deleted ---- */
 
 struct finding tide__check_flushing(const struct facts *facts);
+struct finding tide__check_recovery_point(const struct facts *facts);
 struct finding tide__check_lost_blocks(const struct facts *facts);
 struct finding tide__check_retention(const struct facts *facts);
 struct finding tide__check_pending_deletion(const struct facts *facts);

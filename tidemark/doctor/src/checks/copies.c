@@ -16,7 +16,7 @@ struct finding tide__check_replication(const struct facts *facts)
     const struct cluster *cluster = facts->cluster;
 
     if (cluster == NULL)
-        return FAILED("This is a single process, so the newest hours are on one disk only.");
+        return FAILED("This is a single process, so the newest writes are on one disk only.");
     if (cluster->replication_factor < REPLICAS_MIN)
         return FAILED("cluster.replication_factor is %" PRId64 ".", cluster->replication_factor);
     for (size_t i = 0; i < cluster->shard_count; i++) {

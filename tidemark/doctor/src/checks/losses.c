@@ -9,6 +9,8 @@
 #define RETENTION_MS_MIN (15 * DAY_MS)
 /* A mistake of the evening must still be reversible on the next working day. */
 #define DELETION_DELAY_MS_MIN DAY_MS
+/* As in the alert TidemarkArchiveBehind. */
+#define ARCHIVE_LAG_S_MAX 60
 
 struct finding tide__check_flushing(const struct facts *facts)
 {
@@ -34,6 +36,28 @@ struct finding tide__check_flushing(const struct facts *facts)
         return tide__finding_without_gauge(GAUGE_FENCED_SHARDS);
     return PASSED("The object store was available at its last check, no flush has failed in the "
                   "last five minutes, and no shard is fenced.");
+}
+
+struct finding tide__check_recovery_point(const struct facts *facts)
+{
+    const double lag_s = facts->gauges[GAUGE_ARCHIVE_LAG_S];
+    const double gap_s = facts->gauges[GAUGE_ARCHIVE_GAP_S];
+
+    if (facts->settings.is_read_only)
+        return NOT_APPLICABLE("This installation only reads its store.");
+    /* These gauges are NaN on an ingester that has no archive. */
+    if ((isnan(lag_s) || isnan(gap_s)) && facts->incomplete[SOURCE_GAUGES].text[0] != '\0')
+        return UNCHECKED("%s", facts->incomplete[SOURCE_GAUGES].text);
+    if (isnan(lag_s) || isnan(gap_s))
+        return FAILED(
+            "There is no WAL archive, so the loss of all disks would cost all that is not "
+            "in a bucket: at least the last hours.");
+    if (gap_s >= 1)
+        return FAILED("The WAL archive has a gap of %s, which no flush has closed yet.",
+                      tide__duration_text((int64_t)gap_s * 1000).text);
+    return tide__finding(lag_s > ARCHIVE_LAG_S_MAX ? OUTCOME_FAILED : OUTCOME_PASSED,
+                         "The loss of all disks would cost the writes of the last %.0f seconds.",
+                         ceil(lag_s));
 }
 
 struct finding tide__check_lost_blocks(const struct facts *facts)

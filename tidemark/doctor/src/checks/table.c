@@ -8,8 +8,8 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
      .run = tide__check_replication,
      .sources = FROM(CLUSTER),
      .advice = "Run three ingesters. To turn a single process into a cluster with its data, follow "
-               "docs/how-to/clusters.md. In a cluster, use `tidemark cluster set "
-               "cluster.replication_factor=3`, and start the ingesters that are down."},
+               "docs/how-to/clusters.md. In a cluster, set "
+               "cluster.replication_factor to 3, and start the ingesters that are down."},
     {.name = "machines",
      .run = tide__check_machines,
      .sources = FROM(CLUSTER) | FROM(PROCESSES),
@@ -30,14 +30,19 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
     {.name = "object-store",
      .run = tide__check_object_store,
      .sources = FROM(SETTINGS) | FROM(PROCESSES),
-     .advice = "Set blocks.store to a bucket, in a cluster with `tidemark cluster set`. Tidemark "
-               "copies the existing blocks."},
+     .advice = "Set blocks.store to a bucket in the files. In a cluster, confirm it with `tidemark "
+               "cluster set` after the rollout. Tidemark copies the existing blocks."},
     {.name = "flushing",
      .run = tide__check_flushing,
      .sources = FROM(SETTINGS) | FROM(GAUGES) | FROM(FLUSHES),
      .is_critical = true,
      .advice = "Correct blocks.store or its credentials, or stop the unwanted copy. The ingesters "
                "log the cause. Keep blocks.read_only as long as the original installation runs."},
+    {.name = "recovery-point",
+     .run = tide__check_recovery_point,
+     .sources = FROM(SETTINGS) | FROM(GAUGES),
+     .advice = "Set blocks.store to a bucket, and keep blocks.archive_interval below a minute. The "
+               "ingesters log why an upload fails. The next flush closes a gap."},
     {.name = "lost-blocks",
      .run = tide__check_lost_blocks,
      .sources = FROM(SETTINGS) | FROM(GAUGES),
@@ -71,7 +76,7 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
      .sources = FROM(SETTINGS),
      .advice =
          "Raise the times that are listed, but leave a retention of 0, which keeps everything. Set "
-         "retention_size to 0 if the store has room. In a cluster, use `tidemark cluster set`."},
+         "retention_size to 0 if the store has room."},
     {.name = "pending-deletion",
      .run = tide__check_pending_deletion,
      .sources = FROM(GAUGES),
@@ -81,7 +86,7 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
     {.name = "deletion-delay",
      .run = tide__check_deletion_delay,
      .sources = FROM(SETTINGS),
-     .advice = "Set blocks.deletion_delay to 48h, in a cluster with `tidemark cluster set`."},
+     .advice = "Set blocks.deletion_delay to 48h."},
     {.name = "rejected-writes",
      .run = tide__check_rejected_writes,
      .sources = FROM(REFUSALS),
@@ -113,8 +118,7 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
     {.name = "series-limit",
      .run = tide__check_series_limit,
      .sources = FROM(SETTINGS),
-     .advice = "Set limits.max_global_series_per_user above what a tenant needs, in a cluster with "
-               "`tidemark cluster set`."},
+     .advice = "Set limits.max_global_series_per_user above what a tenant needs."},
     {.name = "clocks",
      .run = tide__check_clocks,
      .sources = FROM(CLUSTER) | FROM(SETTINGS) | FROM(PROCESSES),

@@ -238,46 +238,6 @@ static enum tide_err store_id(struct tide_cluster_map *map,
     return TIDE_OK;
 }
 
-enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
-                                   const struct tide_cluster_command *command,
-                                   tide__settings_validator validate_settings, void *context,
-                                   struct tide_cluster_map **out, struct tide_diag *diag)
-{
-    struct tide_cluster_map *next = NULL;
-    enum tide_err err;
-
-    if (command->replication >= TIDE_CLUSTER_REPLICAS_MAX ||
-        (command->replication > 0 && command->replication % 2 == 0))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the replication factor must be 1, 3, 5 or 7");
-    err = tide_cluster_map_copy(map, &next);
-    if (err != TIDE_OK)
-        return err;
-    next->settings.len = 0;
-    tide_settings_merge(tide_buf_view(&map->settings), command->settings, &next->settings);
-    next->replication = command->replication > 0 ? command->replication : map->replication;
-    next->version++;
-    if (command->force) {
-        next->store_id = next->previous_store_id = 0;
-        next->previous_store.len = 0;
-    }
-    err = tide_buf_ok(&next->settings);
-    if (err == TIDE_OK && validate_settings != NULL)
-        err = validate_settings(context, map, command, next, diag);
-    if (err == TIDE_OK && !tide_settings_valid(tide_buf_view(&next->settings)))
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the settings take more than %zu KiB",
-                            TIDE_SETTINGS_BYTES_MAX >> 10);
-    if (err != TIDE_OK ||
-        (next->replication == map->replication && next->store_id == map->store_id &&
-         next->previous_store_id == map->previous_store_id &&
-         tide_slice_eq(tide_buf_view(&next->settings), tide_buf_view(&map->settings)))) {
-        tide_cluster_map_free(next);
-        next = NULL;
-    }
-    if (err == TIDE_OK)
-        *out = next;
-    return err;
-}
-
 enum tide_err tide__command_apply(const struct tide_cluster_map *map,
                                   const struct tide_cluster_command *command,
                                   tide__node_liveness_fn ask, void *context,

@@ -108,7 +108,9 @@ static enum tide_err init(struct tide_control *control, const struct tide_contro
     if (control->data_dir == NULL || control->advertise == NULL || control->zone == NULL ||
         tide_buf_ok(&control->settings) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    err = seeds_copy(control, options);
+    err = tide_control_declare(control, options->settings, options->replication);
+    if (err == TIDE_OK)
+        err = seeds_copy(control, options);
     if (err == TIDE_OK)
         err = hash_seeds(control);
     if (err == TIDE_OK)
@@ -239,6 +241,7 @@ void tide_control_free(struct tide_control *control)
     tide_mem_free(control->advertise);
     tide_mem_free(control->zone);
     tide_buf_deinit(&control->settings);
+    tide_buf_deinit(&control->declaration);
     pthread_cond_destroy(&control->wake);
     pthread_mutex_destroy(&control->watch_lock);
     pthread_mutex_destroy(&control->lock);

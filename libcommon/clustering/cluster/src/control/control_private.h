@@ -10,6 +10,7 @@
 #include "tide/cluster/control.h"
 
 #include "tide/base/worker.h"
+#include "tide/cluster/declaration.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -18,6 +19,8 @@
 #define TIDE__ALIVE_MS 3000
 /* How many requests may wait for the reconciler thread. */
 #define TIDE__JOBS_MAX 256u
+/* The audit log has so much of the value of a setting. */
+#define TIDE__AUDITED_VALUE_BYTES_MAX 1000u
 
 /* ---- commands.c: pure functions from a map and a request to the next map ---- */
 
@@ -42,17 +45,6 @@ TIDE_CHECK_RESULT enum tide_err tide__command_apply(const struct tide_cluster_ma
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__map_renew(const struct tide_cluster_map *map, uint64_t term,
                                                 struct tide_cluster_map **out);
-/* The same type as tide_control_options.validate_settings. */
-typedef enum tide_err (*tide__settings_validator)(void *context, const struct tide_cluster_map *map,
-                                                  const struct tide_cluster_command *command,
-                                                  struct tide_cluster_map *next,
-                                                  struct tide_diag *diag);
-/* Does the same for TIDE_CLUSTER_SET. */
-TIDE_CHECK_RESULT enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
-                                                     const struct tide_cluster_command *command,
-                                                     tide__settings_validator validate_settings,
-                                                     void *context, struct tide_cluster_map **out,
-                                                     struct tide_diag *diag);
 /* Does the same for a node that joins. Sets *node to the id that it has or gets. Further errors:
  * TIDE_ERR_UNAVAILABLE: the node should retry later; TIDE_ERR_BUSY: a node that is alive has its
  * address. */
@@ -60,6 +52,37 @@ TIDE_CHECK_RESULT enum tide_err
 tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest *join,
                  bool dead_is_replaced, tide__node_liveness_fn ask, void *context, uint32_t *node,
                  struct tide_cluster_map **out, struct tide_diag *diag);
+
+/* ---- settings_update.c: the same for the settings ---- */
+
+/* The same type as tide_control_options.validate_settings. */
+typedef enum tide_err (*tide__settings_validator)(void *context, const struct tide_cluster_map *map,
+                                                  const struct tide_cluster_command *command,
+                                                  struct tide_cluster_map *next,
+                                                  struct tide_diag *diag);
+struct tide__settings_change {
+    struct tide_slice declaration; /* It is applied first. Empty: that of the map stays. */
+    const struct tide_cluster_command *command; /* A TIDE_CLUSTER_SET, or NULL. */
+    tide__settings_validator validate;          /* May be NULL. */
+    void *context;
+};
+/* Makes the next map. Sets *out to NULL if nothing changes. Errors with diag: TIDE_ERR_INVALID,
+ * TIDE_ERR_NO_MEMORY, those of the validator. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
+                                                     const struct tide__settings_change *change,
+                                                     struct tide_cluster_map **out,
+                                                     struct tide_diag *diag);
+/* Returns whether all running ingesters have a declaration, and are more than half of all. Those
+ * that are leaving do not count. known has an item for each node of the map. */
+bool tide__ingesters_agree(const struct tide_cluster_map *map,
+                           const struct tide_placement_node *known, uint64_t declaration_hash);
+/* Checks the changes of a command that names the store of a declaration on which the ingesters do
+ * not agree yet. Errors with diag: TIDE_ERR_INVALID, the blocks would migrate to that store at
+ * another endpoint, region or path style than the declaration has. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_check_early_store(const struct tide_cluster_map *map,
+                                                                 struct tide_slice declaration,
+                                                                 struct tide_slice changes,
+                                                                 struct tide_diag *diag);
 
 /* ---- control.c ---- */
 
@@ -152,6 +175,8 @@ struct tide_control {
     uint64_t stable_hash;    /* Hash of what it saw when nothing was to be done. */
     int64_t split_ms;        /* When a split last began, advanced or ended; 0: never. */
     int64_t stable_until_ms; /* Until then it does not check again unless that hash changes. */
+    uint64_t refused_hash;   /* The declaration that it has refused last; 0: none. */
+    int64_t refused_ms;
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. It is not held in calls of the
                              Raft library. */
@@ -171,6 +196,9 @@ struct tide_control {
     int64_t called_ms;
     bool caller_is_foreign;
     bool has_joiner; /* An ingester without a cluster has asked this one for its state. */
+    struct tide_buf declaration; /* That of this node. */
+    uint64_t declaration_hash;
+    struct tide_diag refusal; /* Why this node, as the leader, does not apply its declaration. */
     uint32_t job_count;
     struct tide__job *first_job, *last_job;
     struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];
@@ -310,6 +338,30 @@ TIDE_CHECK_RESULT enum tide_err tide__format_decide(struct tide_control *control
 /* Notes and logs the change of levels after group 0 has accepted the next map. */
 void tide__format_decided(struct tide_control *control, const struct tide_cluster_map *before,
                           const struct tide_cluster_map *now);
+
+/* ---- settings_reconcile.c ---- */
+
+/* Returns the hash of this node's declaration, and appends that to out, which may be NULL. Call it
+ * without locks, like the next function. */
+uint64_t tide__declaration_get(struct tide_control *control, struct tide_buf *out);
+/* Returns why the declaration on which the ingesters agree is refused, or an empty text. */
+struct tide_diag tide__settings_refusal(struct tide_control *control);
+/* Sets *out to the next map if the ingesters agree on a new declaration that can be applied. For
+ * the reconciler worker, like the next function. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_decide(struct tide_control *control,
+                                                      const struct tide_cluster_map *map,
+                                                      const struct tide_placement_node *known,
+                                                      struct tide_cluster_map **out);
+/* Makes the next map for a TIDE_CLUSTER_SET. Errors with diag: those of tide__settings_apply();
+ * TIDE_ERR_UNAVAILABLE. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_command(struct tide_control *control,
+                                                       const struct tide_cluster_map *map,
+                                                       const struct tide_cluster_command *command,
+                                                       struct tide_cluster_map **out,
+                                                       struct tide_diag *diag);
+/* Writes the settings that differ between two maps to the audit log. */
+void tide__settings_audit(const struct tide_cluster_map *before, const struct tide_cluster_map *now,
+                          const char *source);
 
 /* ---- store_migration.c ---- */
 

@@ -94,6 +94,7 @@ static enum tide_err first_map(const struct tide_cluster_conversion *conversion,
                                struct tide_cluster_map **out, struct tide_diag *diag)
 {
     struct tide_cluster_node node = {.id = 1, .level = tide_format_supported()};
+    struct tide_buf declaration = {0};
     uint8_t id[16];
     enum tide_err err = tide_random_bytes(id, sizeof(id), diag);
 
@@ -109,7 +110,12 @@ static enum tide_err first_map(const struct tide_cluster_conversion *conversion,
     (*out)->store_id = conversion->store_id;
     tide__format_begin(*out, (struct tide_format_state){.level = conversion->format_level});
     tide_buf_slice(&(*out)->settings, conversion->settings);
-    return tide_buf_ok(&(*out)->settings);
+    tide_cluster_map_effective(*out, &declaration);
+    err = (*out)->settings.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&declaration);
+    if (err == TIDE_OK)
+        err = tide_cluster_map_set_declared(*out, tide_buf_view(&declaration), diag);
+    tide_buf_deinit(&declaration);
+    return err;
 }
 
 /* The map is saved first, since a node with an identity needs one to go on. */

@@ -171,6 +171,7 @@ static enum tide_err fill(struct tide__reporter *reporter, struct tide_arena *ar
     err = control->report(control->context, arena, out);
     out->node = control->identity.node;
     out->clock_ms = tide_clock_wall_ms();
+    out->declaration_hash = tide__declaration_get(control, NULL);
     add_foreign_caller(control, arena, out);
     if (err == TIDE_OK && out->shards_unchanged_since != 0)
         return TIDE_OK;

@@ -378,6 +378,24 @@ static enum tide_err attach(struct tide_cluster_map *map,
     return tide__cluster_map_check(map, diag);
 }
 
+/* Gives a first map its settings. Those that come from a store and not from the file of this node
+ * become overrides. */
+static enum tide_err set_settings(struct tide_control *control,
+                                  const struct tide_store_description *origin,
+                                  struct tide_cluster_map *map, struct tide_diag *diag)
+{
+    struct tide_buf declaration = {0};
+    enum tide_err err;
+
+    tide_buf_slice(&map->settings, tide_buf_view(&origin->cluster_settings));
+    (void)tide__declaration_get(control, &declaration);
+    err = map->settings.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&declaration);
+    if (err == TIDE_OK)
+        err = tide_cluster_map_set_declared(map, tide_buf_view(&declaration), diag);
+    tide_buf_deinit(&declaration);
+    return err;
+}
+
 /* Makes the first map of a cluster and saves it. */
 static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
 {
@@ -409,8 +427,7 @@ static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
         /* There is nothing that anybody could go back to. */
         tide__format_begin(
             map, (struct tide_format_state){.level = tide__format_read_by_all(control, map)});
-        tide_buf_slice(&map->settings, tide_buf_view(&origin.cluster_settings));
-        err = tide_buf_ok(&map->settings);
+        err = set_settings(control, &origin, map, diag);
         if (err == TIDE_OK && attaches)
             err = attach(map, &origin, diag);
         if (err == TIDE_OK)

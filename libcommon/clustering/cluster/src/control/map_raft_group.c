@@ -6,6 +6,7 @@
  *
  * Raft calls the callbacks on a loop thread. All other functions run on the reconciler thread. */
 #include "control_private.h"
+#include "map_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -375,6 +376,17 @@ static uint32_t voters_of(const struct tide_cluster_shard *shard)
     return count;
 }
 
+/* Returns whether a replica is on a draining node, and the replication factor is too high for the
+ * drain to finish. Such a replica should not lead: only the file of the leader can lower the
+ * factor, and a node that is being removed keeps its old file. */
+static bool is_on_blocked_drain(const struct tide_cluster_map *map, uint64_t replica)
+{
+    const struct tide_cluster_node *node = tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica));
+
+    return node != NULL && node->state == TIDE_NODE_DRAINING &&
+           tide__cluster_map_staying_count(map) < map->replication;
+}
+
 /* Gives the lead to another voter, so that this replica can be removed or stopped. */
 static enum tide_err transfer_leadership(struct tide__group0 *group,
                                          const struct tide_cluster_map *map,
@@ -383,6 +395,8 @@ static enum tide_err transfer_leadership(struct tide__group0 *group,
     for (uint32_t i = 0; i < members->count; i++) {
         const struct tide_raft_member *member = &members->list[i];
 
+        if (is_on_blocked_drain(map, member->replica))
+            continue;
         if (member->replica != group->replica && member->role == TIDE_RAFT_VOTER &&
             member->recent && is_voter(find_replica(&map->control, member->replica)))
             return tide_raft_change(group->raft, TIDE_RAFT_TRANSFER, member->replica, 0);
@@ -429,6 +443,8 @@ static void change_members(struct tide__group0 *group, const struct tide_cluster
         if (err == TIDE_OK)
             return;
     }
+    if (is_on_blocked_drain(map, group->replica))
+        (void)transfer_leadership(group, map, members);
 }
 
 /* ---- Each turn ---- */

@@ -9,6 +9,7 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/proto/proto.h"
+#include "tide/rpc/authorize.h"
 
 #define MAINTAIN_MS 100
 /* The same while group 0 is quiescent. */
@@ -73,8 +74,7 @@ static enum tide_err job_apply(struct tide_control *control, const struct tide__
         if (job->command.what == TIDE_CLUSTER_SPLIT)
             return split(control, &job->command, map, out, diag);
         if (job->command.what == TIDE_CLUSTER_SET)
-            return tide__settings_apply(map, &job->command, control->validate_settings,
-                                        control->context, out, diag);
+            return tide__settings_command(control, map, &job->command, out, diag);
         return tide__command_apply(map, &job->command, tide__control_node_liveness, control, out,
                                    diag);
     }
@@ -83,6 +83,17 @@ static enum tide_err job_apply(struct tide_control *control, const struct tide__
                              "the control leader does not know yet which nodes are alive");
     return tide__join_apply(map, job->join, control->dead_after_ms > 0, tide__control_node_liveness,
                             control, node, out, diag);
+}
+
+/* Logs a join that has added a node, or has changed its address, zone or format level. */
+static void audit_join(const struct tide__job *job, uint32_t node)
+{
+    const struct tide_rpc_caller caller =
+        job->call != NULL ? tide_rpc_call_caller(job->call) : (struct tide_rpc_caller){"", ""};
+
+    tide_log(TIDE_LOG_INFO, "audit", job->join->node == 0 ? "added a node" : "changed a node",
+             "user=%s address=%s node=%u advertise=%s zone=%s forwarded=%d", caller.name,
+             caller.address, node, job->join->address, job->join->zone, job->join->forwarded);
 }
 
 /* Carries out a job once. Sets *map to the map that is then in force. */
@@ -97,10 +108,14 @@ static enum tide_err job_try(struct tide_control *control, const struct tide__jo
     err = job_apply(control, job, now, node, &next, diag);
     if (err == TIDE_OK && next != NULL) {
         err = tide__group0_propose(control->group0, now, next);
-        if (err == TIDE_OK)
+        if (err == TIDE_OK) {
             tide_metric_add(&requests_total, 1);
-        else if (err != TIDE_ERR_EXISTS)
+            tide__settings_audit(now, next, "command");
+            if (job->join != NULL)
+                audit_join(job, *node);
+        } else if (err != TIDE_ERR_EXISTS) {
             err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "group 0: %s", tide_err_text(err));
+        }
     }
     if (err == TIDE_OK) {
         *map = next != NULL ? next : now;
@@ -216,7 +231,7 @@ static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
 
     for (uint32_t i = 0; i < map->node_count; i++) {
         const Cluster__Report *report = known[i].report;
-        uint64_t of_node[8] = {known[i].id, known[i].alive, known[i].dead};
+        uint64_t of_node[9] = {known[i].id, known[i].alive, known[i].dead};
 
         if (report != NULL && report->number == 0)
             return 0;
@@ -226,6 +241,7 @@ static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
             of_node[5] = report->blocks_needed != 0;
             of_node[6] = report->write_failure[0] != 0;
             of_node[7] = report->fault[0] != 0;
+            of_node[8] = report->declaration_hash;
         }
         hash = tide_hash64((struct tide_slice){(const uint8_t *)of_node, sizeof(of_node)}, hash);
     }
@@ -270,6 +286,8 @@ static int64_t step(struct tide_control *control)
             tide_clock_mono_ms() - control->split_ms <
                 (map->is_splitting || map->planned_split != 0 ? SPLIT_STEP_MS : SPLIT_GAP_MS);
         if (err == TIDE_OK && next == NULL)
+            err = tide__settings_decide(control, map, known, &next);
+        if (err == TIDE_OK && next == NULL)
             err = tide_placement_step(map, known, map->node_count, &options, &next);
         if (err == TIDE_OK && next == NULL)
             err = tide__format_decide(control, map, &next);
@@ -284,6 +302,7 @@ static int64_t step(struct tide_control *control)
     if (err == TIDE_OK && next != NULL) {
         tide_metric_add(&steps_total, 1);
         tide__format_decided(control, map, next);
+        tide__settings_audit(map, next, "files");
         if (map->planned_split != 0 && next->planned_split == 0 && !next->is_splitting)
             tide_log(TIDE_LOG_WARN, "cluster",
                      "canceled a split: its leader could not link the blocks, or a replica is not "

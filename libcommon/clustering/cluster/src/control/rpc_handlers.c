@@ -10,8 +10,6 @@
 #include "tide/rpc/authorize.h"
 
 #define FORWARD_MS 3000
-/* The audit log has so much of the value of a setting. */
-#define AUDITED_BYTES_MAX 1000u
 
 /* ---- Passing on ---- */
 
@@ -74,10 +72,11 @@ static void audit_command(const struct tide_rpc_call *call, const Cluster__Comma
              command->to_node, command->shard, command->replication, command->force,
              command->forwarded);
     while (tide_settings_next(&settings, &setting))
-        tide_log(TIDE_LOG_INFO, "audit", "received a cluster setting",
-                 "user=%s address=%s key=%.*s value=%.*s", caller.name, caller.address,
-                 TIDE_SLICE_ARGS(setting.key),
-                 TIDE_SLICE_ARGS(tide_slice_cut_utf8(setting.value, AUDITED_BYTES_MAX)));
+        tide_log(
+            TIDE_LOG_INFO, "audit", "received a cluster setting",
+            "user=%s address=%s key=%.*s value=%.*s", caller.name, caller.address,
+            TIDE_SLICE_ARGS(setting.key),
+            TIDE_SLICE_ARGS(tide_slice_cut_utf8(setting.value, TIDE__AUDITED_VALUE_BYTES_MAX)));
 }
 
 static void audit_recovery(const struct tide_rpc_call *call, uint32_t shard)
@@ -281,6 +280,7 @@ static void status_write(struct tide_control *control, const struct tide_cluster
     Cluster__Status status;
     struct tide_buf bytes = {0};
     uint32_t unplaced[TIDE_RESOURCES] = {0};
+    struct tide_diag refusal = tide__settings_refusal(control);
 
     if (tide_placement_unplaced(map, known, map->node_count, unplaced) != TIDE_OK)
         out->failed = true;
@@ -288,6 +288,8 @@ static void status_write(struct tide_control *control, const struct tide_cluster
     status.unplaced_for_disk = unplaced[TIDE_RESOURCE_DISK];
     status.unplaced_for_memory = unplaced[TIDE_RESOURCE_MEMORY];
     status.control_leader = leader;
+    if (leader != 0)
+        status.settings_refusal = refusal.text;
     status.format_left_ms = (uint64_t)tide__format_left_ms(control, map);
     status.nodes = list;
     for (uint32_t i = 0; i < map->node_count; i++) {

@@ -14,6 +14,7 @@
 #include "placement_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/raft/node.h"
 
@@ -60,14 +61,19 @@ struct tide_cluster_shard *tide__placement_shard(const struct tide__placement *p
 
 uint32_t tide__placement_wanted(const struct tide__placement *p, uint32_t shard)
 {
-    uint32_t usable = 0;
+    uint32_t usable = 0, staying;
 
     if (shard < p->map->shard_count)
         return p->map->replication;
     for (uint32_t i = 0; i < p->map->node_count; i++)
         usable += p->nodes[i].usable;
-    return usable >= TIDE__CONTROL_LARGE_NODES ? TIDE__CONTROL_REPLICAS_LARGE
-                                               : TIDE__CONTROL_REPLICAS;
+    if (usable >= TIDE__CONTROL_LARGE_NODES)
+        return TIDE__CONTROL_REPLICAS_LARGE;
+    /* Group 0 must not hold up a drain. But while shards keep their replicas on draining nodes, it
+     * must survive as many failures as they do. */
+    staying = tide__cluster_map_staying_count(p->map);
+    return (uint32_t)tide_min_u64(TIDE__CONTROL_REPLICAS,
+                                  tide_max_u64(staying, p->map->replication));
 }
 
 uint32_t tide__placement_replicas_in_zone(const struct tide__placement *p,

@@ -5,10 +5,26 @@
 #include "map_private.h"
 #include "placement_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/raft/node.h"
 
 #include <math.h>
 
+/* A shard is split when its heads take more than one part in so many of the memory limit of a node.
+ * A split needs room for two more copies, which is an eighth of the limit. A node still has that
+ * when it begins to refuse new series, at 85 %. */
+#define SHARDS_PER_MEMORY_LIMIT 16
+/* Smaller shards are not split for their memory. It would then be that of their samples, as during
+ * a backfill, and shards are never merged. */
+#define MEMORY_SERIES_MIN 500000.0
+/* Each new series takes a reference for ever, and a tenant has 2^31 of them in a shard. From this
+ * one on, the shard is split down to a size at which the others last over four years even if all
+ * series are replaced each day (docs/design/series-memory.md). */
+#define SCARCE_REFERENCES_FROM 1300000000u
+#define SCARCE_REFERENCES_SERIES_MAX 500000.0
+/* In a bucket, a shard with fewer blocks is not split for their size. Blocks of logs and traces
+ * have at most 256 MiB, so they reach this number before TIDE_PLACEMENT_SHARD_BYTES_MAX. */
+#define BUCKET_BLOCKS_MIN 8192u
 /* Smaller shards are not split to fill more nodes: each shard costs log entries and blocks. */
 #define SPREAD_SERIES_MIN 4000u
 #define SPREAD_BYTES_PER_SECOND_MIN (UINT64_C(1) << 20)
@@ -228,9 +244,19 @@ enum tide_err tide_placement_split(const struct tide_cluster_map *map,
 
 /* ---- Automatic splits ---- */
 
-/* The sizes from which a shard is split. */
+double tide_placement_shard_series_max(uint32_t split_series, double memory_limit_bytes,
+                                       double series_bytes)
+{
+    const double fitting = memory_limit_bytes / SHARDS_PER_MEMORY_LIMIT / fmax(series_bytes, 1);
+
+    TIDE_ASSERT(split_series > 0);
+    return fmin(split_series, fmax(fitting, MEMORY_SERIES_MIN));
+}
+
+/* The sizes from which any shard is split. */
 struct thresholds {
-    double series, bytes_per_second;
+    uint32_t split_series;           /* As in the options. */
+    double series, bytes_per_second; /* These fill the nodes. */
 };
 
 /* Returns the size above which a shard has more than the share of one node. */
@@ -244,10 +270,11 @@ static double spread_threshold(double total, uint32_t nodes, double least)
 /* A shard is compared with the sum of all. A sum that is too low would split shards for good, while
  * one that is too high only delays that. So a shard whose series were just flushed counts with its
  * peak, and one that has not measured its writes yet holds up all splits by writes. */
-static struct thresholds thresholds_of(const struct reports *reports, uint32_t series_max)
+static struct thresholds thresholds_of(const struct reports *reports, uint32_t split_series)
 {
     const struct tide_cluster_map *map = reports->map;
-    struct thresholds total = {0, 0}, out = {series_max, (double)UINT64_MAX};
+    struct thresholds out = {split_series, INFINITY, INFINITY};
+    double total_series = 0, total_bytes_per_second = 0;
     uint32_t active = 0;
     bool knows_writes = true;
 
@@ -260,32 +287,55 @@ static struct thresholds thresholds_of(const struct reports *reports, uint32_t s
 
         if (leader == NULL)
             return out; /* The totals are not known. */
-        total.series += fmax((double)leader->series, (double)leader->peak_series);
-        total.bytes_per_second += (double)leader->write_bytes_per_second;
+        total_series += fmax((double)leader->series, (double)leader->peak_series);
+        total_bytes_per_second += (double)leader->write_bytes_per_second;
         if (leader->write_rate_measured == CLUSTER__SHARD_REPORT__MEASURED__NOT_YET)
             knows_writes = false;
     }
-    total.series = spread_threshold(total.series, active, SPREAD_SERIES_MIN);
-    out.series = total.series < out.series ? total.series : out.series;
+    out.series = spread_threshold(total_series, active, SPREAD_SERIES_MIN);
     if (knows_writes)
         out.bytes_per_second =
-            spread_threshold(total.bytes_per_second, active, (double)SPREAD_BYTES_PER_SECOND_MIN);
+            spread_threshold(total_bytes_per_second, active, (double)SPREAD_BYTES_PER_SECOND_MIN);
     return out;
 }
 
-/* Returns the stored bytes above which a shard is split. */
-static double stored_threshold(const struct reports *reports, uint32_t number)
+/* Returns the number of series above which a shard is split. */
+static double series_threshold(const struct reports *reports, struct thresholds thresholds,
+                               const Cluster__ShardReport *leader)
 {
+    const struct tide_cluster_shard *shard = &reports->map->shards[leader->shard];
+    const double series_bytes = (double)leader->memory_bytes / fmax((double)leader->series, 1);
+    double memory_limit_bytes = INFINITY, threshold = thresholds.series;
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const Cluster__Report *node = report_of(reports, shard->replicas[i].id);
+
+        if (node != NULL)
+            memory_limit_bytes = fmin(memory_limit_bytes, (double)node->memory_limit_bytes);
+    }
+    if (leader->references_end >= SCARCE_REFERENCES_FROM)
+        threshold = fmin(threshold, SCARCE_REFERENCES_SERIES_MAX);
+    return fmin(threshold, tide_placement_shard_series_max(thresholds.split_series,
+                                                           memory_limit_bytes, series_bytes));
+}
+
+/* Returns the stored bytes above which a shard is split. */
+static double stored_threshold(const struct reports *reports, const Cluster__ShardReport *leader)
+{
+    const uint32_t number = leader->shard;
     const struct tide_cluster_shard *shard = &reports->map->shards[number];
-    double threshold = (double)TIDE_PLACEMENT_SHARD_BYTES_MAX;
+    const double bytes_max = (double)TIDE_PLACEMENT_SHARD_BYTES_MAX;
+    double threshold = leader->block_count >= BUCKET_BLOCKS_MIN ? bytes_max : INFINITY;
 
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const Cluster__Report *node = report_of(reports, shard->replicas[i].id);
         const Cluster__ShardReport *own = tide_report_find_shard(node, number);
 
         /* A replica that is smaller than its blocks has them in another store. */
-        if (own != NULL && own->stored_bytes > 0 && own->disk_bytes >= own->stored_bytes &&
-            node->disk_bytes > node->disk_reserve_bytes)
+        if (own == NULL || own->stored_bytes == 0 || own->disk_bytes < own->stored_bytes)
+            continue;
+        threshold = fmin(threshold, bytes_max);
+        if (node->disk_bytes > node->disk_reserve_bytes)
             threshold = fmin(threshold, (double)(node->disk_bytes - node->disk_reserve_bytes) /
                                             TIDE_PLACEMENT_SHARDS_PER_DISK);
     }
@@ -359,11 +409,12 @@ static void consider(const struct reports *reports, struct thresholds thresholds
     const double bytes_per_second = is_lasting ? (double)leader->write_bytes_per_second : 0;
     enum { SERIES, WRITES, BLOCKS, STORED_BYTES, MEASURES };
     const struct candidate by[MEASURES] = {
-        [SERIES] = {{s, leader->series_split_position}, (double)leader->series / thresholds.series},
+        [SERIES] = {{s, leader->series_split_position},
+                    (double)leader->series / series_threshold(reports, thresholds, leader)},
         [WRITES] = {{s, leader->split_position}, bytes_per_second / thresholds.bytes_per_second},
         [BLOCKS] = {{s, leader->blocks_split_position}, (double)leader->block_count / BLOCKS_MAX},
         [STORED_BYTES] = {{s, leader->stored_split_position},
-                          stored_bytes / stored_threshold(reports, s)}};
+                          stored_bytes / stored_threshold(reports, leader)}};
 
     for (int i = 0; i < MEASURES; i++)
         if (by[i].split.position != 0 && by[i].excess > best->excess &&
@@ -389,6 +440,19 @@ static struct tide_split largest(const struct reports *reports, struct threshold
     return best.split;
 }
 
+/* Returns the split that has created the next shard in the store of a reader. The position is 0 if
+ * no leader reports one. */
+static struct tide_split split_of_store(const struct reports *reports)
+{
+    for (uint32_t s = 0; s < reports->map->shard_count; s++) {
+        const Cluster__ShardReport *leader = leader_of(reports, s);
+
+        if (leader != NULL && leader->store_split_shard == reports->map->shard_count)
+            return (struct tide_split){s, leader->store_split_position};
+    }
+    return (struct tide_split){0, 0};
+}
+
 enum tide_err tide_placement_split_step(const struct tide_cluster_map *map,
                                         const struct tide_placement_node *nodes,
                                         uint32_t node_count,
@@ -408,10 +472,11 @@ enum tide_err tide_placement_split_step(const struct tide_cluster_map *map,
             (*out)->is_splitting = false;
             (*out)->version++;
         }
-    } else if (!map->is_splitting && options->split_series > 0) {
-        const struct tide_split split =
-            largest(&reports, thresholds_of(&reports, options->split_series));
+    } else if (!map->is_splitting) {
+        struct tide_split split = split_of_store(&reports);
 
+        if (split.position == 0 && options->split_series > 0)
+            split = largest(&reports, thresholds_of(&reports, options->split_series));
         if (split.position != 0)
             err = split_begin(&reports, split, out, NULL);
     }

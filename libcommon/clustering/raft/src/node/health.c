@@ -142,6 +142,16 @@ bool tide__health_peer_is_unhealthy(const struct tide__health *health, uint32_t 
            health->peers[index].last.is_unhealthy;
 }
 
+int64_t tide__health_slowest_ms(const struct tide__health *health)
+{
+    int64_t slowest_ms = health->local_ms;
+
+    for (uint32_t i = 0; i < health->peer_count; i++)
+        if (sends_probes(&health->peers[i]))
+            slowest_ms = tide_max_i64(slowest_ms, health->peers[i].response_ms);
+    return slowest_ms;
+}
+
 /* ---- Observing the peers ---- */
 
 /* Each change counts with at most SLOW_MS, so that one long outage leaves little jitter behind. */

@@ -90,6 +90,9 @@ struct tide__probe tide__health_probe(const struct tide__health *health, uint32_
                                       int64_t now_ms);
 /* Returns the fault that the node has now. */
 enum tide_raft_fault tide__health_fault(const struct tide__health *health);
+/* Returns the longest response time at the last check, of the node and of the peers that are not
+ * absent. */
+int64_t tide__health_slowest_ms(const struct tide__health *health);
 /* Returns whether a peer has lately said that it has an active fault. */
 bool tide__health_peer_is_unhealthy(const struct tide__health *health, uint32_t node);
 

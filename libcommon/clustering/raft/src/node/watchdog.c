@@ -62,6 +62,16 @@ void tide_raft_node_set_peers(struct tide_raft_node *node, const uint32_t *peers
     pthread_mutex_unlock(&node->watchdog.lock);
 }
 
+int64_t tide_raft_node_slowest_response_ms(struct tide_raft_node *node)
+{
+    int64_t slowest_ms;
+
+    pthread_mutex_lock(&node->watchdog.lock);
+    slowest_ms = tide__health_slowest_ms(&node->watchdog.health);
+    pthread_mutex_unlock(&node->watchdog.lock);
+    return slowest_ms;
+}
+
 void tide__watchdog_receive(struct tide_raft_node *node, uint32_t from,
                             const struct tide__probe *probe)
 {

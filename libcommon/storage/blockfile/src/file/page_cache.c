@@ -4,6 +4,7 @@
  * queues are all you need for cache eviction" (2023). */
 #include "file_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -41,9 +42,9 @@ struct shard {
 
 struct tide_block_cache {
     uint64_t shard_bytes_max;
+    size_t reader_count;
     unsigned shard_count; /* A power of two. */
     struct shard shards[TIDE_BLOCK_CACHE_SHARDS_MAX];
-    atomic_int sets;
 };
 
 enum tide_err tide_block_cache_new(uint64_t bytes_max, struct tide_block_cache **out)
@@ -74,16 +75,14 @@ void tide_block_cache_free(struct tide_block_cache *cache)
     tide_mem_free(cache);
 }
 
-void tide_block_cache_count_sets(struct tide_block_cache *cache, int change)
+void tide_block_cache_set_readers(struct tide_block_cache *cache, size_t count)
 {
-    atomic_fetch_add_explicit(&cache->sets, change, memory_order_relaxed);
+    cache->reader_count = count;
 }
 
-uint64_t tide_block_cache_share_bytes(const struct tide_block_cache *cache)
+uint64_t tide_block_cache_reader_bytes(const struct tide_block_cache *cache)
 {
-    const int sets = atomic_load_explicit(&cache->sets, memory_order_relaxed);
-
-    return cache->shard_bytes_max * cache->shard_count / (uint64_t)(sets > 1 ? sets : 1);
+    return cache->shard_bytes_max * cache->shard_count / tide_max_u64(cache->reader_count, 1);
 }
 
 void tide_page_unref(struct tide_cached_page *page)
@@ -260,9 +259,9 @@ void tide_block_cache_shrink(struct tide_block_cache *cache, uint64_t bytes_max)
 
 /* ---- Finding and adding pages ---- */
 
-static struct tide_cached_page *find(struct tide_block_cache_owner *owner,
-                                     const struct tide_page_type *type, uint64_t offset,
-                                     bool is_used)
+struct tide_cached_page *tide_block_cache_get(struct tide_block_cache_owner *owner,
+                                              const struct tide_page_type *type, uint64_t offset,
+                                              bool is_used)
 {
     const uint64_t hash = hash_of(owner, offset);
     struct shard *shard = &owner->cache->shards[shard_number(owner->cache, hash)];
@@ -283,18 +282,6 @@ static struct tide_cached_page *find(struct tide_block_cache_owner *owner,
     if (uses > 0) /* The first use of a prefetched page has been counted as a miss. */
         tide_metric_add(&cache_hits, 1);
     return page;
-}
-
-struct tide_cached_page *tide_page_find(struct tide_blockfile *block,
-                                        const struct tide_page_type *type, uint64_t offset)
-{
-    return find(&block->owner, type, offset, true);
-}
-
-struct tide_cached_page *tide_page_peek(struct tide_blockfile *block,
-                                        const struct tide_page_type *type, uint64_t offset)
-{
-    return find(&block->owner, type, offset, false);
 }
 
 /* Adds a page if the cache has `replaced` under its key, which may be NULL. */

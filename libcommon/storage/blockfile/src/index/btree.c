@@ -173,8 +173,7 @@ enum tide_err tide_block_index_corrupt(const struct tide_block_index_reader *rea
 static struct tide_btree_node *node_find(const struct tide_block_index_reader *reader,
                                          const struct child *child)
 {
-    return (struct tide_btree_node *)tide_page_find(reader->block, &page_type,
-                                                    child->extent.offset);
+    return (struct tide_btree_node *)tide_page_find(reader->block, &page_type, child->extent);
 }
 
 /* Reads pages on behalf of the query: all of them into the cache if out is NULL, or else one. */
@@ -307,7 +306,7 @@ static enum tide_err read_ahead(const struct tide_btree_cursor *cursor, const st
                                     .extents = {leaf->extent},
                                     .count = 1,
                                     .bytes = leaf->extent.bytes,
-                                    .bytes_max = tide_page_prefetch_bytes(cursor->reader->block),
+                                    .bytes_max = tide_page_prefetch_bytes(cursor->reader->block, 1),
                                     .last = *leaf};
 
     if (cursor->wanted != NULL)

@@ -67,7 +67,7 @@ static enum tide_err load(struct tide__pins *pins, const struct tide_page_type *
 {
     enum tide_err err;
 
-    *out = tide_page_find(&pins->samples.block->file, type, extent.offset);
+    *out = tide_page_find(&pins->samples.block->file, type, extent);
     if (*out != NULL)
         return TIDE_OK;
     err = pins->missed == NULL ? TIDE_OK : pins->missed(pins->context, diag);
@@ -77,14 +77,23 @@ static enum tide_err load(struct tide__pins *pins, const struct tide_page_type *
 
 /* ---- Samples ---- */
 
-/* Returns the page in the form that is fastest to read, if it is read often. */
-static struct tide__page *converted(struct tide_block *block, struct tide__page *page)
+/* Returns how many sets have read a page, including this one. The threads of a query may each pin
+ * the page, but together they decode it only once. */
+static unsigned readers_add(struct tide__page *page, uint64_t set_id)
 {
+    const uint64_t bit = UINT64_C(1) << (set_id * UINT64_C(0x9e3779b97f4a7c15) >> 58);
+
+    return (unsigned)__builtin_popcountll(
+        atomic_fetch_or_explicit(&page->readers, bit, memory_order_relaxed) | bit);
+}
+
+/* Returns the page in the form that is fastest to read, if it is read often. */
+static struct tide__page *converted(const struct tide__pins *pins, struct tide__page *page)
+{
+    struct tide_block *block = pins->samples.block;
     struct tide__page *other;
 
-    if (page->is_converted ||
-        atomic_load_explicit(&page->base.uses, memory_order_relaxed) <
-            tide_knobs.page_conversion_uses ||
+    if (page->is_converted || readers_add(page, pins->set_id) < tide_knobs.page_conversion_uses ||
         tide__page_convert(page, &other) != TIDE_OK) /* Without memory, it stays as it is. */
         return page;
     tide_page_replace(&block->file, &page->base, &other->base);
@@ -116,7 +125,7 @@ static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_
 
     if (err != TIDE_OK)
         return err;
-    page = converted(pins->samples.block, (struct tide__page *)cached);
+    page = converted(pins, (struct tide__page *)cached);
     if (page->first_series != entry->first || page->series != entry->count) {
         tide_page_unref(&page->base);
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,

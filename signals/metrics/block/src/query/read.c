@@ -87,19 +87,17 @@ void tide__set_begin(struct tide__block_set *set, struct tide_block *block,
     set->id = atomic_fetch_add_explicit(&sets, 1, memory_order_relaxed);
     set->block = tide_block_ref(block);
     set->limits = limits;
-    tide_block_cache_count_sets(block->file.owner.cache, 1);
-}
-
-void tide__set_end(struct tide__block_set *set)
-{
-    tide_block_cache_count_sets(set->block->file.owner.cache, -1);
-    tide_block_unref(set->block);
 }
 
 /* ---- Read-ahead ---- */
 
+void tide_block_set_read_in_turns(struct tide_series_set *set, size_t set_count)
+{
+    ((struct tide__block_set *)set)->sets_in_turns = set_count;
+}
+
 enum tide_err tide__set_prefetch(const struct tide__block_set *set, size_t first, size_t *count,
-                                 int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
+                                 struct tide_series_prefetch prefetch, struct tide_diag *diag)
 {
     uint32_t *numbers;
     enum tide_err err;
@@ -109,20 +107,34 @@ enum tide_err tide__set_prefetch(const struct tide__block_set *set, size_t first
     if (numbers == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide__set_numbers(set, first, *count, numbers);
-    err = tide__samples_prefetch(set->block, numbers, count, mint_ms, maxt_ms, diag);
+    err = tide__samples_prefetch(set->block, numbers, count, prefetch,
+                                 tide_page_prefetch_bytes(&set->block->file, set->sets_in_turns),
+                                 diag);
     tide_mem_free(numbers);
     return err;
 }
 
-enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first, size_t count,
-                                   int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
+void tide__block_prefetch(struct tide_series_set *base, size_t first, size_t count,
+                          struct tide_series_prefetch prefetch)
 {
+    const struct tide__block_set *set = (const struct tide__block_set *)base;
     const struct tide_waiter before = tide_waiter_set(tide_query_waiter(set->limits));
-    const enum tide_err err =
-        count == 0 ? TIDE_OK : tide__set_prefetch(set, first, &count, mint_ms, maxt_ms, diag);
+    struct tide__summary_reader *summaries = NULL;
+    enum tide_err err = TIDE_OK;
 
+    if (prefetch.edges != NULL)
+        err = tide__summary_reader_new(set, prefetch.edges, prefetch.mint_ms, prefetch.maxt_ms,
+                                       NULL, &summaries);
+    for (size_t done = 0, taken; err == TIDE_OK && done < count; done += taken) {
+        taken = count - done;
+        err = summaries != NULL
+                  ? tide__summary_reader_prefetch(summaries, first + done, &taken, prefetch.buffer)
+                  : tide__set_prefetch(set, first + done, &taken, prefetch, NULL);
+        if (prefetch.buffer == NULL) /* More would not stay in the page cache. */
+            break;
+    }
+    tide__summary_reader_free(summaries);
     tide_waiter_set(before);
-    return err;
 }
 
 /* Implements tide__pins.missed. A page that is missing although it was prefetched is corrupt or has
@@ -130,13 +142,14 @@ enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first, si
 static enum tide_err read_ahead(void *context, struct tide_diag *diag)
 {
     struct reader *rd = context;
+    const struct tide_series_prefetch prefetch = {.mint_ms = rd->pins.mint_ms,
+                                                  .maxt_ms = rd->pins.maxt_ms};
     size_t count = rd->set->base.count - rd->position;
     enum tide_err err;
 
     if (rd->position >= rd->ahead_first && rd->position < rd->ahead_end)
         return TIDE_OK;
-    err =
-        tide__set_prefetch(rd->set, rd->position, &count, rd->pins.mint_ms, rd->pins.maxt_ms, diag);
+    err = tide__set_prefetch(rd->set, rd->position, &count, prefetch, diag);
     rd->ahead_first = rd->position;
     rd->ahead_end = rd->position + count;
     return err;
@@ -590,6 +603,7 @@ static enum tide_err reader_new(struct tide__block_set *set, struct tide_batch *
     rd->keeps = batch->keeps;
     rd->times.arena = batch->keeps ? tide_arena_new_small() : batch->arena;
     tide__pins_init(&rd->pins, set->block);
+    rd->pins.set_id = set->id;
     rd->pins.missed = read_ahead;
     rd->pins.context = rd;
     rd->unchecked = CHECK_CHUNKS; /* Makes the first read check the limits. */

@@ -16,6 +16,7 @@ struct ahead {
     struct tide_block *block;
     struct tide__table_cursor table;
     int64_t mint_ms, maxt_ms;
+    struct tide_prefetch_buffer *buffer; /* NULL: the pages go into the cache. */
     uint64_t bytes_max;
     struct tide_extent *extents;
     size_t extent_count, extent_capacity;
@@ -71,8 +72,8 @@ static enum tide_err samples_prefetch(struct ahead *a, const uint32_t *series, s
     if (err != TIDE_OK)
         return err;
     *count = done;
-    return tide_page_prefetch(&a->block->file, &tide__sample_page_type, a->extents, a->extent_count,
-                              a->diag);
+    return tide_prefetch_buffer_fill(a->buffer, &a->block->file, &tide__sample_page_type,
+                                     a->extents, a->extent_count, a->diag);
 }
 
 /* Collects the pages of columns that a series needs for a page of samples. */
@@ -115,7 +116,7 @@ static enum tide_err columns_find(struct ahead *a, const uint32_t *series, size_
             const struct tide__table_entry *entry = &a->table.group[i];
             struct tide_cached_page *page =
                 in_range(a, entry)
-                    ? tide_page_peek(&a->block->file, &tide__sample_page_type, entry->extent.offset)
+                    ? tide_page_peek(&a->block->file, &tide__sample_page_type, entry->extent)
                     : NULL;
 
             for (size_t k = 0; err == TIDE_OK && page != NULL && k < taken; k++)
@@ -129,37 +130,47 @@ static enum tide_err columns_find(struct ahead *a, const uint32_t *series, size_
 
 static enum tide_err columns_prefetch(struct ahead *a)
 {
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     tide__table_release(&a->table);
     a->table.root = a->block->columns;
     a->extent_count = 0;
     qsort(a->numbers, a->number_count, sizeof(*a->numbers), tide_compare_u32);
-    err = tide__table_prefetch(&a->table, a->numbers, &a->number_count, a->diag);
-    for (size_t i = 0; err == TIDE_OK && i < a->number_count; i++) {
-        err = tide__table_seek(&a->table, a->numbers[i], a->diag);
+    for (size_t i = 0, located = 0; err == TIDE_OK && i < a->number_count; i++) {
+        if (i == located) {
+            size_t count = a->number_count - i;
+
+            err = tide__table_prefetch(&a->table, a->numbers + i, &count, a->diag);
+            located += count;
+        }
+        if (err == TIDE_OK)
+            err = tide__table_seek(&a->table, a->numbers[i], a->diag);
         if (err == TIDE_OK)
             err = extent_add(a, a->table.group->extent);
     }
     if (err != TIDE_OK)
         return err;
-    return tide_page_prefetch(&a->block->file, &tide__column_page_type, a->extents, a->extent_count,
-                              a->diag);
+    return tide_prefetch_buffer_fill(a->buffer, &a->block->file, &tide__column_page_type,
+                                     a->extents, a->extent_count, a->diag);
 }
 
 enum tide_err tide__samples_prefetch(struct tide_block *block, const uint32_t *series,
-                                     size_t *count, int64_t mint_ms, int64_t maxt_ms,
-                                     struct tide_diag *diag)
+                                     size_t *count, struct tide_series_prefetch prefetch,
+                                     uint64_t cache_bytes_max, struct tide_diag *diag)
 {
+    /* The columns of a page are known only once it has been fetched. */
+    const bool finds_columns =
+        block->columns->count > 0 && (prefetch.buffer == NULL || !prefetch.buffer->is_dry_run);
     struct ahead a = {.block = block,
                       .table = {.block = block, .root = block->samples},
-                      .mint_ms = mint_ms,
-                      .maxt_ms = maxt_ms,
-                      .bytes_max = tide_page_prefetch_bytes(&block->file),
+                      .mint_ms = prefetch.mint_ms,
+                      .maxt_ms = prefetch.maxt_ms,
+                      .buffer = prefetch.buffer,
+                      .bytes_max = prefetch.buffer != NULL ? UINT64_MAX : cache_bytes_max,
                       .diag = diag};
     enum tide_err err = samples_prefetch(&a, series, count);
 
-    if (err == TIDE_OK && block->columns->count > 0)
+    if (err == TIDE_OK && finds_columns)
         err = columns_find(&a, series, count);
     if (err == TIDE_OK && a.number_count > 0)
         err = columns_prefetch(&a);

@@ -14,7 +14,8 @@ struct tide__block_set {
     struct tide_query_limits *limits;
     /* Above 0 only for a cursor: reading a series that may take more is TIDE_ERR_TOO_LARGE. */
     uint64_t series_bytes_max;
-    atomic_bool failed; /* Samples could not be read, and that has been logged. */
+    size_t sets_in_turns; /* See tide_block_set_read_in_turns(). */
+    atomic_bool failed;   /* Samples could not be read, and that has been logged. */
     struct tide_ranges series;
     uint64_t *sorted; /* Order key << 32 | series. NULL: the set has the order of the block. */
     _Atomic(struct tide__label_reader *) label_reader; /* Kept between calls, or NULL. */
@@ -25,18 +26,17 @@ struct tide__block_set {
     uint32_t ends[]; /* For each range of series, the position in the set after it. */
 };
 
-/* Sets id, block and limits of a zeroed set. It holds a reference to the block until
- * tide__set_end(). */
+/* Sets id, block and limits of a zeroed set. It takes a reference to the block. */
 void tide__set_begin(struct tide__block_set *set, struct tide_block *block,
                      struct tide_query_limits *limits);
-void tide__set_end(struct tide__block_set *set);
 /* Gets the numbers in the block of `count` series of a set, beginning with `first`. */
 void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t count,
                        uint32_t *out);
 
 /* Calls tide__samples_prefetch() for *count series of a set, beginning with `first`. */
 TIDE_CHECK_RESULT enum tide_err tide__set_prefetch(const struct tide__block_set *set, size_t first,
-                                                   size_t *count, int64_t mint_ms, int64_t maxt_ms,
+                                                   size_t *count,
+                                                   struct tide_series_prefetch prefetch,
                                                    struct tide_diag *diag);
 
 /* ---- The samples of one series ---- */
@@ -166,9 +166,8 @@ struct tide__source_chunks {
  * all samples of one series. They are valid until the next read. count is 0 if they are not
  * available. */
 struct tide__source_chunks tide__block_last_chunks(const struct tide_batch *batch);
-/* Brings the first pages that tide__block_read() would need into the cache. */
-TIDE_CHECK_RESULT enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first,
-                                                     size_t count, int64_t mint_ms, int64_t maxt_ms,
-                                                     struct tide_diag *diag);
+/* Implements tide_series_set_ops.prefetch. */
+void tide__block_prefetch(struct tide_series_set *set, size_t first, size_t count,
+                          struct tide_series_prefetch prefetch);
 
 #endif

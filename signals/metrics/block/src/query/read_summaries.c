@@ -259,6 +259,9 @@ static enum tide_err mismatch(const struct tide__summary_reader *r)
 static enum tide_err read_ahead(void *context, struct tide_diag *diag)
 {
     struct tide__summary_reader *r = context;
+    const struct tide_series_prefetch slice = {.mint_ms = r->from_ms,
+                                               .maxt_ms = r->from_ms + r->slice_ms - 1},
+                                      all = {.mint_ms = r->mint_ms, .maxt_ms = r->maxt_ms};
     const size_t position = r->cursor.position;
     size_t count = r->set->base.count - position;
     enum tide_err err;
@@ -266,9 +269,8 @@ static enum tide_err read_ahead(void *context, struct tide_diag *diag)
     if (position < r->ahead_end)
         return TIDE_OK;
     if (r->is_at_edge && r->edge_slices <= AHEAD_SLICES_MAX)
-        return tide__set_prefetch(r->set, position, &count, r->from_ms,
-                                  r->from_ms + r->slice_ms - 1, diag);
-    err = tide__set_prefetch(r->set, position, &count, r->mint_ms, r->maxt_ms, diag);
+        return tide__set_prefetch(r->set, position, &count, slice, diag);
+    err = tide__set_prefetch(r->set, position, &count, all, diag);
     r->ahead_end = position + count;
     return err;
 }
@@ -660,6 +662,7 @@ enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
         r->decoded_flags |= TIDE__SLICE_FALLS;
     r->cursor.table = (struct tide__table_cursor){.block = block, .root = block->summaries};
     tide__pins_init(&r->pins, block);
+    r->pins.set_id = set->id;
     r->pins.is_lazy = true;
     /* The pages that are needed are not adjacent, so a disk gains nothing from read-ahead. */
     if (tide_block_is_remote(block)) {
@@ -669,6 +672,30 @@ enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
     }
     *out = r;
     return TIDE_OK;
+}
+
+enum tide_err tide__summary_reader_prefetch(const struct tide__summary_reader *r, size_t first,
+                                            size_t *count, struct tide_prefetch_buffer *buffer)
+{
+    struct tide_series_prefetch prefetch = {
+        .mint_ms = r->mint_ms, .maxt_ms = r->maxt_ms, .buffer = buffer};
+    int64_t slice_end_ms = INT64_MIN;
+    enum tide_err err = tide__summaries_prefetch(r->set, first, count, buffer, NULL);
+
+    if (err == TIDE_OK && r->edge_slices > AHEAD_SLICES_MAX)
+        return tide__set_prefetch(r->set, first, count, prefetch, NULL);
+    for (size_t i = 0; err == TIDE_OK && i < r->edge_count; i++) {
+        const int64_t slice = tide_floor_div(r->edges_ms[i], r->slice_ms);
+
+        if (r->edges_ms[i] < slice_end_ms)
+            continue;
+        slice_end_ms = (slice + 1) * r->slice_ms;
+        /* The samples next to the edge may be in the slices beside its own. */
+        prefetch.mint_ms = (slice - 1) * r->slice_ms;
+        prefetch.maxt_ms = slice_end_ms + r->slice_ms - 1;
+        err = tide__set_prefetch(r->set, first, count, prefetch, NULL);
+    }
+    return err;
 }
 
 void tide__summary_reader_free(struct tide__summary_reader *r)

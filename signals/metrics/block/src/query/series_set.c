@@ -4,7 +4,6 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
-#include "tide/base/thread.h"
 
 #include <stdlib.h>
 
@@ -108,37 +107,6 @@ static enum tide_err set_count(struct tide_series_set *set, size_t first, size_t
     return is_of_block(err) ? fail(s, err, why.text, diag) : err;
 }
 
-struct prefetching {
-    struct tide__block_set *set;
-    size_t first, count;
-    int64_t mint_ms, maxt_ms;
-};
-
-/* Loads the first pages of samples (part 0) or of series (part 1). The reads that follow report
- * errors. */
-static bool prefetch_part(void *context, size_t part)
-{
-    const struct prefetching *p = context;
-    uint32_t key;
-
-    if (part == 0)
-        (void)!tide__block_prefetch(p->set, p->first, p->count, p->mint_ms, p->maxt_ms, NULL);
-    else
-        (void)tide__set_hashes(&p->set->base, p->first, 1, 0, &key, NULL);
-    return true;
-}
-
-static void set_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
-                         int64_t maxt_ms)
-{
-    struct prefetching p = {set_of(set), first, count, mint_ms, maxt_ms};
-
-    if (count > 0 && p.set->block->file.blob.remote)
-        tide_thread_parallel_for(&tide_thread_pool_io, 2, prefetch_part, &p);
-    else
-        prefetch_part(&p, 0);
-}
-
 /* ---- The order by identity ---- */
 
 struct tied {
@@ -237,14 +205,14 @@ static void set_free(struct tide_series_set *base)
     tide_ranges_deinit(&set->series);
     tide_query_memory_deinit(&set->memory);
     pthread_mutex_destroy(&set->lock);
-    tide__set_end(set);
+    tide_block_unref(set->block);
     tide_mem_free(set);
 }
 
 #define COMMON_OPS                                                                                 \
     .labels = tide__set_labels, .label_values = tide__set_label_values, .read = set_read,          \
     .free = set_free, .sort = set_sort, .hashes = tide__set_hashes, .count = set_count,            \
-    .prefetch = set_prefetch
+    .prefetch = tide__block_prefetch
 /* Order keys must be in memory, because getting one cannot fail. */
 static const struct tide_series_set_ops unsorted_ops = {COMMON_OPS};
 static const struct tide_series_set_ops sorted_ops = {COMMON_OPS, .order_key = set_order_key};

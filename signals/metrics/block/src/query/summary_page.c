@@ -12,7 +12,7 @@
 #define LANES 8u
 /* Read-ahead covers at most this many series and pages. */
 #define AHEAD_SERIES 4096u
-#define AHEAD_PAGES 32u
+#define AHEAD_PAGES 256u
 
 static inline double combine(enum tide__summary_column column, double a, double b)
 {
@@ -181,21 +181,23 @@ const struct tide_page_type tide__summary_page_type = {.name = "a page of summar
 
 /* ---- Finding ---- */
 
-static enum tide_err read_ahead(const struct tide__summary_cursor *cursor, struct tide_diag *diag)
+enum tide_err tide__summaries_prefetch(const struct tide__block_set *set, size_t first,
+                                       size_t *count, struct tide_prefetch_buffer *buffer,
+                                       struct tide_diag *diag)
 {
-    struct tide__table_cursor table = {.block = cursor->table.block, .root = cursor->table.root};
-    const uint64_t bytes_max = tide_page_prefetch_bytes(&table.block->file);
-    const size_t left = cursor->set->base.count - cursor->position,
-                 count = left < AHEAD_SERIES ? left : AHEAD_SERIES;
+    struct tide__table_cursor table = {.block = set->block, .root = set->block->summaries};
+    const uint64_t bytes_max =
+        buffer != NULL ? UINT64_MAX
+                       : tide_page_prefetch_bytes(&set->block->file, set->sets_in_turns);
+    const size_t most = *count < AHEAD_SERIES ? *count : AHEAD_SERIES;
     struct tide_extent extents[AHEAD_PAGES];
     uint32_t series[AHEAD_SERIES];
-    size_t pages = 0, bytes = 0;
+    size_t pages = 0, bytes = 0, i = 0;
     enum tide_err err = TIDE_OK;
 
-    TIDE_ASSERT(cursor->position < cursor->set->base.count);
-    tide__set_numbers(cursor->set, cursor->position, count, series);
-    for (size_t i = 0; err == TIDE_OK && i < count && pages < AHEAD_PAGES && bytes <= bytes_max;
-         i++) {
+    TIDE_ASSERT(*count > 0 && first + *count <= set->base.count);
+    tide__set_numbers(set, first, most, series);
+    for (; err == TIDE_OK && i < most && pages < AHEAD_PAGES && bytes <= bytes_max; i++) {
         if (series[i] >= tide__table_key_end(table.root))
             continue;
         err = tide__table_seek(&table, series[i], diag);
@@ -206,18 +208,25 @@ static enum tide_err read_ahead(const struct tide__summary_cursor *cursor, struc
         }
     }
     tide__table_release(&table);
+    *count = i;
     if (err != TIDE_OK)
         return err;
-    return tide_page_prefetch(&table.block->file, &tide__summary_page_type, extents, pages, diag);
+    return tide_prefetch_buffer_fill(buffer, &set->block->file, &tide__summary_page_type, extents,
+                                     pages, diag);
 }
 
 static enum tide_err page_enter(struct tide__summary_cursor *cursor, struct tide_extent extent,
                                 struct tide_diag *diag)
 {
     struct tide_blockfile *file = &cursor->table.block->file;
-    struct tide_cached_page *page = tide_page_find(file, &tide__summary_page_type, extent.offset);
-    enum tide_err err = page == NULL && cursor->set != NULL ? read_ahead(cursor, diag) : TIDE_OK;
+    struct tide_cached_page *page = tide_page_find(file, &tide__summary_page_type, extent);
+    enum tide_err err = TIDE_OK;
 
+    if (page == NULL && cursor->set != NULL) {
+        size_t count = cursor->set->base.count - cursor->position;
+
+        err = tide__summaries_prefetch(cursor->set, cursor->position, &count, NULL, diag);
+    }
     if (err == TIDE_OK && page == NULL)
         err = tide_page_load(file, &tide__summary_page_type, extent, &page, diag);
     if (err != TIDE_OK)

@@ -122,6 +122,12 @@ TIDE_CHECK_RESULT enum tide_err tide__summary_find(struct tide__summary_cursor *
                                                    uint32_t series,
                                                    const struct tide__series_summary **out,
                                                    struct tide_diag *diag);
+/* Prefetches the summaries of the first of *count series of a set, from `first` on, like
+ * tide__samples_prefetch(). The block has summaries. */
+TIDE_CHECK_RESULT enum tide_err tide__summaries_prefetch(const struct tide__block_set *set,
+                                                         size_t first, size_t *count,
+                                                         struct tide_prefetch_buffer *buffer,
+                                                         struct tide_diag *diag);
 /* Releases all pages. The cursor can be used again. */
 void tide__summary_cursor_release(struct tide__summary_cursor *cursor);
 
@@ -174,6 +180,12 @@ TIDE_CHECK_RESULT enum tide_err tide__summary_reader_new(const struct tide__bloc
 void tide__summary_reader_free(struct tide__summary_reader *r); /* NULL is allowed. */
 /* Returns the memory of a reader and of the pages that it holds. NULL is allowed. */
 uint64_t tide__summary_reader_bytes(const struct tide__summary_reader *r);
+/* Prefetches what the reader will need for the first of *count series, from `first` on, unless
+ * their summaries have flags or are missing. Reduces *count and has errors like
+ * tide__samples_prefetch(). A reader for nothing else may have no used_bytes. */
+TIDE_CHECK_RESULT enum tide_err tide__summary_reader_prefetch(const struct tide__summary_reader *r,
+                                                              size_t first, size_t *count,
+                                                              struct tide_prefetch_buffer *buffer);
 /* Reads the series at a position of the set into the arena, as reduced samples. Leaves *out as it
  * is if the caller has to read the samples instead. Errors: those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position,

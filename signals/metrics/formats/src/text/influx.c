@@ -91,7 +91,9 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
         value = tide__cut(rest, value_len(*rest));
         if (!read_value(value, &field.bits, &is_number)) {
             in->invalid_count++;
-        } else if (is_number) {
+        } else if (!is_number) {
+            in->string_count++;
+        } else {
             *err = tide_mem_grow((void **)&in->fields, &in->field_capacity, in->field_count + 1,
                                  sizeof(*in->fields));
             if (*err != TIDE_OK)
@@ -178,7 +180,7 @@ enum tide_err tide_influx_next(struct tide_influx *in, const char **why)
             continue;
         text = (struct tide_slice){line.ptr, text.len - (size_t)(line.ptr - text.ptr)};
         text.len -= is_confined ? after.len : 0;
-        in->field_count = in->invalid_count = 0;
+        in->field_count = in->invalid_count = in->string_count = 0;
         in->fraction_ns = 0;
         *why = read_point(in, &text, &err);
         if (err != TIDE_OK)

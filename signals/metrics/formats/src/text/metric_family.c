@@ -24,6 +24,7 @@ struct printer {
     struct tide_buf exemplar_labels;
     const struct tide_native_histogram_sink *natives;
     struct tide__native_side sides[2];
+    size_t dropped_count; /* Histograms that have lost all their buckets, for lack of `natives`. */
     bool is_gauge_histogram;
     const struct tide_family_text_sink *sink; /* NULL: all text stays in `out`. */
     size_t metric_bytes_max;                  /* With a sink. */
@@ -237,6 +238,8 @@ static bool put_histogram(struct printer *p, struct tide_slice message)
     const enum tide_err err =
         p->natives == NULL ? TIDE_END : tide__family_histogram_read(message, p->sides, &h, &p->why);
 
+    if (p->natives == NULL && tide__family_histogram_is_only_native(message))
+        p->dropped_count++;
     if (err == TIDE_END)
         return put_distribution(p, message, true);
     put_series(p, "");
@@ -381,11 +384,15 @@ static enum tide_err print(struct printer *p, struct tide_slice messages, const 
 
 enum tide_err tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
                                          const struct tide_native_histogram_sink *natives,
-                                         struct tide_buf *out, const char **why)
+                                         struct tide_buf *out, size_t *dropped_count,
+                                         const char **why)
 {
     struct printer p = {.out = out, .end = out->len + bytes_max, .natives = natives};
+    const enum tide_err err = print(&p, messages, why);
 
-    return print(&p, messages, why);
+    if (dropped_count != NULL)
+        *dropped_count = p.dropped_count;
+    return err;
 }
 
 enum tide_err tide_metric_families_stream(struct tide_slice messages, size_t bytes_max,

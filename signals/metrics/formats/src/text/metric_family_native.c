@@ -10,6 +10,8 @@
 
 /* The fields of the negative side. Those of the positive one follow in the same order. */
 enum { SPANS = 9, DELTAS, COUNTS, SIDE_FIELDS = 3 };
+/* The field of each classic bucket. */
+enum { CLASSIC_BUCKET = 3 };
 
 static void add_count(struct tide__native_side *side, bool is_delta, uint64_t bits)
 {
@@ -63,6 +65,19 @@ static bool is_valid(struct tide_histogram h, bool has_floats, double in_buckets
         (isnan(h.sum) ? in_buckets > h.count : in_buckets != h.count))
         return false;
     return tide_histogram_check(&h, NULL) == TIDE_OK;
+}
+
+bool tide__family_histogram_is_only_native(struct tide_slice message)
+{
+    struct tide_wire w = tide_wire_of(message);
+    bool has_spans = false;
+
+    for (struct field f = {0}; next_field(&w, &f);) {
+        if (f.tag == BYTES(CLASSIC_BUCKET))
+            return false;
+        has_spans |= f.tag == BYTES(SPANS) || f.tag == BYTES(SPANS + SIDE_FIELDS);
+    }
+    return has_spans;
 }
 
 enum tide_err tide__family_histogram_read(struct tide_slice message,

@@ -40,6 +40,9 @@ struct tide__native_side {
     double total;
 };
 
+/* Returns whether a message Histogram has native buckets, and no classic ones. */
+bool tide__family_histogram_is_only_native(struct tide_slice message);
+
 /* Reads a message Histogram into *h, which borrows from sides. Returns TIDE_END if it has only
  * classic buckets. Errors: TIDE_ERR_CORRUPT with *why; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__family_histogram_read(struct tide_slice message,

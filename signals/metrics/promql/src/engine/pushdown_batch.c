@@ -24,6 +24,7 @@ struct tide_pushdown_batch {
     struct tide_query_memory memory;
     struct tide_source replay;
     uint64_t affinity;
+    int64_t age_ms; /* The highest of its requests. */
     struct part parts[TIDE_PUSHDOWN_BATCH_MAX];
     size_t count;
     bool is_answered;
@@ -57,6 +58,8 @@ static enum tide_err record_request(void *context, const struct tide_source_requ
     }
     if (batch->count == 0) /* The same queries then find their cached results again. */
         batch->affinity = request->affinity;
+    if (request->age_ms > batch->age_ms)
+        batch->age_ms = request->age_ms;
     batch->parts[batch->count++].request = bytes;
     return TIDE_ERR_CANCELED;
 }
@@ -103,7 +106,8 @@ enum tide_err tide_pushdown_batch_send(struct tide_pushdown_batch *batch)
 {
     struct tide_source_request request = {.kind = TIDE_REQUEST_PUSHDOWN,
                                           .select = {.tenant = batch->tenant},
-                                          .affinity = batch->affinity};
+                                          .affinity = batch->affinity,
+                                          .age_ms = batch->age_ms};
     struct tide_slice requests[TIDE_PUSHDOWN_BATCH_MAX] = {{0}};
     struct tide_buf bytes = {0};
     struct tide_diag diag = {""};

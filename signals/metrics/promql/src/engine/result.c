@@ -188,8 +188,7 @@ static enum tide_err result_samples(struct tide__query *query, const struct tide
     size_t kept = 0;
     enum tide_err err;
 
-    err = tide__select(&query->storage, range->inputs[0], read_start, read_end,
-                       (struct tide_downsample_hints){.aggregates = 0}, &set);
+    err = tide__select(&query->storage, range->inputs[0], read_start, read_end, NULL, &set);
     if (err != TIDE_OK)
         return err;
     if (eval->settings.explains)

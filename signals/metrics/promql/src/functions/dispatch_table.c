@@ -17,7 +17,7 @@
 #define CODE_DISTINCT_MATRIX(name) CODE_MATRIX(name), .keeps_rows_distinct = true
 #define CODE_OPERATOR .range = NULL
 #define ROW(id, name, args, variadic, result, status, series, depends, reads, modifiers,           \
-            histograms, notes, trend, events, code)                                                \
+            histograms, notes, trend, events, determined, code)                                    \
     {CODE_##code},
 
 static const struct tide__function table[TIDE_FN_ROWS] = {TIDE_PROMQL_FUNCTION_MAP(ROW)};

@@ -187,7 +187,7 @@ const struct tide__function *tide__function(enum tide_fn fn);
 #define TIDE__DECLARE_DISTINCT_MATRIX(name) TIDE__DECLARE_MATRIX(name)
 #define TIDE__DECLARE_OPERATOR
 #define TIDE__DECLARE(id, name, args, variadic, result, status, series, depends, reads, modifiers, \
-                      histograms, notes, trend, events, code)                                      \
+                      histograms, notes, trend, events, determined, code)                          \
     TIDE__DECLARE_##code
 TIDE_PROMQL_FUNCTION_MAP(TIDE__DECLARE)
 

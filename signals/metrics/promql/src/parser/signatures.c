@@ -51,7 +51,7 @@ enum status { STATUS_STABLE, STATUS_EXPERIMENTAL };
 
 /* The prefixes make sure that each column has a constant of its own enum. */
 #define FN_ROW(id, name, args, variadic, result, status, series, depends, reads, modifiers,        \
-               histograms, notes, trend, events, code)                                             \
+               histograms, notes, trend, events, determined, code)                                 \
     {#name,                                                                                        \
      args,                                                                                         \
      variadic,                                                                                     \

@@ -10,8 +10,11 @@
 #include "stats/stats_private.h"
 #include "wire_private.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/promql/sample_range.h"
 
 /* Assumed scrape interval. */
 #define SCRAPE_MS 15000
@@ -316,6 +319,18 @@ static uint64_t affinity_of(const struct tide__eval *eval)
     return tide_hash64(eval->settings.text, tide_hash64(eval->settings.tenant, 0));
 }
 
+/* Returns how long ago the earliest time is that a query reads, or INT64_MAX if that is not known.
+ */
+static int64_t age_of(const struct tide__eval *eval, const struct tide_expr *expr)
+{
+    struct tide_promql_sample_range needs;
+
+    if (!tide_promql_sample_range(expr, eval->settings.lookback_ms, &needs))
+        return INT64_MAX;
+    return tide_saturating_add(tide_saturating_add(tide_clock_wall_ms(), needs.before_ms),
+                               -eval->settings.times.start_ms);
+}
+
 /* Returns the oldest version of a request with which an ingester makes the same plan. */
 static enum tide__pushdown_version version_of(const struct tide__pushdown_use *use)
 {
@@ -369,7 +384,8 @@ static enum tide_err send_request(struct exchange *a)
             &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                           .select = {.tenant = eval->settings.tenant},
                                           .pushdown.encoded = tide_buf_view(&text),
-                                          .affinity = affinity},
+                                          .affinity = affinity,
+                                          .age_ms = age_of(eval, use->plan->root->expr)},
             eval->limits, (struct tide_response_sink){a, take_response}, &diag);
     tide_buf_deinit(&text);
     tide__node_leave(eval, before);

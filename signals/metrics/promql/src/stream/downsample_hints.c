@@ -3,8 +3,11 @@
  * aligned to the downsampling intervals, the result is the same as with raw samples. Otherwise a
  * window is off by less than one interval at each end. That is accepted only if the window is much
  * longer than the resolution. Where no raw samples are left, the source estimates those that the
- * windows need, so nothing else in the engine knows the resolution: docs/design/downsampling.md. */
+ * windows need, so nothing else in the engine knows the resolution: docs/design/downsampling.md.
+ * This file also decides whether such a result is an estimate, of which the query must be told. */
 #include "stream_private.h"
+
+#include "tide/base/assert.h"
 
 /* Minimum number of downsampling intervals in a window that is not aligned with them. */
 #define ROWS_MIN 100
@@ -97,4 +100,60 @@ struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *s
             use.resolution_max_ms = resolution_ms;
     }
     return use;
+}
+
+/* ---- Whether a result is an estimate ---- */
+
+/* A window of this many intervals cuts at most two, which are a small part of a total. */
+#define LONG_WINDOW_INTERVALS_MIN 10
+
+/* The column `determined` of function_table.h: the windows for which the stored aggregates
+ * determine the result of a function. An edge outside of downsampled data counts as a border. */
+enum determined {
+    DETERMINED_INPUT, /* It has no window, so it is as exact as its arguments. */
+    DETERMINED_NEVER, /* None, because it needs every sample. */
+    DETERMINED_WHOLE, /* Those of whole intervals. One sample of a cut interval could decide it. */
+    DETERMINED_LONG,  /* Those, and long ones, where each end is off by less than one interval. */
+    DETERMINED_END,   /* Those that end with an interval, whose last sample is stored. */
+    /* Those that contain the border of two intervals, because the samples next to it are stored. */
+    DETERMINED_BORDER
+};
+
+#define ROW(id, name, args, variadic, result, status, series, depends, reads, modifiers,           \
+            histograms, notes, trend, events, determined, code)                                    \
+    DETERMINED_##determined,
+static const enum determined determined_of[TIDE_FN_ROWS] = {TIDE_PROMQL_FUNCTION_MAP(ROW)};
+
+bool tide__is_estimate(const struct tide__stream *stream,
+                       const unsigned resolutions_read[TIDE_OVERLAPS], size_t resolution)
+{
+    const unsigned bit = 1u << resolution;
+    const bool overlaps = (resolutions_read[TIDE_OVERLAP_ANY] & bit) != 0;
+    const bool cuts_start = (resolutions_read[TIDE_OVERLAP_CUT_START] & bit) != 0;
+    const bool cuts_end = (resolutions_read[TIDE_OVERLAP_CUT_END] & bit) != 0;
+    int64_t intervals;
+
+    if (stream == NULL)
+        return overlaps;
+    /* A selector needs the last sample. If it is smoothed, it also needs the next one, which is
+     * then the first of its interval. */
+    if (stream->kind != TIDE__STREAM_RANGE)
+        return cuts_end;
+    intervals = stream->range_ms / tide_resolutions_ms[resolution];
+    switch (determined_of[stream->call.expr->u.call.fn]) {
+    case DETERMINED_NEVER:
+        return overlaps;
+    case DETERMINED_WHOLE:
+        return cuts_start || cuts_end;
+    case DETERMINED_LONG:
+        return (cuts_start || cuts_end) && intervals < LONG_WINDOW_INTERVALS_MIN;
+    case DETERMINED_END:
+        return cuts_end;
+    case DETERMINED_BORDER:
+        return cuts_end && intervals < 1;
+    case DETERMINED_INPUT:
+        break;
+    }
+    TIDE_ASSERT(false); /* Only functions with a range vector have such a stream. */
+    return true;
 }

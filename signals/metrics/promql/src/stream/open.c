@@ -25,28 +25,26 @@ static bool is_same_use(struct tide_downsample_hints a, struct tide_downsample_h
                                      a.windows.end_ms[0] == b.windows.end_ms[0]));
 }
 
-/* Warns of each resolution that is too coarse for the windows of some series. So the warnings are
- * the same whether these series are selected together or on several ingesters. */
+/* Warns of each resolution that some series have and that does not determine the result. So the
+ * warnings are the same whether these series are selected together or on several ingesters. */
 static void warn_resolution(struct tide__storage *storage, const struct tide_expr *selector,
-                            const struct tide__set_entry *entry)
+                            const struct tide__stream *stream, const struct tide__set_entry *entry)
 {
-    const bool is_linear = entry->downsample.need == TIDE_DOWNSAMPLE_NEEDS_GROWTH ||
-                           entry->downsample.need == TIDE_DOWNSAMPLE_NEEDS_SLOPES;
-    char window[65], resolution[65];
+    char resolution[65];
 
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
-        if ((entry->too_coarse & 1u << i) == 0)
+        if (!tide__is_estimate(stream, entry->resolutions_read, i))
             continue;
-        window[tide_duration_format(entry->downsample.window_ms, window)] = '\0';
         resolution[tide_duration_format(tide_resolutions_ms[i], resolution)] = '\0';
         /* The warning belongs to no single step, so the result is not kept. */
         storage->reads_downsampled = true;
-        tide__annotate(
-            storage->eval, false, selector->pos,
-            "only downsampled data with a resolution of %s is available for part of this "
-            "time range; the window of %s is too short for it, so %s",
-            resolution, window,
-            is_linear ? "the result is interpolated" : "it is widened to whole intervals");
+        /* web/src/api.ts recognizes the first words. */
+        tide__annotate(storage->eval, false, selector->pos,
+                       "only downsampled data with a resolution of %s is available for part of "
+                       "this time range, so %s",
+                       resolution,
+                       stream != NULL ? "the result is an estimate"
+                                      : "each interval has only its first and last sample");
     }
 }
 
@@ -66,9 +64,11 @@ static enum tide_err source_failed(struct tide__eval *eval, enum tide_err err,
 }
 
 enum tide_err tide__select(struct tide__storage *storage, const struct tide__node *scan,
-                           int64_t mint_ms, int64_t maxt_ms,
-                           struct tide_downsample_hints downsample, struct tide_series_set **out)
+                           int64_t mint_ms, int64_t maxt_ms, const struct tide__stream *stream,
+                           struct tide_series_set **out)
 {
+    const struct tide_downsample_hints downsample =
+        stream != NULL ? tide__downsample_hints(stream) : (struct tide_downsample_hints){0};
     struct tide__eval *eval = storage->eval;
     const struct tide_selector *selector = &scan->scan->selector;
     struct tide__set_entry *entry;
@@ -92,7 +92,7 @@ enum tide_err tide__select(struct tide__storage *storage, const struct tide__nod
     for (entry = storage->sets; entry != NULL; entry = entry->next) {
         if (tide_hash128_eq(entry->key, key) && entry->mint_ms == mint_ms &&
             entry->maxt_ms == maxt_ms && is_same_use(entry->downsample, downsample)) {
-            warn_resolution(storage, scan->expr, entry);
+            warn_resolution(storage, scan->expr, stream, entry);
             *out = entry->set;
             return TIDE_OK;
         }
@@ -100,8 +100,8 @@ enum tide_err tide__select(struct tide__storage *storage, const struct tide__nod
     entry = tide__eval_alloc(eval, sizeof(*entry));
     if (entry == NULL)
         return tide__eval_no_memory(eval);
-    entry->too_coarse = 0;
-    select.downsample.too_coarse = &entry->too_coarse;
+    memset(entry->resolutions_read, 0, sizeof(entry->resolutions_read));
+    select.downsample.resolutions_read = entry->resolutions_read;
     err = tide__guarded_select(storage, scan, &select, &entry->set, &diag);
     if (err != TIDE_OK)
         return source_failed(eval, err, &diag, "series");
@@ -111,7 +111,7 @@ enum tide_err tide__select(struct tide__storage *storage, const struct tide__nod
     entry->downsample = downsample;
     entry->next = storage->sets;
     storage->sets = entry;
-    warn_resolution(storage, scan->expr, entry);
+    warn_resolution(storage, scan->expr, stream, entry);
     *out = entry->set;
     return TIDE_OK;
 }
@@ -242,8 +242,7 @@ static enum tide_err select_series(struct tide__stream *stream, struct tide__sto
     stream->scan = scan->scan;
     choose_batch(stream);
     tide__edges_set(stream);
-    err = tide__select(storage, scan, stream->mint_ms, stream->maxt_ms,
-                       tide__downsample_hints(stream), &stream->set);
+    err = tide__select(storage, scan, stream->mint_ms, stream->maxt_ms, stream, &stream->set);
 
     if (err == TIDE_OK && eval->settings.explains)
         return tide__explain_reading(eval, stream->node, stream->set, stream->mint_ms,

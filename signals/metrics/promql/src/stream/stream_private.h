@@ -9,6 +9,8 @@
 #include "functions/functions_private.h"
 #include "plan/plan_private.h"
 
+#include "tide/model/downsample_overlap.h"
+
 /* Maximum number of series in a batch. */
 #define TIDE__BATCH_SERIES_MAX 256
 /* Maximum number of operations that a stream can apply to its rows. */
@@ -21,7 +23,7 @@ struct tide__set_entry {
     int64_t mint_ms;
     int64_t maxt_ms;
     struct tide_downsample_hints downsample;
-    unsigned too_coarse; /* See struct tide_downsample_hints. */
+    unsigned resolutions_read[TIDE_OVERLAPS]; /* See struct tide_downsample_hints. */
     struct tide_series_set *set;
     struct tide__set_entry *next;
 };
@@ -139,11 +141,11 @@ TIDE_CHECK_RESULT enum tide_err tide__stream_read_subquery(struct tide__stream *
  * stream on an error. Errors: as tide__matrix_merge_named(). */
 TIDE_CHECK_RESULT enum tide_err tide__stream_merge_named(struct tide__stream **stream);
 /* Selects the series of a scan that have samples in [mint_ms, maxt_ms]. The storage owns them.
+ * `stream` will read them, or is NULL if the samples themselves are the result.
  * Errors: those of tide_source.select; TIDE_ERR_EXECUTION if a guard fails. */
 TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__storage *storage,
                                              const struct tide__node *scan, int64_t mint_ms,
-                                             int64_t maxt_ms,
-                                             struct tide_downsample_hints downsample,
+                                             int64_t maxt_ms, const struct tide__stream *stream,
                                              struct tide_series_set **out);
 /* Frees the selections that are newer than `last`, which may be NULL. */
 void tide__storage_drop(struct tide__storage *storage, const struct tide__set_entry *last);
@@ -156,6 +158,10 @@ TIDE_CHECK_RESULT enum tide_err tide__guarded_select(struct tide__storage *stora
                                                      struct tide_diag *diag);
 /* downsample_hints.c. Returns how a stream can use downsampled data. Its windows must be set. */
 struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *stream);
+/* Returns whether a stream gets an estimate from tide_resolutions_ms[resolution], by what its
+ * source has reported. stream is NULL for a range selector without a function. */
+bool tide__is_estimate(const struct tide__stream *stream,
+                       const unsigned resolutions_read[TIDE_OVERLAPS], size_t resolution);
 /* Reads consecutive series. Adds a message if a limit is exceeded. */
 TIDE_CHECK_RESULT enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set,
                                            size_t first, size_t count, int64_t mint_ms,

@@ -5,8 +5,9 @@
  * begins and ends when its raw samples did. The values depend on the reader's need:
  *
  *     growth, slopes   They change linearly between those that are known.
- *     ends, values     They repeat the last one that is known. A gauge such as `up` must not get
- *                      values that it never had.
+ *     ends, values     Floats keep their mean, so that a graph keeps its level: see fit_to_mean().
+ *                      The first sample would not do: it is taken right after the full hour, when
+ *                      scheduled jobs run. Histograms repeat the first one.
  *     an aggregate     All have the minimum, the maximum or the mean of their interval.
  *
  * The k-th sample of an interval depends only on that interval. The windows merely decide which
@@ -19,6 +20,9 @@
 #include "tide/promql/histograms.h"
 
 #include <math.h>
+
+/* The stored sum of an interval is trusted to this part of its value. */
+#define SUM_TOLERANCE 1e-12
 
 struct point {
     int64_t ts_ms, start_ms;
@@ -52,6 +56,12 @@ struct interpolator {
 static bool needs_all(const struct interpolator *p)
 {
     return p->options->need == TIDE_DOWNSAMPLE_NEEDS_VALUES ||
+           p->options->need == TIDE_DOWNSAMPLE_NEEDS_SLOPES;
+}
+
+static bool needs_slopes(const struct interpolator *p)
+{
+    return p->options->need == TIDE_DOWNSAMPLE_NEEDS_GROWTH ||
            p->options->need == TIDE_DOWNSAMPLE_NEEDS_SLOPES;
 }
 
@@ -150,7 +160,8 @@ static bool is_continuous(const struct interpolator *p, const struct point *a,
 /* The raw samples between two points of an interval. */
 struct line {
     struct point from, to;
-    bool is_flat; /* They repeat the value of `from`. */
+    bool is_flat;         /* They repeat the value of `from`, */
+    int64_t jumped_count; /* except for so many at the end, which have that of `to`. */
 };
 
 /* Returns the number of the last raw sample up to a time, counted from the start of the line. */
@@ -174,7 +185,9 @@ static void put_between(struct interpolator *p, const struct line *line, int64_t
     point.index += k;
     if (p->err != TIDE_OK || point.ts_ms <= p->previous.ts_ms || point.ts_ms >= b->ts_ms)
         return;
-    if (!line->is_flat && a->histogram == NULL)
+    if (k >= steps - line->jumped_count)
+        point.value = b->value;
+    else if (!line->is_flat && a->histogram == NULL)
         point.value += (b->value - a->value) * part;
     else if (!line->is_flat)
         p->err = tide_histograms_interpolate(a->histogram, b->histogram, part, p->arena,
@@ -220,16 +233,61 @@ static bool is_needed(struct interpolator *p, int64_t min_ms, int64_t max_ms)
            (needs_all(p) && p->next_end < w->count && w->start_ms[p->next_end] < max_ms);
 }
 
+/* Returns the mean of the samples between the first and the last one of the current interval, or
+ * the first value if the interval has histograms, NaN or infinities. */
+static double inner_mean(const struct interpolator *p, const struct point *first,
+                         const struct point *last)
+{
+    struct point sum;
+    double count, inner_sum, tolerance;
+
+    if (p->sums.end - p->sums.at != 1 || first->histogram != NULL || last->histogram != NULL)
+        return first->value;
+    sum = point_at(&p->sums, p->sums.at);
+    count = (double)tide_samples_raw(p->sums.samples, p->sums.at) - 2;
+    inner_sum = sum.value - first->value - last->value;
+    if (sum.histogram != NULL || count < 1 || !isfinite(inner_sum))
+        return first->value;
+    /* Rounding must not change a constant or a zero, which queries compare with `==`. */
+    tolerance = SUM_TOLERANCE * fmax(fabs(sum.value), fmax(fabs(first->value), fabs(last->value)));
+    if (fabs(inner_sum - count * first->value) <= tolerance)
+        return first->value;
+    if (fabs(inner_sum - count * last->value) <= tolerance)
+        return last->value;
+    return fabs(inner_sum) <= tolerance ? 0 : inner_sum / count;
+}
+
+/* Gives the samples of a flat line, which spans the current interval, the mean of the raw ones.
+ *
+ * They must not rise or fall more often than the raw samples did, because a function above, also
+ * above a subquery, may count the changes or take each fall for a counter reset. A mean above or
+ * below both ends proves a rise and a fall, so all samples get that value. A mean between the ends
+ * proves only one change. The line then jumps from the first value to the last one, at the sample
+ * that comes closest to the mean. */
+static void fit_to_mean(const struct interpolator *p, struct line *line)
+{
+    const double mean = inner_mean(p, &line->from, &line->to);
+    const double first = line->from.value, last = line->to.value;
+    const double inner_count = (double)(line->to.index - line->from.index - 1);
+
+    if ((first < mean && mean < last) || (last < mean && mean < first))
+        line->jumped_count = llround(fmin((mean - first) / (last - first), 1) * inner_count);
+    else
+        line->from.value = mean;
+}
+
 /* Puts a later point of the same interval, after the samples before it that are needed. */
 static void put_line_to(struct interpolator *p, const struct point *to)
 {
     const enum tide_downsample_need need = p->options->need;
-    struct line line = {p->previous, *to, true};
+    struct line line = {.from = p->previous, .to = *to, .is_flat = true};
 
     if (to->index - line.from.index > 1 && line.from.ts_ms < to->ts_ms &&
         is_needed(p, line.from.ts_ms, to->ts_ms)) {
-        if (need == TIDE_DOWNSAMPLE_NEEDS_GROWTH || need == TIDE_DOWNSAMPLE_NEEDS_SLOPES)
+        if (needs_slopes(p))
             line.is_flat = !is_continuous(p, &line.from, to);
+        else if (p->options->values_from == TIDE_DOWNSAMPLE_LAST)
+            fit_to_mean(p, &line);
         if (needs_all(p))
             put_in_windows(p, &line);
         else if (need == TIDE_DOWNSAMPLE_NEEDS_ENDS || !line.is_flat)

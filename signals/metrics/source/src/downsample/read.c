@@ -243,16 +243,6 @@ bool tide_downsampled_is_interpolated(const struct tide_downsample_hints *hints,
     return intervals < INTERVALS_FOR_AGGREGATES && cuts_intervals(&hints->windows, resolution_ms);
 }
 
-bool tide_downsampled_is_too_coarse(const struct tide_downsample_hints *hints,
-                                    int64_t resolution_ms)
-{
-    if (hints->windows.count == 0 || resolution_ms <= hints->resolution_max_ms)
-        return false;
-    if (hints->need == TIDE_DOWNSAMPLE_NEEDS_GROWTH || hints->need == TIDE_DOWNSAMPLE_NEEDS_ENDS)
-        return hints->window_ms < resolution_ms;
-    return tide_downsampled_is_interpolated(hints, resolution_ms);
-}
-
 /* The aggregates of the last read. They are kept with the caller's batch. */
 struct reader {
     struct tide_batch batches[TIDE_DOWNSAMPLE_AGGREGATES];
@@ -379,16 +369,21 @@ static enum tide_err view_count(struct tide_series_set *set, size_t first, size_
     return err;
 }
 
-static void view_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
-                          int64_t maxt_ms)
+static void view_prefetch(struct tide_series_set *set, size_t first, size_t count,
+                          struct tide_series_prefetch prefetch)
 {
     const struct view *view = view_of(set);
 
-    range_widen(view, &mint_ms, &maxt_ms);
-    for (enum tide_downsample_aggregate a = 0; a < TIDE_DOWNSAMPLE_AGGREGATES; a++)
+    range_widen(view, &prefetch.mint_ms, &prefetch.maxt_ms);
+    for (enum tide_downsample_aggregate a = 0; a < TIDE_DOWNSAMPLE_AGGREGATES; a++) {
+        const struct tide_series_prefetch stored = {
+            .mint_ms = tide_downsampled_time(prefetch.mint_ms, a),
+            .maxt_ms = tide_downsampled_time(prefetch.maxt_ms, a),
+            .buffer = prefetch.buffer};
+
         if (reads(view, a))
-            view->inner->ops->prefetch(view->inner, first, count, tide_downsampled_time(mint_ms, a),
-                                       tide_downsampled_time(maxt_ms, a));
+            view->inner->ops->prefetch(view->inner, first, count, stored);
+    }
 }
 
 /* The sets of blocks have all of these functions. */

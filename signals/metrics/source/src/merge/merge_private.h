@@ -7,6 +7,8 @@
 #include "tide/signal/query_memory.h"
 #include "tide/source/merge.h"
 
+#include <pthread.h>
+
 /* One of the sets that were merged. Its series have the same order in the merged set, so a run of
  * merged series is a run of the input, too. */
 struct tide__merge_input {
@@ -16,8 +18,8 @@ struct tide__merge_input {
     bool by_labels, present; /* See tide_merge_input. */
     bool overrides;          /* Its downsampled data may override the samples of another input. */
     bool overridden;         /* The downsampled data of another input may override its samples. */
+    bool is_remote;
     uint32_t precedence;
-    size_t prefetch_series;
     size_t end_row; /* From this row of the table on, it has no series. */
     uint32_t min_key, max_key;
     /* See tide_merge_input. NULL once the set is sorted, and after the first match. */
@@ -33,6 +35,24 @@ static inline void tide__merge_hashes_forget(struct tide__merge_input *input)
     input->keys = NULL;
     input->fingerprints = NULL;
 }
+
+/* Returns how far beyond a time range an input is read. An interval overrides samples even if the
+ * range covers only a part of it. */
+static inline int64_t tide__merge_margin_ms(const struct tide__merge_input *input)
+{
+    return input->overrides ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
+}
+
+/* See prefetch.c. */
+struct tide__merge_prefetcher {
+    int64_t mint_ms, maxt_ms;
+    bool plans; /* The set is for samples, not only for finding out which series have any. */
+    /* Relaxed: a reader that misses a change only waits once more. */
+    atomic_bool is_active;    /* A read has had to wait for a remote store. */
+    atomic_size_t read_count; /* Series that were read in this pass. */
+    pthread_mutex_t lock;     /* Guards the windows. It is held while one is filled. */
+    struct tide__prefetch_window *current, *previous; /* May be NULL. */
+};
 
 /* Marks which of 64 consecutive merged series, a row of the table, one input has. */
 struct tide__merge_word {
@@ -50,7 +70,7 @@ struct tide__merge {
     struct tide_query_memory memory; /* Its arena, if it has one, holds the tombstones. */
     struct tide__merge_input *inputs;
     size_t input_count;
-    atomic_bool prefetched; /* A reader has prefetched the first series of all inputs. */
+    struct tide__merge_prefetcher prefetcher;
     /* The table: a bit matrix of series and inputs, in compressed sparse rows. Row r has the words
      * from starts[r] to starts[r + 1] - 1, sorted by input. */
     size_t *starts;
@@ -118,10 +138,18 @@ void tide__merge_ranges_deinit(struct tide__merge_ranges *ranges);
 /* Finds the ranges of a run. Takes no time for inputs that have none of its series. */
 void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tide__merge *merge,
                              size_t first, size_t count);
-/* Prefetches for all remote inputs of a run at once, from its first series on. The first call for a
- * set does that for the other inputs, too. */
-void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
-                          int64_t mint_ms, int64_t maxt_ms);
+/* A reader calls the first before it reads a run of series, the second if an input has had to wait
+ * for a remote store all the same, and the third afterwards. */
+struct tide__prefetch_run {
+    size_t first, count;
+    const struct tide__merge_ranges *ranges;
+    struct tide_series_prefetch wanted; /* Without a buffer. */
+};
+void tide__merge_prefetch(struct tide__merge *merge, const struct tide__prefetch_run *run);
+void tide__merge_prefetch_missed(struct tide__merge *merge, const struct tide__prefetch_run *run);
+void tide__merge_prefetch_done(struct tide__merge *merge, const struct tide__prefetch_run *run);
+/* Frees what was prefetched, and ends the pass over the set. */
+void tide__merge_prefetcher_reset(struct tide__merge_prefetcher *prefetcher);
 
 /* Implements tide_series_set_ops.read. */
 enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t count,

@@ -490,8 +490,9 @@ static void inputs_end(struct reader *rd)
 static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, size_t ahead,
                                  int64_t mint_ms, int64_t maxt_ms, bool *kept)
 {
-    const uint64_t waits = tide_waiter_waits();
-    bool prefetched = false;
+    const struct tide__prefetch_run run = {
+        first, count, &rd->ranges, {mint_ms, maxt_ms, rd->edges, NULL}};
+    bool has_waited = false;
     enum tide_err err = TIDE_OK;
 
     if (++rd->run > rd->all_end && rd->full != FULL_NONE) {
@@ -505,23 +506,23 @@ static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, 
                             ahead < tide_knobs.merge_announced_series_max
                                 ? ahead
                                 : tide_knobs.merge_announced_series_max);
+    tide__merge_prefetch(rd->merge, &run);
     for (size_t i = 0; err == TIDE_OK && i < rd->ranges.count; i++) {
         const struct tide__merge_input *input = &rd->merge->inputs[rd->ranges.inputs[i]];
-        /* An interval overrides samples even if the time range covers only a part of it. */
-        const int64_t more_ms = input->overrides ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
-        const int64_t from_ms = tide_saturating_add(mint_ms, -more_ms),
-                      to_ms = tide_saturating_add(maxt_ms, more_ms);
+        const int64_t from_ms = tide_saturating_add(mint_ms, -tide__merge_margin_ms(input)),
+                      to_ms = tide_saturating_add(maxt_ms, tide__merge_margin_ms(input));
+        const uint64_t waits = tide_waiter_waits();
 
         if (input->min_ms <= to_ms && input->max_ms >= from_ms)
             err = input_read(rd, rd->ranges.inputs[i], from_ms, to_ms, kept);
         /* If the pages of one input were not cached, those of the others probably are not
          * either. */
-        if (err == TIDE_OK && !prefetched && input->prefetch_series > 0 &&
-            tide_waiter_waits() != waits) {
-            tide__merge_prefetch(rd->merge, &rd->ranges, mint_ms, maxt_ms);
-            prefetched = true;
+        if (err == TIDE_OK && !has_waited && input->is_remote && tide_waiter_waits() != waits) {
+            has_waited = true;
+            tide__merge_prefetch_missed(rd->merge, &run);
         }
     }
+    tide__merge_prefetch_done(rd->merge, &run);
     rd->inputs_bytes = 0;
     for (size_t i = 0; i < rd->open_count; i++)
         rd->inputs_bytes += tide_arena_bytes(rd->inputs[rd->open[i]].batch.arena);

@@ -2,7 +2,6 @@
 #include "merge_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/base/thread.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -111,9 +110,12 @@ static enum tide_err merge_count(struct tide_series_set *set, size_t first, size
 
 static enum tide_err merge_sort(struct tide_series_set *set)
 {
-    return merge_of(set)->order == TIDE_MERGE_BY_IDENTITY
-               ? TIDE_OK
-               : tide__merge_match(merge_of(set), TIDE_MERGE_BY_IDENTITY);
+    struct tide__merge *merge = merge_of(set);
+
+    if (merge->order == TIDE_MERGE_BY_IDENTITY)
+        return TIDE_OK;
+    tide__merge_prefetcher_reset(&merge->prefetcher); /* The series get other numbers. */
+    return tide__merge_match(merge, TIDE_MERGE_BY_IDENTITY);
 }
 
 /* A set of one input has the same numbers as that input, whatever their order. */
@@ -133,6 +135,8 @@ static void merge_free(struct tide_series_set *set)
 
     if (merge == NULL)
         return;
+    tide__merge_prefetcher_reset(&merge->prefetcher);
+    pthread_mutex_destroy(&merge->prefetcher.lock);
     for (size_t i = 0; i < merge->input_count; i++)
         merge->inputs[i].set->ops->free(merge->inputs[i].set);
     for (size_t i = 0; i < merge->tombstone_count; i++)
@@ -192,38 +196,6 @@ void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tid
             range->count += (uint32_t)__builtin_popcountll(word->has & wanted);
         }
     }
-}
-
-struct prefetch {
-    const struct tide__merge *merge;
-    const struct tide__merge_ranges *run;
-    bool all;
-    int64_t mint_ms, maxt_ms;
-};
-
-static bool input_prefetch(void *context, size_t i)
-{
-    const struct prefetch *p = context;
-    const size_t number = p->all ? i : p->run->inputs[i];
-    const struct tide__merge_input *input = &p->merge->inputs[number];
-    const size_t first = p->run->of[number].first, left = input->set->count - first;
-
-    if (input->prefetch_series > 0 && input->min_ms <= p->maxt_ms && input->max_ms >= p->mint_ms)
-        input->set->ops->prefetch(input->set, first,
-                                  left < input->prefetch_series ? left : input->prefetch_series,
-                                  p->mint_ms, p->maxt_ms);
-    return true;
-}
-
-void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
-                          int64_t mint_ms, int64_t maxt_ms)
-{
-    struct prefetch p = {merge, run,
-                         !atomic_exchange_explicit(&merge->prefetched, true, memory_order_relaxed),
-                         mint_ms, maxt_ms};
-
-    tide_thread_parallel_for(&tide_thread_pool_io, p.all ? merge->input_count : run->count,
-                             input_prefetch, &p);
 }
 
 /* ---- Tombstones ---- */
@@ -353,7 +325,7 @@ static enum tide_err inputs_take(struct tide__merge *merge, const struct tide_me
             .by_labels = inputs[i].by_labels,
             .present = inputs[i].present,
             .precedence = inputs[i].precedence,
-            .prefetch_series = inputs[i].prefetch_series,
+            .is_remote = inputs[i].is_remote,
             .min_key = inputs[i].min_key,
             .max_key = inputs[i].max_key == 0 ? UINT32_MAX : inputs[i].max_key,
             .keys = inputs[i].keys,
@@ -399,6 +371,11 @@ enum tide_err tide_merge_sets(const struct tide_merge_options *options,
     merge->base.ops = &merge_ops;
     merge->id = atomic_fetch_add_explicit(&sets, 1, memory_order_relaxed);
     merge->memory.limits = options->limits;
+    merge->prefetcher.mint_ms = options->mint_ms;
+    merge->prefetcher.maxt_ms = options->maxt_ms;
+    merge->prefetcher.plans = !options->present;
+    merge->prefetcher.is_active = options->is_cold && !options->present;
+    pthread_mutex_init(&merge->prefetcher.lock, NULL);
     merge->identity_seed = options->identity_seed;
     merge->tenant = (struct tide_slice){merge->tenant_bytes, options->tenant.len};
     tide_copy(merge->tenant_bytes, options->tenant.ptr, options->tenant.len);

@@ -135,6 +135,19 @@ TIDE_CHECK_RESULT enum tide_err tide__plan_chunk(struct reader *reader, struct p
 /* Plans one trace, wherever it is. It probes the blocks that are not in the index. */
 TIDE_CHECK_RESULT enum tide_err tide__plan_lookup(struct reader *reader, struct tide_trace_id id);
 
+/* ---- prefetch.c. These obey the thread's waiter. ---- */
+
+/* The most blocks of a remote store that are opened at once, and the most chunks that are fetched.
+ * A scan begins with one and doubles the number, so it fetches at most twice what it needs. */
+#define PREFETCH_PARTS_MAX 64u
+
+/* Opens up to PREFETCH_PARTS_MAX blocks, which are parts without a chunk, and loads their lists of
+ * chunks. Returns how many of the last ones have all succeeded. */
+size_t tide__blocks_prefetch(const struct part *blocks, size_t count);
+/* Fetches those of some parts that are remote chunks and may match, until the buffer is full. */
+void tide__chunks_prefetch(const struct part *parts, size_t count,
+                           struct tide_prefetch_buffer *buffer);
+
 /* ---- dictionaries.c ---- */
 
 /* Reads a push or a chunk of a block at once, in a scan with an attribute_sink. */

@@ -3,6 +3,7 @@
 #include "reader_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/worker.h"
@@ -31,6 +32,13 @@ struct scan {
     struct parts ready;
     struct parts blocks;   /* Not opened yet. */
     struct probed *probed; /* For each shard of the view. */
+
+    bool has_remote_block;
+    size_t prefetch_count;  /* How many parts were prefetched last, */
+    size_t prefetched_left; /* and how many of them have not been taken. */
+    /* They take turns, because threads may still be reading the parts before. */
+    struct tide_prefetch_buffer buffers[2];
+    size_t buffer_number;
 };
 
 /* Returns whether the fragments of traces have to be found and joined. */
@@ -168,6 +176,7 @@ static enum tide_err open_block(struct scan *scan, const struct part *block, str
 
     if (err == TIDE_OK)
         err = tide_traces_block_chunks(&reader, add_chunk, &(struct opening){scan, block});
+    scan->has_remote_block |= err == TIDE_OK && reader.block->blob.remote;
     tide_blockfile_unref(reader.block);
     return tide__view_failure(block->shard, block->place.block, err, &cause, diag);
 }
@@ -191,6 +200,36 @@ static enum tide_err open_newest(struct scan *scan, struct tide_diag *diag)
     if (ready->count > sorted)
         parts_sort(ready);
     return err;
+}
+
+/* Opens further blocks, and fetches the next parts, if those of the last time have been taken. */
+static enum tide_err prefetch(struct scan *scan, struct tide_diag *diag)
+{
+    struct parts *ready = &scan->ready, *blocks = &scan->blocks;
+    struct tide_prefetch_buffer *buffer;
+    size_t count;
+    enum tide_err err = TIDE_OK;
+
+    if (!scan->has_remote_block || scan->prefetched_left > 0)
+        return TIDE_OK;
+    scan->prefetch_count = tide_min_u64(2 * scan->prefetch_count + 1, PREFETCH_PARTS_MAX);
+    if (ready->count < scan->prefetch_count && blocks->count > 0) {
+        count = tide_min_u64(scan->prefetch_count - ready->count, blocks->count);
+        /* A block that cannot be read must fail only a scan that gets as far as that. */
+        count = tide__blocks_prefetch(blocks->list + blocks->count - count, count);
+        while (err == TIDE_OK && count-- > 0)
+            err = open_block(scan, &blocks->list[--blocks->count], diag);
+        parts_sort(ready);
+    }
+    count = tide_min_u64(scan->prefetch_count, ready->count);
+    if (err != TIDE_OK || count == 0)
+        return err;
+    buffer = &scan->buffers[scan->buffer_number++ % 2];
+    tide_prefetch_buffer_deinit(buffer);
+    tide_prefetch_buffer_init(buffer, scan->view.select.limits);
+    tide__chunks_prefetch(ready->list + ready->count - count, count, buffer);
+    scan->prefetched_left = count;
+    return TIDE_OK;
 }
 
 /* ---- Tables of ids ---- */
@@ -281,8 +320,11 @@ static enum tide_err take_part(struct scan *scan, struct tide_traces_part *out,
     enum tide_err err = open_newest(scan, diag);
     struct part *part;
 
+    if (err == TIDE_OK)
+        err = prefetch(scan, diag);
     if (err != TIDE_OK || scan->ready.count == 0)
         return err != TIDE_OK ? err : TIDE_END;
+    scan->prefetched_left -= scan->prefetched_left > 0;
     part = tide_mem_alloc(sizeof(*part));
     if (part == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -354,6 +396,8 @@ static void scan_close(void *state)
         tide__id_table_unref(scan->ready.list[i].ids);
     for (size_t i = 0; scan->probed != NULL && i < scan->view.pinned.count; i++)
         tide__id_table_unref(scan->probed[i].all_ids);
+    for (size_t i = 0; i < 2; i++)
+        tide_prefetch_buffer_deinit(&scan->buffers[i]);
     tide__view_close(&scan->view);
     tide_mem_free(scan->probed);
     tide_mem_free(scan->ready.list);
@@ -370,6 +414,8 @@ enum tide_err tide__scan_open(struct tide_ingester *ingester,
 
     if (scan == NULL)
         return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < 2; i++)
+        tide_prefetch_buffer_init(&scan->buffers[i], select->limits);
     err = tide__view_open(ingester, select, joins_traces(select), &scan->view, diag);
     if (err == TIDE_OK &&
         (scan->probed = tide_mem_array(scan->view.pinned.count, sizeof(*scan->probed))) == NULL)

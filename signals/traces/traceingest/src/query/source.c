@@ -105,7 +105,7 @@ static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_trace
 {
     const uint32_t key = tide_trace_id_key(id, tide_ingester_identity_seed(ingester));
     struct view view;
-    uint32_t shard;
+    uint32_t shard, shard_now;
     enum tide_err err;
 
     if (!find_shard(ingester, &select, key, &shard))
@@ -117,6 +117,9 @@ static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_trace
     select.hints.condition_count = 0;
     select.hints.ignores_other_spans = false;
     err = tide__view_open(ingester, &select, true, &view, diag);
+    /* A single process may have split the shard before it was pinned. */
+    if (err == TIDE_OK && !find_shard(ingester, &select, key, &shard_now))
+        err = tide_diag_err(diag, TIDE_ERR_STALE_ROUTING, "shard %u: it is being split", shard);
     if (err == TIDE_OK && view.pinned.count > 0)
         err = read_trace(&view, id, &(struct found){sink, context, 0, INT64_MAX}, diag);
     tide__view_close(&view);

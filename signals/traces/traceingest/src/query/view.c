@@ -87,8 +87,12 @@ enum tide_err tide__view_open(struct tide_ingester *ingester,
                               struct view *view, struct tide_diag *diag)
 {
     const struct tide_slice tenant = tide_policy_tenant_name(select->tenant);
-    const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, tenant, select->shards,
-                                             select->shard_count};
+    const struct tide_pin_request request = {TIDE_SIGNAL_TRACES,
+                                             tenant,
+                                             select->shards,
+                                             select->shard_count,
+                                             select->start_ns / TIDE_NS_PER_MS,
+                                             select->end_ns / TIDE_NS_PER_MS};
     enum tide_err err;
 
     *view = (struct view){.traces = tide_ingester_context(ingester, TIDE_SIGNAL_TRACES),

@@ -3,6 +3,7 @@
 #define TIDE_ADMIN_CLUSTER_STATUS_H
 
 #include "tide/cluster/control.h"
+#include "tide/codec/json.h"
 
 #include <stdio.h>
 
@@ -26,6 +27,13 @@ struct tide_shard_state tide_shard_state(const struct tide_cluster_status *statu
 
 /* Returns whether nothing is missing, behind or moving. If not, diag says what is. */
 bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag);
+
+/* Returns whether a shard or the control group would lose its quorum without a node, only because
+ * another one is down. Pure. */
+bool tide_cluster_needs_node_for_quorum(const struct tide_cluster_status *status, uint32_t node);
+/* Returns how many more active nodes the replication factor needs before the drains can finish; 0
+ * if no node is draining. Pure. */
+uint32_t tide_cluster_nodes_missing_for_drain(const struct tide_cluster_map *map);
 
 /* Returns TIDE_OK if all replicas that a node should have follow a leader closely. report is the
  * node's own. Errors with diag: TIDE_ERR_UNAVAILABLE. */
@@ -54,6 +62,9 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_status_response(struct tide_cluster
                                                              int64_t timeout_ms,
                                                              struct tide_buf *out,
                                                              struct tide_diag *diag);
+/* Writes the object of one setting. pair has its effective and its declared value. */
+void tide_setting_json(const struct tide_setting_pair *pair, const char *source,
+                       struct tide_json *json);
 /* Prints the state as tables. */
 void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *out);
 

@@ -83,7 +83,8 @@ struct tide_config {
     uint32_t http_threads, http_connections_max;
     int64_t http_idle_timeout_ms, http_read_timeout_ms, http_shutdown_delay_ms;
     bool http_tenant_required, http_status_flags;
-    bool metrics_only; /* Logs and traces can be neither written nor read. */
+    int64_t http_status_scrape_interval_ms; /* 0: not given. */
+    bool metrics_only;                      /* Logs and traces can be neither written nor read. */
 
     struct tide_logs_discovery logs_discovery;
     uint64_t write_body_bytes_max, write_decoded_bytes_max, write_in_flight_bytes_max;
@@ -134,6 +135,7 @@ struct tide_config {
     struct tide_objects_options s3; /* Without its url. */
 
     int64_t blocks_deletion_delay_ms;
+    int64_t blocks_archive_interval_ms;
     struct tide_objects_options cold_store; /* Its url is NULL without tiering. */
     struct tide_tiering tiering;
     const char *blocks_backup; /* May be NULL. */
@@ -146,7 +148,7 @@ struct tide_config {
     struct tide_config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
     uint32_t replication, tcp_port, moves_max, node_moves_max, split_series;
-    bool join_token_optional, bootstrap;
+    bool join_token_optional, bootstrap, activates_on_start;
     int64_t dead_after_ms;
     struct tide_config_tls tls;
 
@@ -221,6 +223,18 @@ size_t tide_config_settings_ignored(struct tide_slice settings, struct tide_buf 
 TIDE_CHECK_RESULT enum tide_err tide_config_settings_normalize(struct tide_slice settings,
                                                                struct tide_buf *out,
                                                                struct tide_diag *diag);
+/* Appends the declaration (tide/cluster/declaration.h) of an empty file. Errors with diag:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_config_default_declaration(struct tide_buf *out,
+                                                                struct tide_diag *diag);
+/* Sets the keys that an ingester reads only at its start to their values in own, unless the
+ * settings `effective` override those of `declared`. config has the cluster's settings. */
+void tide_config_keep_own_start_keys(struct tide_config *config, const struct tide_config *own,
+                                     struct tide_slice effective, struct tide_slice declared);
+/* Returns whether the value of a key in the settings `after` may delete data that the settings
+ * `before` keep. Lists of selectors are not compared, so each change of one may. */
+bool tide_config_may_shorten_retention(struct tide_slice before, struct tide_slice after,
+                                       struct tide_slice key);
 
 /* ---- Flags ---- */
 

@@ -34,7 +34,7 @@ enum tide_cluster_command_type {
                                   set. */
     TIDE_CLUSTER_MOVE,         /* Moves the replica of shard from node to to_node. */
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
-    TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which object
+    TIDE_CLUSTER_SET, /* Overrides settings and replication. With force it also forgets which object
                          store is in use, and the previous one, and abandons the blocks in them. */
     TIDE_CLUSTER_SET_STORE_ID, /* Records the identity of the object store, unless the map has one.
                                 */
@@ -52,7 +52,7 @@ struct tide_cluster_command {
     uint32_t replication; /* 0: no change. */
     uint64_t store_id;    /* Not 0. */
     /* The changes to settings, in the form that settings.h describes; borrowed. An empty value
-     * removes its key. */
+     * drops the override of its key. */
     struct tide_slice settings;
 };
 
@@ -64,8 +64,9 @@ struct tide_control_options {
     const char *zone;      /* "" if there are no zones. */
     const char *const *seeds;
     uint32_t seed_count;
-    /* For a new cluster only, which takes them from the first seed. */
-    uint32_t shard_count;
+    uint32_t shard_count; /* For a new cluster only, which takes it from the first seed. */
+    /* The first declaration of this node: see tide_control_declare(). A new cluster begins with
+     * that of the first seed. */
     uint32_t replication;
     struct tide_slice settings; /* The text that settings.h describes. It is copied. */
     /* Describes the installation that has used the object store before. A new cluster attaches to
@@ -74,9 +75,10 @@ struct tide_control_options {
     enum tide_err (*describe_store)(void *context, struct tide_store_description *out,
                                     struct tide_diag *diag);
     /* Checks the settings of next, the map that results from applying a command to map, and
-     * normalizes them. If the command changes the object store, this also sets previous_store and
-     * previous_store_id. NULL: all settings are accepted as they are. Errors with diag: the
-     * command is refused. Threads: one at a time. It may block for some seconds. */
+     * normalizes them. command is NULL if the change comes from the files. If the command changes
+     * the object store, this also sets previous_store and previous_store_id. NULL: all settings are
+     * accepted as they are. Errors with diag: the change is refused. Threads: one at a time. It may
+     * block for some seconds. */
     enum tide_err (*validate_settings)(void *context, const struct tide_cluster_map *map,
                                        const struct tide_cluster_command *command,
                                        struct tide_cluster_map *next, struct tide_diag *diag);
@@ -120,6 +122,12 @@ TIDE_CHECK_RESULT enum tide_err tide_control_start(struct tide_control *control,
  * Threads: any. */
 void tide_control_set_leadership(struct tide_control *control, uint32_t shard, uint64_t term,
                                  bool leads);
+/* Replaces the declaration of this node: the settings in its configuration, in canonical form and
+ * with defaults. The cluster applies them when its ingesters agree (docs/design/settings.md).
+ * settings is copied. Errors: TIDE_ERR_NO_MEMORY. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide_control_declare(struct tide_control *control,
+                                                     struct tide_slice settings,
+                                                     uint32_t replication);
 /* Stops the threads. Call it before the Raft node is closed. */
 void tide_control_stop(struct tide_control *control);
 void tide_control_free(

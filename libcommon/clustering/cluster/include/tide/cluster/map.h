@@ -25,8 +25,9 @@
 #define TIDE_CLUSTER_ZONE_BYTES 64
 #define TIDE_CLUSTER_PROGRAM_BYTES 32
 /* The longest encoded map. 4096 shards of 3 replicas take at most 250 KiB, 256 nodes 90 KiB, and
- * settings 384 KiB. */
+ * settings 384 KiB. The patch of the declared settings gets most of the rest. */
 #define TIDE_CLUSTER_MAP_BYTES_MAX ((size_t)1 << 20)
+#define TIDE_CLUSTER_PATCH_BYTES_MAX ((size_t)256 << 10)
 
 enum tide_node_state {
     TIDE_NODE_ACTIVE,
@@ -50,6 +51,12 @@ struct tide_cluster_node {
     const void *unknown_fields; /* Fields that only a newer version knows; NULL: none. Copies of the
                           node keep the pointer. */
 };
+
+/* Returns whether the file of an ingester counts for the settings of the cluster. */
+static inline bool tide_cluster_node_declares(const struct tide_cluster_node *node)
+{
+    return node->state != TIDE_NODE_DRAINED && node->state != TIDE_NODE_REMOVED;
+}
 
 enum tide_replica_state {
     TIDE_REPLICA_VOTER,   /* It votes. If it loses its log, it must not come back. */
@@ -95,6 +102,9 @@ struct tide_cluster_map {
     char
         format_program[TIDE_CLUSTER_PROGRAM_BYTES]; /* Version of a program that reads its level. */
     struct tide_buf settings; /* Settings that all processes share: see settings.h. */
+    /* What the files of the ingesters declare. Use the functions of declaration.h. */
+    struct tide_buf declared_patch;
+    uint64_t declared_hash;
     /* While the object store is being changed: the settings of the store that blocks are copied
      * from, and its store ID, which also identifies the change. Else empty and 0. */
     struct tide_buf previous_store;

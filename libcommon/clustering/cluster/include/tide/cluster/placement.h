@@ -20,17 +20,23 @@
 #define TIDE_PLACEMENT_MEMORY_PERCENT_MAX 80u
 
 /* A shard is split if its blocks take more than one part in so many of a disk, so that a replica
- * fits into the free space of other nodes, or more than so many bytes in any store. */
+ * fits into the free space of other nodes, or more than so many bytes. In a bucket, no replica has
+ * to copy them, so that size counts only if it is in many small blocks, as those of logs are. */
 #define TIDE_PLACEMENT_SHARDS_PER_DISK 8u
 #define TIDE_PLACEMENT_SHARD_BYTES_MAX (UINT64_C(2) << 40)
+
+/* The default of cluster.split_series. A tenant may have 10 million series in a shard, so a shard
+ * of this size can still take a rollout that replaces all its series before it is split. */
+#define TIDE_PLACEMENT_SPLIT_SERIES_DEFAULT 4000000
 
 enum tide_resource { TIDE_RESOURCE_DISK, TIDE_RESOURCE_MEMORY, TIDE_RESOURCES };
 
 struct tide_placement_options {
     uint32_t moves_max; /* How many shards of the cluster may have a joining replica at a time. */
     uint32_t node_moves_max; /* How many replicas may join on one node at a time. */
-    uint32_t
-        split_series; /* A shard with more series is split. 0: no shard is split automatically. */
+    /* A shard with more series is split, however much memory its nodes have. 0: no shard is split
+     * automatically. */
+    uint32_t split_series;
     bool defers_balancing; /* No move begins that only evens the load. */
 };
 
@@ -65,6 +71,13 @@ TIDE_CHECK_RESULT enum tide_err tide_placement_unplaced(const struct tide_cluste
                                                         uint32_t node_count,
                                                         uint32_t counts[TIDE_RESOURCES]);
 
+/* Returns the number of series above which a shard is split. It is at most split_series.
+ *
+ * split_series        As in the options, and not 0.
+ * memory_limit_bytes  The lowest memory limit among the nodes of the shard. 0: it is not known.
+ * series_bytes        The memory that one of its series takes, on average. */
+double tide_placement_shard_series_max(uint32_t split_series, double memory_limit_bytes,
+                                       double series_bytes);
 /* Makes the next map, which begins to split a shard at the position that halves its bytes.
  * Errors with diag: TIDE_ERR_UNAVAILABLE, not now; TIDE_ERR_NOT_FOUND, TIDE_ERR_INVALID,
  * TIDE_ERR_NO_MEMORY. */
@@ -75,7 +88,7 @@ TIDE_CHECK_RESULT enum tide_err tide_placement_split(const struct tide_cluster_m
                                                      struct tide_diag *diag);
 /* Like tide_placement_step(), but ends a split whose new shard has a leader, or begins to split a
  * shard that has too many series, blocks or stored bytes, or more series or writes than the share
- * of one node. */
+ * of one node. The split that a reader reports from its store comes before those. */
 TIDE_CHECK_RESULT enum tide_err
 tide_placement_split_step(const struct tide_cluster_map *map,
                           const struct tide_placement_node *nodes, uint32_t node_count,

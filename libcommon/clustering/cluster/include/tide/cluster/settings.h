@@ -26,4 +26,31 @@ struct tide_slice tide_settings_get(struct tide_slice settings, struct tide_slic
 void tide_settings_merge(struct tide_slice settings, struct tide_slice changes,
                          struct tide_buf *out);
 
+/* ---- Comparing ---- */
+
+/* A key with its values in two settings. The ptr of a value is NULL where the key is missing. */
+struct tide_setting_pair {
+    struct tide_slice key, left, right;
+};
+/* Removes the lowest key from both settings, which must be valid. False: nothing is left. */
+bool tide_settings_next_pair(struct tide_slice *left, struct tide_slice *right,
+                             struct tide_setting_pair *out);
+/* Does the same, but skips the keys whose values are equal. */
+bool tide_settings_next_difference(struct tide_slice *left, struct tide_slice *right,
+                                   struct tide_setting_pair *out);
+/* Returns whether two values are equal. A missing one differs from an empty one. */
+bool tide_setting_values_equal(struct tide_slice a, struct tide_slice b);
+/* Returns a value for people: a missing one is "unset". */
+struct tide_slice tide_setting_text(struct tide_slice value);
+
+/* A patch has the form of settings. The line KEY=+VALUE sets a key, and KEY= removes it. So unlike
+ * the changes of tide_settings_merge(), it can set an empty value. */
+
+/* Appends the patch that turns one settings into another. */
+void tide_settings_diff(struct tide_slice from, struct tide_slice to, struct tide_buf *out);
+/* Appends a line of a patch. A value whose ptr is NULL removes the key. */
+void tide_settings_patch_add(struct tide_slice key, struct tide_slice value, struct tide_buf *out);
+/* Appends settings with a patch applied. Both must be valid. */
+void tide_settings_patch(struct tide_slice settings, struct tide_slice patch, struct tide_buf *out);
+
 #endif

@@ -84,6 +84,9 @@ bool tide_cluster_view_is_reachable(struct tide_cluster_view *view, uint32_t nod
  * seconds, in which reads prefer other replicas. */
 void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node);
 bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node);
+/* Set and return the age from which data may be in a bucket. At first it is INT64_MAX: none is. */
+void tide_cluster_view_set_bucket_age(struct tide_cluster_view *view, int64_t age_ms);
+int64_t tide_cluster_view_bucket_age_ms(const struct tide_cluster_view *view);
 /* Returns the availability zone of this process; "": it has none. */
 const char *tide_cluster_view_zone(const struct tide_cluster_view *view);
 

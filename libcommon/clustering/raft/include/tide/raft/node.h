@@ -341,6 +341,10 @@ enum tide_err tide_raft_node_health(const struct tide_raft_node *node);
  * one exchanges probes, so that each votes on the health of the other. count is at most
  * TIDE_RAFT_PEERS_MAX. A peer counts only while it has this node as a peer, too. Threads: any. */
 void tide_raft_node_set_peers(struct tide_raft_node *node, const uint32_t *peers, uint32_t count);
+/* Returns the longest response time of this node and its peers. It has the delays that a write
+ * meets in their threads, their disks and the network, and is measured twice a second. Threads:
+ * any. */
+int64_t tide_raft_node_slowest_response_ms(struct tide_raft_node *node);
 
 /* Why a node should not lead. From DISK_SLOW on, it fails or its peers find it much slower than the
  * others, and the value is the likely cause. */

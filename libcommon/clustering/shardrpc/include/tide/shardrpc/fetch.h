@@ -20,16 +20,18 @@ struct tide_fetch_server;
 typedef enum tide_err (*tide_fetch_open_func)(void *context, uint32_t shard, const char *name,
                                               struct tide_fragment_reader **out);
 
-/* Serves "/tide.Files/Fetch" from a thread of its own. Files are sent in pieces of 256 KiB, as fast
- * as the other side takes them but no faster than the rate. At most 16 files are sent at a time;
- * further requests are refused, and the clients repeat them. */
+/* Gets the response time of the slowest node that transfers from this one may delay. Returns false
+ * if it is not known. */
+typedef bool (*tide_fetch_response_func)(void *context, int64_t *response_ms);
+
+/* Serves "/tide.Files/Fetch" from a thread of its own, which calls the two functions. Files are
+ * sent in pieces of 256 KiB, as fast as the other side takes them. But all together are slowed down
+ * while they raise the response time, to no less than 32 MiB a second. At most 16 files are sent at
+ * a time; further requests are refused, and the clients repeat them. */
 TIDE_CHECK_RESULT enum tide_err tide_fetch_serve(struct tide_rpc_server *server,
-                                                 tide_fetch_open_func open, void *context,
+                                                 tide_fetch_open_func open,
+                                                 tide_fetch_response_func response, void *context,
                                                  struct tide_fetch_server **out);
-#define TIDE_FETCH_BYTES_PER_S_DEFAULT ((uint64_t)64 << 20)
-/* Sets how many bytes a second all files together may take; 0: no bound. The default is
- * TIDE_FETCH_BYTES_PER_S_DEFAULT. Threads: any. */
-void tide_fetch_server_rate_set(struct tide_fetch_server *server, uint64_t bytes_per_second);
 /* Frees the server. The RPC server must have stopped. NULL is allowed. */
 void tide_fetch_server_free(struct tide_fetch_server *server);
 

@@ -74,6 +74,9 @@ struct tide_read_fanout {
     /* Reads with the same affinity go to the same replicas, whose caches know them. 0: reads take
      * turns among the replicas. */
     uint64_t affinity;
+    /* How long ago the earliest time is that the nodes read. If data of that age may be in a
+     * bucket, each shard is read on the replica that caches its blocks, whatever `affinity` is. */
+    int64_t age_ms;
     bool leaders_only; /* No other replica may serve the read. */
     bool no_hedging;   /* The shards of a slow node are not requested from other replicas, too. */
     void *context;     /* For the handler. */

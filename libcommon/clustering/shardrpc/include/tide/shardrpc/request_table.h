@@ -12,37 +12,40 @@
  *            state of the RPC service.
  * waiting    What a caller does when the shard gets a new leader while the old one has not
  *            responded. WAITS: it goes on waiting, because the work may take long. RESENDS: it
- *            turns to the new leader, and gives up early if there has been none for long. */
+ *            turns to the new leader, and gives up early if there has been none for long.
+ * audit      AUDITED: a person has asked for this change, so the audit log gets it. ROUTINE: it
+ * only reads, or processes send it all the time. */
 #ifndef TIDE_SHARDRPC_REQUEST_TABLE_H
 #define TIDE_SHARDRPC_REQUEST_TABLE_H
 
 #define TIDE_SHARD_REQUESTS(X)                                                                     \
-    X(DIGEST_REQUEST, handle_digest_request, ONE_SHARD, OTHER, ANY, WAITS)                         \
-    X(DIGEST, handle_digest, ONE_SHARD, OTHER, ANY, WAITS)                                         \
-    X(FLUSH, handle_flush, ALL_SHARDS, OTHER, ANY, WAITS)                                          \
-    X(DELETE, handle_delete, ALL_SHARDS, OTHER, ANY, WAITS)                                        \
-    X(CATALOG, handle_catalog, ALL_SHARDS, OTHER, ANY, WAITS)                                      \
-    X(REPLACE, handle_replace, ONE_SHARD, OTHER, ANY, WAITS)                                       \
-    X(BLOCKS_STATUS, handle_blocks_status, ONE_SHARD, OTHER, ANY, WAITS)                           \
-    X(COMPACT, handle_compact, ALL_SHARDS, OTHER, RPC_ONLY, WAITS)                                 \
-    X(COMPACTOR_STATUS, handle_compactor_status, NODE, OTHER, RPC_ONLY, WAITS)                     \
-    X(KV_PUT, handle_kv_put, ONE_SHARD, RULER, ANY, RESENDS)                                       \
-    X(KV_LIST, handle_kv_list, ONE_SHARD, RULER, ANY, RESENDS)                                     \
-    X(QUOTAS, handle_quotas, NODE, INGESTER, ANY, WAITS)                                           \
-    X(QUOTA_DEMAND, handle_quota_demand, NODE, INGESTER, ANY, WAITS)                               \
-    X(USAGE, tide__handle_usage, NODE, DISTRIBUTOR, RPC_ONLY, WAITS)                               \
-    X(SERIES_STATES, tide__handle_series_states, ONE_SHARD, OTHER, ANY, WAITS)                     \
-    X(FORGET_BLOCK, handle_forget_block, ONE_SHARD, OTHER, ANY, WAITS)                             \
-    X(UNDELETE, handle_undelete, ALL_SHARDS, OTHER, ANY, WAITS)                                    \
-    X(PURGE, handle_purge, ALL_SHARDS, OTHER, ANY, WAITS)                                          \
-    X(REMOVE_UNREFERENCED, handle_remove_unreferenced, ONE_SHARD, OTHER, ANY, WAITS)               \
-    X(ANNOUNCE_UPLOAD, handle_announce_upload, ONE_SHARD, OTHER, ANY, WAITS)                       \
-    X(OWNER_USAGE, tide__handle_owner_usage, ONE_SHARD, DISTRIBUTOR, ANY, WAITS)                   \
-    X(OWNER_CHANGES, tide__handle_owner_changes, ONE_SHARD, INGESTER, ANY, WAITS)                  \
-    X(AWAIT_ADOPTION, handle_await_adoption, ALL_SHARDS, OTHER, ANY, WAITS)                        \
-    X(DRAIN, handle_drain, ALL_SHARDS, OTHER, ANY, WAITS)                                          \
-    X(RELEASE, handle_release, ONE_SHARD, OTHER, ANY, WAITS)                                       \
-    X(CHECK_IDLE, tide__handle_check_idle, NODE, OTHER, ANY, WAITS)
+    X(DIGEST_REQUEST, handle_digest_request, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)                \
+    X(DIGEST, handle_digest, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)                                \
+    X(FLUSH, handle_flush, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                                 \
+    X(DELETE, handle_delete, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                               \
+    X(CATALOG, handle_catalog, ALL_SHARDS, OTHER, ANY, WAITS, ROUTINE)                             \
+    X(REPLACE, handle_replace, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)                              \
+    X(BLOCKS_STATUS, handle_blocks_status, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)                  \
+    X(COMPACT, handle_compact, ALL_SHARDS, OTHER, RPC_ONLY, WAITS, ROUTINE)                        \
+    X(COMPACTOR_STATUS, handle_compactor_status, NODE, OTHER, RPC_ONLY, WAITS, ROUTINE)            \
+    X(KV_PUT, handle_kv_put, ONE_SHARD, RULER, ANY, RESENDS, ROUTINE)                              \
+    X(KV_LIST, handle_kv_list, ONE_SHARD, RULER, ANY, RESENDS, ROUTINE)                            \
+    X(QUOTAS, handle_quotas, NODE, INGESTER, ANY, WAITS, ROUTINE)                                  \
+    X(QUOTA_DEMAND, handle_quota_demand, NODE, INGESTER, ANY, WAITS, ROUTINE)                      \
+    X(USAGE, tide__handle_usage, NODE, DISTRIBUTOR, RPC_ONLY, WAITS, ROUTINE)                      \
+    X(SERIES_STATES, tide__handle_series_states, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)            \
+    X(FORGET_BLOCK, handle_forget_block, ONE_SHARD, OTHER, ANY, WAITS, AUDITED)                    \
+    X(UNDELETE, handle_undelete, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                           \
+    X(PURGE, handle_purge, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                                 \
+    X(PURGE_ARCHIVE, handle_purge_archive, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                 \
+    X(REMOVE_UNREFERENCED, handle_remove_unreferenced, ONE_SHARD, OTHER, ANY, WAITS, AUDITED)      \
+    X(ANNOUNCE_UPLOAD, handle_announce_upload, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)              \
+    X(OWNER_USAGE, tide__handle_owner_usage, ONE_SHARD, DISTRIBUTOR, ANY, WAITS, ROUTINE)          \
+    X(OWNER_CHANGES, tide__handle_owner_changes, ONE_SHARD, INGESTER, ANY, WAITS, ROUTINE)         \
+    X(AWAIT_ADOPTION, handle_await_adoption, ALL_SHARDS, OTHER, ANY, WAITS, ROUTINE)               \
+    X(DRAIN, handle_drain, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                                 \
+    X(RELEASE, handle_release, ONE_SHARD, OTHER, ANY, WAITS, AUDITED)                              \
+    X(CHECK_IDLE, tide__handle_check_idle, NODE, OTHER, ANY, WAITS, ROUTINE)
 
 enum tide_method_scope {
     /* The caller has chosen the shard, and follows its splits itself if it has to. */
@@ -55,12 +58,14 @@ enum tide_method_scope {
 };
 enum tide_method_transport { TIDE_METHOD_ANY, TIDE_METHOD_RPC_ONLY };
 enum tide_method_waiting { TIDE_METHOD_WAITS, TIDE_METHOD_RESENDS };
+enum tide_method_audit { TIDE_METHOD_ROUTINE, TIDE_METHOD_AUDITED };
 
 /* The columns of a row that both sides of a call use. */
 struct tide_shard_method {
     enum tide_method_scope scope;
     enum tide_method_transport transport;
     enum tide_method_waiting waiting;
+    enum tide_method_audit audit;
 };
 
 /* Returns the row of a value of shard.Request.Method, which is static. Returns NULL if this program

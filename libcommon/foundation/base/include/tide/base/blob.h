@@ -21,6 +21,9 @@ struct tide_blob {
     void (*close)(void *context); /* May be NULL. */
     const char *name; /* Named in errors about the content; borrowed until close. May be NULL. */
     bool remote;      /* Reads use the network: prefer a few large, parallel ones. */
+    /* If above 0, each read is widened to multiples of this, so a reader may as well ask for
+     * these bytes. */
+    uint32_t alignment;
 };
 
 /* Opens a local file. It stays readable after it has been unlinked. Errors: TIDE_ERR_NOT_FOUND,

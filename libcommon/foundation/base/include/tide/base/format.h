@@ -8,7 +8,7 @@
  * Level 8 stores checkpoints in fragments, and their sealed chunks by time.
  * It also adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
  * Level 9 keeps the samples of each HA replica in the head, and chooses among them by their
- * timestamps.
+ * timestamps. It also adds the WAL archive.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -22,7 +22,8 @@
 #define TIDE_FORMAT_FIRST 6u
 #define TIDE_FORMAT_LAST 9u
 #define TIDE_FORMAT_MANIFESTS 8u
-#define TIDE_FORMAT_HA_REPLICAS 9u
+/* The level of version 0.4.0. docs/reference/format-levels.md lists all that it adds. */
+#define TIDE_FORMAT_0_4 9u
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */
 #define TIDE_FORMAT_WRITABLE_MIN 8u

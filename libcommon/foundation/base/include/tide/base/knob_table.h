@@ -380,6 +380,14 @@
       "After so many, other shards get their turn.")                                               \
     X(gc_batch_ms, int64_t, 1000, 1, 128, "ms",                                                    \
       "After so long, other shards get their turn.")                                               \
+    X(archive_period_ms, int64_t, 1800000, 5000, 120000, "ms",                                     \
+      "Labels are archived twice in a period, which at 15 s costs a sixtieth of them for each "    \
+      "sample. A replay reads up to a period before it has the newest samples.")                   \
+    X(archive_section_bytes, size_t, 4 << 20, 1, 4096, "bytes",                                    \
+      "So much of a segment is compressed at once, and replayed before it waits for the shards.")  \
+    X(archive_backlog_bytes_max, uint64_t, 64 << 20, 64 << 10, 1 << 20, "bytes",                   \
+      "An ingester keeps so many records of a signal while the store is away: five minutes of a "  \
+      "million series. An eighth of it is uploaded without waiting for the interval.")             \
     X(sweep_suspects_max, uint32_t, 100, 1, 4, "blocks",                                           \
       "So many that a listing lacks are looked up one by one, since they may be newer than it.")   \
     X(sweep_interval_ms, int64_t, 600000, 10000, 300000, "ms",                                     \
@@ -412,7 +420,7 @@
       "So much of the end is read at once. As a rule it has the whole header.")                    \
     X(open_blocks_max, uint32_t, 16384, 1, 8, "blocks",                                            \
       "Unused blocks are closed while more are open.")                                             \
-    X(page_request_bytes_max, uint64_t, 512 << 10, 128, 4096, "bytes",                             \
+    X(page_request_bytes_max, uint64_t, 2 << 20, 128, 4096, "bytes",                               \
       "Pages are read together up to this size. Each thread that prefetches holds one request.")   \
     X(page_local_gap_bytes_max, uint64_t, 1 << 10, 0, 128, "bytes",                                \
       "Pages of a file are read together if no more lies between them.")                           \
@@ -422,6 +430,10 @@
       "Bounds what is read ahead in a file.")                                                      \
     X(page_remote_prefetch_bytes, uint64_t, 4 << 20, 512, 16 << 10, "bytes",                       \
       "Bounds what is read ahead in a bucket, whose latency is far higher.")                       \
+    X(prefetch_buffer_bytes_max, uint64_t, 128 << 20, 256, 64 << 10, "bytes",                      \
+      "A query fetches so much at once. The transfer then takes far longer than a round trip.")    \
+    X(prefetch_series_max, uint32_t, 65536, 1, 64, "series",                                       \
+      "Bounds the series whose pages a query locates at once.")                                    \
     X(block_verify_read_bytes, uint64_t, 1 << 20, 256, 4096, "bytes",                              \
       "A verification reads so much at once, which saves requests.")                               \
     X(btree_prefetch_pages_max, uint32_t, 256, 1, 4, "pages",                                      \
@@ -433,7 +445,7 @@
     X(range_radix_sort_min, uint32_t, 128, 4, 16, "items",                                         \
       "For fewer, qsort() is faster.")                                                             \
     X(page_conversion_uses, uint32_t, 3, 1, 2, "uses",                                             \
-      "A page with so many is worth a faster form. One query may use a page twice.")               \
+      "A page that so many selections have read is worth converting to a faster form.")            \
     X(block_read_kept_times_bytes, uint32_t, 32 << 20, 64, 4096, "bytes",                          \
       "Series share timestamps, so a reader keeps so much of them between reads.")                 \
     /* ---- Queries ---- */                                                                        \

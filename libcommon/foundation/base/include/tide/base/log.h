@@ -26,6 +26,14 @@ bool tide_log_enabled(enum tide_log_level level);
  * escaped if needed. Threads: any. */
 void tide_log(enum tide_log_level level, const char *component, const char *message,
               const char *pairs_format, ...) TIDE_PRINTF(4, 5);
+
+/* Limits how often an event that may repeat is logged. A zeroed one is ready. */
+struct tide_log_limit {
+    _Atomic int64_t next_ms; /* By tide_clock_mono_ms(). Relaxed: it orders nothing. */
+};
+/* Returns true at the first call, and then at most once in interval_ms. Threads: any. */
+bool tide_log_is_due(struct tide_log_limit *limit, int64_t interval_ms);
+
 /* Returns the part of a URL that is safe to log: what follows the user name and password. */
 const char *tide_log_url(const char *url);
 

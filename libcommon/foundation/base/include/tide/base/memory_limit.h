@@ -14,6 +14,9 @@ uint64_t tide_address_space_limit(void);
 /* Returns the CPU quota of the process's control group and its parents in cores, rounded up, or
  * UINT64_MAX if there is none. root is as for tide_memory_limit(). */
 uint64_t tide_cpu_quota(const char *root);
+/* Returns how many cores the process can keep busy: those of the machine, or its quota if that is
+ * less. At least 1. */
+uint32_t tide_cpu_count(void);
 
 /* In bytes. */
 struct tide_memory_use {

@@ -30,11 +30,13 @@ struct tide_thread_pool;
  * the same time, whatever other loops do.
  *
  * The pool for I/O is for calls that mostly wait for a remote store. All loops of a process share
- * TIDE_THREAD_IO_MAX helpers with stacks of 1 MiB, and one loop gets at most half of them. A loop
+ * TIDE_THREAD_IO_MAX helpers with stacks of 1 MiB, and one loop gets at most
+ * TIDE_THREAD_IO_LOOP_MAX of them. A loop that finds them taken gets more as they become free. One
  * that had helpers counts as a wait of its caller (tide_waiter_count_wait()). */
 extern struct tide_thread_pool tide_thread_pool_default, tide_thread_pool_io;
 #define TIDE_THREAD_PARALLEL_MAX 16u
-#define TIDE_THREAD_IO_MAX 128u
+#define TIDE_THREAD_IO_MAX 512u
+#define TIDE_THREAD_IO_LOOP_MAX 64u
 
 /* Creates a pool for queries, whose loops are too short to start threads for them. Its helpers run
  * all the time with a lower priority, and idle ones join the newest loop.

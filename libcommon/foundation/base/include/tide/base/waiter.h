@@ -20,6 +20,9 @@ struct tide_waiter {
     /* Returns TIDE_OK to keep waiting, or the error that ends the wait. stalled: the wait
      * will probably be long. Called without locks. May be NULL. */
     enum tide_err (*check)(const void *context, bool stalled);
+    /* Called when a wait for a bucket begins, so that the query can yield its place to others.
+     * Called without locks. May be NULL. */
+    void (*yield)(const void *context);
     const void *context;
 };
 
@@ -32,6 +35,8 @@ int64_t tide_waiter_deadline(int64_t latest_ms);
 /* Returns TIDE_ERR_TIMEOUT from the deadline of this thread's waiter on, else what its check
  * returns. */
 TIDE_CHECK_RESULT enum tide_err tide_waiter_check(bool stalled);
+/* Calls `yield` of this thread's waiter, if it has that. */
+void tide_waiter_yield(void);
 
 /* Count and return how often this thread has waited for a remote store. Callers use this to start
  * more threads only after a cache miss. */

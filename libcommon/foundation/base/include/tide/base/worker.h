@@ -24,6 +24,9 @@ typedef int64_t (*tide_worker_fn)(void *context);
  * started. */
 TIDE_CHECK_RESULT enum tide_err tide_worker_new(tide_worker_fn fn, void *context,
                                                 uint32_t thread_count, struct tide_worker **out);
+/* Starts one more thread. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_CANCELED, the worker is being
+ * stopped. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide_worker_add_thread(struct tide_worker *worker);
 /* Makes every thread run another iteration. A wake during an iteration is not lost: another one
  * follows. worker may be NULL. */
 void tide_worker_wake(struct tide_worker *worker);

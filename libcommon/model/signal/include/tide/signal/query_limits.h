@@ -57,6 +57,10 @@ struct tide_query_limits {
      * TIDE_ERR_UNAVAILABLE or TIDE_ERR_NOT_LEADER, and diag names the shard. */
     void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
     void *missing_context;
+    /* Called whenever the query begins to wait for a bucket, here or on an ingester, from any of
+     * its threads. The query then yields its place to others, if it can. NULL: `whole` decides. */
+    void (*yield)(void *context);
+    void *yield_context;
     /* Called while the query waits for an object store that has stalled: repeatedly, and from any
      * of its threads. Returns whether the query keeps waiting; if not, reading the block fails with
      * TIDE_ERR_UNAVAILABLE. NULL: `whole` decides, or else it waits until its deadline. */
@@ -79,12 +83,19 @@ struct tide_query_limits {
     /* When a block was first missing, as a time of tide_clock_mono_ms(), or 0. It is kept when the
      * query is retried. If blocks stay missing, the query fails with TIDE_ERR_IO. */
     _Atomic int64_t block_missed_ms;
+    /* A shard has not replayed the WAL archive for some of the time that the query reads. */
+    _Atomic bool is_incomplete;
     struct tide_trace_context trace; /* The span of the query. */
 };
 
 /* Checks whether the query must end. Call it once for each batch. Errors: TIDE_ERR_CANCELED,
  * TIDE_ERR_TIMEOUT. */
 TIDE_CHECK_RESULT enum tide_err tide_query_check(const struct tide_query_limits *limits);
+/* Sets is_incomplete of a query. limits may be NULL. It is const like those of all reads, because
+ * the flag is a result and no limit. */
+void tide_query_note_incomplete(const struct tide_query_limits *limits);
+/* Calls `yield` of a query, or of the nearest parent that has it. limits may be NULL. */
+void tide_query_yield(const struct tide_query_limits *limits);
 /* Returns the waiter for a thread that reads blocks for the query. It borrows limits, which may be
  * NULL. */
 struct tide_waiter tide_query_waiter(const struct tide_query_limits *limits);

@@ -27,6 +27,7 @@
 #include <pthread.h>
 
 struct tide_admission_ops;
+struct tide_archive_ops;
 struct tide_block_ops;
 struct tide_ingester;
 struct tide_ingester_options;
@@ -58,12 +59,17 @@ struct tide_apply {
     bool no_new_series;
     /* A client on this node waits for the result. The state of the head must not depend on this. */
     bool has_client;
+    /* It comes from the WAL archive (archive_ops.h). Its items were accepted once, so no limit
+     * rejects them, and nothing is derived from them again. */
+    bool is_replayed;
+    bool is_archived; /* tide_archive_ops.record will follow. The head must not depend on this. */
     /* Set after `decode`: `apply` counts what it stores for these (owners.h). NULL: the tenant has
      * no owners. */
     struct tide_owners *owners;
 
     struct tide_slice tenant; /* Set by `decode`. Borrows from the push. */
     bool is_backfill;         /* Set by `decode`: all items are old enough to be flushed. */
+    bool is_derived;          /* Set by `decode`: the items are results of rules. */
     /* Set by `decode`: the keys that the push states, as in struct tide_push_summary. A shard that
      * was split may no longer own them. */
     struct tide_key_range keys;
@@ -412,7 +418,8 @@ struct tide_signal {
     const struct tide_vacuum_ops *vacuums;
     const struct tide_split_copy_ops *split_copies;
     const struct tide_repack_ops *repacking;
-    const struct tide_read_ops *reads; /* tide/signal/read_ops.h */
+    const struct tide_archive_ops *archive; /* tide/signal/archive_ops.h */
+    const struct tide_read_ops *reads;      /* tide/signal/read_ops.h */
 };
 
 /* Returns the name of the first table of this header that the signal needs and lacks, or in which

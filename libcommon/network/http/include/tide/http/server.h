@@ -142,6 +142,8 @@ struct tide_http_options {
     const char *origins;
     /* The message of the 404 for paths without a route. Copied; NULL: "not found". */
     const char *not_found;
+    /* Returns a static text that is appended to that message for a path. May be NULL. */
+    const char *(*not_found_hint)(struct tide_slice path);
     /* Creates the body of errors that the server itself returns (404, 405, 408, 413, 503). NULL for
      * plain text. */
     void (*error_body)(int status, const char *message, struct tide_buf *out,

@@ -39,7 +39,7 @@ struct tide_block_footer {
     uint64_t content_hash; /* This hashes all frames: the hash of each is the seed for the next. */
 };
 
-struct tide_page_claim;
+struct tide_fetch;
 
 /* An open block. The signal may read the fields up to `owner`. */
 struct tide_blockfile {
@@ -55,9 +55,11 @@ struct tide_blockfile {
 
     atomic_uint refs;
     bool owns_cache;
-    pthread_mutex_t lock; /* Guards claims. Locks of the cache may be taken while it is held. */
-    pthread_cond_t claim_ended;
-    struct tide_page_claim *claims; /* The pages that threads are reading. */
+    bool is_in_bucket;    /* Set for the blocks of queries, before they are shared. */
+    pthread_mutex_t lock; /* Guards the fetches. No other lock is taken while it is held. */
+    pthread_cond_t fetch_ended;
+    struct tide_fetch **fetches; /* The ranges that are being read or held, in order. */
+    size_t fetch_count, fetch_capacity;
 };
 
 /* Opens a block: reads its header, from other copies if one is corrupt.

@@ -101,12 +101,15 @@ struct tide_page_type {
 TIDE_CHECK_RESULT enum tide_err
 tide_page_load(struct tide_blockfile *block, const struct tide_page_type *type,
                struct tide_extent extent, struct tide_cached_page **out, struct tide_diag *diag);
-/* Returns a reference to the page if it is in the cache, or NULL. */
+/* Returns a reference to the page if that takes no read, or NULL: it is in the cache, or in a
+ * prefetch buffer (prefetch_buffer.h). */
 struct tide_cached_page *tide_page_find(struct tide_blockfile *block,
-                                        const struct tide_page_type *type, uint64_t offset);
+                                        const struct tide_page_type *type,
+                                        struct tide_extent extent);
 /* Does the same for a reader that only looks ahead: the page does not count as used. */
 struct tide_cached_page *tide_page_peek(struct tide_blockfile *block,
-                                        const struct tide_page_type *type, uint64_t offset);
+                                        const struct tide_page_type *type,
+                                        struct tide_extent extent);
 void tide_page_unref(struct tide_cached_page *page); /* NULL is allowed. */
 /* Puts another form of a page in its place, if the page is still in the cache. `other` is as
  * `parse` returns it, and the caller then has a reference to both. */
@@ -122,9 +125,9 @@ TIDE_CHECK_RESULT enum tide_err tide_page_prefetch(struct tide_blockfile *block,
                                                    const struct tide_page_type *type,
                                                    struct tide_extent *extents, size_t count,
                                                    struct tide_diag *diag);
-/* Returns how many stored bytes a reader should prefetch at once: few enough to stay in the cache
- * until they are used, even if all open sets do the same. May be less than a page. */
-uint64_t tide_page_prefetch_bytes(const struct tide_blockfile *block);
+/* Returns how many stored bytes a reader should prefetch into the cache at once, if it reads
+ * block_count blocks in turns. May be less than a page. */
+uint64_t tide_page_prefetch_bytes(const struct tide_blockfile *block, size_t block_count);
 
 /* ---- The page cache (page_cache.c). Threads: any. ---- */
 
@@ -137,6 +140,11 @@ TIDE_CHECK_RESULT enum tide_err tide_block_cache_new(uint64_t bytes_max,
 void tide_block_cache_free(struct tide_block_cache *cache);
 /* Returns the memory of the cached pages. */
 uint64_t tide_block_cache_bytes(struct tide_block_cache *cache);
+/* Says that the cache of a merge has so many blocks that are read in turns, each of which then
+ * reads that much less ahead. Call it before the cache is used. */
+void tide_block_cache_set_readers(struct tide_block_cache *cache, size_t count);
+/* Returns the size of the cache, divided by that number. */
+uint64_t tide_block_cache_reader_bytes(const struct tide_block_cache *cache);
 /* Evicts pages until at most bytes_max are cached. Those in use are freed by their last user. */
 void tide_block_cache_shrink(struct tide_block_cache *cache, uint64_t bytes_max);
 
@@ -149,14 +157,14 @@ struct tide_block_cache_owner {
         *first[TIDE_BLOCK_CACHE_SHARDS_MAX]; /* Each is guarded by its shard's lock. */
 };
 
+/* Returns a reference to a cached page, or NULL. */
+struct tide_cached_page *tide_block_cache_get(struct tide_block_cache_owner *owner,
+                                              const struct tide_page_type *type, uint64_t offset,
+                                              bool is_used);
 /* Offers a page that was just parsed to the cache. The caller has a reference afterwards. */
 void tide_block_cache_put(struct tide_block_cache_owner *owner, const struct tide_page_type *type,
                           uint64_t offset, bool is_used, struct tide_cached_page *page);
 /* Drops all pages of a block that is no longer used. */
 void tide_block_cache_drop(struct tide_block_cache_owner *owner);
-/* Counts sets that begin (1) and end (-1). */
-void tide_block_cache_count_sets(struct tide_block_cache *cache, int change);
-/* Returns the size of the cache, divided by the number of open sets. */
-uint64_t tide_block_cache_share_bytes(const struct tide_block_cache *cache);
 
 #endif

@@ -108,13 +108,16 @@ TIDE_CHECK_RESULT enum tide_err tide_manifest_description(const struct History__
 /* The loss of the last manifest of a chain would leave a valid chain. So its writer also stores its
  * name in an object below this folder, the pointer of the shard. */
 #define TIDE_MANIFEST_POINTER_PREFIX "store/latest/"
-/* Makes the pointer name a manifest that has been stored. Errors: as tide_manifest_put(). */
+/* Makes the pointer name a manifest that has been stored. With the number 0 it names none: the
+ * writer stores that before the first manifest, so that no manifest is ever without a pointer.
+ * Errors: as tide_manifest_put(). */
 TIDE_CHECK_RESULT enum tide_err tide_manifest_pointer_put(struct tide_objects *store,
                                                           const struct tide_manifest_object *object,
                                                           const char *temp_path,
                                                           struct tide_diag *diag);
-/* Gets the manifest that the pointer of a shard names. It may be older than the newest one. Returns
- * TIDE_END if there is no pointer, or it is unreadable. Errors with diag: those of the store. */
+/* Gets the manifest that the pointer of a shard names. It may be older than the newest one, or have
+ * the number 0. Returns TIDE_END if there is no pointer, or it is unreadable. Errors with diag:
+ * those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_manifest_pointer_get(struct tide_objects *store,
                                                           uint32_t shard,
                                                           struct tide_manifest_object *out,

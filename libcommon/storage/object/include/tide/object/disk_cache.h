@@ -16,7 +16,7 @@ struct tide_disk_cache;
 
 struct tide_disk_cache_options {
     const char *dir;    /* Created when it is needed. No other process may use it. Copied. */
-    uint64_t bytes_max; /* Each reading thread may briefly exceed it by a page. 0: it is emptied. */
+    uint64_t bytes_max; /* Each read may briefly exceed it. 0: it is emptied. */
     uint64_t disk_free_bytes_min; /* The cache shrinks while less is free on its disk. */
 };
 

@@ -31,11 +31,9 @@ tide_objects_migration_set(struct tide_objects *objects, const struct tide_objec
 TIDE_CHECK_RESULT enum tide_err
 tide_objects_migration_set_cold(struct tide_objects *objects,
                                 const struct tide_objects_options *cold);
-/* Makes the blobs of tide_objects_get_sized() read through a cache: those of a cold bucket, and
- * with `all` those of the current one, too. The store takes ownership of the cache. Call it before
- * the store is used. */
-void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache,
-                                      bool all);
+/* Makes the blobs of tide_objects_get_sized() read through a cache if they are in a bucket. The
+ * store takes ownership of the cache. Call it before the store is used. */
+void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache);
 
 /* Sets the store that TIDE_OBJECTS_CLUSTER stands for: see tide_objects_lazy_set_peerstore(). */
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,

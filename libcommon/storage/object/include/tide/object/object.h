@@ -52,10 +52,12 @@ struct tide_objects_options {
     int64_t deadline_ms;
     /* A connection without traffic for this long is closed. Default: 15,000. */
     int64_t stall_ms;
-    /* Most requests at a time, up to 64; further calls wait. Default: 64. */
+    /* Most requests at a time, up to 128; further calls wait. Default: 128. */
     size_t connections_max;
 };
 
+/* Returns whether an address, which may be NULL, has the form of that of a bucket. */
+bool tide_objects_url_is_bucket(const char *url);
 /* Checks whether the options are valid, without contacting the server or creating the folder.
  * Errors: TIDE_ERR_INVALID, TIDE_ERR_UNSUPPORTED, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_check(const struct tide_objects_options *options,

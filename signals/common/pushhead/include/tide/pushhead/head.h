@@ -10,6 +10,7 @@
 
 #include "tide/ingester/shard.h"
 #include "tide/pushhead/record.h"
+#include "tide/signal/archive_ops.h"
 #include "tide/signal/changes.h"
 
 /* All heads of one signal in an ingester. */
@@ -76,6 +77,19 @@ typedef enum tide_err (*tide_push_cut_fn)(void *context, struct tide_slice push,
 TIDE_CHECK_RESULT enum tide_err tide_push_head_split(struct tide_push_head *head, uint32_t key,
                                                      bool upper, tide_push_cut_fn cut,
                                                      void *context);
+
+/* ---- The WAL archive ---- */
+
+void tide_push_head_record(void *applier, const struct tide_apply *apply, struct tide_buf *out);
+enum tide_err tide_push_heads_export_record(void *context, struct tide_record_export *request);
+/* Returns TIDE_ERR_CORRUPT, because pushes need no definitions. */
+enum tide_err tide_push_heads_define(void *context, struct tide_archive_dictionary *dictionary,
+                                     struct tide_slice tenant, struct tide_slice definitions);
+/* Does the work of tide_archive_ops.import_record. It passes a push to `cut` only if some of its
+ * items may be of other keys, or deleted. */
+TIDE_CHECK_RESULT enum tide_err tide_push_heads_import_record(const struct tide_push_heads *heads,
+                                                              struct tide_record_import *request,
+                                                              tide_push_cut_fn cut, void *context);
 
 /* ---- Snapshots. Threads: any. ---- */
 

@@ -157,6 +157,9 @@ TIDE_CHECK_RESULT enum tide_err
 tide_block_select_without(struct tide_block *block, const struct tide_select *select,
                           const struct tide_tombstone *const *tombstones, size_t tombstone_count,
                           struct tide_query_limits *limits, struct tide_series_set **out);
+/* Tells a set from one of these two functions that its reader reads so many sets in turns. It then
+ * reads that much less ahead into the page cache. Call it before the set is read. */
+void tide_block_set_read_in_turns(struct tide_series_set *set, size_t set_count);
 /* Lists the values of the label name, or all label names when name is empty, that the selected
  * series have: sorted, and each once. Without `present`, it may add some that only series outside
  * the time range have. It ignores select->limit; sink can stop it. Errors: those of

@@ -1,6 +1,6 @@
 /* Reads InfluxDB's line protocol, in which Telegraf and many devices write. Each numeric field of a
  * point becomes a sample of the series MEASUREMENT_FIELD{tags}, as in VictoriaMetrics; booleans are
- * 1 and 0, and strings are ignored. Source: InfluxDB 1.8, "Line protocol reference". */
+ * 1 and 0, and strings are only counted. Source: InfluxDB 1.8, "Line protocol reference". */
 #ifndef TIDE_FORMATS_INFLUX_H
 #define TIDE_FORMATS_INFLUX_H
 
@@ -23,6 +23,7 @@ struct tide_influx {
     struct tide_influx_field *fields; /* Fields with a number. Freed by tide_influx_deinit(). */
     size_t field_count, field_capacity;
     size_t invalid_count; /* Further fields, whose values are malformed. */
+    size_t string_count;  /* Further fields, whose values are strings. */
     bool has_time;
     int64_t ts_ms;
     uint32_t fraction_ns; /* The part of the timestamp below a millisecond. */

@@ -18,14 +18,16 @@ struct tide_native_histogram_sink {
 
 /* Appends the metrics as TIDE_EXPOSITION_LENIENT, without start timestamps.
  *
- * messages   MetricFamily messages, each prefixed with its length.
- * bytes_max  Size limit of the text, which repeats a name for each sample.
- * natives    NULL: of native histograms only the classic buckets, count and sum are written.
- * Errors:    TIDE_ERR_CORRUPT, with static text in *why; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
+ * messages       MetricFamily messages, each prefixed with its length.
+ * bytes_max      Size limit of the text, which repeats a name for each sample.
+ * natives        NULL: native histograms keep only their classic buckets, count and sum.
+ * dropped_count  Gets the number of histograms that have thus lost all their buckets. May be NULL.
+ * Errors:        TIDE_ERR_CORRUPT, with static text in *why; TIDE_ERR_TOO_LARGE;
+ *                TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
                            const struct tide_native_histogram_sink *natives, struct tide_buf *out,
-                           const char **why);
+                           size_t *dropped_count, const char **why);
 
 /* Receives the text in pieces. */
 struct tide_family_text_sink {

@@ -238,7 +238,7 @@ void tide_head_allow_empty(struct tide_head *head);
 /* Returns whether the head has a series with this reference. Only for the writer. */
 bool tide_head_contains(struct tide_head *head, uint32_t ref);
 /* Sets *ref to the lowest reference from *ref on that has a series. Returns false if there is none.
- * Only for the writer. */
+ * Only for the writer, or under the head's lock. */
 bool tide_head_next(struct tide_head *head, uint32_t *ref);
 /* Returns the order key of an existing series: the top of its identity. Only for the writer. */
 uint32_t tide_head_order_key(struct tide_head *head, uint32_t ref);

@@ -48,10 +48,10 @@ enum tide_downsample_need {
     /* The growth. The reader gets no stale markers of downsampled data, but interpolated samples
      * next to each edge of a window, and the numbers of those that are omitted. */
     TIDE_DOWNSAMPLE_NEEDS_GROWTH,
-    /* The samples next to the edges. They repeat the last value that is known. */
+    /* The samples next to the edges. Floats within an interval keep its mean. */
     TIDE_DOWNSAMPLE_NEEDS_ENDS,
-    /* All samples. They repeat the last value that is known, or have the minimum, maximum or mean
-     * of their interval if that is the aggregate that is read. */
+    /* All samples. They have the same values, or all have the minimum, maximum or mean of their
+     * interval if that is the aggregate that is read. */
     TIDE_DOWNSAMPLE_NEEDS_VALUES,
     /* All samples, with interpolated values. */
     TIDE_DOWNSAMPLE_NEEDS_SLOPES
@@ -72,9 +72,9 @@ struct tide_downsample_hints {
     struct tide_window_edges windows;
     enum tide_downsample_need need;
     int64_t window_ms; /* The length of the windows, or the lookback. */
-    /* Bit i is set here if selected series have only tide_resolutions_ms[i] for some of the time,
-     * and that is too coarse for the windows. May be NULL. */
-    unsigned *too_coarse;
+    /* NULL, or a set for each case in downsample_overlap.h. Bit i is set if that case holds where
+     * selected series have only tide_resolutions_ms[i], and that is above resolution_max_ms. */
+    unsigned *resolutions_read;
 };
 
 /* Base of the number of samples in the start timestamp of a sum. No real sample starts this

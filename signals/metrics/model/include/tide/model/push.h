@@ -33,7 +33,7 @@
 /* The kind that replaces TIDE_PUSH_HA_REPLICAS from format level 8 on. It is encoded in the same
  * way, but the shard learns scrape intervals from both replicas. */
 #define TIDE_PUSH_HA_INTERVALS 14
-/* The kind that replaces both from TIDE_FORMAT_HA_REPLICAS on. It is encoded in the same way, but
+/* The kind that replaces both from TIDE_FORMAT_0_4 on. It is encoded in the same way, but
  * the shard keeps the samples of all replicas. */
 #define TIDE_PUSH_HA_KEPT 15
 /* The newest kind. */
@@ -136,6 +136,9 @@ static inline void tide_push_add_sample(struct tide_push_builder *b, uint32_t re
 }
 void tide_push_add_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
                              const struct tide_histogram *h);
+/* Does the same for a histogram that tide_histogram_encode() has encoded. */
+void tide_push_add_encoded_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
+                                     struct tide_slice histogram);
 /* Sets the start timestamp of the sample, or histogram, that was added last: the time at which its
  * counter started. Must not be 0. */
 void tide_push_start(struct tide_push_builder *b, int64_t start_ms);

@@ -100,6 +100,13 @@ struct tide_read_size {
     uint64_t bytes; /* Memory of the samples (tide_samples_bytes()). */
 };
 
+/* What the reads that follow a prefetch will ask for, and where the pages go. All is borrowed. */
+struct tide_series_prefetch {
+    int64_t mint_ms, maxt_ms;
+    const struct tide_window_edges *edges; /* As in struct tide_batch. */
+    struct tide_prefetch_buffer *buffer;   /* See tide/blockfile/prefetch_buffer.h. */
+};
+
 /* The selected series, numbered from 0 to count - 1. Their order depends only on the data, unless
  * the caller did not ask for that. Threads: several threads may use a set, each with its own batch.
  */
@@ -138,11 +145,11 @@ struct tide_series_set_ops {
      * values. If NULL, the size is unknown. */
     enum tide_err (*count)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
                            int64_t maxt_ms, struct tide_read_size *size, struct tide_diag *diag);
-    /* Loads a bounded amount of what `read` would need first for the same series and times, and
-     * returns when it is there. Called for many sets at once, it makes their waits for a store
-     * overlap. Errors are left to `read`. May be NULL. */
-    void (*prefetch)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
-                     int64_t maxt_ms);
+    /* Fetches what `read` would need for the same series into a buffer, and returns when it is
+     * there. Called for many sets at once, it makes their waits for a store overlap. Errors are
+     * left to `read`. May be NULL. */
+    void (*prefetch)(struct tide_series_set *set, size_t first, size_t count,
+                     struct tide_series_prefetch prefetch);
 };
 struct tide_series_set {
     const struct tide_series_set_ops *ops;
@@ -242,6 +249,8 @@ struct tide_source_request {
     size_t text_limit;
     /* In a cluster, requests with the same affinity go to the same replicas. 0: to any. */
     uint64_t affinity;
+    /* For a pushdown: how long ago the earliest time is that it reads. */
+    int64_t age_ms;
 };
 
 /* Statistics of one tenant. */

@@ -16,9 +16,6 @@ TIDE_CHECK_RESULT enum tide_err tide_downsampled_set(struct tide_series_set *dow
 /* Returns whether a reader gets estimated raw samples of a resolution, and not its aggregates. */
 bool tide_downsampled_is_interpolated(const struct tide_downsample_hints *hints,
                                       int64_t resolution_ms);
-/* Returns whether a resolution is so coarse for the reader's windows that its user must be told. */
-bool tide_downsampled_is_too_coarse(const struct tide_downsample_hints *hints,
-                                    int64_t resolution_ms);
 /* Like tide_downsampled_set(), for the samples that hints->windows and hints->need ask for. limits
  * is borrowed, and may be NULL. */
 TIDE_CHECK_RESULT enum tide_err

@@ -27,9 +27,7 @@ struct tide_merge_input {
      * already; or both NULL. Borrowed during tide_merge_sets(). */
     const uint32_t *keys;
     const uint64_t *fingerprints;
-    /* Above 0 if its samples are in a remote store. When a reader has had to wait for the store,
-     * this many next series of the set are prefetched, together with those of other inputs. */
-    size_t prefetch_series;
+    bool is_remote; /* Its samples are in a remote store, and the set has `prefetch`. */
     /* Tombstones of this shard with a higher index delete its samples. UINT64_MAX and UINT32_MAX:
      * none does. */
     uint64_t index;
@@ -57,7 +55,8 @@ struct tide_merge_options {
     /* Omits series without a sample between mint_ms and maxt_ms that no tombstone deletes. Then the
      * set is only for labels; reading samples may fail with TIDE_ERR_UNSUPPORTED. */
     bool present;
-    int64_t mint_ms, maxt_ms;
+    int64_t mint_ms, maxt_ms; /* This range is also what remote inputs prefetch. */
+    bool is_cold; /* Selecting had to wait for a remote store, so prefetching begins at once. */
 };
 
 /* Makes a set with each series once, and the samples of all inputs that have it in time order. Of

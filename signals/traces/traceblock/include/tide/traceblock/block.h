@@ -15,6 +15,7 @@
 #include "tide/blockfile/bloom_filter.h"
 #include "tide/blockfile/chunk_pages.h"
 #include "tide/blockfile/open_blocks.h"
+#include "tide/blockfile/prefetch_buffer.h"
 #include "tide/tracechunk/chunk.h"
 
 /* For tide_blockfile_open(). All blocks below were opened with it. In their catalog entries,
@@ -98,6 +99,12 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_chunk_load(const struct tide_block_i
                                                        bool columns,
                                                        struct tide_traces_chunk_pages *pages);
 void tide_traces_chunk_release(struct tide_traces_chunk_pages *pages);
+/* Fetches all that tide_traces_chunk_load() and a decoder may read of a chunk, unless its first
+ * columns are at hand. Errors: those of tide_prefetch_buffer_fill(). */
+TIDE_CHECK_RESULT enum tide_err
+tide_traces_chunk_prefetch(const struct tide_block_index_reader *reader,
+                           const struct tide_traces_chunk_info *chunk,
+                           struct tide_prefetch_buffer *buffer);
 /* For tide_page_prefetch(). */
 extern const struct tide_page_type tide_traces_table_page_type;
 

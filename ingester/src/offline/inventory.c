@@ -15,18 +15,15 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-/* Programs that write manifests of this level also write pointers and writer records. */
-#define FORMAT_WITH_RECORDS 9u
-
-void tide__survey_damage(struct survey *survey, const char *format, ...)
+void tide__inventory_damage(struct inventory *inventory, const char *format, ...)
 {
     va_list arguments;
 
     va_start(arguments, format);
-    vfprintf(survey->options->out, format, arguments);
+    vfprintf(inventory->options->out, format, arguments);
     va_end(arguments);
-    fputc('\n', survey->options->out);
-    survey->damage_count++;
+    fputc('\n', inventory->options->out);
+    inventory->damage_count++;
 }
 
 /* Returns whether an error is about the object, and not about the way to it. */
@@ -37,14 +34,15 @@ static bool is_damage(enum tide_err err)
 
 /* ---- Blocks ---- */
 
-struct stored_block *tide__survey_block(const struct survey *survey, struct tide_slice name)
+struct stored_block *tide__inventory_block(const struct inventory *inventory,
+                                           struct tide_slice name)
 {
-    struct stored_block *block = tide_map_get(&survey->blocks, name);
+    struct stored_block *block = tide_map_get(&inventory->blocks, name);
     struct tide_block_name target;
 
     /* Only the folder of an ingester has files with the names of links. */
     if (block == NULL && tide_block_name_target(name, &target))
-        block = tide_map_get(&survey->blocks, tide_slice_str(target.text));
+        block = tide_map_get(&inventory->blocks, tide_slice_str(target.text));
     return block;
 }
 
@@ -78,12 +76,12 @@ static bool fits_name(struct stored_block *block)
     return entry->min_ms == min_ms && entry->max_ms == max_ms;
 }
 
-enum tide_err tide__survey_inspect(struct survey *survey, struct stored_block *block,
-                                   struct tide_diag *diag)
+enum tide_err tide__inventory_inspect(struct inventory *inventory, struct stored_block *block,
+                                      struct tide_diag *diag)
 {
     const uint32_t signal = tide_block_name_signal(block->name);
     const struct tide_block_ops *ops =
-        signal < TIDE_SIGNALS ? tide_signals_block_ops(&survey->options->signals, signal) : NULL;
+        signal < TIDE_SIGNALS ? tide_signals_block_ops(&inventory->options->signals, signal) : NULL;
     struct tide_diag why = {{0}};
     struct tide_blob blob;
     enum tide_err err;
@@ -92,10 +90,10 @@ enum tide_err tide__survey_inspect(struct survey *survey, struct stored_block *b
         return TIDE_OK;
     if (ops == NULL)
         return tide_diag_err(diag, TIDE_ERR_NEWER, "%s is of an unknown signal", block->name);
-    err = tide_objects_get(survey->objects, block->name, &blob, &why);
+    err = tide_objects_get(inventory->objects, block->name, &blob, &why);
     /* A block of another seed is described all the same, apart from its keys. */
     if (err == TIDE_OK)
-        err = ops->inspect(&blob, survey->identity_seed, survey->arena, &block->entry, &why);
+        err = ops->inspect(&blob, inventory->identity_seed, inventory->arena, &block->entry, &why);
     if (err != TIDE_OK && err != TIDE_ERR_INVALID && !is_damage(err))
         return tide_diag_err(diag, err, "%s: %s", block->name, why.text);
     block->entry.signal = (enum tide_signal_id)signal;
@@ -110,7 +108,7 @@ enum tide_err tide__survey_inspect(struct survey *survey, struct stored_block *b
 /* ---- Listing ---- */
 
 struct listing {
-    struct survey *survey;
+    struct inventory *inventory;
     enum tier tier;
     bool has_history;
     bool has_legacy_backups;
@@ -118,17 +116,17 @@ struct listing {
     enum tide_err err;
 };
 
-static enum tide_err add_block(struct survey *survey, const char *name, uint64_t size,
+static enum tide_err add_block(struct inventory *inventory, const char *name, uint64_t size,
                                int64_t modified_ms)
 {
     struct stored_block *block;
 
-    if (tide_map_get(&survey->blocks, tide_slice_str(name)) != NULL)
+    if (tide_map_get(&inventory->blocks, tide_slice_str(name)) != NULL)
         return TIDE_OK;
-    block = tide_map_add(&survey->blocks, tide_slice_str(name), sizeof(*block));
+    block = tide_map_add(&inventory->blocks, tide_slice_str(name), sizeof(*block));
     if (block == NULL)
         return TIDE_ERR_NO_MEMORY;
-    block->name = tide_arena_printf(survey->arena, "%s", name);
+    block->name = tide_arena_printf(inventory->arena, "%s", name);
     block->bytes = size;
     block->modified_ms = modified_ms;
     return block->name == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -144,7 +142,7 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
         if (tide__tier_of(text) != listing->tier || shard >= TIDE_SHARDS_MAX)
             return true;
         listing->has_history = true;
-        listing->err = add_block(listing->survey, name, size, modified_ms);
+        listing->err = add_block(listing->inventory, name, size, modified_ms);
     } else if (tide_slice_starts(text, TIDE_SLICE(TIDE_MANIFEST_PREFIX))) {
         listing->has_history = true;
     } else if (tide_slice_starts(text, TIDE_SLICE(TIDE_OBJECTS_BACKUPS))) {
@@ -156,33 +154,34 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
 }
 
 /* Lists both stores, and chooses the one whose manifests count, as an attach does. */
-static enum tide_err list_stores(struct survey *survey, struct tide_diag *diag)
+static enum tide_err list_stores(struct inventory *inventory, struct tide_diag *diag)
 {
     struct tide_objects *const stores[TIERS] = {
-        survey->options->hot.url == NULL ? NULL : tide_objects_current(survey->objects),
-        tide_objects_cold(survey->objects)};
+        inventory->options->hot.url == NULL ? NULL : tide_objects_current(inventory->objects),
+        tide_objects_cold(inventory->objects)};
 
     for (enum tier tier = 0; tier < TIERS; tier++) {
-        struct listing listing = {.survey = survey, .tier = tier};
+        struct listing listing = {.inventory = inventory, .tier = tier};
         enum tide_err err = TIDE_OK;
 
         if (stores[tier] != NULL)
             err = tide_objects_list(stores[tier], "", see_object, &listing, diag);
         if (err != TIDE_OK || listing.err != TIDE_OK)
             return err != TIDE_OK ? err : listing.err;
-        if (survey->store != NULL || !listing.has_history)
+        if (inventory->store != NULL || !listing.has_history)
             continue;
-        survey->tier = tier;
-        survey->store = stores[tier];
-        survey->claim = listing.claim;
-        err = tide_objects_holds_backups(survey->store, &survey->holds_backups, diag);
+        inventory->tier = tier;
+        inventory->store = stores[tier];
+        inventory->is_of_ingester = inventory->options->is_of_ingester && tier == TIER_HOT;
+        inventory->claim = listing.claim;
+        err = tide_objects_holds_backups(inventory->store, &inventory->holds_backups, diag);
         if (err != TIDE_OK)
             return err;
-        if (!survey->holds_backups && listing.has_legacy_backups && listing.claim.store_id == 0)
+        if (!inventory->holds_backups && listing.has_legacy_backups && listing.claim.store_id == 0)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "the store holds backups of 0.2.0: use `tidemark restore`");
     }
-    if (survey->store == NULL)
+    if (inventory->store == NULL)
         return tide_diag_err(
             diag, TIDE_ERR_NOT_FOUND,
             "there are neither manifests nor blocks: is the store named correctly, "
@@ -194,8 +193,9 @@ static enum tide_err list_stores(struct survey *survey, struct tide_diag *diag)
 
 /* Reads one manifest, and applies it to the shard's base. Returns TIDE_END if
  * it is damaged. */
-static enum tide_err read_one(struct survey *survey, const struct tide_manifest_object *object,
-                              struct surveyed_shard *shard, struct tide_diag *diag)
+static enum tide_err read_one(struct inventory *inventory,
+                              const struct tide_manifest_object *object,
+                              struct inventory_shard *shard, struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
     const History__Description *description = NULL;
@@ -203,23 +203,23 @@ static enum tide_err read_one(struct survey *survey, const struct tide_manifest_
     struct tide_diag why = {{0}};
     enum tide_err err = arena == NULL
                             ? TIDE_ERR_NO_MEMORY
-                            : tide_manifest_get(survey->store, object, arena, &manifest, &why);
+                            : tide_manifest_get(inventory->store, object, arena, &manifest, &why);
 
     if (err == TIDE_OK && object->is_snapshot)
-        err = tide_manifest_description(manifest, survey->arena, &description);
+        err = tide_manifest_description(manifest, inventory->arena, &description);
     if (err == TIDE_OK)
         err = tide__history_apply(&shard->base, manifest);
     if (err == TIDE_OK && description != NULL) {
         shard->description = description;
-        if (manifest->format_level > survey->format_level)
-            survey->format_level = manifest->format_level;
+        if (manifest->format_level > inventory->format_level)
+            inventory->format_level = manifest->format_level;
     }
     if (err == TIDE_OK && object == tide_manifests_last(&shard->manifests) &&
-        !survey->options->is_of_ingester &&
+        !inventory->is_of_ingester &&
         tide__stored_manifest_has_rival(&shard->manifests, manifest)) {
         shard->is_damaged = true;
-        tide__survey_damage(survey, "conflicting: two copies of shard %u have written at once",
-                            object->shard);
+        tide__inventory_damage(
+            inventory, "conflicting: two copies of shard %u have written at once", object->shard);
     }
     tide_arena_free(arena);
     if (is_damage(err))
@@ -227,16 +227,16 @@ static enum tide_err read_one(struct survey *survey, const struct tide_manifest_
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
 }
 
-static void note_damaged(struct survey *survey, const struct tide_manifest_object *object)
+static void note_damaged(struct inventory *inventory, const struct tide_manifest_object *object)
 {
     char name[TIDE_MANIFEST_NAME_BYTES];
 
-    survey->shards[object->shard].is_damaged = true;
-    tide__survey_damage(survey, "damaged: %s", tide_manifest_name(object, name));
+    inventory->shards[object->shard].is_damaged = true;
+    tide__inventory_damage(inventory, "damaged: %s", tide_manifest_name(object, name));
 }
 
 /* Reads the newest snapshot that can be read, and sets *next to the position after it. */
-static enum tide_err read_snapshot(struct survey *survey, struct surveyed_shard *shard,
+static enum tide_err read_snapshot(struct inventory *inventory, struct inventory_shard *shard,
                                    size_t *next, struct tide_diag *diag)
 {
     for (*next = shard->manifests.count; *next > 0; (*next)--) {
@@ -245,10 +245,10 @@ static enum tide_err read_snapshot(struct survey *survey, struct surveyed_shard 
 
         if (!object->is_snapshot)
             continue;
-        err = read_one(survey, object, shard, diag);
+        err = read_one(inventory, object, shard, diag);
         if (err != TIDE_END)
             return err;
-        note_damaged(survey, object);
+        note_damaged(inventory, object);
         tide__history_deinit(&shard->base);
         shard->base = (struct history){.kv = {0}};
     }
@@ -256,41 +256,41 @@ static enum tide_err read_snapshot(struct survey *survey, struct surveyed_shard 
 }
 
 /* The names of the manifests show a gap, and the pointer shows the loss of the last one. */
-static enum tide_err check_names(struct survey *survey, uint32_t id, struct tide_diag *diag)
+static enum tide_err check_names(struct inventory *inventory, uint32_t id, struct tide_diag *diag)
 {
-    struct surveyed_shard *shard = &survey->shards[id];
+    struct inventory_shard *shard = &inventory->shards[id];
     const struct tide_manifest_object *newest = tide_manifests_last(&shard->manifests);
     struct tide_diag why = {{0}};
     enum tide_err err = TIDE_OK;
 
-    if (!survey->options->is_of_ingester)
-        err = tide_manifests_check_complete(survey->store, &shard->manifests, id, &why);
+    if (!inventory->is_of_ingester)
+        err = tide_manifests_check_complete(inventory->store, &shard->manifests, id, &why);
     else if (newest != NULL && tide_manifests_find_snapshot(&shard->manifests, newest) == NULL)
         err = tide_diag_err(&why, TIDE_ERR_NOT_FOUND, "its newest chain has a gap");
     if (!is_damage(err))
         return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
     shard->is_damaged = true;
-    tide__survey_damage(survey, "incomplete: shard %u: %s", id, why.text);
+    tide__inventory_damage(inventory, "incomplete: shard %u: %s", id, why.text);
     return TIDE_OK;
 }
 
-static enum tide_err read_shard(struct survey *survey, uint32_t id, struct tide_diag *diag)
+static enum tide_err read_shard(struct inventory *inventory, uint32_t id, struct tide_diag *diag)
 {
-    struct surveyed_shard *shard = &survey->shards[id];
+    struct inventory_shard *shard = &inventory->shards[id];
     const struct tide_manifest_object *newest = tide_manifests_last(&shard->manifests);
     size_t next = 0;
-    enum tide_err err = check_names(survey, id, diag);
+    enum tide_err err = check_names(inventory, id, diag);
 
     if (err == TIDE_OK)
-        err = read_snapshot(survey, shard, &next, diag);
+        err = read_snapshot(inventory, shard, &next, diag);
     for (size_t i = next; err == TIDE_OK && i < shard->manifests.count; i++) {
         const struct tide_manifest_object *object = &shard->manifests.list[i];
 
         if (object->is_snapshot || (!shard->is_damaged && object->id.chain != newest->id.chain))
             continue;
-        err = read_one(survey, object, shard, diag);
+        err = read_one(inventory, object, shard, diag);
         if (err == TIDE_END) {
-            note_damaged(survey, object);
+            note_damaged(inventory, object);
             err = TIDE_OK;
         }
     }
@@ -301,12 +301,12 @@ static enum tide_err read_shard(struct survey *survey, uint32_t id, struct tide_
 /* ---- The seed and the shards ---- */
 
 /* The description with the most splits has them all. */
-static enum tide_err take_descriptions(struct survey *survey, struct tide_diag *diag)
+static enum tide_err take_descriptions(struct inventory *inventory, struct tide_diag *diag)
 {
     const History__Description *best = NULL;
 
     for (uint32_t id = 0; id < TIDE_SHARDS_MAX; id++) {
-        const History__Description *description = survey->shards[id].description;
+        const History__Description *description = inventory->shards[id].description;
 
         if (description == NULL)
             continue;
@@ -318,75 +318,77 @@ static enum tide_err take_descriptions(struct survey *survey, struct tide_diag *
         if (best == NULL || description->n_splits > best->n_splits)
             best = description;
     }
-    survey->has_description = best != NULL;
+    inventory->has_description = best != NULL;
     if (best == NULL)
         return TIDE_OK;
-    survey->identity_seed = best->identity_seed;
-    survey->routing = (struct tide_routing){survey->splits, best->initial_shards,
-                                            best->initial_shards + (uint32_t)best->n_splits};
+    inventory->identity_seed = best->identity_seed;
+    inventory->routing = (struct tide_routing){inventory->splits, best->initial_shards,
+                                               best->initial_shards + (uint32_t)best->n_splits};
     for (uint32_t i = 0; i < best->n_splits; i++)
         tide_split_table_add(
-            survey->splits, best->initial_shards + i,
+            inventory->splits, best->initial_shards + i,
             (struct tide_split){best->splits[i]->parent, best->splits[i]->position});
     return TIDE_OK;
 }
 
 /* Without any description, the store gets as many shards as the names of its objects suggest. */
-static enum tide_err invent_routing(struct survey *survey, struct tide_diag *diag)
+static enum tide_err invent_routing(struct inventory *inventory, struct tide_diag *diag)
 {
-    const struct tide_manifest_object *last = tide_manifests_last(&survey->manifests);
+    const struct tide_manifest_object *last = tide_manifests_last(&inventory->manifests);
     uint32_t count = last == NULL ? 1 : last->shard + 1;
 
-    if (survey->options->is_of_ingester)
+    if (inventory->is_of_ingester)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "this ingester has no snapshot that can be read: use another one as "
                              "the first seed");
-    TIDE_MAP_EACH (struct stored_block, block, &survey->blocks) {
+    TIDE_MAP_EACH (struct stored_block, block, &inventory->blocks) {
         uint32_t shard = 0;
 
         (void)tide_block_name_shard(block->name, &shard);
         count = shard >= count ? shard + 1 : count;
     }
-    survey->routing = tide_routing_initial(count);
-    survey->identity_seed = survey->claim.identity;
-    tide__survey_damage(survey,
-                        "missing: all snapshots, and with them the retention, the rules and "
-                        "the dashboards");
-    return survey->claim.store_id != 0 ? TIDE_OK
-                                       : tide_random_identity_seed(&survey->identity_seed, diag);
+    inventory->routing = tide_routing_initial(count);
+    inventory->identity_seed = inventory->claim.identity;
+    tide__inventory_damage(inventory,
+                           "missing: all snapshots, and with them the retention, the rules and "
+                           "the dashboards");
+    return inventory->claim.store_id != 0
+               ? TIDE_OK
+               : tide_random_identity_seed(&inventory->identity_seed, diag);
 }
 
 /* Returns the nearest of a shard and its ancestors whose manifests have all of its keys, or NULL.
  */
-static const struct surveyed_shard *find_source(const struct survey *survey, uint32_t id)
+static const struct inventory_shard *find_source(const struct inventory *inventory, uint32_t id)
 {
-    const struct tide_shard_range range = tide_routing_range(&survey->routing, id);
+    const struct tide_shard_range range = tide_routing_range(&inventory->routing, id);
 
-    for (;; id = tide_routing_split(&survey->routing, id).parent) {
-        const History__Description *description = survey->shards[id].description;
+    for (;; id = tide_routing_split(&inventory->routing, id).parent) {
+        const History__Description *description = inventory->shards[id].description;
 
         if (description != NULL)
             return description->range->first <= range.first &&
                            description->range->last >= range.last
-                       ? &survey->shards[id]
+                       ? &inventory->shards[id]
                        : NULL;
-        if (id < survey->routing.initial_count || survey->options->is_of_ingester)
+        if (id < inventory->routing.initial_count || inventory->is_of_ingester)
             return NULL;
     }
 }
 
 /* Gives a shard the part of the manifests from before a split that has its keys. */
-static enum tide_err cut_base(struct survey *survey, uint32_t id)
+static enum tide_err cut_base(struct inventory *inventory, uint32_t id)
 {
-    struct surveyed_shard *shard = &survey->shards[id];
-    const struct surveyed_shard *source = survey->has_description ? find_source(survey, id) : NULL;
-    const struct tide_shard_range range = tide_routing_range(&survey->routing, id);
+    struct inventory_shard *shard = &inventory->shards[id];
+    const struct inventory_shard *source =
+        inventory->has_description ? find_source(inventory, id) : NULL;
+    const struct tide_shard_range range = tide_routing_range(&inventory->routing, id);
     struct history part = {.kv = {0}};
     enum tide_err err;
 
     if (source == NULL) {
-        if (survey->has_description && !shard->is_damaged)
-            tide__survey_damage(survey, "missing: the manifests of shard %u", id);
+        if (inventory->has_description && !shard->is_damaged)
+            tide__inventory_damage(inventory, "missing: the manifests of shard %u", id);
         shard->is_damaged = true;
         return TIDE_OK;
     }
@@ -405,90 +407,93 @@ static enum tide_err cut_base(struct survey *survey, uint32_t id)
 
 /* ---- The other objects below store/ ---- */
 
-static enum tide_err check_pointer(struct survey *survey, uint32_t id, struct tide_diag *diag)
+static enum tide_err check_pointer(struct inventory *inventory, uint32_t id, struct tide_diag *diag)
 {
-    const struct tide_manifest_object *newest = tide_manifests_last(&survey->shards[id].manifests);
+    const struct tide_manifest_object *newest =
+        tide_manifests_last(&inventory->shards[id].manifests);
     struct tide_manifest_object named;
     const enum tide_err err =
-        newest == NULL ? TIDE_OK : tide_manifest_pointer_get(survey->store, id, &named, diag);
+        newest == NULL ? TIDE_OK : tide_manifest_pointer_get(inventory->store, id, &named, diag);
 
     if (err == TIDE_END)
-        tide__survey_damage(survey, "missing or damaged: " TIDE_MANIFEST_POINTER_PREFIX "%u", id);
+        tide__inventory_damage(inventory, "missing or damaged: " TIDE_MANIFEST_POINTER_PREFIX "%u",
+                               id);
     else if (err == TIDE_OK && newest != NULL && named.id.number < newest->id.number)
-        tide__survey_damage(survey, "outdated: " TIDE_MANIFEST_POINTER_PREFIX "%u", id);
+        tide__inventory_damage(inventory, "outdated: " TIDE_MANIFEST_POINTER_PREFIX "%u", id);
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-static enum tide_err check_markers(struct survey *survey, struct tide_diag *diag)
+static enum tide_err check_markers(struct inventory *inventory, struct tide_diag *diag)
 {
-    const struct tide_writer_record record = survey->writer.record;
+    const struct tide_writer_record record = inventory->writer.record;
     enum tide_err err = TIDE_OK;
 
-    if (survey->holds_backups || survey->options->is_of_ingester)
+    if (inventory->holds_backups || inventory->is_of_ingester)
         return TIDE_OK;
-    if (survey->claim.store_id != 0 && survey->claim.identity != survey->identity_seed)
+    if (inventory->claim.store_id != 0 && inventory->claim.identity != inventory->identity_seed)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the identity and the manifests are of different installations");
-    if (survey->claim.store_id == 0)
-        tide__survey_damage(survey, "missing: store/identity-%016" PRIx64 "-…",
-                            survey->identity_seed);
-    if (survey->format_level < FORMAT_WITH_RECORDS)
+    if (inventory->claim.store_id == 0)
+        tide__inventory_damage(inventory, "missing: store/identity-%016" PRIx64 "-…",
+                               inventory->identity_seed);
+    /* Programs that write manifests of this level also write pointers and writer records. */
+    if (inventory->format_level < TIDE_FORMAT_0_4)
         return TIDE_OK;
-    if (!record.exists || record.epoch < survey->writer.epoch)
-        tide__survey_damage(survey, "missing: " TIDE_WRITER_PREFIX "%06" PRIu32 "-…",
-                            survey->writer.epoch);
-    for (uint32_t id = 0; err == TIDE_OK && id < survey->routing.shard_count; id++)
-        err = check_pointer(survey, id, diag);
+    if (!record.exists || record.epoch < inventory->writer.epoch)
+        tide__inventory_damage(inventory, "missing: " TIDE_WRITER_PREFIX "%06" PRIu32 "-…",
+                               inventory->writer.epoch);
+    for (uint32_t id = 0; err == TIDE_OK && id < inventory->routing.shard_count; id++)
+        err = check_pointer(inventory, id, diag);
     return err;
 }
 
 /* ---- The whole ---- */
 
-static enum tide_err open_stores(struct survey *survey)
+static enum tide_err open_stores(struct inventory *inventory)
 {
-    struct tide_objects_options hot = survey->options->hot, cold = survey->options->cold;
+    struct tide_objects_options hot = inventory->options->hot, cold = inventory->options->cold;
     const struct tide_objects_options none = {.url = NULL};
-    enum tide_err err = tide_objects_migration(&survey->objects);
+    enum tide_err err = tide_objects_migration(&inventory->objects);
 
     hot.is_read_only = cold.is_read_only = true;
     if (err == TIDE_OK)
-        err = tide_objects_migration_set(survey->objects, &hot, &none, 0);
-    return err == TIDE_OK ? tide_objects_migration_set_cold(survey->objects, &cold) : err;
+        err = tide_objects_migration_set(inventory->objects, &hot, &none, 0);
+    return err == TIDE_OK ? tide_objects_migration_set_cold(inventory->objects, &cold) : err;
 }
 
-static enum tide_err read_manifests(struct survey *survey, struct tide_diag *diag)
+static enum tide_err read_manifests(struct inventory *inventory, struct tide_diag *diag)
 {
-    const struct tide_backup_choice choice = {.title = survey->options->backup_title};
-    enum tide_err err = tide_manifests_list_chosen(survey->store, choice, TIDE_MANIFEST_ALL_SHARDS,
-                                                   &survey->manifests, diag);
+    const struct tide_backup_choice choice = {.title = inventory->options->backup_title};
+    enum tide_err err = tide_manifests_list_chosen(
+        inventory->store, choice, TIDE_MANIFEST_ALL_SHARDS, &inventory->manifests, diag);
 
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SHARDS_MAX; id++) {
-        survey->shards[id].manifests = tide_manifests_of_shard(&survey->manifests, id);
-        if (survey->shards[id].manifests.count > 0)
-            err = read_shard(survey, id, diag);
+        inventory->shards[id].manifests = tide_manifests_of_shard(&inventory->manifests, id);
+        if (inventory->shards[id].manifests.count > 0)
+            err = read_shard(inventory, id, diag);
     }
     if (err == TIDE_OK)
-        err = take_descriptions(survey, diag);
-    if (err == TIDE_OK && !survey->has_description)
-        err = invent_routing(survey, diag);
+        err = take_descriptions(inventory, diag);
+    if (err == TIDE_OK && !inventory->has_description)
+        err = invent_routing(inventory, diag);
     /* Children come first, because they may need all that their parents have. */
-    for (uint32_t id = survey->routing.shard_count; err == TIDE_OK && id-- > 0;) {
-        if (survey->shards[id].manifests.count == 0)
-            err = check_names(survey, id, diag);
+    for (uint32_t id = inventory->routing.shard_count; err == TIDE_OK && id-- > 0;) {
+        if (inventory->shards[id].manifests.count == 0)
+            err = check_names(inventory, id, diag);
         if (err == TIDE_OK)
-            err = cut_base(survey, id);
+            err = cut_base(inventory, id);
     }
     return err;
 }
 
-enum tide_err tide__survey_open(const struct tide_offline_options *options, struct survey *out,
-                                struct tide_diag *diag)
+enum tide_err tide__inventory_open(const struct tide_offline_options *options,
+                                   struct inventory *out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    *out = (struct survey){.options = options,
-                           .arena = tide_arena_new(0),
-                           .shards = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*out->shards))};
+    *out = (struct inventory){.options = options,
+                              .arena = tide_arena_new(0),
+                              .shards = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*out->shards))};
     if (out->arena != NULL && out->shards != NULL)
         err = tide_split_table_new(&out->splits);
     if (err == TIDE_OK)
@@ -502,17 +507,17 @@ enum tide_err tide__survey_open(const struct tide_offline_options *options, stru
     return err == TIDE_OK ? check_markers(out, diag) : err;
 }
 
-void tide__survey_close(struct survey *survey)
+void tide__inventory_close(struct inventory *inventory)
 {
-    for (uint32_t id = 0; survey->shards != NULL && id < TIDE_SHARDS_MAX; id++) {
-        tide__history_deinit(&survey->shards[id].base);
-        tide__history_deinit(&survey->shards[id].added);
-        tide__merge_deinit(&survey->shards[id].plan);
+    for (uint32_t id = 0; inventory->shards != NULL && id < TIDE_SHARDS_MAX; id++) {
+        tide__history_deinit(&inventory->shards[id].base);
+        tide__history_deinit(&inventory->shards[id].added);
+        tide__merge_deinit(&inventory->shards[id].plan);
     }
-    tide_mem_free(survey->shards);
-    tide_mem_free(survey->manifests.list);
-    tide_map_clear(&survey->blocks, tide_mem_free);
-    tide_split_table_free(survey->splits);
-    tide_objects_close(survey->objects);
-    tide_arena_free(survey->arena);
+    tide_mem_free(inventory->shards);
+    tide_mem_free(inventory->manifests.list);
+    tide_map_clear(&inventory->blocks, tide_mem_free);
+    tide_split_table_free(inventory->splits);
+    tide_objects_close(inventory->objects);
+    tide_arena_free(inventory->arena);
 }
