@@ -139,6 +139,11 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations: {summary: "Manifests cannot be written, so the object store alone lacks the newest blocks", runbook: "docs/reference/alerts.md#tidemarkmanifestsfailing"}
+      - alert: TidemarkArchiveBehind
+        expr: tide_ingester_archive_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The loss of all disks would cost the writes of the last {{ $value | humanizeDuration }}", runbook: "docs/reference/alerts.md#tidemarkarchivebehind"}
       - alert: TidemarkShardsFenced
         expr: tide_ingester_fenced_shards > 0
         labels: {severity: critical}

@@ -403,6 +403,7 @@ DASHBOARDS = {
                     "sum(tide_ingester_store_migration_pending_bytes{F})": "to another store",
                 },
             ),
+            ("Time until missing blocks are copied", "s", {"tide_ingester_repair_remaining_seconds{F}": ALL}),
             ("Blocks that can be undeleted", "bytes", {"tide_ingester_blocks_restorable_bytes{F}": ALL}),
             (
                 "Blocks that no shard uses",

@@ -15,7 +15,6 @@ import urllib.parse
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 OUTPUT = ROOT / "docs/openapi.json"
 ENDPOINTS = ROOT / "docs/reference/endpoints.md"
-CONFIG = "http: {status_flags: true}\n"  # With it, a single process has all routes.
 INTRODUCTION = (
     "Every path is also served below `/prometheus`. HEAD works wherever GET does. In a cluster, a process serves the paths of its roles. "
     "Credentials are only needed if users are configured, and a client certificate may replace them; `x-permission` is what the user "
@@ -408,8 +407,11 @@ OPERATIONS = {
             "The setting services.request_metrics, for the web UI",
             data(array(record(requests=STRING, statusLabel=STRING, failureRegex=STRING))),
         ),
+        Operation("/api/v1/status/flags", "Some of Prometheus' flags, with the retention", data(mapping(STRING))),
         Operation(
-            "/api/v1/status/flags", "Some of Prometheus' flags; only with http.status_flags", data(mapping(STRING))
+            "/api/v1/status/config",
+            "A Prometheus configuration with only the scrape interval and the retention",
+            data(record(yaml=STRING)),
         ),
         Operation("/api/v1/features", "Supported features", data(mapping(mapping(BOOLEAN)))),
         Operation(
@@ -803,7 +805,7 @@ OPERATIONS = {
     # What clients of other programs ask, and what has no effect here.
     "stubs": [
         Operation(
-            "/api/v1/notifications /api/v1/status/config /api/v1/status/walreplay",
+            "/api/v1/notifications /api/v1/status/walreplay",
             "Prometheus' response, with nothing in it",
             data({}),
         ),
@@ -1018,7 +1020,7 @@ def endpoints_page(routes):
 
 
 def generate(tide):
-    """Returns the text that each file should have, by its path, from a running Tidemark of tests/support with CONFIG."""
+    """Returns the text that each file should have, by its path, from a running Tidemark of tests/support."""
     routes = tide.get("/api/v1/status/routes").json()["data"]
     description = document(routes, tide.get("/version").json()["version"])
     return {OUTPUT: layout(description) + "\n", ENDPOINTS: endpoints_page(routes)}
@@ -1028,6 +1030,6 @@ if __name__ == "__main__":
     sys.path.insert(0, str(ROOT / "tests/support"))
     from tidemark import Tidemark
 
-    with Tidemark(config=CONFIG) as process:
+    with Tidemark() as process:
         for path, text in generate(process).items():
             path.write_text(text, encoding="utf-8")

@@ -21,14 +21,27 @@ Tidemark's own. Functions that are experimental in Prometheus need no flag here.
 An argument in brackets is optional, and `…` means that it may be repeated. The modifiers may follow
 the range selector, as in `rate(x[5m] anchored)`.
 
-| Function | Result | Modifiers | Status |
-|---|---|---|---|
+The last column has the windows for which
+[downsampled data](retention.md#time-ranges-without-raw-samples) determines the result. Other
+results from such data are estimates, and have a warning. A function without an entry is as exact as
+its arguments.
+
+| Function | Result | Modifiers | Status | Determined by downsampled data |
+|---|---|---|---|---|
 """
 TYPES = {"v": "instant vector", "m": "range vector", "s": "scalar", "t": "string"}
 MODIFIERS = {"PLAIN": "", "ANCHORED": "`anchored`", "SMOOTHED": "`anchored`, `smoothed`"}
+DETERMINED = {
+    "INPUT": "",
+    "NEVER": "never",
+    "WHOLE": "whole intervals",
+    "LONG": "whole intervals, or at least ten",
+    "END": "ending with an interval",
+    "BORDER": "ending with an interval, or at least one",
+}
 ROW = re.compile(
     r"""X\(\w+, (?P<name>\w+), "(?P<args>\w*)", (?P<variadic>-?\d+), '(?P<result>\w)', (?P<status>\w+), """
-    r"\w+, \w+, \w+, (?P<modifiers>\w+),"
+    r"\w+, \w+, \w+, (?P<modifiers>\w+), \w+, \w+, \w+, \w+, (?P<determined>\w+),"
 )
 
 
@@ -48,7 +61,7 @@ def generate():
     for row in sorted(ROW.finditer(table), key=lambda row: row["name"]):
         call = signature(row["name"], row["args"], int(row["variadic"]))
         cells = ["`%s`" % call, TYPES[row["result"]], MODIFIERS[row["modifiers"]], row["status"].lower()]
-        page += "| %s |\n" % " | ".join(cells)
+        page += "| %s |\n" % " | ".join([*cells, DETERMINED[row["determined"]]])
     return page
 
 

@@ -52,12 +52,15 @@ set(tide_extended_tests
     cluster/test_lowered_memory
     cluster/test_model
     cluster/test_network_faults
+    cluster/test_reader
+    cluster/test_repaired_store
     cluster/test_replica_placement
     cluster/test_restored_copies
     cluster/test_rolling
     cluster/test_shared_blocks
     cluster/test_split_limits
     cluster/test_splits
+    cluster/test_wal_archive
     conformance/test_differential)
 
 # `tooling` runs these instead of `system`. They test what comes with the program, which most changes do not affect.
@@ -112,6 +115,7 @@ set(tide_no_tsan_tests
     import/test_no_memory
     index/test_index_model
     ingester/test_catalog
+    ingester/test_takeover_model
     logblock/test_allocations
     logblock/test_block
     logchunk/test_chunk
@@ -133,6 +137,7 @@ set(tide_no_tsan_tests
     source/test_match_series
     spanmetrics/test_spanmetrics
     template/test_template
+    tenant/test_owner_shares # Its two processes call each other under their locks, which real ones do not.
     traceblock/test_block
     tracechunk/test_allocations)
 # It runs these only in the long mode. They start threads, but spend most of their time computing in one of them.
@@ -174,6 +179,7 @@ set(tide_first_tests
     api/test_history
     api/test_scrape
     api/test_store_repair
+    api/test_wal_archive
     api/test_web
     cluster/test_attach
     cluster/test_blocks_crash

@@ -397,9 +397,9 @@ class Downsample(unittest.TestCase):
         self.assertEqual(self.instant(tide, "sum(sum_over_time(others[5m]))", noon), (None, []))
         value, (warning,) = self.instant(tide, "count(rate(theirs[5m]))", noon + 20 * STEP)
         self.assertEqual(value, 8)
-        self.assertIn("interpolated", warning)
-        self.assertEqual(len(self.instant(tide, "count(theirs)", noon)[1]), 1)
-        self.assertEqual(self.instant(tide, "count(theirs)", noon, lookback_delta="1h"), (8, []))
+        self.assertIn("is an estimate", warning)
+        self.assertEqual(self.instant(tide, "count(theirs)", noon), (8, []))
+        self.assertEqual(len(self.instant(tide, "count(theirs)", noon + STEP)[1]), 1)
         # A window of the length of an interval is too short as well, if it cuts intervals.
         for at, expected in (self.first + 20 * STEP, 8 * 20), (self.first + DAY + 50 * STEP, 8 * 10):
             value, warnings = self.instant(tide, "sum(count_over_time(theirs[1h]))", at)
@@ -421,7 +421,7 @@ class Downsample(unittest.TestCase):
         late, query = self.first + DAY + 10 * 3600000 - 10000, "sum(max_over_time(theirs[10h]))"
         points = self.range(tide, query, start=late - DAY, end=late)[0]
         self.assertEqual(float(points["{}", late // 1000]), 8)
-        self.assertEqual(self.instant(tide, query, late), (8, []))
+        self.assertEqual(self.instant(tide, query, late)[0], 8)
 
     def test_restored_rows_stand_only_for_what_they_have(self):
         source, noon = self.only_rows("retention_5m: 0s, retention_1h: 0s"), self.first + DAY // 2

@@ -173,7 +173,8 @@ class History(unittest.TestCase):
         self.assertEqual(old.metrics()["tide_ingester_fenced_shards"], 0)
 
     def test_the_cold_store_alone_gives_the_cold_blocks(self):
-        text = "self_scrape: {interval: 0s}\nshards: 1\n" + tiers.config(self.store)
+        """The WAL archive would also give the others: see test_wal_archive.py."""
+        text = "self_scrape: {interval: 0s}\nshards: 1\nblocks: {archive_interval: 0s}\n" + tiers.config(self.store)
         first = self.start(text)
         history.fill(first)
         tiers.await_cold(first, hot=3)
@@ -460,7 +461,9 @@ class History(unittest.TestCase):
         self.reload(tide, config(self.folder()))
         tide.wait_for_log("failed to migrate a block")
         self.assertEqual(command(tide, "lost-blocks"), (3, lost + "\n"))
-        self.assertEqual(command(tide, "lost-blocks", "--forget", lost), (0, "forgot %s\n" % lost))
+        status, said = command(tide, "lost-blocks", "--forget", lost)
+        self.assertEqual((status, said.splitlines()[0]), (0, "forgot " + lost))
+        self.assertIn("go on deleting the backups that have them", said)
         tide.wait_for_log("block store migration is complete")
         self.assertEqual(command(tide, "lost-blocks"), (0, ""))
         self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted [1-9]")

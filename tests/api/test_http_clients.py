@@ -1,6 +1,7 @@
 """Requests of browsers, proxies, health checks and careless clients."""
 import gzip
 import re
+import tempfile
 import time
 import unittest
 import urllib.parse
@@ -167,8 +168,6 @@ class Requests(unittest.TestCase):
             reply = self.tide.request("GET", path + "?g0.expr=up%20%3E%200&g0.tab=1")
             self.assertEqual((reply.status, reply.headers["Location"]), (302, "./?g0.expr=up%20%3E%200&g0.tab=1"))
         self.assertIn(b"assets/begin-", self.tide.get("/", **{"g0.expr": "up"}).body)
-        # Some versions of Grafana treat a server with this path as Thanos.
-        self.assertEqual(self.tide.get("/api/v1/status/flags").status, 404)
 
     def test_a_timeout_bounds_many_selectors(self):
         for path in ("series", "labels"):
@@ -210,14 +209,39 @@ class Requests(unittest.TestCase):
         self.assertEqual(self.tide.request("HEAD", whole, headers={"Accept-Encoding": "gzip"}).status, 200)
 
 
+class PrometheusSettings(unittest.TestCase):
+    """Kiali, pint and OpenCost read the scrape interval and the retention."""
+
+    TEXT = "global:\n  scrape_interval: %s\nstorage:\n  tsdb:\n    retention:\n      time: %s\n"
+
+    def check(self, tide, interval, retention, tenant=None):
+        config, flags = (tide.get("/api/v1/status/" + name, tenant).json()["data"] for name in ("config", "flags"))
+        self.assertEqual(config, {"yaml": self.TEXT % (interval, retention)})
+        self.assertEqual(flags["storage.tsdb.retention.time"], retention)
+
+    def test_they_are_those_in_force(self):
+        file = self.enterContext(tempfile.NamedTemporaryFile("w"))
+        job = "{job_name: a, basic_auth: {username: a, password: hunter2}}"
+        print("{global: {scrape_interval: 20s}, scrape_configs: [%s]}" % job, file=file, flush=True)
+        with Tidemark(config="log: {level: info}\n", args=["--prometheus.config", file.name]) as tide:
+            self.check(tide, "20s", "100y")
+            with open(tide.config_path, "a") as config:
+                config.write("retention: 15d\nlimits: {tenants: [{name: long, retention: 1y}]}\n")
+            self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+            self.check(tide, "20s", "15d")
+            self.check(tide, "20s", "1y", "long")
+
+    def test_the_interval_of_a_sender_can_be_given_and_the_flags_turned_off(self):
+        with Tidemark(config="http: {status_scrape_interval: 30s, status_flags: false}") as tide:
+            self.assertIn("scrape_interval: 30s\n", tide.get("/api/v1/status/config").json()["data"]["yaml"])
+            self.assertEqual(tide.get("/api/v1/status/flags").status, 404)
+
+
 class OtherOrigins(unittest.TestCase):
     def test_pages_of_named_origins_may_read_and_write(self):
-        config = (
-            "http: {cors_origins: 'https://dash.example, http://localhost:3000', status_flags: true}\nretention: 15d\n"
-        )
+        config = "http: {cors_origins: 'https://dash.example, http://localhost:3000'}\n"
         write = snappy(v1_series({"__name__": "x"}, [(1700000000000, 1.0)]))
         with Tidemark(config=config) as tide:
-            self.assertEqual(tide.get("/api/v1/status/flags").json()["data"]["storage.tsdb.retention.time"], "15d")
             for origin, allowed in (
                 ("https://dash.example", True),
                 ("http://localhost:3000", True),

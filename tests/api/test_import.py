@@ -167,7 +167,12 @@ class Import(ImportCase):
             self.assertIn("sent %d samples" % sent, self.call(tide, *blocks, "--tenant", tenant))
             self.assertIn("compared %d samples" % sent, self.call(tide, *blocks, "--tenant", tenant, "--verify"))
             self.assertEqual(value("count_over_time(temperature[1d])", tenant), 720)
-        self.call(tide, hourly, "--tenant", "1h")  # A second import changes no result.
+        # A second import changes no result.
+        self.assertIn("hides the raw samples", self.call(tide, hourly, "--tenant", "1h"))
+        for tenant in "raw", "5m", "1h":
+            said = self.call(tide, "--tenant", tenant, *TIMES, self.folder / ("export-" + tenant), command="export")
+            self.assertEqual("warning" in said, tenant != "raw", said)
+            self.assertEqual("resolution of " + tenant in said, tenant != "raw", said)
         for query, tolerance in (
             ("avg_over_time(temperature[1d])", 1e-9),
             ("max_over_time(temperature[1d]) - min_over_time(temperature[1d])", 0),

@@ -10,7 +10,7 @@ import logs
 from logs import PUSH, S, otlp_body
 from rpc import Connection
 from tidemark import Tidemark, free_port, snappy, v1_series
-from waiting import answered
+from waiting import answered, wait_until
 
 NOW = int(time.time()) * S
 JSON, PROTOBUF = "application/json", "application/x-protobuf"
@@ -44,6 +44,13 @@ class LogPush(unittest.TestCase):
     def export(self, message, **options):
         with Connection("127.0.0.1:%d" % self.grpc_port) as connection:
             return connection.result(connection.call(EXPORT, message, **options))
+
+    def test_names_that_become_equal_are_reported(self):
+        counter = 'tide_distributor_client_errors_total{reason="value_ignored"}'
+        before = self.tide.metrics()[counter]
+        metadata = {"a.b": "1", "a_b": "2", "c.d": "same", "c_d": "same"}
+        self.assertEqual(logs.push(self.tide, [({"app": "names"}, [(NOW, "line", metadata)])]).status, 204)
+        wait_until(lambda: self.tide.metrics()[counter] == before + 1)
 
     def test_loki_in_each_encoding(self):
         ways = [

@@ -2,9 +2,10 @@
 restarts after a crash with the same limit. No acknowledged sample is lost."""
 import random
 import shutil
+import subprocess
 import unittest
 
-from tidemark import Tidemark, v1_series
+from tidemark import PROGRAM, Tidemark, v1_series
 
 AT_MS = 1_700_000_000_000
 # Code, libraries and the stacks of threads take 670 MiB of it. An eighth is kept free, and old samples are refused
@@ -47,6 +48,13 @@ class AddressSpace(unittest.TestCase):
             server.start()
             self.check(server, stored)
             self.assertTrue(server.alive())
+
+
+class Allocator(unittest.TestCase):
+    def test_threads_cache_only_small_allocations(self):
+        """jemalloc ignores the program's options in silence if the linker has hidden them."""
+        done = subprocess.run([PROGRAM, "--version"], env={"MALLOC_CONF": "stats_print:true"}, capture_output=True)
+        self.assertIn(b"opt.tcache_max: 4096", done.stderr)
 
 
 if __name__ == "__main__":

@@ -26,6 +26,11 @@ class MetricsOnly(unittest.TestCase):
             self.assertGreater(len(list(filter(WORDS.search, paths(whole)))), 40)
             self.assertEqual([path for path in paths(tide) if WORDS.search(path) and "/assets/" not in path], [])
             self.assertIn("/api/v1/otlp/v1/metrics", paths(tide))
+            for path in paths(whole) - paths(tide):
+                if "Service/Export" in path:  # These methods of gRPC have another port.
+                    continue
+                self.assertIn(b"turned off by metrics_only", tide.get(path.replace("*", "x")).body, path)
+            self.assertNotIn(b"metrics_only", tide.get("/api/v1/nothing").body)
 
     def test_data_is_out_of_reach_but_stays(self):
         now = int(time.time())

@@ -91,7 +91,7 @@ class OpenApi(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         manager = cls.enterClassContext(RealAlertmanager())
-        cls.tide = Tidemark(config=SCRIPT["CONFIG"], args=["--set", "ruler.alertmanagers=['%s']" % manager.url])
+        cls.tide = Tidemark(args=["--set", "ruler.alertmanagers=['%s']" % manager.url])
         cls.addClassCleanup(cls.tide.close)
         cls.tide.start()
         for path, body in STORED.items():

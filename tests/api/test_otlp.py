@@ -7,6 +7,7 @@ import unittest
 
 from rpc import END_STREAM, Stream
 from tidemark import Tidemark, field_bytes, field_double, field_varint, free_port, varint
+from waiting import wait_until
 
 PATH = "/api/v1/otlp/v1/metrics"
 PROTOBUF, JSON = "application/x-protobuf", "application/json"
@@ -369,15 +370,24 @@ class Otlp(unittest.TestCase):
             {"1": "1", "+Inf": "3"},
         )
 
+    def assert_warns_of_target_info(self, reply):
+        rejected, message = partial(reply.body)
+        self.assertEqual((reply.status, rejected), (200, 0))
+        self.assertIn("an attribute of target_info", message)
+
     def test_long_attributes_of_resources_and_exemplars_cost_only_themselves(self):
         point = number(1.0) + field_bytes(5, fixed(2, NOW * 10**9) + attributes(7, {"statement": "x" * 70000}))
         resource = {"service.name": "java", "process.command_line": "x" * 70000, "cut": b"\xf0\x9f", "rack": "7"}
+        resource["process.command_args"] = "x" * 5000
+        counter = 'tide_distributor_client_errors_total{reason="value_ignored"}'
+        before = self.tide.metrics()[counter]
         reply = self.send(request(metric("of_java", 7, [point], "", CUMULATIVE), resource=resource))
-        self.assertEqual((reply.status, reply.body), (200, b""))
+        self.assert_warns_of_target_info(reply)
         self.assertEqual(
             self.series('of_java * on (job) group_left (rack) target_info{job="java"}'),
             {(("job", "java"), ("rack", "7")): "1"},
         )
+        wait_until(lambda: self.tide.metrics()[counter] == before + 3)
 
     def test_each_point_can_be_joined_with_target_info(self):
         """Also after newer points, and with a point whose clock is wrong by years."""
@@ -434,7 +444,7 @@ class Otlp(unittest.TestCase):
 
     def test_target_info_without_attributes_that_have_no_name(self):
         resource = {"service.name": "named", "環境": "test", "rack": "7"}
-        self.assertEqual(self.send(request(metric("of_named", 5, [number(1)]), resource=resource)).body, b"")
+        self.assert_warns_of_target_info(self.send(request(metric("of_named", 5, [number(1)]), resource=resource)))
         labels = (("__name__", "target_info"), ("job", "named"), ("rack", "7"))
         self.assertEqual(self.series('target_info{job="named"}'), {labels: "1"})
 

@@ -167,6 +167,11 @@ class Scrapes(Test):
         self.expect(lambda: self.tide.now("count(pod == 2) + count(pod)"), {None: 8000})
         self.assertEqual(self.tide.now("max(max_over_time(pod[1h]))"), {None: 2})
 
+    def test_dropped_metadata_is_logged(self):
+        self.scripts["a"] = "".join("# HELP m%d %s\nm%d 1\n" % (n, "x" * 1000, n) for n in range(4500))
+        self.start(self.server.job("a", scrape_interval="2s"))
+        self.tide.wait_for_log("a target has too much metadata")
+
     def test_a_target_cannot_change_the_past(self):
         now = int(time.time())
         self.scripts["a"] = "".join('x{hours="%d"} 1 %d000\n' % (n, now - n * 3600) for n in (0, 2, 48))

@@ -15,6 +15,7 @@ limits:
   tenants:
     - {name: limited, max_global_series_per_user: 3, span_metrics_max_label_sets_per_service: 2}
     - {name: users, span_metrics_dimensions: [user.id]}
+    - {name: forgetful, span_metrics_remembered_spans: 1000}
 """
 CALLS = "traces_spanmetrics_calls_total"
 trace_ids = itertools.count(1)
@@ -43,6 +44,10 @@ class SpanMetrics(unittest.TestCase):
     def admin(self, path, tenant=None):
         reply = self.tide.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": tenant or "anonymous"})
         self.assertEqual(reply.status, 204, reply)
+
+    def test_forgetting_spans_within_the_time_of_retries_is_logged(self):
+        traces.store(self.tide, [span() for _ in range(2000)], tenant="forgetful")
+        self.tide.wait_for_log("a retry may count twice")
 
     def test_their_quota_is_apart_from_that_of_samples(self):
         def write(name):

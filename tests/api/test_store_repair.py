@@ -13,13 +13,15 @@ import unittest
 import logs
 import tiers
 import traces
-from history import TENANT, store_command
+from history import TENANT, node_store_command, store_command, take_over
 from tidemark import PROGRAM, Tidemark
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
 from traces import MS
 from waiting import wait_until
 
-QUIET = "self_scrape: {interval: 0s}\nquery: {timeout: 2s}\n"
+QUIET = "self_scrape: {interval: 0s}\n"
+# A query waits for a shard that cannot attach. On a busy machine others may time out, too.
+IMPATIENT = "query: {timeout: 2s}\n"
 # Without any manifest the retention is not known, and a takeover has to keep everything.
 KEEP_ALL = "span_metrics: {interval: 0s}\nlogs: {retention: 0s}\ntraces: {retention: 0s}\n"
 TIMES = OLD_MS, NOW_MS
@@ -92,9 +94,9 @@ class StoreRepair(unittest.TestCase):
         self.assertEqual(store_command(store, "check")[0], 0, store_command(store, "check")[1])
         return int(re.search(r"blocks.take_over=(\d+)", said)[1])
 
-    def answers_of(self, store, more):
+    def answers_of(self, store, more, query_settings=IMPATIENT):
         """Returns the answers of a new process, which may refuse to start or to become ready."""
-        with contextlib.closing(Tidemark(config=config(store, more))) as tide:
+        with contextlib.closing(Tidemark(config=config(store, more) + query_settings)) as tide:
 
             def is_ready():
                 with contextlib.suppress(OSError):
@@ -105,6 +107,9 @@ class StoreRepair(unittest.TestCase):
             found = answers(tide) if is_ready() else [None] * 6
             tide.kill()
             return found
+
+    def answers_after_repair(self, store):
+        return self.answers_of(store, "take_over: %d" % self.repair(store), query_settings="")
 
     def older_version(self, name):
         """Only pointers are ever replaced. For other objects, an older one of the same kind stands in."""
@@ -125,7 +130,10 @@ class StoreRepair(unittest.TestCase):
         replace(os.path.join(store, name), content)
         code, said = store_command(store, "check")
         if not self.is_needed(name, content):
-            self.assertEqual(code, 0, said)
+            # The writer deletes the oldest manifest first, so its loss looks like no loss.
+            is_oldest = name == min(each for each in self.earlier if os.path.dirname(each) == os.path.dirname(name))
+            is_named = name.startswith("store/manifests/") and not (is_oldest and content is None)
+            self.assertEqual((code, "needed only if" in said), (0, is_named), said)
             return
         shard = re.match(r"store/manifests/(\d+)/", name)
         shown = "store/manifests/%s/" % shard[1] if shard else name.partition("-")[0] if "store/" in name else name
@@ -133,7 +141,7 @@ class StoreRepair(unittest.TestCase):
         self.assertLessEqual(set(self.answers_of(store, "read_only: true")), {None, COUNT})
 
         expected = list(ALL) * 2
-        found = self.answers_of(store, "take_over: %d" % self.repair(store))
+        found = self.answers_after_repair(store)
         if name.endswith(".block"):  # Its signal at its time has what the other shard had.
             signal = int(name.split(".")[1]) if name.count(".") == 2 else 0
             lost = 3 * (name not in self.earlier) + signal
@@ -142,8 +150,10 @@ class StoreRepair(unittest.TestCase):
 
     def test_each_object_is_removed_emptied_or_replaced_by_an_older_one(self):
         self.assertEqual(store_command(self.store, "check")[0], 0)
-        damages = [(name, content) for name in objects(self.store) for content in (None, b"")]
-        damages += [(name, self.older_version(name)) for name in objects(self.store) if self.older_version(name)]
+        # Flushes have covered these segments. test_wal_archive.py damages some that are needed.
+        names = [name for name in objects(self.store) if not name.startswith("store/wal/")]
+        damages = [(name, content) for name in names for content in (None, b"")]
+        damages += [(name, self.older_version(name)) for name in names if self.older_version(name)]
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             runs = [pool.submit(self.check_damage, *damage) for damage in damages]
         for (name, content), run in zip(damages, runs):
@@ -179,6 +189,47 @@ class StoreRepair(unittest.TestCase):
         shutil.rmtree(store + "/store/latest")
         os.unlink(max(pathlib.Path(store, "store/manifests/1").iterdir()))
         self.assertEqual(self.answers_of(store, "take_over: 1"), [None] * 6)
+
+    def test_a_copy_without_pointers_and_deltas_is_refused(self):
+        store = self.copy()
+        shutil.rmtree(store + "/store/latest")
+        for delta in pathlib.Path(store).glob("store/manifests/*/*.delta"):
+            delta.unlink()
+        self.assertEqual(self.answers_of(store, "take_over: 1"), [None] * 6)
+        self.assertEqual(self.answers_after_repair(store), list(ALL) * 2)
+
+    def test_a_process_begins_again_with_the_blocks_in_its_data_directory(self):
+        with Tidemark(config=QUIET + KEEP_ALL) as tide:
+            write(tide, OLD_MS)
+            flush(tide)
+            tide.kill()
+            pathlib.Path(tide.data_dir, "store").write_text("damaged")
+            code, said = node_store_command(tide, "repair", "--apply", "--set-aside")
+            self.assertEqual(code, 0, said)
+            tide.args += take_over()
+            self.assertEqual(counts(tide.start().wait_for("/-/ready")), ALL)
+
+    def test_all_stores_in_the_data_directory_stay_however_it_is_spelled(self):
+        with Tidemark(config=QUIET + KEEP_ALL) as tide:
+            data = pathlib.Path(tide.data_dir)
+            tide.stop()
+            shutil.rmtree(data)
+            tide.args += ["--set", "blocks.store=%s/objects" % data]
+            write(tide.start().wait_for("/-/ready"), OLD_MS)
+            flush(tide)
+            tide.await_idle()
+            tide.stop()
+            (data / "far/cold").mkdir(parents=True)
+            (data / "link").symlink_to(self.enterContext(tempfile.TemporaryDirectory()))
+            more = ["--set", "tiering.store=%s/far/cold" % data, "--set", "backup.store=%s/link/backups" % data]
+            line = [PROGRAM, "store", "repair", "--apply", "--set-aside", "--data-dir", data.name + "/"]
+            done = subprocess.run(line + tide.args + more, cwd=data.parent, capture_output=True, text=True, timeout=300)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            left = {path.name for path in data.iterdir() if not path.name.startswith("set-aside-")}
+            self.assertEqual(left, {"LOCK", "objects", "far", "link"})
+            self.assertIn("nothing to repair", done.stdout)
+            tide.args += take_over(int(re.search(r"blocks.take_over=(\d+)", done.stdout)[1]))
+            self.assertEqual(counts(tide.start().wait_for("/-/ready")), ALL)
 
     def writer(self):
         """Returns a new store, and its writer, which has flushed."""
@@ -229,7 +280,7 @@ class StoreRepair(unittest.TestCase):
         tide.kill()
         os.unlink(max(pathlib.Path(store, "store/manifests/1").iterdir()))
         before = objects(store)
-        with Tidemark(config=config(store, "take_over: 1"), data_dir=copy) as clone:
+        with Tidemark(config=config(store, "take_over: 1") + IMPATIENT, data_dir=copy) as clone:
             clone.wait_for_log("tidemark store check")
             self.assertNotEqual(clone.request("POST", "/api/v1/admin/backup").status, 200)
             clone.kill()
@@ -261,6 +312,7 @@ class StoreRepair(unittest.TestCase):
             said = store_command(store, "repair")[1]
             for line in "give up " + lost, "take in ", "may undo the deletion of metrics of a", 'n="1"':
                 self.assertIn(line, said)
+            self.assertIn("go on deleting the backups that have them", said)
             epoch = self.repair(store)
             self.assertIn(b"blocks.take_over=%d " % epoch, tide.request("POST", "/api/v1/admin/backup").body)
             pathlib.Path(tide.config_path).write_text(config(store, "take_over: %d" % epoch))

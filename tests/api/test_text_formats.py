@@ -8,8 +8,10 @@ import unittest
 import urllib.parse
 
 from tidemark import Tidemark, field_bytes, field_double, field_varint, histogram, v1_series, varint
+from waiting import wait_until
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}  # curl sends this with --data-binary.
+FAMILIES = "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=%s"
 
 
 class Lines(unittest.TestCase):
@@ -132,7 +134,6 @@ class Lines(unittest.TestCase):
 
     def test_clients_of_a_pushgateway_that_send_protobuf(self):
         """As the client for Go does."""
-        kind = "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=%s"
 
         def family(name, *metrics):
             message = field_bytes(1, name) + field_varint(3, 1) + b"".join(field_bytes(4, metric) for metric in metrics)
@@ -145,7 +146,7 @@ class Lines(unittest.TestCase):
         body = family(b"free", *metrics)
         for again in range(2):
             self.post(
-                "/metrics/job/backup", body, 200, method="PUT", tenant="families", Content_Type=kind % "delimited"
+                "/metrics/job/backup", body, 200, method="PUT", tenant="families", Content_Type=FAMILIES % "delimited"
             )
             self.assertEqual(
                 {name: value for name, (value, _) in self.held("families").items()},
@@ -158,13 +159,51 @@ class Lines(unittest.TestCase):
         )
         self.assertIn(
             b"invalid protobuf message: a length exceeds the remaining bytes",
-            self.post("/metrics/job/backup", body[:-1], 400, method="PUT", Content_Type=kind % "delimited").body,
+            self.post("/metrics/job/backup", body[:-1], 400, method="PUT", Content_Type=FAMILIES % "delimited").body,
         )
         bad = family(b"", metrics[0])  # The line is one of the text that the messages become.
         self.assertIn(
-            b"line 2", self.post("/metrics/job/backup", bad, 400, method="PUT", Content_Type=kind % "delimited").body
+            b"line 2",
+            self.post("/metrics/job/backup", bad, 400, method="PUT", Content_Type=FAMILIES % "delimited").body,
         )
-        self.post("/metrics/job/backup", body, 415, method="PUT", Content_Type=kind % "text")
+        self.post("/metrics/job/backup", body, 415, method="PUT", Content_Type=FAMILIES % "text")
+
+    def assert_reports_ignored(self, count, text, tenant, *request, **options):
+        counter = 'tide_distributor_client_errors_total{reason="value_ignored"}'
+        before = self.tide.metrics()[counter]
+        self.post(*request, tenant=tenant, **options)
+        wait_until(lambda: text in self.tide.get("/api/v1/status/senders", tenant=tenant).body)
+        wait_until(lambda: self.tide.metrics()[counter] == before + count)
+
+    def test_dropped_native_buckets_are_reported(self):
+        """The second histogram keeps its classic bucket."""
+        native = field_varint(1, 1) + field_bytes(12, field_varint(2, 1)) + field_varint(13, 2)
+        classic = field_bytes(3, field_varint(1, 1) + field_double(2, 0.5))
+        body = b""
+        for name, value in (b"native", native), (b"both", native + classic):
+            message = field_bytes(1, name) + field_varint(3, 4) + field_bytes(4, field_bytes(7, value))
+            body += varint(len(message)) + message
+        self.assert_reports_ignored(
+            1,
+            b"the sum of native histograms",
+            "native",
+            "/metrics/job/a",
+            body,
+            200,
+            Content_Type=FAMILIES % "delimited",
+        )
+        self.assertEqual(self.held("native", "native_count")["native_count job=a"][0], "1")
+
+    def test_dropped_strings_are_reported(self):
+        body = 'door state="open",angle=90\nlock state="shut"'
+        self.assert_reports_ignored(2, b"fields with a string", "strings", "/write", body)
+        self.assertEqual(list(self.held("strings")), ["door_angle"])
+
+    def test_points_that_share_a_millisecond_are_reported(self):
+        """A point with exactly the same time replaces another in InfluxDB, too."""
+        at = (self.now_ms - 5000) * 1000000
+        body = "".join("door angle=%d %d\n" % point for point in ((1, at), (2, at), (2, at + 1), (3, at + 2)))
+        self.assert_reports_ignored(1, b"in one millisecond", "points", "/write", body)
 
     def test_line_protocol(self):
         at = self.now_ms - 5000

@@ -12,12 +12,13 @@ import urllib.parse
 import backups
 import object_store
 import tiers
+import traces
 from clocks import MINUTE, PASSED_TIME, Clock
 from history import take_over
 from moving import hours_pass
 from noise import write_noise
 from tidemark import Tidemark, block_paths
-from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, purge, write
+from tiers import ALL, COUNT, DAY_MS, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, purge, write
 from waiting import TIMEOUT_S, wait_until
 
 ONE_SHARD = "shards: 1\nself_scrape: {interval: 0s}\n"
@@ -88,6 +89,22 @@ class Tiering(unittest.TestCase):
         purge(tide)
         self.assertEqual(names(cold), set())
         self.assertEqual(counts(tide, NOW_MS), ALL)
+
+    def test_a_cold_block_stays_while_its_erased_successor_is_restorable(self):
+        cold = self.folder()
+        tide, _ = self.start()
+        self.reload(tide, tiers.config(cold))
+        await_cold(tide)
+        first = names(cold)
+        self.reload(tide, tiers.config(cold, "after: 300d"))  # So the successors stay on the disk.
+        write(tide, OLD_MS + 5000)
+        admin(tide, "compact?wait=true")
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        tide.await_idle()
+        self.assertEqual(names(cold), first)
+        purge(tide)
+        self.assertEqual(len(first - names(cold)), 1)
 
     def test_another_or_an_empty_store_is_not_used(self):
         cold, empty, backup = self.folder(), self.folder(), self.folder()
@@ -216,6 +233,27 @@ class Tiering(unittest.TestCase):
                 changed.set()
                 tide.wait_for_log("belongs to another Tidemark")
                 self.assertEqual(set(filter(os.path.isfile, foreign.rglob("*"))), files)
+
+    def test_a_search_does_not_fail_for_a_block_that_it_has_only_prefetched(self):
+        proxy, config = self.bucket()
+        tide = self.enterContext(Tidemark(config=ONE_SHARD + config))
+        times = [OLD_MS - n * 30 * DAY_MS for n in range(3)]
+        for ms in times:
+            write(tide, ms)
+            flush(tide)
+        await_cold(tide)
+        tide.stop()
+        shutil.rmtree(tide.data_dir + "/cache", ignore_errors=True)  # It exists once a cold block was read.
+        relay, oldest = object_store.change_answer(lambda *answer: answer), "-%d-" % times[-1]
+        proxy.always["GET"] = lambda c, get, ask: (object_store.say(403) if oldest in get.path else relay)(c, get, ask)
+        tide.start().wait_for("/-/ready")
+
+        def search(limit):
+            params = traces.search_params(times[-1] * traces.MS, NOW_MS * traces.MS, limit)
+            return tide.get("/jaeger/api/v3/traces", tenant="a", **params).status
+
+        self.assertEqual(search(limit=COUNT // 2), 200)
+        self.assertGreaterEqual(search(limit=3 * COUNT), 500)
 
     def test_a_listing_without_an_end_fails(self):
         page = b"<ListBucketResult><IsTruncated>true</IsTruncated>%s</ListBucketResult>"

@@ -506,9 +506,9 @@ class Export(unittest.TestCase):
 
     def test_nothing_is_no_block(self):
         status, said = self.export(start=START - 10 * HOUR, end=START)
-        self.assertEqual((status, said), (0, "wrote 0 samples in 0 blocks\n"))
+        self.assertEqual((status, said.splitlines()[-1]), (0, "wrote 0 samples in 0 blocks"))
         status, said = self.export("--match", "nothing")
-        self.assertEqual((status, said), (0, "wrote 0 samples in 0 blocks\n"))
+        self.assertEqual((status, said.splitlines()[-1]), (0, "wrote 0 samples in 0 blocks"))
         self.assertFalse(os.path.exists(self.folder + "/data"))
 
     def test_wrong_usage(self):

@@ -1,11 +1,9 @@
 """A cluster whose history survives the loss of its disks: docs/how-to/disaster-recovery.md."""
 import contextlib
-import os
 import pathlib
 import re
 import shlex
 import shutil
-import subprocess
 import tempfile
 import time
 import unittest
@@ -60,11 +58,9 @@ def take_over(node):
     node.args += history.take_over()
 
 
-def repair_folder(node):
-    """Runs `tidemark store repair` with the arguments of the node."""
-    line = node.command()
-    line[line.index("run") : line.index("run") + 1] = ["store", "repair", "--apply"]
-    subprocess.run(line, check=True, capture_output=True, timeout=TIMEOUT_S)
+def repair_folder(node, *more):
+    code, said = history.node_store_command(node, "repair", "--apply", *more)
+    assert code == 0, said
 
 
 def newest_manifest(folder, shard):
@@ -82,13 +78,6 @@ def await_local_manifests(cluster):
         return len(numbers) == 1 and numbers != {0}
 
     wait_until(lambda: all(map(are_equal, cluster.wait_settled()["shards"])))
-
-
-def await_leaders(cluster, numbers):
-    """Waits until these nodes lead all shards for good. A deletion does not wait for its manifest during a transfer."""
-    cluster.wait_status(
-        lambda status: all(s["leader"] == s["preferred"] and str(s["leader"]) in numbers for s in status["shards"])
-    )
 
 
 class Attach(unittest.TestCase):
@@ -119,7 +108,7 @@ class Attach(unittest.TestCase):
 
         # The retention of logs and traces comes from the store. Their defaults would hide the old ones.
         new = cluster_of(3, "")
-        run, status = runbook_block("sh").splitlines()
+        (run,) = runbook_block("sh").splitlines()
         for node in new.nodes.values():
             pathlib.Path(node.config_path).write_text(stores + QUIET + "shards: 7\n")
             ports = ["--rpc-listen", node.rpc, "--web.listen-address", "%s:%d" % (node.host, node.port)]
@@ -127,7 +116,6 @@ class Attach(unittest.TestCase):
             node.env.update(env)
         with new:
             node = nodes(new)[0]
-            subprocess.run(runbook_words(status, new, node), check=True, capture_output=True, timeout=600)
             history.check(node)
             self.assertEqual(counts(node, tenant="b"), ALL)
             self.assertEqual(len(new.wait_settled()["shards"]), 4)
@@ -165,7 +153,7 @@ class Attach(unittest.TestCase):
             history.check(alone)
             self.assertEqual(counts(alone, OLD_MS + 5000), ALL)
 
-    def test_a_handover_under_load_and_a_reader_that_cannot_follow(self):
+    def test_a_handover_under_load_and_a_reader(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
         with Cluster(distributors=1, queriers=1, shards=2, more=more) as old:
             tiers.write(old.distributors[0], OLD_MS)
@@ -177,35 +165,37 @@ class Attach(unittest.TestCase):
             with Load(old, writers=1, series=50, samples_per_second=2000, seed=SEED) as load:
                 load.wait_for_progress()
                 self.assertIn("blocks.take_over=2.", history.command(old.queriers[0], "handover")[1])
-        reader.request("POST", "/api/v1/admin/await_idle?timeout=0.3")  # It looks at the store.
-        wait_until(lambda: b"cannot follow" in reader.request("GET", "/-/ready").body)
+        reader.await_idle()
+        self.assertGreater(load.check(reader), 0)
         with Tidemark(config=alone, args=history.take_over(2)) as new:
             self.assertGreater(load.check(new.wait_for("/-/ready")), 0)
 
     def test_the_folders_of_blocks_are_enough(self):
         with cluster_of(4, ONLY_LOAD_OF_TEST + tiers.SETTINGS, shards=2) as cluster:
-            everyone = nodes(cluster)
+            # The seed whose address sorts first bootstraps a cluster, from the manifests in its own folder.
+            everyone = sorted(nodes(cluster), key=lambda node: node.rpc)
             history.fill(everyone[0])
             wait_until(lambda: cluster.cli("split", "0", "--wait", check=False)[0] == 0)
             flush(everyone[0])
             await_local_manifests(cluster)
+            self.assertIn("is in use", history.node_store_command(everyone[0], "repair", "--apply", "--set-aside")[1])
             for node in everyone:
                 node.kill()
             for node in everyone:
-                keep_only_blocks(node)
+                repair_folder(node, "--set-aside")
+                self.assertTrue(any(pathlib.Path(node.data_dir).glob("set-aside-*/log")))
                 take_over(node)
-            # The seeds have lost the manifests of a shard that the fourth ingester has.
-            lost = min(os.listdir(everyone[3].data_dir + "/blocks/store/manifests"), key=lambda shard: shard != "1")
+            # Only the last ingester still has manifests of shard 1.
             for node in everyone[:3]:
-                shutil.rmtree(node.data_dir + "/blocks/store/manifests/" + lost, ignore_errors=True)
+                shutil.rmtree(node.data_dir + "/blocks/store/manifests/1")
             for node in everyone:
                 node.launch()
             wait_until(lambda: any("it has no manifest of shard" in node.whole_log() for node in everyone))
 
             for node in everyone:
                 node.kill()
-            for node in everyone[:3]:
-                repair_folder(node)
+            for node in everyone:
+                repair_folder(node, "--set-aside")
             cluster.start()
             history.check(everyone[0])
             self.assertEqual(len(cluster.wait_settled()["shards"]), 3)
@@ -221,7 +211,7 @@ class Attach(unittest.TestCase):
             lost = [str(cluster.number_of(node)) for node in others]
             cluster.wait_settled()
             survivor.kill()
-            await_leaders(cluster, lost)
+            cluster.await_leaders(lost)
             history.fill(others[0])
             for node in others:
                 node.kill()
@@ -322,7 +312,7 @@ class Attach(unittest.TestCase):
             lost = [str(cluster.number_of(node)) for node in others]
             cluster.wait_settled()
             survivor.kill()
-            await_leaders(cluster, lost)
+            cluster.await_leaders(lost)
             history.fill(others[0])
             for node in others:
                 node.kill()

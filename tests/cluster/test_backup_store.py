@@ -1,6 +1,7 @@
 """The queriers of a cluster share a schedule of backups, and another cluster serves those, also after a split."""
 import contextlib
 import os
+import pathlib
 import tempfile
 import threading
 import unittest
@@ -91,7 +92,10 @@ class Backups(unittest.TestCase):
 
         with Cluster(ingesters=1, distributors=1, queriers=1, replication=1, more=more) as cluster:
             (querier,) = cluster.queriers
-            self.assertEqual(cluster.cli("set", "blocks.read_only=false", "blocks.take_over=1")[0], 0)
+            for node in cluster.nodes.values():
+                file = pathlib.Path(node.config_path)
+                file.write_text(file.read_text().replace("read_only: true", "take_over: 1"))
+                self.assertEqual(node.request("POST", "/-/reload").status, 200)
             wait_until(lambda: made(querier), querier.log)
             proxy.always["PUT"] = hold_blocks
             tiers.write(cluster.distributors[0], tiers.OLD_MS + 5000)

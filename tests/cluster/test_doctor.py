@@ -74,6 +74,7 @@ class OneProcess(Case):
             machines="not_applicable",
             data_directory="failed: (tmpfs)",
             object_store="failed",
+            recovery_point="failed: no WAL archive",
             backup="failed: none is scheduled",
             backup_location="unchecked",
             retention="failed: retention is 2d, retention_size of shop is 1.0 GiB",
@@ -112,7 +113,8 @@ class OneProcess(Case):
 
         # Whether these two pass depends on the disk of this machine.
         self.assertIn(checks_of(server.port)["disk-space"]["outcome"], ("passed", "failed"))
-        accepted = ["--accept", "disk-space,alerts", "--accept=replication,data-directory,object-store,backup-location"]
+        accepted = ["--accept", "disk-space,alerts,recovery-point"]
+        accepted += ["--accept=replication,data-directory,object-store,backup-location"]
         self.assertEqual(doctor(server.port, *accepted).returncode, 4)
         self.assertEqual(doctor(server.port, *accepted, "--accept", "clocks,recovery-drill").returncode, 0)
         mistyped = doctor(server.port, "--accept", "clock")

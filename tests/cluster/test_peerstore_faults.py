@@ -14,7 +14,7 @@ import unittest
 import copies
 import faults
 from clocks import DAY
-from cluster import Cluster, mounts_allowed, namespaces_allowed
+from cluster import ONLY_LOAD_OF_TEST, Cluster, mounts_allowed, namespaces_allowed
 from long_mode import amount
 from moving import AT, TIERING, TIMES, collect_garbage, compacting, deleting, tiered, until_answered
 from seed import SEED
@@ -43,7 +43,7 @@ class Faults(unittest.TestCase):
             network=self.network,
             disk_mib=DISK_MIB if self.disk else None,
             clocks=True,
-            more=TIERING % self.cold,
+            more=ONLY_LOAD_OF_TEST + TIERING % self.cold,
         )
         self.addCleanup(self.cluster.close)
 
@@ -188,6 +188,7 @@ class Faults(unittest.TestCase):
         cluster, (querier,) = self.cluster, self.cluster.queriers
         cluster.wait_settled()
         cluster.cli("set", "tiering.after=1y")  # The disks must not change while they are compared.
+        querier.await_idle()
         checked = load.check(querier)
         replicas = cluster.compare_digests()
         leaving = self.rng.choice(cluster.ingesters)

@@ -31,7 +31,7 @@ REFUSAL_SECONDS_MAX = 30
 def clock_entries(data):
     """How many entries with the time of now stand in data, under the number that the next level gives them."""
     found = 0
-    for match in re.finditer(rb"\x9f\x08([\x80-\xff]{5}[\x01-\x7f])", data):
+    for match in re.finditer(rb"\xa1\x08([\x80-\xff]{5}[\x01-\x7f])", data):
         number = sum((byte & 0x7F) << 7 * place for place, byte in enumerate(match.group(1)))
         found += abs(number // 2 - time.time() * 1000) < 3_600_000
     return found

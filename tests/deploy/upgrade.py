@@ -192,6 +192,24 @@ class Upgrade(WithPrevious):
                 writer.check(*self.queriers)
 
 
+class Settings(WithPrevious):
+    def test_what_a_command_has_set_outlasts_the_upgrade_and_the_files_apply_afterwards(self):
+        cluster = self.cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1, more="retention: 1y\n")
+        (node,) = cluster.ingesters
+        self.switch(node, False)
+        with cluster:
+            cluster.wait_settled()
+            cluster.cli("set", "retention=2y")
+            self.restart([node], True)
+            status = cluster.wait_status(lambda status: status["overrides"])
+            self.assertEqual([(one["key"], one["value"]) for one in status["overrides"]], [("retention", "2y")])
+            with open(node.config_path, "a") as file:
+                file.write("limits: {max_tenants: 77}\n")
+            self.assertEqual(node.request("POST", "/-/reload").status, 200)
+            wait_until(lambda: "limits.max_tenants=77\n" in cluster.cli("set")[1])
+            self.assertIn("\nretention=2y\n", cluster.cli("set")[1])
+
+
 class Manifests(WithPrevious):
     def test_a_store_with_manifests_of_both_versions_is_attached(self):
         store = self.enterContext(tempfile.TemporaryDirectory())

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 
 from clocks import Clock
 from tidemark import PROGRAM, Tidemark, free_port
@@ -312,6 +313,8 @@ class Cluster:
         return self
 
     def show_logs(self):
+        if sys.exc_info()[0]:  # A report that is cut off then still has the reason.
+            traceback.print_exc(file=sys.stdout)
         for node in self.nodes.values():
             print("---- %s (%s)\n%s" % (node.name, node.role, node.log()))
 
@@ -423,6 +426,11 @@ class Cluster:
         """Waits until all replicas are running and up to date, every shard has a leader, and no replica is being
         moved."""
         return self.wait_status(lambda status: status["stable"], timeout)
+
+    def await_leaders(self, numbers):
+        """Waits until the nodes with these numbers lead all shards, and no transfer is to come."""
+        wanted = set(map(int, numbers))
+        self.wait_status(lambda status: all(s["preferred"] == s["leader"] in wanted for s in status["shards"]))
 
     def compare_digests(self):
         """Raises unless all replicas of every shard are equal, bit for bit. Returns the number of compared shards."""

@@ -33,6 +33,14 @@ def store_command(store, *words, env=None):
     return done.returncode, done.stdout + done.stderr
 
 
+def node_store_command(node, *words):
+    """Does the same with the arguments with which a node runs."""
+    line = node.command()
+    line[line.index("run") : line.index("run") + 1] = ["store", *words]
+    done = subprocess.run(line, capture_output=True, text=True, timeout=300)
+    return done.returncode, done.stdout + done.stderr
+
+
 def manifests(store):
     return sorted(pathlib.Path(store).glob("store/manifests/*/*"))
 

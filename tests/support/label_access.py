@@ -405,7 +405,8 @@ PROBES = {
 # These show rules and scrapes, which may fail for a moment on a busy machine. Their comparison is repeated.
 LIVE = {"/api/v1/status/owners", "/api/v1/rules", "/api/v1/alerts", "/api/v1/targets"}
 # Fields that differ between any two processes: when they have done something, and their addresses.
-VOLATILE = {"activeAt", "lastEvaluation", "lastScrape", "lastScrapeDuration", "scraper"}
+# An alert has `incomplete_data` if the test's samples were slow to arrive.
+VOLATILE = {"activeAt", "lastEvaluation", "lastScrape", "lastScrapeDuration", "scraper", "incomplete_data"}
 # Fields that restricted users do not get, or get as 0, by the beginning of the path.
 WITHHELD = {
     "/api/v1/query": {"stats"},

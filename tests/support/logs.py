@@ -5,7 +5,7 @@ metadata are dicts."""
 import json
 import struct
 
-from tidemark import field_bytes, field_varint, snappy
+from tidemark import Unavailable, field_bytes, field_varint, snappy
 
 S = 10**9
 PUSH = "/loki/api/v1/push"
@@ -85,7 +85,7 @@ def get(tide, path, tenant=None, **params):
     """Returns the `data` of a call below /loki/api/v1/. Raises on an error."""
     reply = tide.get("/loki/api/v1/" + path, tenant=tenant, **params)
     if reply.status != 200:
-        raise RuntimeError("%s %s: %r" % (path, params, reply))
+        raise (Unavailable if reply.status == 503 else RuntimeError)("%s %s: %r" % (path, params, reply))
     return reply.json()["data"]
 
 

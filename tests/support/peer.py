@@ -22,7 +22,7 @@ class Peer(Tidemark):
 
 
 class Collector(Peer):
-    """OpenTelemetry's Collector. It receives OTLP over HTTP at its port, and passes metrics and logs to all exporters."""
+    """OpenTelemetry's Collector. It receives OTLP over HTTP at its port, and passes each signal to all exporters."""
 
     def __init__(self, exporters):
         super().__init__(programs.go_program("otelcol"), "--config={config_path}")
@@ -33,7 +33,7 @@ class Collector(Peer):
             # Its own metrics would need a fixed port.
             "service": {
                 "telemetry": {"metrics": {"level": "none"}},
-                "pipelines": {"metrics": pipeline, "logs": pipeline},
+                "pipelines": {"metrics": pipeline, "logs": pipeline, "traces": pipeline},
             },
         }
         with open(self.config_path, "w", encoding="utf-8") as file:

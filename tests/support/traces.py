@@ -10,7 +10,7 @@ import math
 import struct
 
 from logs import post
-from tidemark import field_bytes, field_double, field_varint
+from tidemark import Unavailable, field_bytes, field_double, field_varint
 
 US, MS, S = 10**3, 10**6, 10**9
 PATH = "/v1/traces"
@@ -251,7 +251,7 @@ def search(tide, start, end, tenant=None):
     """Returns all spans of these traces, sorted by trace, start and id. Raises on an error."""
     reply = tide.get("/jaeger/api/v3/traces", tenant=tenant, **search_params(start, end))
     if reply.status not in (200, 404):
-        raise RuntimeError("search: %r" % reply)
+        raise (Unavailable if reply.status == 503 else RuntimeError)("search: %r" % reply)
     return spans_of(reply.json()["result"]) if reply.status == 200 else []
 
 

@@ -1,6 +1,7 @@
 """Waits for events. A test never waits for a fixed time, and never asserts how long something took: the machine may be
 slow."""
 import os
+import threading
 import time
 
 # Only a test that fails waits so long.
@@ -36,3 +37,19 @@ def eventually(check):
 def answered(request):
     """Repeats a request while it gets 503, and returns the reply."""
     return wait_until(lambda: [reply for reply in [request()] if reply.status != 503], lambda: repr(request()))[0]
+
+
+def repeat(stack, interval_s, step):
+    """Calls step() at an interval in another thread, until the ExitStack ends."""
+    stopped = threading.Event()
+
+    def run():
+        due = time.monotonic()
+        while not stopped.wait(max(0, due - time.monotonic())):
+            step()
+            due = max(due + interval_s, time.monotonic())
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    stack.callback(thread.join)
+    stack.callback(stopped.set)

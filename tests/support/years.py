@@ -142,7 +142,7 @@ class Fleet:
 
     def encode(self, pod, first, count, names):
         """Returns `count` samples of all series of a pod, as part of a remote_write request."""
-        samples = bytearray(self.encoded_times(pod.first_ms + first * self.interval_ms, count) * SERIES_PER_POD)
+        samples = bytearray(self.encoded_times(pod.first_ms + first * self.interval_ms, count) * len(self.metrics))
         values = self.encoded_values(pod.variant, first, count)
         for byte in range(8):
             samples[3 + byte :: SAMPLE_BYTES] = values[byte::8]

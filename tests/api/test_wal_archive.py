@@ -1,0 +1,564 @@
+"""The WAL archive of a single process: what a takeover brings back after the loss of the disk.
+docs/design/wal-archive.md has the invariants. cluster/test_wal_archive.py has clusters."""
+import datetime
+import json
+import pathlib
+import re
+import tarfile
+import tempfile
+import time
+import unittest
+import urllib.parse
+
+import history
+import logs
+import tiers
+import traces
+from object_store import KEYS, Proxy, Server, change_answer, say
+from tidemark import V2, Tidemark, histogram, v1_series, v2_request
+from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
+from traces import MS, Span
+from waiting import answered, eventually, wait_until
+
+NONE = (0, 0, 0)
+QUIET = "self_scrape: {interval: 0s}\n"
+# With this interval, only await_idle() makes a segment, so a test knows what each one has.
+RARELY = "archive_interval: 1h"
+BACKLOG_BYTES_MAX, METRICS, TEXT_BYTES = 64 * 2**20, 1000, 1000
+WARNING = "still being replayed from the WAL archive"
+
+
+def segments(store):
+    return sorted(pathlib.Path(store).glob("store/wal/*"))
+
+
+def seconds_of(text):
+    return datetime.datetime.fromisoformat(text.strip('",;')).timestamp()
+
+
+def recovery_point_s(text):
+    return seconds_of(re.search(r"(?:all writes before |recovered_until=)(\S+)", text)[1])
+
+
+def values(node, query, ms, tenant="a"):
+    return [value for series in node.query(query, ms / 1000, tenant) for _, value in series["values"]]
+
+
+def send_delta(node, ms, value):
+    point = {"timeUnixNano": str(ms * MS), "asInt": value}
+    metric = {"name": "sales", "sum": {"aggregationTemporality": 1, "isMonotonic": True, "dataPoints": [point]}}
+    body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]}).encode()
+    reply = answered(lambda: logs.post(node, "/v1/metrics", body, "application/json", tenant="a"))
+    assert reply.status == 200, reply
+
+
+def delete_lines_twice(node):
+    """A deletion is too wide, and is undone. That cannot bring back the lines of NOW_MS, which were in the head. So the
+    intended deletion, which goes by the ids of the lines that it finds, has none to delete."""
+
+    def delete(query, start_ms):
+        path = "/loki/api/v1/delete?" + urllib.parse.urlencode({"query": query, "start": start_ms // 1000})
+        assert node.request("POST", path, headers={"X-Scope-OrgID": "a"}).status == 204
+
+    write(node, OLD_MS)
+    flush(node)
+    write(node, NOW_MS)
+    node.await_idle()
+    delete('{app="a"}', OLD_MS)
+    admin(node, "blocks/undelete?cause=deletion&within=1h")
+    delete('{app="a"} |= "line"', NOW_MS)
+
+
+def refuse(pattern):
+    """Returns a fault of the proxy for the paths that match."""
+
+    def fault(client, request, ask):
+        chosen = say(403) if re.search(pattern, request.path) else change_answer(lambda *answer: answer)
+        return chosen(client, request, ask)
+
+    return fault
+
+
+class Case(unittest.TestCase):
+    settings = tiers.SETTINGS
+
+    def setUp(self):
+        self.store = self.enterContext(tempfile.TemporaryDirectory()) + "/store"
+        self.epoch = 0
+
+    def config(self, more):
+        return QUIET + self.settings + "blocks: {store: '%s', %s}\n" % (self.store, more)
+
+    def start(self, more=RARELY, **options):
+        node = Tidemark(config=self.config(more), **options)
+        self.addCleanup(node.close)
+        return node.start().wait_for("/-/ready")
+
+    def replace(self, node, more=RARELY):
+        """Kills a process, and takes its store over with an empty disk. Returns when the replay has ended."""
+        if node.alive():
+            node.kill()
+        self.epoch += 1
+        successor = self.start(more, args=history.take_over(self.epoch))
+        successor.await_idle()
+        return successor
+
+
+class Loss(Case):
+    def test_all_signals_come_back_by_the_interval_alone(self):
+        node = self.start("archive_interval: 1s")
+        history.fill(node)
+        written = time.time()
+        write(node, NOW_MS + 5000)
+        wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] == 0)
+        node.kill()
+        killed = time.time()
+        reported = re.search(r"all writes before (\S+)", history.store_command(self.store, "show")[1])[1]
+        self.assertLessEqual(seconds_of(reported), killed)
+        self.assertGreaterEqual(seconds_of(reported), written - 1)
+        node = self.replace(node)
+        history.check(node)
+        self.assertEqual(counts(node, NOW_MS + 5000), ALL)
+        self.assertIn(reported.rstrip(","), node.wait_for_log("recovered_until="))
+
+    def test_three_losses_in_a_row_lose_and_repeat_nothing(self):
+        node, times = self.start(), [NOW_MS + step * 5000 for step in range(3)]
+        for done, ms in enumerate(times, 1):
+            write(node, ms)
+            node.await_idle()
+            node = self.replace(node)
+            self.assertEqual([counts(node, each) for each in times], [ALL] * done + [NONE] * (3 - done))
+        flush(node)
+        node = self.replace(node)
+        self.assertEqual([counts(node, ms) for ms in times], [ALL] * 3)
+
+    def test_a_crash_loses_no_backlog(self):
+        """The samples after the checkpoint name their series by references."""
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        write(node, NOW_MS + 5000)
+        node.kill()
+        node.start().wait_for("/-/ready").await_idle()
+        write(node, NOW_MS + 10000)
+        self.assertEqual(node.stop(), 0)
+        node = self.replace(node)
+        self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000)], [ALL] * 3)
+
+    def test_histograms_exemplars_and_metadata(self):
+        node = self.start()
+        native = histogram(NOW_MS, 3, 1.5, positive=[(0, [1, 2])])
+        series = [
+            ({"__name__": "c_total"}, [(NOW_MS, 7.0)], [({"trace_id": "abc"}, 1.0, NOW_MS)], (1, "Its help.", "")),
+            ({"__name__": "h"}, [], [], None, native),
+        ]
+        self.assertEqual(node.write(v2_request(series), V2, tenant="a").status, 204)
+
+        def answers():
+            return [
+                node.query('{__name__=~"c_total|h"}[1m]', NOW_MS / 1000, "a"),
+                node.get("/api/v1/query_exemplars", "a", query="c_total").json()["data"],
+                node.get("/api/v1/metadata", "a").json()["data"],
+            ]
+
+        before = answers()
+        self.assertEqual([len(answer) for answer in before], [2, 1, 1])
+        node.await_idle()
+        node = self.replace(node)
+        self.assertEqual(answers(), before)
+
+    def test_a_push_whose_labels_exceed_the_limit_of_one(self):
+        """The first samples are deleted, so the replay meets all series in one record."""
+        node, padding = self.start(), {"p%d" % n: str(n) * 2000 for n in range(10)}
+        series = [{"__name__": "m", "n": str(n), **padding} for n in range(1800)]
+
+        def send(some, ms):
+            body = v2_request([(labels, [(ms, 1.0)], [], None) for labels in some])
+            self.assertEqual(node.write(body, V2, tenant="a").status, 204)
+
+        for first in range(0, len(series), 300):
+            send(series[first : first + 300], NOW_MS - 5000)
+        admin(node, "tsdb/delete_series?match[]=m&end=%d" % (NOW_MS // 1000 - 1))
+        send(series, NOW_MS)
+        node.await_idle()
+        self.assertEqual(self.replace(node).query("count(m)", NOW_MS / 1000, "a")[0]["value"][1], "1800")
+
+    def test_what_a_limit_has_rejected_stays_out(self):
+        self.settings = tiers.SETTINGS + "limits: {max_global_series_per_user: 2}\n"
+        node = self.start()
+        for n, status in enumerate([204, 204, 400]):
+            reply = node.write(v1_series({"__name__": "m", "n": str(n)}, [(NOW_MS, 1.0)]), tenant="a")
+            self.assertEqual(reply.status, status)
+        node.await_idle()
+        self.settings = tiers.SETTINGS + "limits: {max_global_series_per_user: 1}\n"
+        self.assertEqual(counts(self.replace(node), NOW_MS)[0], 2)
+
+    def test_deltas_are_added_once(self):
+        self.settings = tiers.SETTINGS + "otlp: {delta: cumulative}\n"
+        node = self.start()
+        for age_ms, value in (3000, 5), (2000, 2), (2000, 2):
+            send_delta(node, NOW_MS - age_ms, value)
+        node.await_idle()
+        node = self.replace(node)
+        for age_ms, value in (2000, 2), (1000, 1):  # The sender repeats a point whose response it has missed.
+            send_delta(node, NOW_MS - age_ms, value)
+        self.assertEqual(values(node, "sales_total[1m]", NOW_MS), ["5", "7", "8"])
+
+    def test_spans_are_counted_once(self):
+        def await_totals():
+            eventually(
+                lambda: self.assertEqual(
+                    traces.totals_of(node.query(traces.TOTALS_QUERY, time.time(), "a")), traces.calculated_totals(spans)
+                )
+            )
+
+        self.settings = "span_metrics: {interval: 1s}\n"
+        node, spans = self.start(), [Span(n, 1, time.time_ns() - MS) for n in range(1, 6)]
+        traces.store(node, spans, tenant="a")
+        await_totals()
+        node.await_idle()
+        node = self.replace(node)
+        spans.append(Span(9, 1, time.time_ns() - MS, service="later"))
+        traces.store(node, spans[-1:], tenant="a")
+        await_totals()
+
+    def test_a_pair_is_deduplicated_as_before(self):
+        self.settings = tiers.SETTINGS + "ha: {replica_label: __replica__, cluster_label: cluster}\n"
+        node = self.start()
+        for step in range(20, 0, -1):
+            for replica in "b" if 8 < step < 14 else "ba":
+                labels = {"__name__": "up", "cluster": "eu", "__replica__": replica, "job": "j", "instance": "i"}
+                ms = NOW_MS - step * 15000 + 4000 * (replica == "a")
+                self.assertEqual(node.write(v1_series(labels, [(ms, float(ord(replica)))]), tenant="a").status, 204)
+        before = values(node, "up[10m]", NOW_MS)
+        self.assertLessEqual(len(before), 21)
+        node.await_idle()
+        self.assertEqual(values(self.replace(node), "up[10m]", NOW_MS), before)
+
+    def test_it_can_be_turned_off(self):
+        node = self.start("archive_interval: 0s")
+        write(node, NOW_MS)
+        node.await_idle()
+        self.assertEqual(segments(self.store), [])
+        self.assertEqual(counts(self.replace(node), NOW_MS), NONE)
+
+    def test_an_idle_process_uploads_nothing(self):
+        node = self.start("archive_interval: 1s")
+        write(node, NOW_MS)
+        node.await_idle()
+        before = segments(self.store)
+        time.sleep(1.5)
+        node.await_idle()
+        self.assertEqual(segments(self.store), before)
+
+
+class Lifecycle(Case):
+    def test_deleted_data_stays_deleted_and_later_data_stays(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        admin(node, "tsdb/delete_series?match[]=m{n=~'1|2'}")
+        self.assertEqual(node.write(v1_series({"__name__": "m", "n": "2"}, [(NOW_MS, 9.0)]), tenant="a").status, 204)
+        node.await_idle()
+        for _ in range(2):
+            node = self.replace(node)
+            self.assertEqual(counts(node, NOW_MS), (COUNT - 1, COUNT, COUNT))
+            self.assertEqual(values(node, "m{n=~'1|2'}[1s]", NOW_MS), ["9"])
+
+    def test_lines_that_were_deleted_by_their_ids_stay_deleted(self):
+        """With a filter on labels, the tombstone lists the lines. No block needs it, but only the archive."""
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        request = {"query": '{app="a"} | n < 2', "start": NOW_MS // 1000 - 1, "end": NOW_MS // 1000}
+        path = "/loki/api/v1/delete?" + urllib.parse.urlencode(request)
+        self.assertEqual(answered(lambda: logs.post(node, path, b"", tenant="a")).status, 204)
+        self.assertEqual(counts(node, NOW_MS), (COUNT, COUNT - 2, COUNT))
+        node.await_idle()
+        self.assertEqual(counts(self.replace(node), NOW_MS), (COUNT, COUNT - 2, COUNT))
+
+    def test_a_covered_period_is_deleted(self):
+        node = self.start()
+        write(node, OLD_MS)
+        node.await_idle()
+        self.assertEqual(node.stop(), 0)  # That ends the period.
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertNotEqual(segments(self.store), [])
+        flush(node)
+        eventually(lambda: (node.await_idle(), self.assertEqual(segments(self.store), [])))
+        self.assertEqual(counts(self.replace(node)), ALL)
+
+    def test_a_purge_erases_the_segments_with_deleted_data(self):
+        node = self.start()
+        write(node, NOW_MS)
+        write(node, NOW_MS, "b")
+        node.await_idle()
+        before = set(segments(self.store))
+        admin(node, "tsdb/delete_series?match[]=m")
+        tiers.purge(node)
+        eventually(lambda: (node.await_idle(), self.assertEqual(before & set(segments(self.store)), set())))
+        node = self.replace(node)
+        self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS, "b")), ((0, COUNT, COUNT), ALL))
+
+    def test_what_an_undelete_cannot_bring_back_does_not_return_with_a_takeover(self):
+        node = self.start()
+        delete_lines_twice(node)
+        node.await_idle()
+        self.assertEqual(counts(self.replace(node), NOW_MS), (COUNT, 0, COUNT))
+
+    def test_a_deletion_just_before_format_level_9_holds_for_it(self):
+        node = self.start()
+        node.stop()
+        with tarfile.open(pathlib.Path(__file__).parents[1] / "golden/0.3.0.tar.gz") as golden:
+            pathlib.Path(node.data_dir, "format").write_bytes(golden.extractfile("golden/data/format").read())
+        pathlib.Path(node.config_path).write_text(self.config(RARELY) + "format_upgrade_delay: 3s\n")
+        write(node.start().wait_for("/-/ready"), NOW_MS)
+        write(node, NOW_MS + 5000)  # The series stay.
+        admin(node, "tsdb/delete_series?match[]=m&end=%d" % (NOW_MS // 1000))
+        wait_until(lambda: "level 9" in pathlib.Path(node.data_dir, "format").read_text())
+        node.await_idle()
+        self.assertEqual(counts(self.replace(node), NOW_MS)[0], 0)
+
+    def test_a_purge_of_empty_heads_leaves_no_flush_for_the_next_write(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        flush(node)
+        admin(node, "tsdb/delete_series?match[]=m{n='1'}")
+        tiers.purge(node)
+        before = tiers.names(self.store)
+        write(node, NOW_MS, "b")
+        node.await_idle()
+        self.assertEqual(tiers.names(self.store) - before, set())
+
+
+class Faults(Case):
+    """The first of these segments has the labels of all series."""
+
+    TIMES = [NOW_MS + step * 5000 for step in range(4)]
+    # Shards that attach at different moments are replayed apart, and each replay counts a loss.
+    settings = tiers.SETTINGS + "shards: 1\n"
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.start()
+        write(self.node, NOW_MS, "b")  # The first upload of a process does not wait for the interval.
+        self.node.await_idle()
+        earlier = segments(self.store)
+        # Recovery points are whole seconds, so the later segments must be of another one.
+        self.intact_s = int(time.time())
+        wait_until(lambda: time.time() > self.intact_s + 1)
+        for ms in self.TIMES:
+            write(self.node, ms)
+            self.node.await_idle()
+        self.segments = segments(self.store)[len(earlier) :]
+        admin(self.node, "blocks/purge")  # It has nothing to erase, but ends the period.
+        write(self.node, NOW_MS + 5000, "b")
+        self.node.await_idle()
+        self.node.kill()
+
+    def check_only_loses(self, path, word):
+        code, text = history.store_command(self.store, "check")
+        self.assertEqual(code, 3, text)
+        self.assertRegex(text, "%s: .*%s" % (word, path.name))
+        self.assertLessEqual(recovery_point_s(text), self.intact_s)
+        node = self.replace(self.node)
+        self.assertLessEqual(recovery_point_s(node.wait_for_log("recovered_until=")), self.intact_s)
+        self.assertEqual([counts(node, ms) for ms in self.TIMES[1:]], [ALL] * 3)
+        self.assertIn(word, node.wait_for_log(path.name))
+        self.assertEqual(node.metrics()["tide_ingester_archive_segments_lost_total"], 1)
+
+    def test_a_missing_segment_costs_only_its_own_writes(self):
+        self.assertGreater(recovery_point_s(history.store_command(self.store, "show")[1]), self.intact_s)
+        self.segments[0].unlink()
+        self.assertLessEqual(recovery_point_s(history.store_command(self.store, "show")[1]), self.intact_s)
+        self.check_only_loses(self.segments[0], "missing")
+
+    def test_a_damaged_segment_costs_only_its_own_writes(self):
+        self.segments[0].write_bytes(self.segments[0].read_bytes()[:-200] + bytes(200))
+        self.check_only_loses(self.segments[0], "damaged")
+
+    def test_a_reader_takes_segments_in_any_order(self):
+        held = {path: path.rename(self.store + "-" + path.name) for path in segments(self.store)}
+        reader = self.start("read_only: true")
+        for path in reversed(held):
+            held[path].rename(path)
+            reader.await_idle()
+        self.assertEqual([counts(reader, ms) for ms in self.TIMES], [ALL] * 4)
+
+
+class Reader(Case):
+    def test_it_follows_writes_deletions_and_flushes_and_takes_over(self):
+        def check(expected):
+            node.await_idle()
+            reader.await_idle()
+            self.assertEqual(history.answered_counts(reader), expected)
+
+        # The reader keeps flushed samples in its heads for as long as a query may take.
+        self.settings = tiers.SETTINGS + "query: {timeout: 2s}\n"
+        node = self.start()
+        write(node, OLD_MS)
+        node.await_idle()
+        reader = self.start("read_only: true")
+        check((ALL, NONE))
+        admin(node, "tsdb/delete_series?match[]=m{n='1'}")
+        write(node, NOW_MS)
+        check(history.EXPECTED)
+        flush(node)
+        check(history.EXPECTED)
+        eventually(lambda: self.assertEqual(reader.head_samples("a"), 0))
+        check(history.EXPECTED)
+        write(node, NOW_MS + 5000)
+        node.await_idle()
+        node.kill()
+        reader.stop()
+        self.settings = tiers.SETTINGS
+        pathlib.Path(reader.config_path).write_text(self.config("take_over: 1"))
+        reader.start().wait_for("/-/ready").await_idle()
+        self.assertEqual(
+            (counts(reader), counts(reader, NOW_MS), counts(reader, NOW_MS + 5000)), (*history.EXPECTED, ALL)
+        )
+
+    def test_a_takeover_brings_back_nothing_that_was_purged_while_it_was_away(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        reader = self.start("read_only: true")
+        reader.await_idle()
+        reader.stop()
+        admin(node, "tsdb/delete_series?match[]=m{n='1'}")
+        tiers.purge(node)
+        eventually(lambda: (node.await_idle(), self.assertEqual(segments(self.store), [])))
+        node.await_idle()
+        node.kill()
+        pathlib.Path(reader.config_path).write_text(self.config("take_over: 1"))
+        reader.start().wait_for("/-/ready").await_idle()
+        self.assertEqual(counts(reader, NOW_MS), (COUNT - 1, COUNT, COUNT))
+
+
+class ColdTier(Case):
+    def config(self, more):
+        return QUIET + tiers.config(self.store, "after: 30d") + "blocks: {%s}\n" % more
+
+    def test_a_purge_erases_what_an_undelete_could_not_bring_back(self):
+        node = self.start()
+        delete_lines_twice(node)
+        tiers.purge(node)
+        eventually(lambda: (node.await_idle(), self.assertEqual(segments(self.store), [])))
+        node.wait_for_log("what was deleted before its flush stays in the WAL archive")
+
+    def test_it_also_has_what_hot_blocks_on_the_disk_have(self):
+        node = self.start()
+        write(node, OLD_MS)
+        flush(node)
+        tiers.await_cold(node)
+        write(node, NOW_MS)
+        flush(node)
+        self.assertEqual(node.stop(), 0)
+        node.start().wait_for("/-/ready").await_idle()
+        node = self.replace(node)
+        self.assertEqual((counts(node), counts(node, NOW_MS)), (ALL, ALL))
+
+
+class Bucket(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = Server("127.0.0.1", "blocks")
+        cls.addClassCleanup(cls.server.close)
+
+    def setUp(self):
+        super().setUp()
+        self.proxy = Proxy(self.server.port)
+        self.addCleanup(self.proxy.close)
+        self.store = "s3://blocks/" + self.id().rpartition(".")[2]
+
+    def start(self, more=RARELY, **options):
+        s3 = "s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}" % self.proxy.port
+        return super().start(more + ", " + s3, env=dict(KEYS, no_proxy="*"), **options)
+
+    def test_writes_go_on_while_it_is_away(self):
+        node = self.start("archive_interval: 1s")
+        node.await_idle()
+        self.proxy.always["PUT"] = say(403)
+        write(node, NOW_MS)
+        node.wait_for_log("failed to upload to the WAL archive")
+        write(node, NOW_MS + 5000)
+        wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] > 1)
+        self.proxy.always.clear()
+        wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] == 0)
+        node = self.replace(node)
+        self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS + 5000)), (ALL, ALL))
+
+    def test_a_backlog_that_overflows_is_a_gap_until_a_flush(self):
+        def gap_s():
+            return node.metrics()["tide_ingester_archive_gap_seconds"]
+
+        node = self.start("archive_interval: 1s")
+        self.proxy.always["PUT"] = refuse("/store/wal/")
+        write(node, NOW_MS)
+        node.wait_for_log("failed to upload to the WAL archive")
+        write(node, NOW_MS + 5000)  # This is in the backlog, behind the segment that waits for its upload.
+        # Metadata is the cheapest way to fill a backlog, because a request has each text only once.
+        text = "XX".ljust(TEXT_BYTES, "x")
+        body = v2_request([({"__name__": "m%d" % n}, [(NOW_MS, 1.0)], [], (2, text, text)) for n in range(METRICS)])
+        for request in range(BACKLOG_BYTES_MAX // (METRICS * 2 * TEXT_BYTES) + 2):
+            changed = body.replace(b"XXx", b"%02dx" % request)
+            self.assertEqual(answered(lambda: node.write(changed, V2, tenant="b")).status, 204)
+        self.assertGreater(gap_s(), 0)
+        write(node, NOW_MS + 10000)
+        self.proxy.always.clear()
+        wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] == 0)
+        self.assertGreater(gap_s(), 0)
+        flush(node)
+        wait_until(lambda: gap_s() == 0)
+        write(node, NOW_MS + 15000)
+        node.await_idle()
+        node = self.replace(node)
+        self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000, 15000)], [ALL] * 4)
+
+    def test_blocks_that_no_manifest_lists_close_no_gap(self):
+        self.settings = tiers.SETTINGS + "shards: 1\n"
+        node = self.start("archive_interval: 0s")
+        write(node, NOW_MS)
+        written_s = time.time()
+        self.assertEqual(node.stop(), 0)
+        node = self.start("archive_interval: 1s", data_dir=node.data_dir)
+        node.await_idle()
+        self.proxy.always["PUT"] = refuse("/store/manifests/")
+        reply = node.request("POST", "/api/v1/admin/backup", headers={"X-Scope-OrgID": "a"})
+        self.assertEqual((reply.status, node.block_stats("a")["samples"]), (500, COUNT))  # Only the manifest fails.
+        wait_until(lambda: time.time() > written_s + 2)  # Recovery points are whole seconds.
+        write(node, NOW_MS + 5000)
+        wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] == 0)
+        node.kill()
+        self.proxy.always.clear()
+        node = self.replace(node)
+        self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS + 5000)), (NONE, ALL))
+        self.assertLess(recovery_point_s(node.wait_for_log("recovered_until=")), written_s)
+
+    def test_a_replay_serves_old_data_accepts_writes_and_warns(self):
+        def warnings(ms):
+            return node.get("/api/v1/query", "a", query="m[1s]", time=ms / 1000).json().get("warnings", [])
+
+        node = self.start()
+        write(node, OLD_MS)
+        flush(node)
+        self.assertEqual(node.stop(), 0)
+        node.start().wait_for("/-/ready")
+        for step in range(3):
+            write(node, NOW_MS + step * 5000)
+            node.await_idle()
+        node.kill()
+        self.proxy.always["GET"] = refuse("/store/wal/.*-0001$")
+        node = self.start(args=history.take_over())
+        write(node, NOW_MS + 20000)
+        self.assertEqual((counts(node), warnings(OLD_MS)), (ALL, []))
+        self.assertIn(WARNING, warnings(NOW_MS + 5000)[0])
+        self.proxy.always.clear()
+        node.await_idle()
+        self.assertEqual(warnings(NOW_MS + 5000), [])
+        self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000, 20000)], [ALL] * 4)
+
+
+if __name__ == "__main__":
+    unittest.main()
