@@ -106,7 +106,7 @@ class RecordTest(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(run("record", "--show", self.file, "--json").stdout, done.stdout)
         lines = run("record", "--show", self.file, "--list").stdout.splitlines()
-        self.weights = {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines}
+        self.weights = {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines if line[0] != "#"}
         return json.loads(done.stdout)
 
     def fails(self, text, *words, code=1):
@@ -173,6 +173,7 @@ class Stores(RecordTest):
             rules.flush()
             summary = self.record(url_of(tide), "--size=1500", "--rules", rules.name)
             self.assertIn("some results of 1 queries with joins", str(summary["left_out"]))
+            self.assertRegex(run("record", "--show", self.file, "--list").stdout, r"\n# .*: up \* on \(pod\) .*\n$")
 
             summary = self.record(url_of(tide), "--size=80")
             self.assertLessEqual(summary["recorded_series"], 80)
@@ -227,7 +228,12 @@ class Stores(RecordTest):
             body += [series("session", times, instance="a", user=str(len(times))) for times in (TIMES[:20], TIMES[20:])]
             tide.write(b"".join(body), tenant="old")
             tide.write(series("up", TIMES[-3:], instance="a"), tenant="young")
-            self.assertAlmostEqual(self.record(url_of(tide), "--tenant=old")["churn_per_hour"], 1 / 4 * 60 / 49)
+            self.assertAlmostEqual(self.record(url_of(tide), "--tenant=old")["churn_per_hour"], 1 / 4 / 0.75)
+            # Beside three lasting pods, 20 have run for one minute each. None of them is left.
+            body = [series("memory", instance="a", pod=f"web{n}") for n in range(3)]
+            body += [series("memory", TIMES[10 + n : 11 + n], instance="a", pod=f"job{n}") for n in range(20)]
+            tide.write(b"".join(body), tenant="jobs")
+            self.assertAlmostEqual(self.record(url_of(tide), "--tenant=jobs")["churn_per_hour"], 20 / 3 / 0.75)
             summary = self.record(url_of(tide), "--tenant=young")
             self.assertEqual((summary["churn_per_hour"], summary["left_out"][0]["what"]), (None, "churn"))
             self.assertNotIn("guessed", str(summary["left_out"]))

@@ -142,7 +142,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         TIDE_OPTION_SECTION("Output"),
         {"--show FILE", TIDE_OPTION_TEXT, &a->show, "Describe an existing recording."},
         {"--json", TIDE_OPTION_FLAG, &a->json, "Print the description as JSON."},
-        {"--list", TIDE_OPTION_FLAG, &a->list, "Print each series with its weight instead."},
+        {"--list", TIDE_OPTION_FLAG, &a->list,
+         "Print each series with its weight, and each query, instead."},
     };
     const char *mistake;
     int source_count = 0;
@@ -214,7 +215,7 @@ static enum tide_err describe(const struct arguments *a, const struct tide_recor
     enum tide_err err;
 
     if (a->list)
-        tide__summary_series(recording, &text);
+        tide__summary_list(recording, &text);
     else if (a->json)
         tide__summary_json(recording, &text);
     else

@@ -8,9 +8,6 @@
 
 #include <math.h>
 
-/* In a shorter time, a few series that come and go would look like a high rate. */
-#define CHURN_OBSERVED_MS_MIN 300000
-
 struct shared_times {
     struct tide_map_node node; /* The key is the timestamps, in the recorder's arena. */
 };
@@ -142,25 +139,6 @@ static const struct tide_recorded_series *longest_series(const struct group *gro
     return longest;
 }
 
-/* Returns the share of the group's series that are replaced in an hour while their target lives. A
- * series counts as replaced if one has ended and another has begun. */
-static double series_churn(const struct group *group, int64_t interval_ms)
-{
-    const struct tide_recorded_series *series = ITEMS(struct tide_recorded_series, group->series);
-    const size_t count = ITEM_COUNT(struct tide_recorded_series, group->series);
-    const struct tide_recorded_series *longest = longest_series(group);
-    const int64_t start_ms = longest->times_ms[0];
-    const int64_t observed_ms = longest->times_ms[longest->sample_count - 1] - start_ms;
-    size_t begun_count = 0;
-
-    if (observed_ms < CHURN_OBSERVED_MS_MIN)
-        return 0;
-    for (size_t i = 0; i < count; i++)
-        begun_count += series[i].times_ms[0] > start_ms + interval_ms;
-    return fmin((double)begun_count, (double)group->ended_count) / (double)count * 3600000 /
-           (double)observed_ms;
-}
-
 static struct member member_of(const struct group *group, const struct tide_recorded_series *series,
                                int64_t usual_interval_ms)
 {
@@ -175,7 +153,7 @@ static struct member member_of(const struct group *group, const struct tide_reco
 }
 
 static enum tide_err add_target(struct recorder *recorder, const struct group *group,
-                                const struct member *members, size_t count, double churn_per_hour)
+                                const struct member *members, size_t count)
 {
     struct tide_recorded_series *series =
         tide_arena_new_array(recorder->arena, count, sizeof(*series));
@@ -196,7 +174,7 @@ static enum tide_err add_target(struct recorder *recorder, const struct group *g
         series[i] = *members[i].series;
     if (target.is_cloned) {
         target.weight = fmin(fmax(group->weight, 1), TIDE_RECORDED_WEIGHT_MAX);
-        target.churn_per_hour = fmin(churn_per_hour, TIDE_RECORDED_CHURN_PER_HOUR_MAX);
+        target.churn_per_hour = fmin(group->churn_per_hour, TIDE_RECORDED_CHURN_PER_HOUR_MAX);
     } else if (group->weight > 1) {
         tide__omit(recorder, "they exceed --size, and have no identity label to be cloned by",
                    "%.0f series like %.*s", (group->weight - 1) * (double)count,
@@ -215,7 +193,6 @@ enum tide_err tide__group_commit(struct recorder *recorder, struct group *group)
     const struct tide_recorded_series *longest;
     struct member *members;
     int64_t interval_ms;
-    double churn_per_hour;
     size_t first = 0;
     enum tide_err err = TIDE_OK;
 
@@ -233,14 +210,13 @@ enum tide_err tide__group_commit(struct recorder *recorder, struct group *group)
                    TIDE_SLICE_ARGS(group->job));
     if (interval_ms == 0)
         interval_ms = group->default_interval_ms;
-    churn_per_hour = group->churn_per_hour + series_churn(group, interval_ms);
     for (size_t i = 0; i < count; i++)
         members[i] = member_of(group, &series[i], interval_ms);
     tide_sort(members, count, sizeof(*members), compare_members);
     for (size_t end = 1; end <= count && err == TIDE_OK; end++) {
         if (end < count && compare_targets(&members[first], &members[end]) == 0)
             continue;
-        err = add_target(recorder, group, members + first, end - first, churn_per_hour);
+        err = add_target(recorder, group, members + first, end - first);
         first = end;
     }
     tide_mem_free(members);

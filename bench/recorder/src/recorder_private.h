@@ -89,13 +89,11 @@ struct group {
     struct tide_slice job;
     uint32_t tenant, kind;
     double weight;
-    /* Whole targets or parts churn at this rate. That of single series is added. */
-    double churn_per_hour;
+    double churn_per_hour;        /* The share of its series that are replaced in an hour. */
     int64_t default_interval_ms;  /* Applies if no series has two samples. */
     struct tide_slice part_label; /* May be empty. */
     bool is_interval_guessed;     /* The user has not given the default, so its use is noted. */
     bool is_extra;                /* The weights of other groups already stand for these series. */
-    size_t ended_count;           /* Series that had samples at the same time, and have ended. */
     struct tide_buf series;       /* This is an array of struct tide_recorded_series. */
     struct tide_map times;        /* The distinct lists of timestamps. */
 };
@@ -125,7 +123,8 @@ TIDE_CHECK_RESULT enum tide_err tide__record_expositions(struct recorder *record
 /* Appends what a recording holds and lacks, for people or as JSON. */
 void tide__summary_text(const struct tide_recording *recording, struct tide_buf *out);
 void tide__summary_json(const struct tide_recording *recording, struct tide_buf *out);
-/* Appends a line for each series, with its labels and its weight. */
-void tide__summary_series(const struct tide_recording *recording, struct tide_buf *out);
+/* Appends a line for each series, with its labels and its weight, and then one for each query,
+ * which begins with `#`. */
+void tide__summary_list(const struct tide_recording *recording, struct tide_buf *out);
 
 #endif

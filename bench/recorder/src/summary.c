@@ -264,7 +264,7 @@ void tide__summary_json(const struct tide_recording *recording, struct tide_buf 
     summary_deinit(&summary);
 }
 
-void tide__summary_series(const struct tide_recording *recording, struct tide_buf *out)
+void tide__summary_list(const struct tide_recording *recording, struct tide_buf *out)
 {
     for (size_t t = 0; t < recording->target_count; t++) {
         const struct tide_recorded_target *target = &recording->targets[t];
@@ -273,5 +273,12 @@ void tide__summary_series(const struct tide_recording *recording, struct tide_bu
             tide_labels_print(target->series[s].labels, out);
             tide_buf_printf(out, " %g\n", target->weight);
         }
+    }
+    for (size_t i = 0; i < recording->query_count; i++) {
+        tide_buf_str(out, "# ");
+        write_printable(out, recording->queries[i].origin);
+        tide_buf_str(out, ": ");
+        write_printable(out, recording->queries[i].text);
+        tide_buf_byte(out, '\n');
     }
 }

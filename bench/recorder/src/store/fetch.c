@@ -284,7 +284,6 @@ static enum tide_err download_series(struct downloads *d, const char *matchers)
     TIDE_MAP_EACH (struct download, series, &d->series) {
         if (err == TIDE_OK && series->times.len > 0)
             err = keep_series(d, series);
-        d->fetch->group->ended_count += !series->is_active;
     }
     return err;
 }

@@ -84,8 +84,9 @@ TIDE_CHECK_RESULT enum tide_err tide__fetch_metric(const struct fetch *fetch,
 
 /* ---- churn.c ---- */
 
-/* Gets the share of a label's values that are replaced in an hour, among the series of one metric.
- * It is NAN if the source is too young, or if finding out would read too many samples. */
+/* Gets the share of a label's values that are replaced in an hour, among the series that the
+ * matchers select. With an empty label, it is the share of these series. It is NAN if they are too
+ * young, or if finding out would read too many samples, which is noted as an omission. */
 TIDE_CHECK_RESULT enum tide_err tide__observe_churn(const struct fetch *fetch, const char *matchers,
                                                     struct tide_slice label, double *out);
 

@@ -148,23 +148,50 @@ static enum tide_err find_job_churn(struct target_reading *t, const struct surve
     return TIDE_OK;
 }
 
-static enum tide_err fetch_names(const struct target_reading *t, const struct fetch *fetch,
-                                 struct tide_buf *regex)
+/* Adds to the group's churn that of series which are replaced while their target lives. They are
+ * the given share of the series that the group stands for. */
+static enum tide_err add_series_churn(const struct fetch *fetch, const char *matchers, double share)
 {
+    double per_hour = NAN;
+    const enum tide_err err = tide__observe_churn(fetch, matchers, TIDE_SLICE(""), &per_hour);
+
+    if (!isnan(per_hour))
+        fetch->group->churn_per_hour += share * per_hour;
+    return err;
+}
+
+/* Fetches the metrics that the regex names, and empties it. share: see add_series_churn(). */
+static enum tide_err fetch_names(const struct target_reading *t, const struct fetch *fetch,
+                                 struct tide_buf *regex, double share)
+{
+    const char *matchers;
     enum tide_err err = tide_buf_ok(regex);
 
-    if (err == TIDE_OK && regex->len > 0)
-        err = tide__fetch_series(fetch, tide__matchers_with(t->stores->scratch, t->matchers,
-                                                            TIDE_SLICE(TIDE_LABEL_METRIC),
-                                                            TIDE_MATCH_RE, tide_buf_view(regex)));
+    if (err != TIDE_OK || regex->len == 0)
+        return err;
+    matchers = tide__matchers_with(t->stores->scratch, t->matchers, TIDE_SLICE(TIDE_LABEL_METRIC),
+                                   TIDE_MATCH_RE, tide_buf_view(regex));
     tide_buf_reset(regex);
-    return err;
+    err = tide__fetch_series(fetch, matchers);
+    return err == TIDE_OK ? add_series_churn(fetch, matchers, share) : err;
+}
+
+/* Returns the number of series in the metrics that are recorded whole, but at least 1. */
+static double count_whole_series(const struct target_reading *t)
+{
+    double count = 0;
+
+    for (size_t i = 0; i < t->target->metric_count; i++)
+        if (t->target->metrics[i].series_count <= t->metric_series_max)
+            count += (double)t->target->metrics[i].series_count;
+    return fmax(count, 1);
 }
 
 static enum tide_err record_whole_metrics(const struct target_reading *t)
 {
     struct group group;
     const struct fetch fetch = fetch_into(t, &group);
+    const double whole_series = count_whole_series(t);
     struct tide_buf regex = {0};
     uint64_t batch_series = 0;
     enum tide_err err = TIDE_OK;
@@ -179,18 +206,20 @@ static enum tide_err record_whole_metrics(const struct target_reading *t)
                                               metric->series_count};
 
             err = tide__fetch_metric(&fetch, all, UINT64_MAX);
+            if (err == TIDE_OK)
+                err = add_series_churn(&fetch, all.matchers, (double)all.count / whole_series);
             continue;
         }
         if (batch_series + metric->series_count > FETCH_SERIES_MAX ||
             regex.len > SOURCE_REGEX_BYTES_MAX) {
-            err = fetch_names(t, &fetch, &regex);
+            err = fetch_names(t, &fetch, &regex, (double)batch_series / whole_series);
             batch_series = 0;
         }
         tide__regex_add(&regex, regex.len == 0, name_of(t, metric));
         batch_series += metric->series_count;
     }
     if (err == TIDE_OK)
-        err = fetch_names(t, &fetch, &regex);
+        err = fetch_names(t, &fetch, &regex, (double)batch_series / whole_series);
     tide_buf_deinit(&regex);
     return finish_group(&fetch, err);
 }
@@ -204,7 +233,7 @@ static enum tide_err record_share(const struct target_reading *t, const struct l
     struct group group;
     const struct fetch fetch = fetch_into(t, &group);
     uint64_t series_count = 0, taken_count;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     if (metrics == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -212,14 +241,9 @@ static enum tide_err record_share(const struct target_reading *t, const struct l
         metrics[i] = large[i].series;
         series_count += metrics[i].count;
     }
-    if (tide_is_identity_label(large->label)) {
-        double churn_per_hour = NAN;
-
-        err = tide__observe_churn(&fetch, metrics->matchers, large->label, &churn_per_hour);
+    if (tide_is_identity_label(large->label))
         group.part_label = large->label;
-        if (!isnan(churn_per_hour))
-            group.churn_per_hour += churn_per_hour;
-    }
+    err = add_series_churn(&fetch, metrics->matchers, 1);
     if (err == TIDE_OK)
         err = tide__fetch_share(&fetch, metrics, count, large->label, count * t->metric_series_max);
     taken_count = ITEM_COUNT(struct tide_recorded_series, group.series);
