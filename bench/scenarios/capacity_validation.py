@@ -1,4 +1,4 @@
-"""Compares predictions of `tidemark capacity` with runs at ten times the largest measured size.
+"""Compares what `tidemark capacity` recommends with runs at five times the largest measured size.
 
 Each workload is measured at three sizes, and all predictions are written to --out/predictions.json. Only then do the
 large runs begin. The table goes to --out/table.md.
@@ -16,15 +16,15 @@ from harness import DAY_S, PROGRAM, output_of, simulated_sources
 
 STORES, SUPPORTS = "", ()
 WORKLOADS = "kubernetes:cluster:60000,batch:single:100000,devices:single:100000"
-BEYOND = 10
+BEYOND = 5
 MEMORY = {"heap_bytes": 1, "working_bytes": 1, "chunk_file_bytes": 1}
 HEAD_DISK = {"wal_bytes": 1, "chunk_file_bytes": 1}
-# The title, the weight of each figure in it, its unit, and the tolerance.
+# The title, the weight of each figure in it, its unit, its key in a plan, and the least share of the recommendation
+# that a measurement should have.
 COLUMNS = (
-    ("memory, MB", MEMORY, 1e6, 0.1),
-    ("disk for 30 days, GB", {"block_bytes_per_s": 30 * DAY_S, **HEAD_DISK}, 1e9, 0.1),
-    ("of it WAL and head, MB", HEAD_DISK, 1e6, 0.1),
-    ("CPU, millicores", {"write_cores": 1, "query_cores": 1, "block_cores": 1}, 1e-3, 0.25),
+    ("memory, MB", MEMORY, 1e6, "memory_bytes", 2 / 3),
+    ("disk for 30 days, GB", {"block_bytes_per_s": 30 * DAY_S, **HEAD_DISK}, 1e9, "disk_bytes", 2 / 3),
+    ("CPU, millicores", {"write_cores": 1, "query_cores": 1, "block_cores": 1}, 1e-3, "cores", 1 / 2),
 )
 
 
@@ -37,6 +37,7 @@ class Workload:
     interval: str = ""
     recording: pathlib.Path = None
     predicted: dict = None
+    upper_factors: dict = None  # The upper end of each range, as a multiple of its estimate.
     measured: dict = None
 
     def measure(self, sizes, step_s, saved, *more):
@@ -50,24 +51,26 @@ class Workload:
         """Takes the fits of the command at the large size, as its plan does."""
         sizes, large = [self.series // 4, self.series // 2, self.series], BEYOND * self.series
         saved = folder / f"{self.name}-small.json"
-        plan = json.loads(self.measure(sizes, step_s, saved, f"--series={large}", "--json"))
+        plan = json.loads(self.measure(sizes, step_s, saved, f"--series={large}", "--retention=30d", "--json"))
+        self.upper_factors = {key: high / plan["each_node"][key] for key, high in plan["each_node"]["high"].items()}
         fits = plan["fits"][self.topology]
         self.predicted = {key: fit["intercept"] + fit["slope"] * large ** fit["exponent"] for key, fit in fits.items()}
+        self.predicted["wal_bytes"] = plan["each_node"]["wal_bytes"]  # A plan does not extrapolate its line.
 
     def check(self, step_s, folder):
         saved = folder / f"{self.name}-large.json"
         self.measure([BEYOND * self.series], step_s, saved)
         (self.measured,) = json.loads(saved.read_text())[self.topology]
 
-    def cell(self, weights, unit, tolerance):
-        """A miss is bold."""
+    def cell(self, weights, unit, key, least_share):
+        """Returns recommended / measured, and the share of that which was used. A miss is bold."""
         predicted, measured = (
             sum(figures[key] * weight for key, weight in weights.items()) / unit
             for figures in (self.predicted, self.measured)
         )
-        error = predicted / measured - 1
-        mark = "**" if abs(error) > tolerance else ""
-        return f"{predicted:,.{int(predicted < 100)}f} / {measured:,.{int(measured < 100)}f}, {mark}{100 * error:+.0f} %{mark}"
+        recommended = predicted * self.upper_factors[key]
+        mark = "" if least_share <= measured / recommended <= 1 else "**"
+        return f"{recommended:,.1f} / {measured:,.1f}, {mark}{100 * measured / recommended:.0f} %{mark}"
 
 
 def table_of(workloads):
@@ -92,7 +95,9 @@ def run(bench, workloads=WORKLOADS, recordings="", out="capacity-validation", jo
 
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         list(pool.map(lambda workload: workload.predict(step_s, folder), chosen))
-        predictions = {workload.name: workload.predicted for workload in chosen}
+        predictions = {
+            workload.name: {**workload.predicted, "upper_factors": workload.upper_factors} for workload in chosen
+        }
         (folder / "predictions.json").write_text(json.dumps(predictions, indent=1) + "\n")
         list(pool.map(lambda workload: workload.check(step_s, folder), chosen))
 

@@ -192,6 +192,12 @@ class Planning(unittest.TestCase):
         measured["workload"]["churn_per_hour"] = 0
         self.assertIn("without churn", output("capacity", "--measurements=/dev/stdin", input=json.dumps(measured)))
 
+    def test_a_saved_disturbance_is_named(self):
+        measured = plan("--series=1M")["measurements"]
+        self.assertNotIn("disturbed", output("capacity", "--measurements=/dev/stdin", input=json.dumps(measured)))
+        measured["disturbing_cores"] = 1.5
+        self.assertIn("disturbed", output("capacity", "--measurements=/dev/stdin", input=json.dumps(measured)))
+
     def test_a_wrong_file_is_named(self):
         done = run("capacity", "--measurements=/dev/stdin", input='{"steps": []}')
         self.assertEqual(done.returncode, 1)

@@ -63,8 +63,57 @@ static void test_plan__the_measured_topologies_need_what_the_fits_say(void **sta
         assert_near(plan.normal.memory_bytes, 3.2e8 + 7e8 + 1e8);
         /* Compaction leaves 80 %, and blocks expire up to 14 days late. */
         assert_near(plan.normal.block_bytes, 0.8 * 5e4 * 104 * DAY_S);
-        assert_near(plan.machine.disk_bytes * DISK_FULL_MAX, plan.degraded.disk_bytes);
+        assert_near(plan.machine.disk_bytes * DISK_FULL_MAX, plan.degraded.high.disk_bytes);
     }
+}
+
+static void test_plan__beyond_the_measurements_the_wal_follows_the_checkpoints(void **state)
+{
+    (void)state;
+    assert_near(plan_on(load_of(5e4, 1), machine).normal.wal_bytes, 2000 * 5e4);
+    assert_near(plan_on(load_of(1e6, 1), machine).normal.wal_bytes,
+                2000 * 1e5 + 2 * (700 + 300 / 4) * 9e5);
+}
+
+/* The factors are the extremes of measured / predicted in bench/README.md. */
+static void test_plan__the_range_has_the_recorded_misses_and_is_not_much_wider(void **state)
+{
+    const struct capacity_use use = plan_on(load_of(1e6, 3), machine).normal;
+
+    (void)state;
+    assert_true(use.high.cores >= 77.4 / 53.1 * use.cores);
+    assert_true(use.high.memory_bytes >= 616.0 / 480 * use.memory_bytes);
+    assert_true(use.high.disk_bytes >= 41.1 / 33.9 * use.disk_bytes);
+    assert_true(use.low.cores <= 85.8 / 90.6 * use.cores);
+    assert_true(use.low.memory_bytes <= 336.0 / 340 * use.memory_bytes);
+    assert_true(use.low.disk_bytes <= 31.3 / 32.5 * use.disk_bytes);
+    assert_true(use.low.cores >= use.high.cores / 2);
+    assert_true(use.low.memory_bytes >= use.high.memory_bytes * 2 / 3);
+    assert_true(use.low.disk_bytes >= use.high.disk_bytes * 2 / 3);
+}
+
+static double cores_margin(double series)
+{
+    const struct capacity_use use = plan_on(load_of(series, 3), machine).normal;
+
+    return use.high.cores / use.cores - 1;
+}
+
+static void test_plan__extrapolation_and_noise_widen_the_range_and_noise_is_named(void **state)
+{
+    struct capacity_plan plan = plan_on(load_of(1e6, 3), machine);
+
+    (void)state;
+    assert_near(cores_margin(5e4), 0.25);
+    assert_near(cores_margin(1e6), 0.5);
+    assert_near(cores_margin(1e7), 0.75);
+    assert_false(has_note(&plan.warnings, "quiet machine"));
+    measurements.points[TOPOLOGY_CLUSTER].items[1].figures[FIGURE_WRITE_CORES] *= 2;
+    measurements.disturbing_cores = 1.5;
+    plan = plan_on(load_of(1e6, 3), machine);
+    assert_true(cores_margin(1e6) > 0.6);
+    assert_true(has_note(&plan.warnings, "writes have a residual"));
+    assert_true(has_note(&plan.warnings, "took up to 1.5 cores"));
 }
 
 static void test_plan__a_failure_leaves_headroom_on_as_few_nodes_as_possible(void **state)
@@ -79,8 +128,8 @@ static void test_plan__a_failure_leaves_headroom_on_as_few_nodes_as_possible(voi
 
         assert_true(plan.nodes >= nodes);
         assert_true(plan.shards >= plan.nodes);
-        assert_true(use->cores > plan.normal.cores && use->cores <= 4 * CORES_FULL_MAX);
-        assert_true(use->memory_bytes <= 16 * GIB * MEMORY_FULL_MAX);
+        assert_true(use->cores > plan.normal.cores && use->high.cores <= 4 * CORES_FULL_MAX);
+        assert_true(use->high.memory_bytes <= 16 * GIB * MEMORY_FULL_MAX);
         /* The nodes that are left have three copies of each chunk. */
         assert_true(plan.nodes == 3 ||
                     (plan.nodes - 1) * use->chunk_file_bytes >= 2100 * load.series);
@@ -88,7 +137,7 @@ static void test_plan__a_failure_leaves_headroom_on_as_few_nodes_as_possible(voi
         load.nodes_min = nodes - 1;
         assert_int_equal(plan_on(load, machine).nodes, nodes);
     }
-    assert_in_range(nodes, 60, 80);
+    assert_in_range(nodes, 90, 110);
 }
 
 static void test_plan__each_resource_can_decide(void **state)
@@ -116,9 +165,33 @@ static void test_plan__zones_have_equal_nodes_and_one_may_fail(void **state)
     assert_int_equal(plan.failing, plan.nodes / 3);
 }
 
+static void test_plan__names_the_traffic_between_zones(void **state)
+{
+    struct capacity_load load = load_of(2e7, 3);
+    struct capacity_plan plan = plan_on(load, machine);
+
+    (void)state;
+    assert_true(plan.between_zones.node_bytes_per_s == 0);
+    load.zones = 3;
+    plan = plan_on(load, machine);
+    assert_near(plan.between_zones.node_bytes_per_s, 2e7 / 2);
+    assert_near(plan.between_zones.sender_bytes_per_s, 2 * 2e7 * 2 / 3);
+}
+
+static void test_plan__larger_machines_have_fewer_shards(void **state)
+{
+    struct capacity_load load = load_of(1e8, 3);
+
+    (void)state;
+    load.has_bucket = true;
+    load.retention_s = 395 * DAY_S;
+    assert_int_equal(plan_on(load, (struct capacity_machine){16, 64 * GIB, 0}).shards, 32);
+    assert_true(plan_on(load, (struct capacity_machine){16, 8 * GIB, 0}).shards >= 64);
+}
+
 static void test_plan__a_cluster_leaves_memory_for_repair(void **state)
 {
-    const struct capacity_use heap_only = {.memory_bytes = 68};
+    const struct capacity_use heap_only = {.high.memory_bytes = 68};
 
     (void)state;
     assert_near(tide__memory_bytes_min(&heap_only, 1), 68 / MEMORY_FULL_MAX);
@@ -178,7 +251,7 @@ static void test_plan__what_cannot_run_or_was_not_measured_is_refused(void **sta
 {
     (void)state;
     assert_refused(load_of(2e9, 3), "256 such machines are too few");
-    assert_refused(load_of(2e9, 3), "--cores is 4, and would have to be 5.");
+    assert_refused(load_of(2e9, 3), "--cores is 4, and would have to be 12");
     measurements.points[TOPOLOGY_CLUSTER].count = 1;
     assert_refused(load_of(1e6, 3), "measurements of a cluster at two sizes");
 }
@@ -256,7 +329,7 @@ static void test_helm__one_process_with_tiering(void **state)
                 "    store: s3://metrics\n"
                 "    after: 1w\n"
                 "single:\n"
-                "  persistence: {size: 13Gi}\n"
+                "  persistence: {size: 14Gi}\n"
                 "  resources: {requests: {cpu: 250m, memory: 2048Mi}, limits: {memory: 2048Mi}}\n");
 }
 
@@ -265,35 +338,43 @@ static void test_helm__a_cluster_with_a_bucket(void **state)
     struct capacity_load load = load_of(4e6, 3);
 
     (void)state;
+    measurements.senders = 2;
     load.zones = 3;
     load.has_bucket = true;
     load.downsampled_retention_s[RESOLUTION_1H] = 730 * DAY_S;
-    assert_helm(load,
-                "mode: cluster\n"
-                "config:\n"
-                "  retention: 90d\n"
-                "  cluster:\n"
-                "    replication_factor: 3\n"
-                "  blocks:\n"
-                "    downsample: true\n"
-                "    downsample_hourly_only: true\n"
-                "    retention_1h: 2y\n"
-                "s3:\n"
-                "  bucket: \"metrics\"\n"
-                "ingester:\n"
-                "  replicas: 3\n"
-                "  spread: DoNotSchedule\n"
-                "  persistence: {size: 44Gi}\n"
-                "  resources: {requests: {cpu: 1329m, memory: 7168Mi}, limits: {memory: 7168Mi}}\n"
-                "distributor:\n"
-                "  replicas: 2\n"
-                "  resources: {requests: {cpu: 879m, memory: 1024Mi}, limits: {memory: 1024Mi}}\n"
-                "querier:\n"
-                "  replicas: 2\n"
-                "  resources: {requests: {cpu: 343m, memory: 2048Mi}, limits: {memory: 2048Mi}}\n"
-                "compactor:\n"
-                "  replicas: 2\n"
-                "  resources: {requests: {cpu: 250m, memory: 2048Mi}, limits: {memory: 2048Mi}}\n");
+    assert_helm(
+        load,
+        "mode: cluster\n"
+        "config:\n"
+        "  retention: 90d\n"
+        "  cluster:\n"
+        "    replication_factor: 3\n"
+        "  ha:\n"
+        "    # This is the label of the Prometheus Operator. Change it if your pair has another.\n"
+        "    replica_label: prometheus_replica\n"
+        "  blocks:\n"
+        "    downsample: true\n"
+        "    downsample_hourly_only: true\n"
+        "    retention_1h: 2y\n"
+        "s3:\n"
+        "  bucket: \"metrics\"\n"
+        "ingester:\n"
+        "  replicas: 3\n"
+        "  spread: DoNotSchedule\n"
+        "  persistence: {size: 44Gi}\n"
+        "  resources: {requests: {cpu: 2193m, memory: 8192Mi}, limits: {memory: 8192Mi}}\n"
+        "distributor:\n"
+        "  replicas: 3\n"
+        "  resources: {requests: {cpu: 1451m, memory: 1024Mi}, limits: {memory: 1024Mi}}\n"
+        "querier:\n"
+        "  replicas: 2\n"
+        "  resources: {requests: {cpu: 566m, memory: 2048Mi}, limits: {memory: 2048Mi}}\n"
+        "ruler:\n"
+        "  replicas: 2\n"
+        "  resources: {requests: {cpu: 566m, memory: 2048Mi}, limits: {memory: 2048Mi}}\n"
+        "compactor:\n"
+        "  replicas: 2\n"
+        "  resources: {requests: {cpu: 378m, memory: 2048Mi}, limits: {memory: 2048Mi}}\n");
 }
 
 #define TEST(name) cmocka_unit_test_setup(name, reset_measurements)
@@ -302,9 +383,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_plan__the_measured_topologies_need_what_the_fits_say),
+        TEST(test_plan__beyond_the_measurements_the_wal_follows_the_checkpoints),
+        TEST(test_plan__the_range_has_the_recorded_misses_and_is_not_much_wider),
+        TEST(test_plan__extrapolation_and_noise_widen_the_range_and_noise_is_named),
         TEST(test_plan__a_failure_leaves_headroom_on_as_few_nodes_as_possible),
         TEST(test_plan__each_resource_can_decide),
         TEST(test_plan__zones_have_equal_nodes_and_one_may_fail),
+        TEST(test_plan__names_the_traffic_between_zones),
+        TEST(test_plan__larger_machines_have_fewer_shards),
         TEST(test_plan__a_cluster_leaves_memory_for_repair),
         TEST(test_plan__a_bucket_takes_all_blocks_or_the_old_ones),
         TEST(test_plan__early_tiering_leaves_room_for_the_last_merge),

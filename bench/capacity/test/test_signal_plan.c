@@ -76,8 +76,8 @@ static void test_signal_plan__cores_decide_the_nodes_and_full_heads_bound_the_me
     const struct capacity_plan plan = plan_of(&m, load_of(0, 200 * MB, 3));
 
     (void)state;
-    /* 18 cores, of which a node may have 2.8, need 7 nodes and one that may fail. */
-    assert_int_equal(plan.nodes, 8);
+    /* Up to 27 cores, of which a node may have 2.8, need 10 nodes and one that may fail. */
+    assert_int_equal(plan.nodes, 11);
     assert_near(plan.normal.memory_bytes, 10 * MB * sqrt(64 * 1024 * 1024 / 0.2 / MB));
 }
 

@@ -18,9 +18,11 @@
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
+#include "tide/loadtest/machine.h"
 
 #include <math.h>
 #include <stdio.h>
+#include <time.h>
 
 #define RUNS_MAX (TOPOLOGY_COUNT * POINTS_MAX)
 /* Heads cut their chunks at multiples of this time, and their memory rises and falls with that. All
@@ -107,6 +109,33 @@ static void read_counters(struct run *run, struct reading *out)
     out->load = tide_replay_load_stats(run->load);
 }
 
+/* Returns the CPU time of all but this process and the measured ones, from an arbitrary start. */
+static double others_cpu_s(const struct points_run *p)
+{
+    double seconds = tide_machine_times().cpu_s;
+    struct timespec own;
+
+    if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &own) == 0)
+        seconds -= (double)own.tv_sec + (double)own.tv_nsec / 1e9;
+    for (size_t i = 0; i < p->count; i++)
+        seconds -= tide__testbed_cpu_s(p->runs[i].testbed);
+    return seconds;
+}
+
+/* Lets the loads run for a window, and notes if other programs disturb it. */
+static enum tide_err wait_for_window(struct points_run *p, int64_t duration_ms)
+{
+    struct measurements *m = p->session->measurements;
+    const double seconds = (double)duration_ms / 1000;
+    const double before_s = others_cpu_s(p);
+    const enum tide_err err = tide__session_wait(p->session, p->runs, p->count, duration_ms);
+    const double others_s = others_cpu_s(p) - before_s;
+
+    if (seconds > 0 && tide_machine_is_disturbed(others_s, seconds))
+        m->disturbing_cores = fmax(m->disturbing_cores, others_s / seconds);
+    return err;
+}
+
 /* The requests for metrics take CPU time themselves, so they are outside the window. */
 static enum tide_err try_windows(struct points_run *p, int64_t duration_ms, struct window *out)
 {
@@ -118,7 +147,7 @@ static enum tide_err try_windows(struct points_run *p, int64_t duration_ms, stru
     for (size_t i = 0; i < p->count; i++)
         read_counters(&p->runs[i], &out[i].begin);
     if (err == TIDE_OK)
-        err = tide__session_wait(p->session, p->runs, p->count, duration_ms);
+        err = wait_for_window(p, duration_ms);
     for (size_t i = 0; i < p->count; i++)
         read_counters(&p->runs[i], &out[i].end);
     for (size_t i = 0; err == TIDE_OK && i < p->count; i++) {

@@ -58,7 +58,20 @@ static struct fit fit_of(const struct samples *samples, enum growth growth)
     }
     TIDE_ASSERT(variance > 0);
     slope = fmax(covariance / variance, 0);
-    return (struct fit){growth, centre_y - slope * centre_x, slope};
+    return (struct fit){.growth = growth, .intercept = centre_y - slope * centre_x, .slope = slope};
+}
+
+static double largest_residual(const struct fit *fit, const struct points *points, int figure)
+{
+    double largest = 0;
+
+    for (size_t i = 0; i < points->count; i++) {
+        const struct point *point = &points->items[i];
+
+        largest =
+            fmax(largest, fabs(tide__fit_residual(fit, point->series, point->figures[figure])));
+    }
+    return largest;
 }
 
 struct fits tide__fits_of(const struct points *points)
@@ -78,6 +91,7 @@ struct fits tide__fits_of(const struct points *points)
                 add_sample(&samples, point->fast_series, point->fast_write_cores);
         }
         fits.figures[figure] = fit_of(&samples, growth);
+        fits.figures[figure].residual = largest_residual(&fits.figures[figure], points, figure);
     }
     return fits;
 }

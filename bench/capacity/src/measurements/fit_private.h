@@ -8,6 +8,7 @@
 struct fit {
     enum growth growth;
     double intercept, slope; /* The slope is not negative. */
+    double residual;         /* The largest tide__fit_residual() of its points, without the sign. */
 };
 
 struct fits {
@@ -16,7 +17,8 @@ struct fits {
 
 /* Fits each figure by least squares. points: at least two. */
 struct fits tide__fits_of(const struct points *points);
-/* Does the same for lines or spans, whose amount takes the place of the series. */
+/* Does the same for lines or spans, whose amount takes the place of the series. It leaves the
+ * residuals at 0. */
 void tide__signal_fits_of(const struct signal_points *points, struct fit out[SIGNAL_FIGURE_COUNT]);
 /* Returns the figure for so many series, which is never negative. */
 double tide__fit_at(const struct fit *fit, double series);

@@ -167,13 +167,14 @@ json_t *tide__measurements_json(const struct measurements *m)
                                 "share_1h", h->downsampled_shares[RESOLUTION_1H],
                                 "downsampling_cores_per_series", h->downsampling_cores_per_series);
 
-    return json_pack(
-        "{ss si ss ss ss so so so so so so so}", "kind", KIND, "format", FORMAT, "version",
-        m->version, "machine", m->machine, "date", m->date, "workload", workload, "left_out",
-        m->left_out == NULL ? json_array() : json_incref(m->left_out), "single",
-        points_json(&m->points[TOPOLOGY_SINGLE]), "cluster",
-        points_json(&m->points[TOPOLOGY_CLUSTER]), "history", history, "logs",
-        signal_json(&m->signals[SIGNAL_LOGS]), "spans", signal_json(&m->signals[SIGNAL_SPANS]));
+    return json_pack("{ss si ss ss ss sf so so so so so so so}", "kind", KIND, "format", FORMAT,
+                     "version", m->version, "machine", m->machine, "date", m->date,
+                     "disturbing_cores", m->disturbing_cores, "workload", workload, "left_out",
+                     m->left_out == NULL ? json_array() : json_incref(m->left_out), "single",
+                     points_json(&m->points[TOPOLOGY_SINGLE]), "cluster",
+                     points_json(&m->points[TOPOLOGY_CLUSTER]), "history", history, "logs",
+                     signal_json(&m->signals[SIGNAL_LOGS]), "spans",
+                     signal_json(&m->signals[SIGNAL_SPANS]));
 }
 
 /* ---- Reading ---- */
@@ -335,6 +336,8 @@ static enum tide_err read_file(const json_t *object, struct measurements *m, str
     tide__measurements_set_text(m->version, sizeof(m->version), read_text(&file, "version"));
     tide__measurements_set_text(m->machine, sizeof(m->machine), read_text(&file, "machine"));
     tide__measurements_set_text(m->date, sizeof(m->date), read_text(&file, "date"));
+    if (json_object_get(object, "disturbing_cores") != NULL) /* Version 0.3.0 lacks it. */
+        m->disturbing_cores = read_number(&file, "disturbing_cores", 0);
     read_workload(&file, m);
     for (int i = 0; i < TOPOLOGY_COUNT; i++)
         read_points(&file, tide__topologies[i], &m->points[i]);

@@ -121,6 +121,8 @@ struct measurements {
     double churn_per_hour;  /* The share of the series that is replaced in an hour. */
     double queries_per_s;   /* At each size. */
     double head_s;          /* How much of the past the heads had. */
+    /* The most that other programs took during a window that they disturbed, or else 0. */
+    double disturbing_cores;
     struct points points[TOPOLOGY_COUNT];
     struct history history;
     struct signal_measurements signals[SIGNAL_COUNT];

@@ -93,9 +93,16 @@ static json_t *signals_json(const struct capacity_plan *plan)
     return array;
 }
 
+static json_t *machine_json(const struct capacity_machine *machine)
+{
+    return json_pack("{sf sf sf}", "cores", machine->cores, "memory_bytes", machine->memory_bytes,
+                     "disk_bytes", machine->disk_bytes);
+}
+
 static json_t *use_json(const struct capacity_use *use)
 {
-    return json_pack("{sf sf sf sf sf sf sf sf sf sf sf sf sf sf sf sf}", "cores", use->cores,
+    return json_pack("{so so sf sf sf sf sf sf sf sf sf sf sf sf sf sf sf sf}", "low",
+                     machine_json(&use->low), "high", machine_json(&use->high), "cores", use->cores,
                      "memory_bytes", use->memory_bytes, "disk_bytes", use->disk_bytes,
                      "write_cores", use->write_cores, "query_cores", use->query_cores,
                      "block_cores", use->block_cores, "heap_bytes", use->heap_bytes,
@@ -129,23 +136,26 @@ static json_t *notes_json(const struct notes *notes)
 json_t *tide__plan_json(const struct capacity_plan *plan)
 {
     const struct measurements *m = plan->measurements;
-    json_t *machine = json_pack("{sf sf sf}", "cores", plan->machine.cores, "memory_bytes",
-                                plan->machine.memory_bytes, "disk_bytes", plan->machine.disk_bytes);
     json_t *headroom = json_pack("{sf sf sf}", "cores", CORES_FULL_MAX, "memory", MEMORY_FULL_MAX,
                                  "disk", DISK_FULL_MAX);
     json_t *blocks = json_pack("{sf sf sf sf}", "bytes", plan->blocks.raw_bytes, "bytes_per_day",
                                plan->blocks.bytes_per_day, "downsampled_bytes",
                                plan->blocks.downsampled_bytes, "bucket_bytes", plan->bucket_bytes);
+    json_t *between_zones =
+        json_pack("{sf sf}", "node_bytes_per_s", plan->between_zones.node_bytes_per_s,
+                  "sender_bytes_per_s", plan->between_zones.sender_bytes_per_s);
     json_t *fits = json_pack("{so so}", "single", fits_json(&m->points[TOPOLOGY_SINGLE]), "cluster",
                              fits_json(&m->points[TOPOLOGY_CLUSTER]));
     json_t *left_out = m->left_out == NULL ? json_array() : json_incref(m->left_out);
 
-    return json_pack("{ss si si si ss so so so so so so so so so so so so}", "kind",
-                     "capacity_plan", "nodes", (int)plan->nodes, "shards", (int)plan->shards,
-                     "failing", (int)plan->failing, "topology", tide__topologies[plan->topology],
-                     "load", load_json(plan), "machine", machine, "headroom", headroom, "each_node",
-                     use_json(&plan->normal), "after_failure", use_json(&plan->degraded), "blocks",
-                     blocks, "warnings", notes_json(&plan->warnings), "not_measured",
+    return json_pack("{ss ss si si si ss so so so so so so so so so so so so so}", "kind",
+                     "capacity_plan", "excludes", plan->load.series > 0 ? PLAN_EXCLUDES : "",
+                     "nodes", (int)plan->nodes, "shards", (int)plan->shards, "failing",
+                     (int)plan->failing, "topology", tide__topologies[plan->topology], "load",
+                     load_json(plan), "machine", machine_json(&plan->machine), "headroom", headroom,
+                     "each_node", use_json(&plan->normal), "after_failure",
+                     use_json(&plan->degraded), "blocks", blocks, "between_zones", between_zones,
+                     "warnings", notes_json(&plan->warnings), "not_measured",
                      notes_json(&plan->not_measured), "left_out", left_out, "fits", fits,
                      "measurements", tide__measurements_json(m), "signals", signals_json(plan));
 }

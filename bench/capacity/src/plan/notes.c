@@ -7,12 +7,15 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* `bench/run.py capacity_validation` checks predictions up to this multiple of the largest run. */
+/* `bench/run.py capacity_validation` has checked predictions up to this multiple of the largest
+ * run. */
 #define VALIDATED_BEYOND_MAX 10
 /* The largest cluster of docs/explanation/scaling.md. */
 #define TESTED_NODES_MAX 24
 /* Downsampling is hardly worth it if it takes more than this share of the raw samples' space. */
 #define POOR_DOWNSAMPLING_SHARE 0.5
+/* On a quiet machine, the cores for writes have a far smaller residual. */
+#define WRITE_RESIDUAL_MAX 0.2
 
 static void add(struct notes *notes, const char *format, ...) TIDE_PRINTF(2, 3);
 
@@ -45,8 +48,19 @@ static void add_warnings(const struct capacity_plan *plan, struct notes *out)
 {
     const struct measurements *m = plan->measurements;
     const double share_5m = m->history.downsampled_shares[RESOLUTION_5M];
+    const double write_residual = plan->fits.figures[FIGURE_WRITE_CORES].residual;
 
     add_flat_fits(plan, out);
+    if (m->disturbing_cores > 0)
+        add(out,
+            "Other programs disturbed the measurement: they took up to %.1f cores. Measure again "
+            "on a quiet machine.",
+            m->disturbing_cores);
+    if (write_residual > WRITE_RESIDUAL_MAX)
+        add(out,
+            "The cores for writes have a residual of %.0f %%, which widens the range. Measure "
+            "again on a quiet machine, or at larger sizes with --size.",
+            100 * write_residual);
     if (round(plan->beyond) > VALIDATED_BEYOND_MAX)
         add(out,
             "Predictions were checked only up to %d times the largest measured size. Measure "
@@ -57,7 +71,7 @@ static void add_warnings(const struct capacity_plan *plan, struct notes *out)
                  "the cores for blocks are too high, and the disk is uncertain.");
     if (plan->load.series > 0 && m->senders > 1)
         add(out, "The samples of the pair are planned once. Set ha.replica_label, or they take "
-                 "twice the memory and disk (docs/how-to/ha-deduplication.md).");
+                 "more memory and twice the disk (docs/how-to/ha-deduplication.md).");
     if (plan->nodes > 1 && plan->load.replicas == 1)
         add(out, "With one replica, each node that fails takes a part of the data with it.");
     if (strcmp(m->version, TIDE_VERSION) != 0)

@@ -2,6 +2,7 @@
 
 #include "measurements/units_private.h"
 #include "tide/base/assert.h"
+#include "tide/base/knobs.h"
 #include "tide/base/memory_budget.h"
 #include "tide/cluster/placement.h"
 #include "tide/signal/block_name.h"
@@ -11,10 +12,11 @@
 #define BLOCK_RANGE_S ((double)TIDE_BLOCK_RANGE_MS / 1000)
 /* The compactor runs no more jobs at once than need this share of all blocks. */
 #define COMPACTION_SHARE_MAX 0.25
-/* Room for storage.min_free_disk_space, and for the disk cache of a bucket. */
+/* Room for storage.min_free_disk_space, and for a small disk cache. A larger one uses the headroom.
+ */
 #define DISK_RESERVE_BYTES (2 * GIB)
-/* The default of cluster.split_series. It only decides how evenly whole replicas can be spread. */
-#define SHARD_SERIES_MAX 500000.0
+/* A checkpoint has the head chunk file, and the series in at most this share of their heap. */
+#define CHECKPOINT_HEAP_SHARE 0.25
 
 /* A cluster, or what is left of it after a failure. A single process has one of each. */
 struct deployment {
@@ -117,6 +119,20 @@ static double part_of(const struct capacity_plan *plan, enum figure figure, stru
     return fixed / measured_nodes + growing * copies / on.nodes;
 }
 
+/* Returns the peak of the WAL and the checkpoints of a node. Their own line says nothing about
+ * larger sizes: a small WAL grows to a fixed size, and a large one to that of its checkpoint. So
+ * beyond the measurements, each series adds its part of a checkpoint twice. */
+static double wal_bytes_of(const struct capacity_plan *plan, double series)
+{
+    const struct fit *fits = plan->fits.figures;
+    const double measured = plan->beyond > 0 ? fmin(series, plan->load.series / plan->beyond) : 0;
+    const double checkpoint_bytes_per_series =
+        fits[FIGURE_CHUNK_FILE_BYTES].slope + CHECKPOINT_HEAP_SHARE * fits[FIGURE_HEAP_BYTES].slope;
+
+    return fitted(plan, FIGURE_WAL_BYTES, measured) +
+           2 * checkpoint_bytes_per_series * (series - measured);
+}
+
 static void add_signals(const struct capacity_plan *plan, double data_share, struct deployment on,
                         struct capacity_use *use)
 {
@@ -152,6 +168,11 @@ static struct capacity_use use_of(const struct capacity_plan *plan, struct deplo
     /* Cold blocks count, too, because their merge is written to the disk before it moves. */
     const double merge_bytes = fmin(BLOCK_RANGE_S / DAY_S * plan->blocks.bytes_per_day,
                                     COMPACTION_SHARE_MAX * total_bytes(plan, INFINITY));
+    /* With a bucket, a node has only the block that it is building, which is of one shard. Only the
+     * block of a single day may exceed the limit of a merge. */
+    const double one_block_bytes =
+        fmin(merge_bytes / on.shards, fmax((double)tide_knobs.compaction_block_bytes_max,
+                                           plan->blocks.bytes_per_day / on.shards));
     const double peer_bytes_per_s = part_of(plan, FIGURE_PEER_BYTES, on);
     struct capacity_use use = {
         .write_cores = part_of(plan, FIGURE_WRITE_CORES, on),
@@ -162,9 +183,8 @@ static struct capacity_use use_of(const struct capacity_plan *plan, struct deplo
         .working_bytes = fitted(plan, FIGURE_WORKING_BYTES, series),
         .chunk_file_bytes = fitted(plan, FIGURE_CHUNK_FILE_BYTES, series),
         .block_bytes = load->has_bucket ? 0 : share * hot,
-        /* With a bucket, a node has only the block that it is building, which is of one shard. */
-        .compaction_bytes = merge_bytes * (load->has_bucket ? 1 / on.shards : share),
-        .wal_bytes = fitted(plan, FIGURE_WAL_BYTES, series),
+        .compaction_bytes = load->has_bucket ? one_block_bytes : merge_bytes * share,
+        .wal_bytes = wal_bytes_of(plan, series),
         .received_bytes_per_s =
             fitted(plan, FIGURE_RECEIVED_BYTES, load->series) / on.nodes + peer_bytes_per_s,
         .sent_bytes_per_s = peer_bytes_per_s};
@@ -180,6 +200,7 @@ static struct capacity_use use_of(const struct capacity_plan *plan, struct deplo
         use.heap_bytes + use.working_bytes + use.chunk_file_bytes + use.signal_memory_bytes;
     use.disk_bytes = use.block_bytes + use.compaction_bytes + use.wal_bytes + use.chunk_file_bytes +
                      DISK_RESERVE_BYTES;
+    tide__use_set_range(plan, share, &use);
     return use;
 }
 
@@ -189,9 +210,9 @@ double tide__memory_bytes_min(const struct capacity_use *use, uint32_t nodes)
      * cache, which that limit does not count. */
     const double repair_share =
         TIDE_MEMORY_WRITE_LIMIT_PERCENT / 100.0 * TIDE_PLACEMENT_MEMORY_PERCENT_MAX / 100.0;
-    const double for_repair = (use->memory_bytes - use->chunk_file_bytes) / repair_share;
+    const double for_repair = (use->high.memory_bytes - use->chunk_file_bytes) / repair_share;
 
-    return fmax(use->memory_bytes / MEMORY_FULL_MAX, nodes > 1 ? for_repair : 0);
+    return fmax(use->high.memory_bytes / MEMORY_FULL_MAX, nodes > 1 ? for_repair : 0);
 }
 
 /* A resource of which a machine has too little. */
@@ -206,9 +227,9 @@ static struct shortage shortage_of(const struct capacity_plan *plan)
     const struct capacity_machine *has = &plan->machine;
     const struct capacity_use *use = &plan->degraded;
     const struct shortage resources[] = {
-        {"--cores", UNIT_CORES, use->cores / CORES_FULL_MAX, has->cores},
+        {"--cores", UNIT_CORES, use->high.cores / CORES_FULL_MAX, has->cores},
         {"--memory", UNIT_BYTES, tide__memory_bytes_min(use, plan->nodes), has->memory_bytes},
-        {"--disk", UNIT_BYTES, use->disk_bytes / DISK_FULL_MAX,
+        {"--disk", UNIT_BYTES, use->high.disk_bytes / DISK_FULL_MAX,
          has->disk_bytes > 0 ? has->disk_bytes : INFINITY}};
 
     for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++)
@@ -231,6 +252,28 @@ static uint32_t nodes_after_failure(const struct capacity_plan *plan)
     return left;
 }
 
+static double shard_series_max(const struct capacity_plan *plan)
+{
+    const struct fit *fits = plan->fits.figures;
+    const double series_bytes = fits[FIGURE_HEAP_BYTES].slope - fits[FIGURE_RECEIVER_BYTES].slope;
+
+    return tide_placement_shard_series_max(
+        TIDE_PLACEMENT_SPLIT_SERIES_DEFAULT,
+        plan->machine.memory_bytes * TIDE_MEMORY_WRITE_LIMIT_PERCENT / 100, series_bytes);
+}
+
+/* Returns the blocks whose size splits shards. In a bucket, those of samples are too few for it. */
+static double splitting_bytes(const struct capacity_plan *plan)
+{
+    double bytes = 0;
+
+    if (!plan->load.has_bucket)
+        return hot_bytes(plan);
+    for (int i = 0; i < SIGNAL_COUNT; i++)
+        bytes += tide__signal_block_bytes(&plan->signals[i], INFINITY);
+    return bytes;
+}
+
 /* A cluster halves its shards until they fill its nodes, and none has too many series or too large
  * blocks. A disk without a size may be far larger than needed. */
 static uint32_t shards_of(const struct capacity_plan *plan)
@@ -239,13 +282,27 @@ static uint32_t shards_of(const struct capacity_plan *plan)
     const double bytes_max =
         fmin((double)TIDE_PLACEMENT_SHARD_BYTES_MAX,
              has_small_disk ? plan->machine.disk_bytes / TIDE_PLACEMENT_SHARDS_PER_DISK : INFINITY);
-    const double wanted =
-        fmax(plan->nodes, fmax(plan->load.series / SHARD_SERIES_MAX, hot_bytes(plan) / bytes_max));
+    const double wanted = fmax(plan->nodes, fmax(plan->load.series / shard_series_max(plan),
+                                                 splitting_bytes(plan) / bytes_max));
     uint32_t shards = 1;
 
     while (shards < wanted && 2 * shards <= TIDE_SHARDS_MAX)
         shards *= 2;
     return shards;
+}
+
+/* The measured nodes replicated each series to two others, as nodes in three zones do. A sender
+ * that picks any node finds one in its own zone only by chance. */
+static struct zone_traffic zone_traffic_of(const struct capacity_plan *plan)
+{
+    const double zones = plan->load.zones;
+
+    if (zones == 0)
+        return (struct zone_traffic){0};
+    return (struct zone_traffic){.node_bytes_per_s = plan->nodes * plan->normal.sent_bytes_per_s,
+                                 .sender_bytes_per_s =
+                                     fitted(plan, FIGURE_RECEIVED_BYTES, plan->load.series) *
+                                     (zones - 1) / zones};
 }
 
 /* Calculates the plan for so many nodes. Errors, with diag: TIDE_ERR_INVALID. */
@@ -312,9 +369,10 @@ enum tide_err tide__capacity_plan(const struct measurements *measurements,
         if (shortage.option != NULL)
             continue;
         if (machine->disk_bytes == 0)
-            plan.machine.disk_bytes = plan.degraded.disk_bytes / DISK_FULL_MAX;
+            plan.machine.disk_bytes = plan.degraded.high.disk_bytes / DISK_FULL_MAX;
         plan.bucket_bytes =
             total_bytes(&plan, INFINITY) - (load->has_bucket ? 0 : hot_bytes(&plan));
+        plan.between_zones = zone_traffic_of(&plan);
         tide__plan_add_notes(&plan);
         *out = plan;
         return TIDE_OK;

@@ -64,7 +64,9 @@ struct signal_use {
 
 /* What a node with the most replicas needs. */
 struct capacity_use {
-    double cores, memory_bytes, disk_bytes;
+    double cores, memory_bytes, disk_bytes; /* The estimates, which are the sums of their parts. */
+    /* The ends of the range around them. Machines are chosen for the upper one. */
+    struct capacity_machine low, high;
     double write_cores, query_cores, block_cores;       /* The parts of the cores. */
     double heap_bytes, working_bytes, chunk_file_bytes; /* The parts of the memory. */
     double block_bytes, compaction_bytes, wal_bytes; /* With the chunk file, those of the disk. */
@@ -75,8 +77,14 @@ struct capacity_use {
     double signal_cores, signal_memory_bytes;
 };
 
+/* What crosses the borders of zones, in the whole cluster. Clouds charge for it. */
+struct zone_traffic {
+    double node_bytes_per_s;   /* From one node to another. */
+    double sender_bytes_per_s; /* From senders of samples, unless they write to their own zone. */
+};
+
 /* Sentences that a reader of the plan must know. */
-#define NOTES_MAX 16
+#define NOTES_MAX 20
 struct notes {
     char items[NOTES_MAX][256];
     size_t count;
@@ -96,6 +104,7 @@ struct capacity_plan {
     struct capacity_blocks blocks;
     struct signal_plan signals[SIGNAL_COUNT];
     double bucket_bytes;
+    struct zone_traffic between_zones; /* All 0 if the load has no zones. */
     struct notes warnings, not_measured;
 };
 
@@ -114,6 +123,13 @@ double tide__memory_bytes_min(const struct capacity_use *use, uint32_t nodes);
 /* Converts between active series and multiples of the recorded workload. */
 double tide__series_of_multiple(const struct measurements *measurements, double multiple);
 double tide__multiple_of_series(const struct measurements *measurements, double series);
+
+/* ---- range.c ---- */
+
+/* Sets the range of a use that is otherwise complete. data_share: the node has this share of the
+ * series. */
+void tide__use_set_range(const struct capacity_plan *plan, double data_share,
+                         struct capacity_use *use);
 
 /* ---- signal_plan.c ---- */
 
@@ -137,6 +153,9 @@ struct load_text {
 struct load_text tide__signal_load_text(enum bulk_signal signal, struct signal_load load);
 
 /* ---- notes.c ---- */
+
+/* The headline of each plan for series says that it lacks this. */
+#define PLAN_EXCLUDES "the ruler's own work and graphs over weeks"
 
 /* Sets the warnings of a plan that is otherwise complete, and what was not measured. */
 void tide__plan_add_notes(struct capacity_plan *plan);

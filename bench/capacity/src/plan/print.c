@@ -15,14 +15,18 @@
 struct need {
     const char *name;
     enum unit unit;
-    double normal, degraded, available;
+    double low, estimate, high; /* On an ordinary day. */
+    double degraded, available; /* degraded: the upper end after a failure. */
 };
 
 static void print_need(const struct capacity_plan *plan, struct need need, struct tide_buf *out)
 {
-    tide_buf_printf(
-        out, "%-8s %9s %9s %6.0f %%", need.name, tide__figure_text(need.normal, need.unit).text,
-        tide__figure_text(need.available, need.unit).text, 100 * need.normal / need.available);
+    const double columns[] = {need.low, need.estimate, need.high, need.available};
+
+    tide_buf_printf(out, "%-8s", need.name);
+    for (size_t i = 0; i < sizeof(columns) / sizeof(columns[0]); i++)
+        tide_buf_printf(out, " %9s", tide__figure_text(columns[i], need.unit).text);
+    tide_buf_printf(out, " %6.0f %%", 100 * need.high / need.available);
     if (plan->failing > 0)
         tide_buf_printf(out, " %10.0f %%", 100 * need.degraded / need.available);
     tide_buf_byte(out, '\n');
@@ -46,14 +50,19 @@ static void print_needs(const struct capacity_plan *plan, struct tide_buf *out)
     const struct capacity_use *use = &plan->normal, *degraded = &plan->degraded;
     const struct capacity_machine *has = &plan->machine;
     const struct need needs[] = {
-        {"cores", UNIT_CORES, use->cores, degraded->cores, has->cores},
-        {"memory", UNIT_BYTES, use->memory_bytes, degraded->memory_bytes, has->memory_bytes},
-        {"disk", UNIT_BYTES, use->disk_bytes, degraded->disk_bytes, has->disk_bytes}};
+        {"cores", UNIT_CORES, use->low.cores, use->cores, use->high.cores, degraded->high.cores,
+         has->cores},
+        {"memory", UNIT_BYTES, use->low.memory_bytes, use->memory_bytes, use->high.memory_bytes,
+         degraded->high.memory_bytes, has->memory_bytes},
+        {"disk", UNIT_BYTES, use->low.disk_bytes, use->disk_bytes, use->high.disk_bytes,
+         degraded->high.disk_bytes, has->disk_bytes}};
 
     print_load(&plan->load, out);
-    tide_buf_printf(out, " need %u node%s. Each node:\n\n", plan->nodes,
-                    plan->nodes == 1 ? "" : "s");
-    tide_buf_printf(out, "%-8s %9s %9s %8s", "", "needs", "has", "full");
+    tide_buf_printf(out, " need %u node%s%s.\n", plan->nodes, plan->nodes == 1 ? "" : "s",
+                    plan->load.series > 0 ? ", without " PLAN_EXCLUDES : "");
+    tide_buf_str(out, "Each node is sized for the upper end of what it may need:\n\n");
+    tide_buf_printf(out, "%-8s %9s %9s %9s %9s %8s", "", "from", "estimate", "up to", "has",
+                    "full");
     if (plan->failing > 0)
         tide_buf_printf(out, "   if %u fail%s", plan->failing, plan->failing == 1 ? "s" : "");
     tide_buf_byte(out, '\n');
@@ -61,6 +70,20 @@ static void print_needs(const struct capacity_plan *plan, struct tide_buf *out)
         print_need(plan, needs[i], out);
     tide_buf_printf(out, "network  %s received, %s sent\n\n", RATE(use->received_bytes_per_s),
                     RATE(use->sent_bytes_per_s));
+}
+
+static void print_zone_traffic(const struct capacity_plan *plan, struct tide_buf *out)
+{
+    const double month_s = 30 * DAY_S;
+
+    if (plan->load.zones == 0)
+        return;
+    tide_buf_printf(out, "Between zones, in 30 days: %s among the nodes",
+                    BYTES(plan->between_zones.node_bytes_per_s * month_s));
+    if (plan->load.series > 0)
+        tide_buf_printf(out, ", and %s from senders unless they write to their own zone",
+                        BYTES(plan->between_zones.sender_bytes_per_s * month_s));
+    tide_buf_str(out, ".\n");
 }
 
 static void print_parts(const struct capacity_plan *plan, struct tide_buf *out)
@@ -84,6 +107,7 @@ static void print_parts(const struct capacity_plan *plan, struct tide_buf *out)
                 BYTES(tide__signal_block_bytes(&plan->signals[i], INFINITY)));
     tide_buf_printf(out, "Disk: blocks %s, room for compaction %s, WAL and checkpoints %s.\n",
                     BYTES(use->block_bytes), BYTES(use->compaction_bytes), BYTES(use->wal_bytes));
+    print_zone_traffic(plan, out);
     tide_buf_printf(out, "Blocks of samples, one copy: %s (%s a day)",
                     BYTES(plan->blocks.raw_bytes), BYTES(plan->blocks.bytes_per_day));
     if (plan->blocks.downsampled_bytes > 0)
@@ -123,19 +147,14 @@ static void print_figure(const struct capacity_plan *plan, enum figure figure, s
     const struct points *points = &plan->measurements->points[plan->topology];
     const struct figure_row *row = &tide__figures[figure];
     const struct fit *fit = &plan->fits.figures[figure];
-    double residual = 0;
 
     tide_buf_printf(out, "%-22s", row->title);
-    for (size_t i = 0; i < points->count; i++) {
-        const struct point *point = &points->items[i];
-        const double value = point->figures[figure];
-
-        tide_buf_printf(out, " %11s", tide__figure_text(value, row->unit).text);
-        residual = fmax(residual, fabs(tide__fit_residual(fit, point->series, value)));
-    }
+    for (size_t i = 0; i < points->count; i++)
+        tide_buf_printf(out, " %11s",
+                        tide__figure_text(points->items[i].figures[figure], row->unit).text);
     tide_buf_printf(out, " | %13s %7.0f %%\n",
                     tide__figure_text(tide__fit_at(fit, plan->load.series), row->unit).text,
-                    100 * residual);
+                    100 * fit->residual);
 }
 
 /* Prints the further points of the fit for writes. */

@@ -3,11 +3,11 @@
 #include "estimate_private.h"
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
+#include "tide/loadtest/machine.h"
 #include "verdict_private.h"
 
 #include <math.h>
 #include <time.h>
-#include <unistd.h>
 
 #define TICK_MS 100
 /* No connection gets further ahead of the slowest, because Prometheus and Mimir reject samples that
@@ -22,22 +22,6 @@
 #define CHECK_MS_MAX 5000
 #define CHECKS_PER_STEP 20
 #define CHECKS_PER_LAG 6
-
-static void read_machine(struct load *out)
-{
-    const double tick_s = 1 / (double)sysconf(_SC_CLK_TCK);
-    unsigned long long t[8]; /* user nice system idle iowait irq softirq steal */
-    FILE *file = fopen("/proc/stat", "r");
-
-    if (file == NULL)
-        return;
-    if (fscanf(file, "cpu %llu %llu %llu %llu %llu %llu %llu %llu", &t[0], &t[1], &t[2], &t[3],
-               &t[4], &t[5], &t[6], &t[7]) == 8) {
-        out->machine_cpu_s = (double)(t[0] + t[1] + t[2] + t[5] + t[6] + t[7]) * tick_s;
-        out->io_wait_s = (double)t[4] * tick_s;
-    }
-    (void)fclose(file);
-}
 
 /* Tells the queries which samples they must find. */
 static void publish(struct traffic *t)
@@ -70,8 +54,12 @@ static void look(struct traffic *t, uint32_t allowed_scrapes)
     now->lag_s =
         (double)tide_max_i64(now->sent.behind_ms, t->probe ? tide__probe_lag_ms(t->probe) : 0) /
         1000;
-    if (t->run->options->is_here)
-        read_machine(now);
+    if (t->run->options->is_here) {
+        const struct tide_machine_times machine = tide_machine_times();
+
+        now->machine_cpu_s = machine.cpu_s;
+        now->io_wait_s = machine.io_wait_s;
+    }
 }
 
 void tide__meter_begin(struct meter *meter, const struct traffic *t)

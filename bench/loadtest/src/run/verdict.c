@@ -1,5 +1,7 @@
 #include "verdict_private.h"
 
+#include "tide/loadtest/machine.h"
+
 #include <math.h>
 #include <stdarg.h>
 #include <unistd.h>
@@ -7,8 +9,7 @@
 /* Share of a resource above which none is left. Stores keep a reserve of memory. */
 #define BUSY 0.85
 #define FULL 0.75
-/* Shares of the time of all processors: for other programs, and waiting for a disk. */
-#define DISTURBED 0.15
+/* With this share of the time of all processors, waiting for a disk is the limit. */
 #define IO_BOUND 0.25
 /* Senders that are later do not keep up. */
 #define LATE_MS 1000
@@ -31,8 +32,7 @@ double tide__load_others_cpu_s(const struct load *load)
 
 bool tide__load_is_disturbed(const struct load *load)
 {
-    return tide__load_others_cpu_s(load) >
-           DISTURBED * (double)sysconf(_SC_NPROCESSORS_ONLN) * load->seconds;
+    return tide_machine_is_disturbed(tide__load_others_cpu_s(load), load->seconds);
 }
 
 /* ---- Objectives ---- */
