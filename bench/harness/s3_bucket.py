@@ -1,12 +1,15 @@
-"""Serves a directory as an S3 bucket that answers after a fixed latency.
+"""Serves a directory as an S3 bucket that answers after a fixed latency, and to one request in a hundred after another.
 
-    python3 s3_bucket.py HOST:PORT DIRECTORY MILLISECONDS
+    python3 s3_bucket.py HOST:PORT DIRECTORY MILLISECONDS SLOW_MILLISECONDS
 
 It has only what Tidemark uses, and checks no signatures. The real S3 server of the tests spends milliseconds of CPU
-time on each request, so on a small machine a benchmark would measure that server."""
+time on each request, so on a small machine a benchmark would measure that server. The query ?block-reads returns the
+number and the bytes of all reads of blocks so far."""
 import asyncio
 import bisect
+import json
 import os
+import random
 import re
 import sys
 import time
@@ -18,8 +21,9 @@ ETAG = {"ETag": '"1"'}
 
 
 class Bucket:
-    def __init__(self, directory, latency_s):
-        self.directory, self.latency_s = directory, latency_s
+    def __init__(self, directory, latency_s, slow_s):
+        self.directory, self.latency_s, self.slow_s = directory, latency_s, slow_s
+        self.block_reads = self.block_bytes = 0
         self.uploads = {}  # Key to {part number: bytes}.
         self.names = None  # The sorted files, until the next change.
         os.makedirs(directory, exist_ok=True)
@@ -56,6 +60,8 @@ class Bucket:
                 return 200, ETAG, f.read()
             first, last = map(int, re.fullmatch(r"bytes=(\d+)-(\d+)", wanted).groups())
             body = os.pread(f.fileno(), last - first + 1, first)
+            if key.endswith(".block"):
+                self.block_reads, self.block_bytes = self.block_reads + 1, self.block_bytes + len(body)
             return 206, {**ETAG, "Content-Range": f"bytes {first}-{first + len(body) - 1}/{size}"}, body
 
     def write(self, method, key, query, body):
@@ -75,6 +81,8 @@ class Bucket:
         key = urllib.parse.unquote(url.path)[1:].partition("/")[2]
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
         try:
+            if "block-reads" in query:
+                return 200, {}, json.dumps([self.block_reads, self.block_bytes]).encode()
             if "list-type" in query:
                 return self.listing(query)
             if method in ("GET", "HEAD"):
@@ -97,7 +105,7 @@ class Bucket:
                 if "expect" in headers:
                     writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
                 body = await reader.readexactly(int(headers.get("content-length", 0)))
-                await asyncio.sleep(self.latency_s)
+                await asyncio.sleep(self.slow_s if random.random() < 0.01 else self.latency_s)
                 status, fields, body = self.answer(method, target, headers, body)
                 head = "".join(
                     f"{name}: {value}\r\n" for name, value in {"Content-Length": len(body), **fields}.items()
@@ -108,9 +116,9 @@ class Bucket:
             writer.close()
 
 
-async def main(address, directory, latency_ms):
+async def main(address, directory, latency_ms, slow_ms):
     server = await asyncio.start_server(
-        Bucket(directory, int(latency_ms) / 1000).serve, *address.split(":"), backlog=1024
+        Bucket(directory, int(latency_ms) / 1000, int(slow_ms) / 1000).serve, *address.split(":"), backlog=1024
     )
     await server.serve_forever()
 

@@ -191,9 +191,10 @@ class Tidemark(Store):
         return self.probe.disk_bytes(*folders)
 
 
-def s3_bucket(folder, latency_ms):
+def s3_bucket(folder, latency_ms, slow_ms=None):
     """Returns the process of a bucket, which is not started yet, and a section of the configuration for it."""
-    bucket = Process([sys.executable, ROOT / "bench/harness/s3_bucket.py", "{address}", folder / "bucket", latency_ms])
+    arguments = ["{address}", folder / "bucket", latency_ms, slow_ms or latency_ms]
+    bucket = Process([sys.executable, ROOT / "bench/harness/s3_bucket.py", *arguments])
     s3 = {"endpoint": f"http://127.0.0.1:{bucket.port}", "path_style": True}
     return bucket, {"store": "s3://blocks", "s3": {**s3, "access_key_id": "a", "secret_access_key": "b"}}
 

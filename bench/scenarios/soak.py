@@ -24,6 +24,7 @@ STORES, SUPPORTS = "cluster:nodes=3:shards=3", Tidemark
 PLOT = "hours on the clock", ["heap, MiB", "file descriptors", "blocks, MiB", "disk, MiB"], float
 SETTINGS = {
     **{signal + "retention": "600s" for signal in ("", "logs.", "traces.")},
+    "blocks.deletion_delay": "1h",  # Expired data stays for so long.
     "blocks.cache_size": "4MiB",
     "query.results_cache_size": "1MiB",
     "storage.checkpoint_threshold": "1MiB",

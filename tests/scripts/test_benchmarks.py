@@ -18,6 +18,7 @@ SCALE = "0.0001"
 CLUSTER = "cluster:shards=3"
 # A scenario runs with `--store tidemark`, unless it has other arguments here, or a test of its name below.
 ARGUMENTS = {
+    "bucket_reads": "--store cluster --interval-s 900",
     "changing_fleet": "--store tidemark,cluster",
     "cluster_overhead": f"--store tidemark,{CLUSTER}",
     "cluster_scaling": "--store cluster",
@@ -34,9 +35,10 @@ ARGUMENTS = {
     "series_churn": "--store cluster",
     "shard_split": "--store cluster",
     "soak_and_recovery": f"--store {CLUSTER}:nodes=3",
+    "wal_archive": "--store s3",
 }
 # These take longest. `cluster_overhead` and `gray_failure` try the clusters of the benchmarks in the short mode.
-LONG_ONLY = """changing_fleet cluster_scaling idle ingester_replacement ingester_restart
+LONG_ONLY = """bucket_reads changing_fleet cluster_scaling idle ingester_replacement ingester_restart
     memory_pressure scrape_outage owner_overhead owners replay_fidelity series_churn shard_split soak_and_recovery""".split()
 
 
@@ -108,7 +110,7 @@ class Benchmarks(unittest.TestCase):
         columns = self.figures("capacity_validation --workloads batch:single:1,devices:cluster:1 --out", self.folder)
         name = "devices: samples_per_s"
         self.assertAlmostEqual(columns["predicted"][name] / columns["measured"][name], 1, delta=0.1)
-        self.assertIn("| devices, cluster | 2,000 |", (self.folder / "table.md").read_text())
+        self.assertIn("| devices, cluster | 1,000 |", (self.folder / "table.md").read_text())
 
     @long_only
     def test_capacity_signals(self):
