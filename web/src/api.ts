@@ -85,6 +85,20 @@ async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
 /** The warning that the parameter `limit` has left something out. */
 export const TRUNCATED = "results truncated due to limit";
 
+/** Receives why a result is incomplete or an estimate. */
+export type Warn = (text: string) => void;
+
+/** Runs calls, and returns their result with their warnings. */
+export async function withWarnings<T>(load: (warn: Warn) => Promise<T>): Promise<{ data: T; warnings: string[] }> {
+  const warnings = new Set<string>();
+  const data = await load((text) => warnings.add(text));
+  return { data, warnings: [...warnings] };
+}
+
+/** These are for the author of a query. The others, such as that of a partial result or an estimate, are for everybody who sees the result. */
+export const isAboutQuery = (warning: string): boolean =>
+  warning.startsWith("PromQL warning") && !warning.includes("only downsampled data");
+
 const naming = (tenant?: string): HeadersInit => (tenant ? { "X-Scope-OrgID": tenant } : {});
 
 export function get<T>(path: string, params: Params = {}, signal?: AbortSignal, tenant?: string): Promise<Answer<T>> {
@@ -104,9 +118,23 @@ export function post<T>(path: string, params: Params, signal?: AbortSignal, tena
   );
 }
 
-/** Evaluates a query that a page asks by itself, at a time or else now. It does not count as a use of its metrics. */
-export const browse = async (query: string, time?: number, signal?: AbortSignal, tenant?: string): Promise<Series[]> =>
-  (await post<{ result: Series[] }>("query", { query, time, browse: 1 }, signal, tenant)).data.result;
+/** Evaluates a query that a page asks by itself. It does not count as a use of its metrics. The user does not see its text, so `warn` gets no
+ * warnings about that, and no places in it. */
+export async function browseSeries(
+  path: "query" | "query_range",
+  params: Params,
+  signal?: AbortSignal,
+  warn?: Warn,
+  tenant?: string,
+): Promise<Series[]> {
+  const { data, warnings } = await post<{ result: Series[] }>(path, { ...params, browse: 1 }, signal, tenant);
+  for (const text of warnings) if (!isAboutQuery(text)) warn?.(text.replace(/ \(\d+:\d+\)$/, ""));
+  return data.result;
+}
+
+/** Evaluates such a query at a time, or else now. */
+export const browse = (query: string, time?: number, signal?: AbortSignal, tenant?: string): Promise<Series[]> =>
+  browseSeries("query", { query, time }, signal, undefined, tenant);
 
 /** Returns null in the place of what the user may not see, such as a list that cannot be restricted to their selectors. */
 export const unlessForbidden = <T>(request: Promise<T>): Promise<T | null> =>

@@ -1,7 +1,7 @@
 /* Small components that several pages use. */
 import type { ComponentChildren, ComponentType } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { ApiError } from "./api";
+import { ApiError, withWarnings, type Warn } from "./api";
 
 export function Problem({ error, what }: { error: unknown; what?: string }) {
   if (!error) return null;
@@ -198,6 +198,15 @@ export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, keys: un
     };
   }, [...keys, again]);
   return { ...state, reload: () => setAgain((n) => n + 1) };
+}
+
+/** Is like useLoaded, and also returns the warnings of the calls. */
+export function useWarned<T>(
+  load: (signal: AbortSignal, warn: Warn) => Promise<T>,
+  keys: unknown[],
+): Loaded<T> & { warnings: string[] } {
+  const { data, ...rest } = useLoaded((signal) => withWarnings((warn) => load(signal, warn)), keys);
+  return { ...rest, data: data?.data, warnings: data?.warnings ?? [] };
 }
 
 /** Returns a component whose code is loaded when it is first shown. Until then `Waiting` is in its place. */

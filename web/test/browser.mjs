@@ -173,3 +173,15 @@ export async function complete(page, word) {
   });
   await page.keyboard.press("Enter");
 }
+
+/** Adds the warning of an estimate and one for the author of a query to the responses whose address matches, until the test ends. */
+export async function addWarnings(t, page, pattern) {
+  const warnings = [
+    "PromQL warning: only downsampled data with a resolution of 1h is available for part of this time range (1:5)",
+    "PromQL warning: quantile value should be between 0 and 1",
+  ];
+  t.after(() => page.isClosed() || page.unrouteAll({ behavior: "ignoreErrors" }));
+  await page.route(pattern, async (route) =>
+    route.fulfill({ json: { ...(await (await route.fetch()).json()), warnings } }),
+  );
+}

@@ -1,7 +1,17 @@
 /* Dashboards in Chromium. tests/api/test_web.py starts the server, whose address is in SERVER. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkAccess, checkAddress, checkWidth, HOSTILE, open, PHONE, screenshot, write } from "./browser.mjs";
+import {
+  addWarnings,
+  checkAccess,
+  checkAddress,
+  checkWidth,
+  HOSTILE,
+  open,
+  PHONE,
+  screenshot,
+  write,
+} from "./browser.mjs";
 
 const { SERVER } = process.env;
 const END = 1767225600;
@@ -237,4 +247,19 @@ test("a panel is edited in place, and a save neither loses nor overwrites anythi
   assert.deepEqual(await stored(), dashboard);
   await click("Discard");
   await panel(page, "Old").waitFor();
+});
+
+test("a panel says that its result is an estimate, and keeps other warnings for the author", async (t) => {
+  const dashboard = {
+    uid: "old",
+    title: "Old",
+    panels: [{ type: "stat", title: "Load", targets: target("vector(7)") }],
+  };
+  const page = await open(t, SERVER + "/#dashboards");
+  await addWarnings(t, page, /\/api\/v1\/query/);
+  await page
+    .locator("input[type=file]")
+    .setInputFiles({ name: "old.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(dashboard)) });
+  await panel(page, "Load").getByText("resolution of 1h").waitFor();
+  assert.equal(await panel(page, "Load").getByText("quantile value").count(), 0);
 });

@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import {
+  addWarnings,
   checkAccess,
   checkAddress,
   checkHarmless,
@@ -269,8 +270,10 @@ test("an alert leads from the first page to its history, and is silenced at Aler
   const click = (name) => page.getByRole("button", { name, exact: true }).click();
   await page.getByText("Alerts go to 1 Alertmanager").waitFor();
   await page.getByRole("link", { name: "Always" }).click();
+  await addWarnings(t, page, /\/api\/v1\/query_range/);
   await click("History");
   await page.getByText("Fired 1 time in the last 1d").waitFor();
+  await page.getByText("resolution of 1h").waitFor();
   await click("Close");
   await click("Silence");
   await page.getByText("Matches 1 alert ").waitFor();

@@ -86,6 +86,8 @@ test("a report shows a plan with its points and fits", async (t) => {
   for (const words of [
     "2 M series for 1y",
     "of generated logs",
+    "graphs over weeks",
+    "Up to",
     "times the largest measured size",
     ...plan.not_measured,
   ])

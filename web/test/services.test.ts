@@ -90,6 +90,14 @@ test("the state is that of the last minutes, and a service that has lost its req
   );
 });
 
+test("a single error does not make a quiet service failing", () => {
+  const { services } = fleetOf({ ...NOTHING, rates: [...rate("once", 0.06, 0.004), ...rate("often", 0.01, 0.06)] });
+  assert.deepEqual(
+    services.map(({ name, health }) => `${name} ${health}`),
+    ["often failing", "once degraded"],
+  );
+});
+
 test("request metrics count for the services without spans", () => {
   const requests = (service: string, labels: Record<string, string>): Series => ({
     metric: { service, ...labels },
@@ -191,6 +199,17 @@ test("a failed query makes no service silent", async (t) => {
   const { services, problems } = await loadFleet({ start: 0, end: 3600 }, new AbortController().signal);
   assert.deepEqual(services, []);
   assert.ok(problems.includes("Cannot get the span metrics: down"), String(problems));
+});
+
+test("an estimate is named once, but no warning about the text of a query", async (t) => {
+  const estimate = "PromQL warning: only downsampled data with a resolution of 1h is available";
+  const warnings = [`${estimate} (1:5)`, `${estimate} (1:9)`, "PromQL warning: bucket label is missing (1:1)"];
+  replaceFetch(t, (_, query) => (query ? { result: [] } : undefined), warnings);
+  const { problems } = await loadFleet({ start: 0, end: 3600 }, new AbortController().signal);
+  assert.deepEqual(
+    problems.filter((text) => text.startsWith("PromQL")),
+    [estimate],
+  );
 });
 
 test("a release and its rollback are marked, but not the pauses of a canary", () => {

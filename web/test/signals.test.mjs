@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import {
+  addWarnings,
   checkAccess,
   checkHarmless,
   checkWidth,
@@ -197,8 +198,11 @@ test("a native histogram is enough for the state of a service", async (t) => {
 test("a service without spans has the numbers of its request metrics", async (t) => {
   const page = await visit(t, "services?view=list");
   await page.locator("tbody tr", { hasText: /mail.*degraded.*62\/s.*3\.2\d* %.*1\.9 ?s/ }).waitFor();
+  await addWarnings(t, page, /(?<!tempo|loki)\/api\/v1\/query_range/);
   await link(page, "mail").click();
   await page.getByRole("img", { name: "Graph of the rate" }).waitFor();
+  await page.getByText("resolution of 1h").first().waitFor();
+  assert.equal(await page.getByText("quantile value").count(), 0);
 });
 
 test("lines are completed, counted, scrolled, filtered, saved, and shown in their context", async (t) => {

@@ -1,9 +1,9 @@
 /* When an alert has fired, or would have. */
 import { useState } from "preact/hooks";
-import { post, type Labels, type Series } from "../api";
+import { browseSeries, withWarnings, type Labels } from "../api";
 import { parseDuration, plural, seriesText, spanText, timeText } from "../format";
 import { querySeries } from "../loki/api";
-import { Choice, Problem, Table, useFresh, type Column } from "../parts";
+import { Choice, Notes, Problem, Table, useFresh, type Column } from "../parts";
 import { present } from "../place";
 import { runsOf, type Run } from "../series";
 import "./page.css";
@@ -26,12 +26,9 @@ export function Firings({ query, isLogQL, hold, verb }: FiringsProps) {
     async (signal) => {
       const end = present();
       const params = { query, start: end - parseDuration(range)!, end, step: STEP };
-      return {
-        ...params,
-        series: isLogQL
-          ? await querySeries("query_range", params, signal)
-          : (await post<{ result: Series[] }>("query_range", { ...params, browse: 1 }, signal)).data.result,
-      };
+      const load = isLogQL ? querySeries : browseSeries;
+      const { data: series, warnings } = await withWarnings((warn) => load("query_range", params, signal, warn));
+      return { ...params, series, warnings };
     },
     [query, range],
   );
@@ -58,6 +55,7 @@ export function Firings({ query, isLogQL, hold, verb }: FiringsProps) {
         </span>
       </div>
       <Problem error={error} />
+      <Notes texts={data?.warnings} />
       {runs.length > 0 && (
         <>
           <div class="alert-strip">

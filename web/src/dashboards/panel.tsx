@@ -1,6 +1,7 @@
 /* The frame of a panel: it runs the queries while it is in view, and shows their result in the way of its type. */
 import type { ComponentChildren, ComponentType, RefObject } from "preact";
 import { useEffect, useErrorBoundary, useMemo, useRef, useState } from "preact/hooks";
+import { isAboutQuery } from "../api";
 import { logsHref } from "../links";
 import { Dialog, later, Problem, useLoaded } from "../parts";
 import { NEW_PANEL, queryHref } from "../place";
@@ -152,8 +153,6 @@ export function PanelFrame(props: FrameProps) {
 }
 
 const warningsOf = (replies: Reply[]) => [...new Set(replies.flatMap((reply) => reply.warnings))];
-/** These are for the author of a query. The others, such as that of a partial result, are for everybody who looks at the panel. */
-const isAboutQuery = (warning: string) => warning.startsWith("PromQL warning");
 
 /** `onClose` is there while the dialog about the panel is open. */
 function Body({

@@ -1,5 +1,5 @@
 /* Calls of Loki's API. */
-import { ApiError, call, type Series } from "../api";
+import { ApiError, call, type Series, type Warn } from "../api";
 import type { Period } from "../range";
 import { entriesOf, type Direction, type Entry, type Stream } from "./entry";
 
@@ -15,8 +15,9 @@ export const ALL_STREAMS = '{service_name=~".+"}';
 export const lokiBody = async (path: string, params: Params, signal?: AbortSignal) =>
   (await call(BASE + path, params, { method: "POST", headers: HEADERS, signal })).json();
 
-export async function loki<T>(path: string, params: Params, signal?: AbortSignal): Promise<T> {
+export async function loki<T>(path: string, params: Params, signal?: AbortSignal, warn?: Warn): Promise<T> {
   const body = await lokiBody(path, params, signal);
+  for (const text of body.warnings ?? []) warn?.(text);
   return body.data ?? body;
 }
 
@@ -27,7 +28,8 @@ export const querySeries = async (
   path: "query" | "query_range",
   params: Params,
   signal: AbortSignal,
-): Promise<Series[]> => (await loki<{ result: Series[] }>(path, params, signal)).result;
+  warn?: Warn,
+): Promise<Series[]> => (await loki<{ result: Series[] }>(path, params, signal, warn)).result;
 
 export interface LineOptions {
   limit: number;
@@ -42,10 +44,16 @@ export async function queryLines(
   period: Bounds,
   options: LineOptions,
   signal?: AbortSignal,
+  warn?: Warn,
 ): Promise<Entry[]> {
   const { limit, direction = "backward" } = options;
   const params = { query, start: String(period.start), end: String(period.end), limit, direction };
-  const { resultType, result } = await loki<{ resultType: string; result: Stream[] }>("query_range", params, signal);
+  const { resultType, result } = await loki<{ resultType: string; result: Stream[] }>(
+    "query_range",
+    params,
+    signal,
+    warn,
+  );
   if (resultType !== "streams") throw new ApiError("This query returns numbers, not lines.", "bad_data");
   return entriesOf(result, direction);
 }

@@ -51,7 +51,8 @@ const RESOURCES: Resource[] = [
 function EachNode({ plan }: { plan: Members }) {
   const use = object(plan.each_node);
   const has = ({ key }: Resource) => number(object(plan.machine)[key]);
-  const full = (of: unknown, resource: Resource) => percentText(number(object(of)[resource.key]) / has(resource));
+  const full = (of: unknown, resource: Resource) =>
+    percentText(number(object(object(of).high)[resource.key]) / has(resource));
   const parts = ({ parts, format }: Resource) =>
     Object.entries(parts)
       .filter(([key]) => number(use[key]) > 0)
@@ -68,7 +69,9 @@ function EachNode({ plan }: { plan: Members }) {
         rows={RESOURCES}
         columns={[
           { title: "Resource", cell: (row) => <b>{row.title}</b> },
-          figures("Needs", (row) => row.format(number(use[row.key]))),
+          figures("From", (row) => row.format(number(object(use.low)[row.key]))),
+          figures("Estimate", (row) => row.format(number(use[row.key]))),
+          figures("Up to", (row) => row.format(number(object(use.high)[row.key]))),
           figures("Has", (row) => row.format(has(row))),
           figures("Full", (row) => full(use, row)),
           ...(failing > 0 ? [afterFailure] : []),
@@ -77,8 +80,8 @@ function EachNode({ plan }: { plan: Members }) {
         ]}
       />
       <p>
-        It receives {binarySizeText(number(use.received_bytes_per_s))}/s, and sends{" "}
-        {binarySizeText(number(use.sent_bytes_per_s))}/s.
+        It is sized for the upper end of each range. It receives {binarySizeText(number(use.received_bytes_per_s))}/s,
+        and sends {binarySizeText(number(use.sent_bytes_per_s))}/s.
       </p>
     </Card>
   );
@@ -174,7 +177,8 @@ export function CapacityReport({ plan }: { plan: Members }) {
         disk
       </h1>
       <p class="answer">
-        This plan is for {new Intl.ListFormat("en").format(loads)}, with {plural(number(load.replicas), "replica")}.
+        This plan is for {new Intl.ListFormat("en").format(loads)}, with {plural(number(load.replicas), "replica")}
+        {series > 0 && `, and without ${text(plan.excludes)}`}.
         {series > 0 &&
           ` The series are ${amountText(number(load.multiple))} times those of ${text(object(measurements.workload).source)}.`}{" "}
         It was measured on {text(measurements.machine)} ({text(measurements.date)}), as{" "}

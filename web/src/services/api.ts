@@ -1,6 +1,6 @@
 /* Loads what the pages of services show. */
 import { loadAlertSeries, sentAlerts } from "../alerts/active";
-import { ApiError, browse, call, get, post, unlessForbidden, type Params, type Series } from "../api";
+import { ApiError, browseSeries, call, get, unlessForbidden, type Params, type Series, type Warn } from "../api";
 import { labelValues } from "../loki/api";
 import type { Period } from "../range";
 import { loadConventions, metricsOf } from "../request-metrics";
@@ -28,15 +28,15 @@ export function stepsOf({ start, end }: Period, points: number, windowMin = WIND
 const lastComplete = () => 15 * Math.floor(Date.now() / 15000) - 15;
 
 /** An empty query has no result. */
-export const instant = async (query: string, { end }: Period, signal: AbortSignal): Promise<Series[]> =>
-  query ? browse(query, Math.min(end, lastComplete()), signal) : [];
+export const instant = async (query: string, { end }: Period, signal: AbortSignal, warn: Warn): Promise<Series[]> =>
+  query ? browseSeries("query", { query, time: Math.min(end, lastComplete()) }, signal, warn) : [];
 
 export const ranged = async (
   query: string,
   { params }: ReturnType<typeof stepsOf>,
   signal: AbortSignal,
-): Promise<Series[]> =>
-  query ? (await post<{ result: Series[] }>("query_range", { query, ...params, browse: 1 }, signal)).data.result : [];
+  warn: Warn,
+): Promise<Series[]> => (query ? browseSeries("query_range", { query, ...params }, signal, warn) : []);
 
 /** Returns the queries on those request metrics that have samples in a period, or in the window before it, and the jobs that have only other
  * metrics at its end. Lists of label values answer that without a query over all series. */
@@ -65,10 +65,11 @@ export interface LoadedFleet extends Fleet {
   problems: string[];
 }
 
-/** A source that fails is named in `problems`, and the others are shown. One that this process does not have is no problem, and neither is
+/** A source that fails is named in `problems`, like the warnings of queries, and the others are shown. One that this process does not have is no problem, and neither is
  * a list that the user may not see. */
 export async function loadFleet(period: Period, signal: AbortSignal): Promise<LoadedFleet> {
   const problems = new Set<string>();
+  const ask = (query: string) => instant(query, period, signal, (text) => problems.add(text));
   const optional = <T>(what: string, list: Promise<T[]>) =>
     list.catch((error): T[] => {
       if (!(error instanceof ApiError && error.status === 404))
@@ -85,8 +86,8 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
     return { queries: requestQueries([], new Set()), jobsWithoutRequests: [] };
   });
   const window = windowOf(period);
-  const metrics = (query: string) => optional("span metrics", instant(query, period, signal));
-  const requests = (query: string) => optional("request metrics", instant(query, period, signal));
+  const metrics = (query: string) => optional("span metrics", ask(query));
+  const requests = (query: string) => optional("request metrics", ask(query));
   const whole = Math.max(window, period.end - period.start);
   const traced = call("jaeger/api/services", {}, { signal }).then(
     async (response): Promise<string[]> => (await response.json()).data ?? [],
@@ -94,7 +95,7 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
   const joined = async <T>(...lists: Promise<T[]>[]) => (await Promise.all(lists)).flat();
   /* Without the present rates, the usual ones would make every service silent. */
   const presentAndUsual = (what: string, query: (seconds: number) => string) => {
-    const [now, usual] = [window, whole].map((seconds) => instant(query(seconds), period, signal));
+    const [now, usual] = [window, whole].map((seconds) => ask(query(seconds)));
     return [now, Promise.all([now, usual]).then(() => usual)].map((list) => optional(what, list));
   };
   const [rates, usualRates] = presentAndUsual("span metrics", (seconds) =>
@@ -118,13 +119,13 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
     usualRequestRates,
     slowdowns: joined(
       ...[queries, SPANS, DATABASES].map((kind) =>
-        optional("usual latencies", instant(slowdownQuery(kind, window, whole), period, signal)),
+        optional("usual latencies", ask(slowdownQuery(kind, window, whole))),
       ),
     ),
     calls: metrics(callsQuery(false, window)),
     failedCalls: metrics(callsQuery(true, window)),
     databaseLatencies: metrics(DATABASES.latency(0.95, window)),
-    targets: optional("targets", instant(TARGETS_QUERY, period, signal)),
+    targets: optional("targets", ask(TARGETS_QUERY)),
     reporters: requests(queries.reporters(whole)),
     jobsWithoutRequests,
     alerts,

@@ -9,6 +9,8 @@ import { INBOUND, POD_LABELS } from "./promql";
 /* Shares of failed requests. */
 const ERRORS_BAD = 0.05;
 const ERRORS_WARN = 0.01;
+/** With fewer failed requests, a quiet service is only degraded. A single one can be a large share. */
+const FAILING_ERRORS_MIN = 3;
 /** A service is silent if at least so many requests are missing. Fewer can be chance. */
 const MISSING_REQUESTS_MIN = 10;
 /** With fewer requests, a single one can multiply the mean duration. */
@@ -197,7 +199,9 @@ function callsOf({ calls, failedCalls }: Sources): Call[] {
 
 function measure(traffic: Traffic | undefined, factor: number | undefined, window: number) {
   const slowdown = (traffic?.rate ?? 0) * window >= SLOW_REQUESTS_MIN ? factor : undefined;
-  const health: Health = slowdown && healthOf(traffic) !== "failing" ? "slow" : healthOf(traffic);
+  const hasFewErrors = (traffic?.errors ?? 0) * window < FAILING_ERRORS_MIN;
+  const byErrors = healthOf(traffic) === "failing" && hasFewErrors ? "degraded" : healthOf(traffic);
+  const health: Health = slowdown && byErrors !== "failing" ? "slow" : byErrors;
   return { traffic, slowdown, health };
 }
 

@@ -1,9 +1,9 @@
 /* Rate, errors and duration of one service over time. */
 import { useMemo } from "preact/hooks";
-import { post, type Labels } from "../api";
+import { post, type Labels, type Warn } from "../api";
 import { spanText, timeText } from "../format";
 import { Graph } from "../graph";
-import { Problem, useLoaded } from "../parts";
+import { Notes, Problem, useWarned } from "../parts";
 import { NEW_PANEL, queryHref } from "../place";
 import { latestRange, type Period } from "../range";
 import { markOf, type Exemplar } from "../results";
@@ -47,12 +47,12 @@ const lineOf = (name: string, colour: string, values: Line["values"]): Line => (
   max: NaN,
 });
 
-async function load(service: Service, requests: RequestQueries, period: Period, signal: AbortSignal) {
+async function load(service: Service, requests: RequestQueries, period: Period, signal: AbortSignal, warn: Warn) {
   const queries = service.isTraced ? SPANS : requests;
   const steps = stepsOf(period, POINTS, queries.windowMin);
   const { times, window } = steps;
   const isOwn = (labels: Labels) => serviceKey(labels) === keyOf(service);
-  const own = async (query: string) => (await ranged(query, steps, signal)).filter(({ metric }) => isOwn(metric));
+  const own = async (query: string) => (await ranged(query, steps, signal, warn)).filter(({ metric }) => isOwn(metric));
   const [exemplars, rates, ...latencies] = await Promise.all([
     post<{ seriesLabels: Labels; exemplars: Exemplar[] }[]>(
       "query_exemplars",
@@ -103,10 +103,11 @@ export function Graphs({ service, requests, time: { period, zoom } }: GraphsProp
   const { traces } = useSettings();
   /* Another range may have other metrics, which are known a moment later. */
   const keys = [period, requests.rate(requests.windowMin)];
-  const { data, error } = useLoaded((signal) => load(service, requests, period, signal), keys);
-  const releases = useLoaded((signal) => loadReleases(service, requests, period, signal), keys);
+  const { data, error, warnings } = useWarned((signal, warn) => load(service, requests, period, signal, warn), keys);
+  const releases = useWarned((signal, warn) => loadReleases(service, requests, period, signal, warn), keys);
   const marks = useMemo(() => data?.exemplars.map(markOf) ?? [], [data, traces]);
-  if (!data) return <Problem error={error} what="Cannot get the metrics of the service." />;
+  const notes = <Notes texts={[...new Set([...warnings, ...releases.warnings])]} />;
+  if (!data) return error ? <Problem error={error} what="Cannot get the metrics of the service." /> : notes;
   const href = (expr: string, exemplars = false) =>
     queryHref({
       panels: [{ ...NEW_PANEL, expr, exemplars }],
@@ -128,6 +129,7 @@ export function Graphs({ service, requests, time: { period, zoom } }: GraphsProp
           From {service.isTraced ? "spans" : "request metrics"}. Each point covers {spanText(data.window)}.
         </span>
       </p>
+      {notes}
       <div class="service-graphs">
         <section class="card">
           <h3>

@@ -1,7 +1,7 @@
 /* The Services page. Its address has `view`, `search` and `only`, or the `service` that it is about, and `namespace` and `environment`. */
 import { useMemo } from "preact/hooks";
 import { plural } from "../format";
-import { Choice, Empty, Problem, Table, useLoaded, type Column } from "../parts";
+import { Choice, Empty, Notes, Problem, Table, useLoaded, useWarned, type Column } from "../parts";
 import { change, useParam, type Place } from "../place";
 import type { Period } from "../range";
 import { useTime } from "../time";
@@ -37,11 +37,13 @@ function Sparkline({ history = [] }: { history?: (Traffic | null)[] }) {
 }
 
 function List({ services, queries, period }: { services: Service[]; queries: RequestQueries; period: Period }) {
-  const histories = useLoaded(
-    async (signal) => {
+  const { data: histories, warnings } = useWarned(
+    async (signal, warn) => {
       const steps = stepsOf(period, POINTS);
       const [spans, requests] = await Promise.all(
-        [SPANS, queries].map(({ rate, windowMin }) => ranged(rate(Math.max(windowMin, steps.window)), steps, signal)),
+        [SPANS, queries].map(({ rate, windowMin }) =>
+          ranged(rate(Math.max(windowMin, steps.window)), steps, signal, warn),
+        ),
       );
       /* In a young store, the time before the first sample would leave only a few pixels for the rest. */
       const rates = eitherRates(spans, requests);
@@ -52,7 +54,7 @@ function List({ services, queries, period }: { services: Service[]; queries: Req
       );
     },
     [period, queries.rate(queries.windowMin)],
-  ).data;
+  );
   const columns: Column<Service>[] = [
     {
       title: "service",
@@ -77,7 +79,12 @@ function List({ services, queries, period }: { services: Service[]; queries: Req
       cell: (one) => [...new Set(one.alerts.map(({ labels }) => labels.alertname))].join(", "),
     },
   ];
-  return <Table label="Services" columns={columns} rows={services} />;
+  return (
+    <>
+      <Notes texts={warnings} />
+      <Table label="Services" columns={columns} rows={services} />
+    </>
+  );
 }
 
 const Jobs = ({ jobs }: { jobs: Service[] }) => (

@@ -1,8 +1,8 @@
 /* The pods of a service, with their restarts, CPU time and memory. */
-import type { Labels, Series } from "../api";
+import type { Labels, Series, Warn } from "../api";
 import { bytesText, countText, escapeRegex, numberText, plural } from "../format";
 import { Graph } from "../graph";
-import { Problem, Table, useLoaded, type Column } from "../parts";
+import { Notes, Problem, Table, useWarned, type Column } from "../parts";
 import type { Period } from "../range";
 import { lineColours, linesOf } from "../series";
 import { isDark, useSettings } from "../settings";
@@ -71,13 +71,13 @@ function seriesOf({ name, namespace, targets }: Pod, result: Series[]): Series |
   );
 }
 
-async function load(pods: Pod[], period: Period, signal: AbortSignal) {
+async function load(pods: Pod[], period: Period, signal: AbortSignal, warn: Warn) {
   const steps = stepsOf(period, POINTS, WINDOW_MIN);
   const queries = queriesOf(pods, steps.window, period.end - period.start);
   const [restarts, ...histories] = await Promise.all([
-    instant(queries.restarts, period, signal),
-    ranged(queries.cpu, steps, signal),
-    ranged(queries.memory, steps, signal),
+    instant(queries.restarts, period, signal, warn),
+    ranged(queries.cpu, steps, signal, warn),
+    ranged(queries.memory, steps, signal, warn),
   ]);
   const [cpu, memory] = histories.map((result) =>
     linesOf(
@@ -136,7 +136,10 @@ const COLUMNS: Column<Row>[] = [
 export function Pods({ targets, time: { period, zoom } }: { targets: Target[]; time: PageTime }) {
   useSettings();
   const pods = podsOf(targets);
-  const { data, error } = useLoaded((signal) => load(pods.slice(0, PODS_MAX), period, signal), [targets, isDark()]);
+  const { data, error, warnings } = useWarned(
+    (signal, warn) => load(pods.slice(0, PODS_MAX), period, signal, warn),
+    [targets, isDark()],
+  );
   const title = targets.some((target) => target.pod) ? "Pods" : "Instances";
   if (!data) return <Problem error={error} what="Cannot get the metrics of the pods." />;
   return (
@@ -148,6 +151,7 @@ export function Pods({ targets, time: { period, zoom } }: { targets: Target[]; t
             <span class="quiet">{plural(pods.length - PODS_MAX, "more is", "more are")} left out</span>
           )}
         </h3>
+        <Notes texts={warnings} />
         <Table label={title} columns={COLUMNS} rows={data.rows} max={10} />
       </section>
       <div class="service-graphs">

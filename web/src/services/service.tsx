@@ -2,10 +2,11 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo } from "preact/hooks";
 import { useMetricsOnly } from "../access";
+import { withWarnings, type Warn } from "../api";
 import { logsHref, serviceHref, tracesHref } from "../links";
 import { queryLines } from "../loki/api";
 import { Lines } from "../logs/lines";
-import { Choice, Problem, Table, useFresh, useLoaded, type Column } from "../parts";
+import { Choice, Notes, Problem, Table, useFresh, useWarned, type Column } from "../parts";
 import { change, type Place } from "../place";
 import { pageHref, type Period } from "../range";
 import type { PageTime } from "../time";
@@ -40,7 +41,7 @@ interface RecentProps<T> {
   title: string;
   /** Name, title and query of each choice. Until the user chooses, the first that has results is shown. */
   choices: [string, string, string][];
-  load(query: string, signal: AbortSignal): Promise<T[]>;
+  load(query: string, signal: AbortSignal, warn: Warn): Promise<T[]>;
   href(query: string): string;
   children(items: T[]): ComponentChildren;
 }
@@ -49,18 +50,20 @@ interface RecentProps<T> {
 function Recent<T>({ place, period, title, choices, load, href, children }: RecentProps<T>) {
   const param = title.toLowerCase();
   const chosen = choices.find(([name]) => name === place.params.get(param));
-  const { data, error } = useFresh(
-    async (signal) => {
-      for (const choice of chosen ? [chosen] : choices) {
-        const items = await load(choice[2], signal);
-        if (items.length > 0) return { choice, items };
-      }
-      return { choice: chosen ?? choices.at(-1)!, items: [] };
-    },
+  const { data: answer, error } = useFresh(
+    (signal) =>
+      withWarnings(async (warn) => {
+        for (const choice of chosen ? [chosen] : choices) {
+          const items = await load(choice[2], signal, warn);
+          if (items.length > 0) return { choice, items };
+        }
+        return { choice: chosen ?? choices.at(-1)!, items: [] };
+      }),
     [chosen?.[2]],
     period,
   );
   if (useMetricsOnly()) return null;
+  const data = answer?.data;
   const [name, , query] = data?.choice ?? chosen ?? choices[0];
   return (
     <section class="card" aria-label={`${title} of the service`} aria-busy={!data && !error}>
@@ -75,21 +78,22 @@ function Recent<T>({ place, period, title, choices, load, href, children }: Rece
         <a href={href(query)}>Open in {title}</a>
       </div>
       <Problem error={error} />
+      <Notes texts={answer?.warnings} />
       {data && (data.items.length > 0 ? children(data.items) : <p class="quiet">None in this range.</p>)}
     </section>
   );
 }
 
 function Operations({ service, period }: { service: Service; period: Period }) {
-  const { data, error } = useLoaded(
-    async (signal) => {
+  const { data, error, warnings } = useWarned(
+    async (signal, warn) => {
       const queries = [
         SPANS.rate(windowOf(period), service.name, ["span_name"]),
         SPANS.latency(0.95, windowOf(period), service.name, ["span_name"]),
       ];
       const [rates, latencies] = await Promise.all(
         queries.map(async (query) =>
-          (await instant(query, period, signal)).filter(
+          (await instant(query, period, signal, warn)).filter(
             ({ metric }) => metric.span_name && serviceKey(metric) === keyOf(service),
           ),
         ),
@@ -112,6 +116,7 @@ function Operations({ service, period }: { service: Service; period: Period }) {
       <h3>
         Operations <Window period={period} />
       </h3>
+      <Notes texts={warnings} />
       <Table label="Operations" columns={columns} rows={data} max={20} />
     </section>
   );
@@ -243,7 +248,7 @@ export function ServicePage({
         period={period}
         title="Logs"
         href={logsHref}
-        load={(query, signal) => queryLines(query, period, { limit: ROWS }, signal)}
+        load={(query, signal, warn) => queryLines(query, period, { limit: ROWS }, signal, warn)}
         choices={[
           ["errors", "Errors", `${stream} | detected_level=~"error|critical|fatal"`],
           ["warnings", "Warnings", `${stream} | detected_level="warn"`],
@@ -257,7 +262,7 @@ export function ServicePage({
         period={period}
         title="Traces"
         href={tracesHref}
-        load={(query, signal) => search(query, period, ROWS, signal)}
+        load={(query, signal, warn) => search(query, period, ROWS, signal, warn)}
         choices={[
           ["failed", "Failed", spans("status = error")],
           ["slow", "Slow", spans(slow)],

@@ -1,5 +1,5 @@
 /* The lines, spans and releases of a service in one namespace and environment. */
-import type { Series } from "../api";
+import type { Series, Warn } from "../api";
 import { escapeRegex } from "../format";
 import type { Annotation } from "../graph";
 import type { Period } from "../range";
@@ -64,12 +64,19 @@ export async function loadReleases(
   requests: RequestQueries,
   period: Period,
   signal: AbortSignal,
+  warn: Warn,
 ): Promise<Annotation[]> {
   const steps = stepsOf(period, 120);
   const { step } = steps.params;
   const series = service.isTraced
-    ? await queryMetrics(`${spansOf(service)} | count_over_time() by (resource.service.version)`, period, step, signal)
-    : (await ranged(requests.versions(service.name, steps.window), steps, signal)).filter(({ metric }) =>
+    ? await queryMetrics(
+        `${spansOf(service)} | count_over_time() by (resource.service.version)`,
+        period,
+        step,
+        signal,
+        warn,
+      )
+    : (await ranged(requests.versions(service.name, steps.window), steps, signal, warn)).filter(({ metric }) =>
         overlaps(identityOf(metric), service),
       );
   /* A sample counts the step before it. */

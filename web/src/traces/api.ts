@@ -1,5 +1,5 @@
 /* Calls of Tempo's API. Whole traces come from Jaeger's, which has true OTLP with ids in hexadecimal. */
-import { call, type Series } from "../api";
+import { call, type Series, type Warn } from "../api";
 import { parseTraceId } from "../links";
 import type { Period } from "../range";
 import { valueText, type Attribute, type ResourceSpans } from "./trace";
@@ -31,9 +31,6 @@ interface SearchResult {
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
 }
 
-/** Receives why a result is incomplete. */
-export type Warn = (text: string) => void;
-
 /** Most of Tempo's bodies have no place for a reason, so it comes in the header Warning. */
 async function json<T>(
   path: string,
@@ -44,13 +41,6 @@ async function json<T>(
   const response = await call(path, params, { signal });
   for (const [, text] of (response.headers.get("Warning") ?? "").matchAll(/199 tidemark "([^"]*)"/g)) warn?.(text);
   return response.json();
-}
-
-/** Runs calls, and returns their result with the reasons why it is incomplete. */
-export async function withWarnings<T>(load: (warn: Warn) => Promise<T>): Promise<{ data: T; warnings: string[] }> {
-  const warnings = new Set<string>();
-  const data = await load((text) => warnings.add(text));
-  return { data, warnings: [...warnings] };
 }
 
 function foundOf(result: SearchResult): Found {

@@ -1,12 +1,13 @@
 /* The heatmap of a search in the whole range, and the comparison of its slow spans with the others. */
 import { useState } from "preact/hooks";
+import { withWarnings } from "../api";
 import { numberText, percentText, plural } from "../format";
 import { Heatmap } from "../heatmap";
 import { tracesHref } from "../links";
 import { Notes, Problem, Table, useFresh, type Column } from "../parts";
 import type { Period } from "../range";
 import { chooseStep, gridOf } from "../series";
-import { queryMetrics, queryTotals, withWarnings } from "./api";
+import { queryMetrics, queryTotals } from "./api";
 import { differencesOf, durationHeat, slowBound, type Difference } from "./distribution";
 
 const TOP = 20;

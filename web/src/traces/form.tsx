@@ -1,8 +1,9 @@
 /* The search form. It has no state of its own: it shows the query, and changes it. */
 import { useEffect, useState } from "preact/hooks";
+import { withWarnings } from "../api";
 import { Notes, Stages, useLoaded } from "../parts";
 import type { Period } from "../range";
-import { attributeNames, attributeValues, withWarnings } from "./api";
+import { attributeNames, attributeValues } from "./api";
 import { fieldValue, otherConditions, queryFrom, typedCondition, withField, type FieldName } from "./traceql";
 
 interface FormProps {

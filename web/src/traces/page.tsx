@@ -1,4 +1,5 @@
 /* The Traces page. The address of a search has `query` and `limit`; that of a trace has `id`. */
+import { withWarnings } from "../api";
 import { laterEditor, QueryField } from "../field";
 import { plural } from "../format";
 import { parseTraceId, traceHref, traceLogsHref } from "../links";
@@ -8,7 +9,7 @@ import { between, keepRange, latestRange, rangeIn, type Period } from "../range"
 import { GraphResult } from "../results";
 import { chooseStep, gridOf } from "../series";
 import { useTime } from "../time";
-import { queryMetrics, search, withWarnings, type Found } from "./api";
+import { queryMetrics, search, type Found } from "./api";
 import { Durations } from "./durations";
 import { Form } from "./form";
 import { Scatter } from "./scatter";

@@ -81,8 +81,7 @@ export function Reduce({ part, onClose }: { part: Part; onClose(): void }) {
         <>
           <h3>Or keep the samples for {SHORT_RETENTION_DAYS} days</h3>
           <p>
-            <b>{retentionSaving(cost)}</b> It saves no memory, and deletes the older samples. In a cluster, change it
-            with <code>tidemark cluster set</code>, which replaces the whole list.{" "}
+            <b>{retentionSaving(cost)}</b> It saves no memory, and deletes the older samples.{" "}
             {tenant
               ? "The list of a tenant replaces the global one, so repeat what it keeps for longer."
               : "In this form it applies to all tenants that have no list of their own."}

@@ -1,5 +1,5 @@
 /* Runs the queries of panels and variables. */
-import { get, post, type Labels, type Result, type Series } from "../../api";
+import { get, post, withWarnings, type Labels, type Result, type Series } from "../../api";
 import { seriesText } from "../../format";
 import { labelValues, loki, querySeries } from "../../loki/api";
 import type { Period } from "../../range";
@@ -34,8 +34,10 @@ export async function run(query: Query, signal: AbortSignal, tenant?: string): P
     ? (["query", { query: expr, time: end }] as const)
     : (["query_range", { query: expr, start, end, step }] as const);
   try {
-    if (query.language === "logql")
-      return { query, series: await querySeries(path, params, signal), exemplars: [], warnings: [] };
+    if (query.language === "logql") {
+      const { data, warnings } = await withWarnings((warn) => querySeries(path, params, signal, warn));
+      return { query, series: data, exemplars: [], warnings };
+    }
     const [{ data, warnings }, found] = await Promise.all([
       post<Result>(path, params, signal, tenant),
       exemplar && !instant
