@@ -6,10 +6,9 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after } from "node:test";
 import { parseAllDocuments } from "yaml";
-import { startKubernetes } from "./kubernetes.mjs";
 
 const { HELM } = process.env;
-const chart = join(import.meta.dirname ?? new URL(".", import.meta.url).pathname, "../tidemark");
+export const chart = join(import.meta.dirname ?? new URL(".", import.meta.url).pathname, "../tidemark");
 /** Stands for /etc/tidemark. */
 export const dir = mkdtempSync(join(tmpdir(), "tidemark-chart-"));
 after(() => rmSync(dir, { recursive: true }));
@@ -41,22 +40,6 @@ export async function render(values, options) {
       return document.toJS();
     })
     .filter(Boolean);
-}
-
-/** Returns the objects of an upgrade to these values, while the objects `running` exist. */
-export async function renderUpgrade(values, running) {
-  const { address, stop } = await startKubernetes(running);
-  try {
-    return await render(values, [
-      "--is-upgrade",
-      "--dry-run=server",
-      "--disable-openapi-validation",
-      "--kube-apiserver",
-      address,
-    ]);
-  } finally {
-    stop();
-  }
 }
 
 /** Returns the text of the configuration, which is the same for all roles. */

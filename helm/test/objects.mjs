@@ -1,6 +1,7 @@
 // Checks of rendered Kubernetes objects. Each function returns a list of errors.
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
+import { validate as httpRouteSchema } from "./node_modules/@kubernetes-models/gateway-api/_schemas/IoK8sSigsGatewayApiApisV1HTTPRoute.js";
 
 const require = createRequire(import.meta.url);
 const folders = ["kubernetes-models", "@kubernetes-models/prometheus-operator"].map((name) =>
@@ -9,6 +10,7 @@ const folders = ["kubernetes-models", "@kubernetes-models/prometheus-operator"].
 
 /** Returns the function that checks objects of this kind against the schema of Kubernetes. */
 function schemaOf({ apiVersion, kind }) {
+  if (kind === "HTTPRoute") return httpRouteSchema;
   const [version, group] = apiVersion.split("/").reverse();
   const own = group !== "monitoring.coreos.com";
   const part = own ? (group ?? "core").split(".").slice(0, 1) : group.split(".");
@@ -115,7 +117,9 @@ export function referenceErrors(objects) {
         );
       for (const container of [...(pod.initContainers ?? []), ...pod.containers]) {
         const ports = (container.ports ?? []).map((port) => port.name);
-        for (const mount of container.volumeMounts)
+        for (const { valueFrom: { configMapKeyRef: key } = {} } of container.env ?? [])
+          check(!key || named("ConfigMap", key.name)?.data[key.key], `no key ${key?.key} in a ConfigMap`);
+        for (const mount of container.volumeMounts ?? [])
           check(
             volumes.some((v) => v.name === mount.name),
             `no volume ${mount.name}`,
@@ -145,6 +149,11 @@ export function referenceErrors(objects) {
           `no port ${port.targetPort} in its pods`,
         );
     }
+    for (const { name: backend, port } of (kind === "HTTPRoute" ? spec.rules : []).flatMap((rule) => rule.backendRefs))
+      check(
+        named("Service", backend)?.spec.ports.some((each) => each.port === port),
+        `${backend} does not exist`,
+      );
     for (const path of (kind === "Ingress" ? spec.rules : []).flatMap((rule) => rule.http.paths)) {
       const service = named("Service", path.backend.service.name);
       check(

@@ -1,16 +1,16 @@
 // Renders the chart with many values, and checks every object and every configuration.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import test, { before } from "node:test";
 import { parseAllDocuments } from "yaml";
 import {
+  chart,
   configFile,
   dir,
   helm,
   operatorFile,
   prometheusFiles,
   render,
-  renderUpgrade,
   run,
   writeFiles,
   writeSecrets,
@@ -106,6 +106,7 @@ const outside = {
     tls: [{ secretName: "metrics", hosts: ["metrics.example"] }],
     annotations: { a: "b" },
   },
+  httpRoute: { enabled: true, parentRefs: [{ name: "public", namespace: "gateways" }], hostnames: ["metrics.example"] },
   networkPolicy: { enabled: true, from: [{ namespaceSelector: {} }] },
   serviceMonitor: {
     enabled: true,
@@ -113,7 +114,29 @@ const outside = {
     endpoint: { authorization: { credentials: { name: "token", key: "token" } } },
   },
 };
+const scraping = { prometheus: { files: { "prometheus.yml": "global: {scrape_interval: 20s}\n" } } };
+const sidecar = {
+  image: "busybox",
+  securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ["ALL"] } },
+  volumeMounts: [{ name: "shared", mountPath: "/shared" }],
+};
+const platform = {
+  ...scraping,
+  podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
+  networkPolicy: { scraperEgress: { enabled: true, rules: [{ to: [{ ipBlock: { cidr: "10.1.0.0/16" } }] }] } },
+  querier: {
+    initContainers: [{ name: "before", ...sidecar }],
+    extraContainers: [{ name: "beside", ...sidecar }],
+    extraVolumes: [{ name: "shared", emptyDir: {} }],
+    extraVolumeMounts: sidecar.volumeMounts,
+  },
+  extraObjects: [
+    { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "plain" }, data: { text: "{{ $labels.job }}" } },
+    "{apiVersion: v1, kind: ConfigMap, metadata: {name: {{ .Release.Name }}-rendered}}",
+  ],
+};
 const sets = {
+  "the values of a platform": platform,
   "no values": {},
   "a single process": { mode: "single" },
   "a single process with everything": {
@@ -251,7 +274,7 @@ test("the Operator's resources and Secrets can be read only where the values say
   const withToken = objects.filter((o) => o.spec?.template?.spec.automountServiceAccountToken);
   assert.deepEqual(
     withToken.map((o) => o.metadata.name),
-    ["metrics-tidemark-ruler", "metrics-tidemark-scraper"],
+    ["metrics-tidemark-ruler", "metrics-tidemark-ingester", "metrics-tidemark-scraper"],
   );
   assert.deepEqual(rights(await render({ operator: { spec }, prometheus: { rbac: false } })), {});
 });
@@ -283,58 +306,64 @@ test("compactors exist only with a store that needs them", async () => {
   assert.deepEqual(counts, [0, 1, 1, 0]);
 });
 
-/** Returns the StatefulSet of a release with these values, of which so many pods are ready. */
-async function running(values, readyReplicas = values.ingester?.replicas ?? 3) {
-  return { ...(await render(values)).find((o) => o.kind === "StatefulSet"), status: { readyReplicas } };
-}
+test("the chart depends on nothing but its values, and gives the same bytes each time", async () => {
+  const templates = readdirSync(`${chart}/templates`).filter((name) => name.includes("."));
+  const text = templates.map((name) => readFileSync(`${chart}/templates/${name}`, "utf8")).join("");
+  assert.doesNotMatch(text, /\blookup\b|\.Release\.(Is|Revision)|\.Capabilities|helm\.sh\/hook/);
+  const values = {
+    ...platform,
+    ...secrets,
+    s3,
+    rules,
+    operator: { spec: { ruleSelector: {} }, secretNamespaces: ["b", "a"] },
+  };
+  const [first, second] = [await helm(["template", "metrics"], values), await helm(["template", "metrics"], values)];
+  assert.match(first.stdout, /kind: Secret/);
+  assert.equal(first.stdout, second.stdout);
+});
 
-/** Returns the hooks of an upgrade as {command of `tidemark cluster`: events}. */
-async function hooksOf(values, objects) {
-  const jobs = (await renderUpgrade(values, objects)).filter((o) => o.kind === "Job");
-  assert.deepEqual([...jobs.flatMap(schemaErrors), ...jobs.flatMap(securityErrors)], []);
-  return Object.fromEntries(
-    jobs.map((job) => [podOf(job).spec.containers[0].command[2], job.metadata.annotations["helm.sh/hook"]]),
+test("pods with another mode or name lack their key in the immutable ConfigMap", async () => {
+  const installed = (await render({})).find((o) => o.immutable);
+  for (const values of [{ mode: "single" }, { nameOverride: "other" }, { fullnameOverride: "other" }]) {
+    const objects = (await render(values)).map((o) => (o.metadata.name === installed.metadata.name ? installed : o));
+    const refused = referenceErrors(objects).filter((error) => error.includes("no key"));
+    assert.equal(refused.length, objects.filter((o) => o.spec?.template).length);
+  }
+});
+
+test("the values of a platform reach only what they name", async () => {
+  const objects = await render(platform);
+  const named = (kind, name) => objects.find((o) => o.kind === kind && o.metadata.name === name);
+  assert.doesNotMatch(JSON.stringify(objects), /65532|runAsUser/);
+  const [querier, ruler] = ["querier", "ruler"].map(
+    (role) => podOf(named("Deployment", `metrics-tidemark-${role}`)).spec,
   );
-}
-
-test("a rollback, and an upgrade that removes ingesters, drain all that do not stay", async () => {
-  const five = await running({ ...secrets, ingester: { replicas: 5 } });
-  const hooks = (replicas) => hooksOf({ ...secrets, ingester: { replicas } }, [five]);
-  assert.deepEqual(await hooks(5), { drain: "pre-rollback" });
-  assert.deepEqual(await hooks(6), { drain: "pre-rollback" });
-  assert.deepEqual(await hooks(3), { drain: "pre-rollback,pre-upgrade" });
-  const { command } = podOf((await render({ ingester: { replicas: 4 } })).find((o) => o.kind === "Job")).spec
-    .containers[0];
-  const address = (n) => `metrics-tidemark-ingester-${n}.metrics-tidemark-ingester:9095`;
-  assert.deepEqual(command.slice(3, 6), [address("*"), `--except=${[0, 1, 2, 3].map(address)}`, "--wait"]);
+  assert.deepEqual(
+    [...querier.initContainers, ...querier.containers].map(({ name }) => name),
+    ["before", "tidemark", "beside"],
+  );
+  assert.ok(querier.containers[0].command.includes("--set=http.status_scrape_interval=20s"));
+  assert.doesNotMatch(JSON.stringify(ruler), /shared/);
+  assert.equal(named("ConfigMap", "plain").data.text, "{{ $labels.job }}");
+  assert.ok(named("ConfigMap", "metrics-rendered"));
+  const { egress } = named("NetworkPolicy", "metrics-tidemark-scraper").spec;
+  assert.deepEqual(egress.at(-1), platform.networkPolicy.scraperEgress.rules[0]);
 });
 
-test("an upgrade that restarts ingesters waits while one is down, unless that is the last one", async () => {
-  const two = await running({}, 2);
-  const last = (ready) => ({
-    apiVersion: "v1",
-    kind: "Pod",
-    metadata: { name: "metrics-tidemark-ingester-2" },
-    status: { containerStatuses: [{ ready }] },
-  });
-  const restart = { config: { retention: "90d" } };
-  assert.equal((await hooksOf(restart, [two, last(true)])).status, "pre-upgrade");
-  assert.equal((await hooksOf(restart, [two, last(false)])).status, undefined);
-  assert.equal((await hooksOf({ querier: { replicas: 3 } }, [two, last(true)])).status, undefined);
+test("the HTTPRoute and the Ingress lead each path to the same Service", async () => {
+  const objects = await render(outside);
+  const [ingress, route] = ["Ingress", "HTTPRoute"].map((kind) => objects.find((o) => o.kind === kind).spec.rules);
+  assert.deepEqual(
+    route.flatMap(({ matches, backendRefs }) => matches.map(({ path }) => [path.value, backendRefs[0].name])),
+    ingress[0].http.paths.map(({ path, backend }) => [path, backend.service.name]),
+  );
 });
 
-test("an upgrade is refused if the running pods cannot follow it", async () => {
-  const started = await running({});
-  await assert.rejects(renderUpgrade({ ingester: { persistence: { size: "1Ti" } } }, [started]), /Larger volumes/);
-  await assert.rejects(renderUpgrade({ mode: "single" }, [started]), /has the data/);
-});
-
-test("the queue of a scraper outlives its pod, and is not taken for the data of the store", async () => {
+test("the queue of a scraper outlives its pod", async () => {
   const values = { prometheus: { files: { "prometheus.yml": "{}\n" } }, scraper: { persistence: { size: "9Gi" } } };
   const scrapers = (await render(values)).find((o) => o.kind === "StatefulSet" && o.metadata.name.endsWith("-scraper"));
   assert.equal(scrapers.spec.volumeClaimTemplates[0].spec.resources.requests.storage, "9Gi");
   assert.doesNotMatch(JSON.stringify(scrapers), /emptyDir/);
-  await renderUpgrade({}, [scrapers]);
 });
 
 test("scrapers get the storage class of the ingesters, since there may be no default one", async () => {
@@ -349,30 +378,6 @@ test("scrapers get the storage class of the ingesters, since there may be no def
   };
   assert.equal(await classOf({}), "fast");
   assert.equal(await classOf({ storageClass: "cheap" }), "cheap");
-});
-
-test("TLS and the join token are turned on and off one step at a time", async () => {
-  const step = (mode, optional) => ({ tls: { ...secrets.tls, mode }, joinToken: { ...secrets.joinToken, optional } });
-  const [off, first, second, last] = [{}, step("allow", true), step("prefer", false), step("require", false)];
-  const pod = async (name, values, more) => ({
-    apiVersion: "v1",
-    kind: "Pod",
-    metadata: { ...podOf(await running(values)).metadata, name, ...more },
-  });
-  const [a, b, c, d] = [await pod("a", off), await pod("b", first), await pod("c", second), await pod("d", last)];
-  await renderUpgrade(first, [a, c]);
-  await renderUpgrade(second, [b, d]);
-  await assert.rejects(
-    renderUpgrade({ tls: secrets.tls }, [a]),
-    /"off" of `tls`, and cannot talk to pods with "require"/,
-  );
-  await assert.rejects(renderUpgrade({ joinToken: secrets.joinToken }, [a]), /"off" of `joinToken`/);
-  await assert.rejects(renderUpgrade(first, [d]), /"require" of `tls`/);
-  await assert.rejects(renderUpgrade(last, [b, c]), /the pod b /); // The upgrade before has not finished.
-  await renderUpgrade(last, [
-    await pod("stopping", off, { deletionTimestamp: "2026-01-01T00:00:00Z" }),
-    await pod("foreign", off, { labels: {} }),
-  ]);
 });
 
 test("new rules restart only the pods that evaluate them", async () => {
@@ -398,6 +403,8 @@ const wrong = {
   "an address that the chart sets": [{ config: { http: { listen: ":80" } } }, /listen/],
   "an unknown key of the configuration": [{ config: { query: { timeot: "1m" } } }, /timeot/],
   "a malformed duration": [{ config: { retention: "soon" } }, /retention/],
+  "an HTTPRoute without a Gateway": [{ httpRoute: { enabled: true } }, /parentRefs/],
+  "the values of an older chart": [{ ingester: { drainTimeoutSeconds: null } }, /reset-then-reuse-values/],
   "too few ingesters": [
     { ingester: { replicas: 2 } },
     /ingester.replicas must be at least config.cluster.replication_factor, which is 3/,
@@ -469,6 +476,8 @@ test("backups use the server of the blocks, unless config names another", async 
   assert.deepEqual(config.backup, {
     ...backup,
     interval: "1d",
+    keep_weekly: 0,
+    keep_monthly: 0,
     s3: { endpoint: s3.endpoint, region: "eu-2", path_style: true },
   });
   assert.equal(config.blocks.s3.region, s3.region);
@@ -492,6 +501,17 @@ for (const options of [
     assert.ok(memory * plan.headroom.memory >= plan.after_failure.memory_bytes && disk >= plan.machine.disk_bytes);
   });
 }
+
+test("senders write to a distributor in their own zone", async () => {
+  async function distributions(values) {
+    const services = (await render(values)).filter((o) => o.spec?.trafficDistribution);
+    return services.map(({ metadata, spec }) => [metadata.name, spec.trafficDistribution]);
+  }
+  assert.deepEqual(await distributions({}), [["metrics-tidemark-distributor", "PreferClose"]]);
+  assert.deepEqual(await distributions({ distributor: { trafficDistribution: "" } }), []);
+  const plan = await run(process.env.TIDEMARK, "capacity --helm --series 1M --zones 3".split(" "));
+  assert.equal(parseAllDocuments(plan.stdout)[0].toJS().distributor.replicas, 3);
+});
 
 test("the values of the pilot", async () => {
   const page = readFileSync(new URL("../../docs/tutorials/kube-prometheus-stack.md", import.meta.url), "utf8");

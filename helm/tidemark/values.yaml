@@ -35,7 +35,7 @@ operator:
 # tenant config.dashboards.tenant. Changes of the ConfigMap need no restart.
 dashboards: {configMap: ""}
 
-# Old samples are kept on the disks of the ingesters. With a bucket, they are kept there.
+# Old samples are kept on the disks of the ingesters. With a bucket, they are kept there, which we recommend (docs/explanation/costs.md).
 s3:
   bucket: ""
   prefix: ""
@@ -67,6 +67,7 @@ web: {secret: "", https: false}
 # Each ingester has a part of the data on its own volume. If you lower `replicas`, the data is moved first (docs/how-to/kubernetes-operations.md).
 ingester:
   replicas: 3                # at least config.cluster.replication_factor, which is 3 by default
+  drainTimeoutSeconds: 86400 # how long a pod that is removed may go on moving its data
   persistence:               # To change it later, see docs/how-to/kubernetes-operations.md.
     size: 50Gi
     storageClass: ""         # default: that of the Kubernetes cluster
@@ -79,11 +80,17 @@ ingester:
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  initContainers: []
+  extraContainers: []        # beside the container `tidemark`
+  extraVolumes: []
+  extraVolumeMounts: []      # of the container `tidemark`
 
 # Accepts writes.
 distributor:
-  replicas: 2
-  autoscaling: {enabled: false, minReplicas: 2, maxReplicas: 10, targetCPUUtilizationPercentage: 70}
+  replicas: 3                # one for each zone
+  # Senders write to a distributor in their own zone if there is one. With "" they write to any. Set that before Kubernetes 1.31.
+  trafficDistribution: PreferClose
+  autoscaling: {enabled: false, minReplicas: 3, maxReplicas: 10, targetCPUUtilizationPercentage: 70}
   resources: {requests: {cpu: 500m, memory: 512Mi}, limits: {memory: 1Gi}}
   spread: ScheduleAnyway
 
@@ -130,6 +137,13 @@ ingress:
   hosts: []                  # such as [metrics.example.org]
   tls: []                    # such as [{secretName: metrics-tls, hosts: [metrics.example.org]}]
 
+# The same for the Gateway API.
+httpRoute:
+  enabled: false
+  annotations: {}
+  parentRefs: []             # such as [{name: public, namespace: gateways}]
+  hostnames: []              # such as [metrics.example.org]
+
 # For the Prometheus Operator.
 serviceMonitor:
   enabled: false
@@ -141,6 +155,10 @@ serviceMonitor:
 networkPolicy:
   enabled: false
   from: []                   # who reaches the HTTP port, such as [{namespaceSelector: {}}]; default: everybody
+  # Lets scrapers reach only the ingesters, the name server, and what `rules` allow. Add the targets, and the API server for discovery.
+  scraperEgress:
+    enabled: false
+    rules: []                # such as [{to: [{namespaceSelector: {matchLabels: {scraped: "true"}}}]}]
 
 serviceAccount:
   create: true
@@ -153,6 +171,21 @@ envFrom: []                  # such as [{secretRef: {name: more}}]
 volumes: []                  # such as [{name: passwords, secret: {secretName: passwords}}]
 volumeMounts: []             # such as [{name: passwords, mountPath: /etc/passwords, readOnly: true}]
 podLabels: {}
+# Set a key to null to leave it to the platform. On OpenShift, these are runAsUser, runAsGroup and fsGroup.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+containerSecurityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# More objects of the release, such as an ExternalSecret. Each is a mapping, or a text that is rendered as a template.
+extraObjects: []
 
 # `helm test` checks the cluster, writes one sample to `tenant`, and reads it back. If web.yaml has users, it needs the name of a
 # Secret with http.yaml, a file as for `tidemark smoke-test --http-config-file`. Without that, it only checks the cluster then.

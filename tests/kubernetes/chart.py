@@ -3,7 +3,8 @@ machine cannot run one.
 
     PYTHONPATH=tests/support python3 tests/kubernetes/chart.py [CLASS[.TEST]...]
 
-PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built.
+PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built. Those of the previous
+release are built unless the arguments name only classes that do not need them.
 SOAK_SECONDS runs the soak instead of the other tests."""
 import collections
 import hashlib
@@ -28,11 +29,13 @@ import programs
 import sandbox
 import scraping
 from alertmanager import Alertmanager
+from clocks import DAY
 from kubernetes import CONDA_PACKAGES, API_PORT, ROUTER, Kubernetes, run
-from release import INGESTERS, NAME, ROOT, WAIT, Release, Service, address_of, is_ready
+from release import INGESTERS, NAME, ROOT, WAIT, Release, RenderedRelease, Service, address_of, is_ready
 from seed import SEED
+from steps import START_MS
 from targets import Targets, scrape_times, targets_of
-from tidemark import OWN_TENANT, Client
+from tidemark import OWN_TENANT, Client, v1_series
 from waiting import eventually, wait_until
 
 SOAK_SECONDS = int(os.environ.get("SOAK_SECONDS", "0"))
@@ -55,13 +58,19 @@ RULES = {
     }
 }
 TARGETS = "a", "b", "c", "d"
+LIMIT = "max_global_series_per_user"
 kubernetes = None
+
+
+def runs(word):
+    """Returns whether a class with this word in its name may run."""
+    return len(sys.argv) == 1 or any(word in argument or argument.startswith("-") for argument in sys.argv[1:])
 
 
 def setUpModule():
     global kubernetes
     version = re.search(r"(?m)^appVersion: (.*)", (ROOT / "helm/tidemark/Chart.yaml").read_text(encoding="utf-8"))[1]
-    releases = (os.environ["PACKAGES"], version), programs.previous_packages()
+    releases = [(os.environ["PACKAGES"], version)] + ([programs.previous_packages()] if runs("Previous") else [])
     images = ["%s/tidemark-%s-image.tar" % release for release in releases]
     kubernetes = Kubernetes(os.environ["KUBERNETES_FOLDER"], images, nodes=4)
     unittest.addModuleCleanup(kubernetes.close)
@@ -72,6 +81,7 @@ class Installed(unittest.TestCase):
     """One release for all tests of a class. Each test leaves it in a sound state."""
 
     sources = ROOT  # Of the chart that is installed.
+    release_class = Release
 
     @classmethod
     def values(cls):
@@ -87,7 +97,7 @@ class Installed(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.release = release = Release(cls.__name__.lower())
+        cls.release = release = cls.release_class(cls.__name__.lower())
         values = cls.values()
         cls.addClassCleanup(release.uninstall)
         try:
@@ -113,11 +123,13 @@ class Installed(unittest.TestCase):
         self.assertIn("read it back", self.release.helm("test", "--logs"))
 
     def assert_refused(self, values, message):
-        before = self.release.revision()
+        """Checks that an upgrade fails and replaces no ingester, and goes back."""
+        revision, pods = self.release.revision(), self.release.uids("ingester")
         done = self.release.upgrade(values, check=False)
         self.assertNotEqual(done.returncode, 0)
         self.assertIn(message, done.stderr)
-        self.assertEqual(self.release.revision(), before)
+        self.release.helm("rollback", revision, *WAIT)
+        wait_until(lambda: self.release.uids("ingester") == pods)
 
 
 @unittest.skipIf(SOAK_SECONDS, "the soak runs")
@@ -150,17 +162,12 @@ class Defaults(Installed):
 
             # They return with their volumes, on which they are drained.
             release.upgrade({"ingester": {"replicas": 5}})
-            for ordinal in (3, 4):
-                release.cluster("activate", address_of(ordinal))
             release.settle(5)
-            notes = release.upgrade({"ingester": {"replicas": 3}})
+            release.upgrade({"ingester": {"replicas": 3}})
             release.settle(3)
-            commands = [
-                line.split()[3:] for line in notes.splitlines() if " decommission " in line or " delete pvc " in line
-            ]
-            self.assertEqual(len(commands), 4, notes)
-            for words in commands:
-                release.kubectl(*words)
+            for ordinal in (3, 4):
+                release.cluster("decommission", address_of(ordinal))
+                release.kubectl("delete", "pvc", "data-%s-%d" % (INGESTERS, ordinal))
 
             pods = release.uids()
             release.helm("rollback", first, *WAIT)
@@ -169,8 +176,100 @@ class Defaults(Installed):
         release.cluster("digest")
 
     def test_another_mode_or_name_is_refused(self):
-        self.assert_refused({"mode": "single"}, "has the data")
-        self.assert_refused({"fullnameOverride": "other"}, "has the data")
+        self.assert_refused({"mode": "single"}, "immutable")
+        self.assert_refused({"fullnameOverride": "other"}, "immutable")
+
+
+class WithoutHelm(Installed):
+    release_class = RenderedRelease
+    # The samples of the load have old timestamps. No whole number of weeks or years is near, which would be shown so.
+    DAYS = (int(time.time() - START_MS / 1000) // DAY // (7 * 365) + 1) * 7 * 365 + 1
+
+    def change(self, key, value, config):
+        """Rolls out a configuration, and waits until a cluster setting has its value from the files."""
+        self.release.upgrade({"config": config})
+        self.release.settle()
+        wait_until(lambda: "file      %s=%s\n" % (key, value) in self.release.cluster("settings"))
+
+    def change_retention(self, days):
+        self.change("retention", "%dd" % days, {"retention": "%dd" % days})
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class Rendered(WithoutHelm):
+    @classmethod
+    def values(cls):
+        config = {"retention": "%dd" % cls.DAYS, "limits": {"tenants": [{"name": "team", LIMIT: 5}]}}
+        # The user and the groups are of the kind that OpenShift gives a pod.
+        user = {"runAsUser": 1000680000, "runAsGroup": None, "fsGroup": 1000680000}
+        few = {role: {**SMALL[role], "replicas": 1} for role in ("distributor", "querier")}
+        return {**SMALL, **few, "config": {**QUICK["config"], **config}, "podSecurityContext": user}
+
+    def write(self, name, series, days_ago=0):
+        at_ms = int((time.time() - days_ago * DAY) * 1000)
+        body = b"".join(v1_series({"__name__": name, "n": str(n)}, [(at_ms, 1.0)]) for n in range(series))
+        return self.release.distributor.write(body, tenant="team").status, at_ms / 1000
+
+    def has_grace_period(self):
+        address = self.release.pods("ingester")[INGESTERS + "-0"]["status"]["podIP"]
+        return not re.search(rb"(?m)^tide_ingester_retention_grace_seconds 0$", Service(address).get("/metrics").body)
+
+    def test_a_limit_and_the_retention_follow_the_values(self):
+        release = self.release
+        with release.under_load():
+            wait_until(lambda: self.write("many", 20)[0] == 400)
+            self.assertEqual(self.write("old", 1, self.DAYS + 50)[0], 400)
+            self.change("limits.tenants.team." + LIMIT, 1000, {"limits": {"tenants": [{"name": "team", LIMIT: 1000}]}})
+            wait_until(lambda: self.write("many", 20)[0] == 204)
+
+            self.change_retention(self.DAYS + 100)
+            _, old_s = wait_until(lambda: (sent := self.write("old", 1, self.DAYS + 50))[0] == 204 and sent)
+            self.assertFalse(self.has_grace_period())
+            for days, has_grace in (self.DAYS, True), (self.DAYS + 100, False):
+                self.change_retention(days)
+                wait_until(lambda: self.has_grace_period() == has_grace)
+            self.assertEqual(len(release.querier.query("old", old_s + 1, "team")), 1)
+        release.cluster("digest")
+
+    def test_scaling_out_and_in_and_out_again(self):
+        release = self.release
+        with release.under_load():
+            release.split()  # One shard has no replicas for the fourth and the fifth.
+            for count in 5, 3, 4, 3:
+                release.upgrade({"ingester": {"replicas": count}})
+                release.settle(count)
+                nodes = json.loads(release.cluster("status", "--json", "--wait"))["nodes"]
+                self.assertEqual(sum(node["state"] == "drained" for node in nodes), 5 - count)
+        release.cluster("digest")
+
+    def test_another_name_starts_no_pod(self):
+        release = self.release
+        self.assertIn("immutable", release.upgrade({"fullnameOverride": "other"}, check=False).stderr)
+        reason = ["get", "pod", "other-ingester-0", "--ignore-not-found", "--output=jsonpath={..waiting.reason}"]
+        wait_until(lambda: release.kubectl(*reason) == "CreateContainerConfigError" or time.sleep(1))
+        others = ["statefulset/other-ingester", *("deployment/other-" + r for r in ("distributor", "querier", "ruler"))]
+        release.kubectl("delete", *others)
+        release.upgrade({"fullnameOverride": ""})
+        release.settle()
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class RenderedPreviousRelease(WithoutHelm):
+    @classmethod
+    def values(cls):
+        cls.sources, _ = programs.previous_packages()
+        return QUICK
+
+    def test_an_override_outlasts_the_upgrade_and_the_values_apply(self):
+        release = self.release
+        with release.under_load():
+            release.cluster("set", "limits.max_tenants=77")
+            release.upgrade({})
+            release.settle()
+            wait_until(lambda: "override  limits.max_tenants=77 " in release.cluster("settings"))
+            self.change_retention(self.DAYS)
+            self.assertIn("override  limits.max_tenants=77 ", release.cluster("settings"))
+        release.cluster("digest")
 
 
 @unittest.skipIf(SOAK_SECONDS, "the soak runs")
@@ -221,7 +320,7 @@ class PreviousRelease(Installed):
         self.assert_passes_helm_test()
 
     def assert_a_rollback_is_stopped(self):
-        """The job of a rollback has the old image, which refuses the cluster."""
+        """The chart of 0.3.0 has a job for rollbacks, with the old image, which refuses the cluster."""
         release = self.release
         pods, running = release.uids(), release.revision()
         self.assertIn(NAME + "-drain", release.helm("rollback", *WAIT, check=False).stderr)
@@ -258,7 +357,7 @@ class Incidents(Installed):
     def test_larger_volumes(self):
         release, larger = self.release, {"ingester": {"persistence": {"size": "100Gi"}}}
         pods = release.uids("ingester")
-        self.assert_refused(larger, "Larger volumes")
+        self.assert_refused(larger, "updates to statefulset spec")
         for ordinal in range(3):
             release.kubectl(
                 "patch",
@@ -307,12 +406,20 @@ class Incidents(Installed):
             '{"spec": {"containers": [{"name": "tidemark", "image": "missing"}]}}',
         )
         release.kubectl("uncordon", *kubernetes.nodes)
-        pods = release.uids("ingester")
-        done = release.upgrade({"ingester": {"podAnnotations": {"a": "b"}}}, options=["--timeout=15s"], check=False)
-        self.assertIn("pre-upgrade", done.stderr)
-        self.assertEqual(release.uids("ingester"), pods)
-        release.kubectl("delete", "pod", INGESTERS + "-0")
-        release.settle()
+        wait_until(lambda: "under_replicated" in release.querier.get("/api/v1/status/cluster").body.decode())
+        last = release.pods("ingester")[INGESTERS + "-2"]
+        with release.under_load() as load:
+            release.upgrade({"ingester": {"podAnnotations": {"a": "b"}}}, options=[])
+            wait_until(lambda: "deletionTimestamp" in release.pods("ingester")[INGESTERS + "-2"]["metadata"])
+            # Without its hook, the ingester would not be ready from the first second on.
+            until = time.monotonic() + 10
+            while time.monotonic() < until:
+                load.wait_for_progress()
+            self.assertIn(last["metadata"]["uid"], release.uids("ingester"))
+            self.assertEqual(Service(last["status"]["podIP"]).get("/-/ready").status, 200)
+            release.kubectl("delete", "pod", INGESTERS + "-0")
+            release.settle()
+        self.assertNotIn(last["metadata"]["uid"], release.uids("ingester"))
 
 
 def cluster_secrets(release, names=()):
@@ -342,9 +449,13 @@ class SecuredLater(Installed):
     def test_tls_and_join_token_are_turned_on_in_steps(self):
         release = self.release
         secrets, _ = cluster_secrets(release)
-        for key, value in secrets.items():
-            self.assert_refused({key: value}, "one step in each upgrade")
         with release.under_load():
+            # Without the steps, the new pods cannot join, and the rollout stops at the first of each role.
+            revision, pods = release.revision(), release.pods("ingester")
+            self.assertNotEqual(release.upgrade(secrets, ["--wait", "--timeout=45s"], check=False).returncode, 0)
+            self.assertLessEqual({pods["%s-%d" % (INGESTERS, n)]["metadata"]["uid"] for n in (0, 1)}, release.uids())
+            release.helm("rollback", revision, *WAIT)
+            release.settle()
             for step in (
                 {"tls": {**secrets["tls"], "mode": "allow"}, "joinToken": {**secrets["joinToken"], "optional": True}},
                 {"tls": {"mode": "prefer"}, "joinToken": {"optional": False}},
@@ -352,10 +463,6 @@ class SecuredLater(Installed):
             ):
                 release.upgrade(step)
             release.settle()
-        pods, running = release.uids(), release.revision()
-        self.assertIn(NAME + "-drain", release.helm("rollback", "1", *WAIT, check=False).stderr)
-        release.helm("rollback", running, *WAIT)  # Ends the state pending-rollback.
-        self.assertEqual(release.uids(), pods)
         self.assert_passes_helm_test()
 
 
@@ -635,9 +742,11 @@ def prepare():
     if sandbox.unavailable():
         raise unittest.SkipTest(sandbox.unavailable())
     os.environ["PATH"] = "%s:%s" % (conda.install("kubernetes", *CONDA_PACKAGES), os.environ["PATH"])
-    programs.go_program("prometheus-kubernetes")
+    if runs("Scraping"):
+        programs.go_program("prometheus-kubernetes")
     programs.python_with("sdks")
-    programs.previous_packages()
+    if runs("Previous"):
+        programs.previous_packages()
     folder = ROOT / "build/kubernetes"
     shutil.rmtree(folder, ignore_errors=True)
     if not os.environ.get("PACKAGES"):

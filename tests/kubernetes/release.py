@@ -200,3 +200,33 @@ class Release:
     def under_load(self):
         self.tenants += 1
         return all_signals(self.distributor, self.querier, "load%d" % self.tenants)
+
+
+class RenderedRelease(Release):
+    """The same with only `helm template` and `kubectl apply`, as Argo CD does it."""
+
+    values = {}
+
+    def apply(self, chart, check=True):
+        objects = self.helm("template", chart, "--no-hooks", "--values=-", text=json.dumps(self.values))
+        return self.kubectl("apply", "--filename=-", text=objects, check=check)
+
+    def install(self, values, chart):
+        self.values = values
+        self.apply(chart)
+        self.kubectl("rollout", "status", "statefulset,deployment", WAIT[1])
+        wait_until(lambda: self.distributor.is_reachable() and self.querier.is_reachable(), self.describe)
+
+    def upgrade(self, values, check=True):
+        """Changes some values, and does not wait for the pods."""
+        self.values = merged(self.values, values)
+        return self.apply(ROOT / "helm/tidemark", check)
+
+    def uninstall(self):
+        self.kubectl("delete", "statefulsets,deployments", "--all")
+        super().uninstall()
+
+
+def merged(values, changes):
+    nested = {key: merged(values[key], value) for key, value in changes.items() if isinstance(values.get(key), dict)}
+    return {**values, **changes, **nested}

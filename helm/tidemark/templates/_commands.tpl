@@ -6,7 +6,7 @@ serviceAccountName: {{ include "tidemark.serviceAccount" .root }}
 automountServiceAccountToken: false
 imagePullSecrets: {{ toJson $values.imagePullSecrets }}
 tolerations: {{ ternary $values.single $values.ingester (eq $values.mode "single") | dig "tolerations" list | toJson }}
-securityContext: {{ include "tidemark.podSecurity" .root }}
+securityContext: {{ $values.podSecurityContext | default dict | toJson }}
 containers:
   - name: tidemark
     image: {{ include "tidemark.image" .root }}
@@ -14,7 +14,7 @@ containers:
     command: {{ prepend .args "/usr/bin/tidemark" | toJson }}
     env: {{ toJson $values.env }}
     envFrom: {{ toJson $values.envFrom }}
-    securityContext: {{ include "tidemark.containerSecurity" .root }}
+    securityContext: {{ $values.containerSecurityContext | default dict | toJson }}
     volumeMounts: {{ concat (include "tidemark.mounts" .files | fromYamlArray) $values.volumeMounts | default list | toJson }}
 volumes: {{ concat (include "tidemark.volumes" .files | fromYamlArray) $values.volumes | default list | toJson }}
 {{- end }}

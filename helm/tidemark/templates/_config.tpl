@@ -55,3 +55,10 @@
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- /* The global scrape interval of the scrapers, if the values have it. */ -}}
+{{- define "tidemark.scrapeInterval" -}}
+{{- $file := get (.Values.prometheus.files | default dict) "prometheus.yml" | default dict -}}
+{{- if kindIs "string" $file }}{{ $file = fromYaml $file }}{{ end -}}
+{{- ($file.global).scrape_interval | default (.Values.operator.spec).scrapeInterval | default "" -}}
+{{- end }}

@@ -29,6 +29,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ include "tidemark.fullname" . }}{{ if eq .Values.mode "cluster" }}-ingester{{ end }}
 {{- end }}
 
+{{- /* The ConfigMap that names the StatefulSet with the data. No value changes its name. */ -}}
+{{- define "tidemark.installation" -}}
+{{ .Release.Name }}-{{ .Chart.Name }}-installation
+{{- end }}
+
 {{- /* The addresses of the first ingesters, separated by commas. Takes a list of the root and their number. */ -}}
 {{- define "tidemark.addresses" -}}
 {{- $name := include "tidemark.statefulSet" (first .) -}}

@@ -1,11 +1,3 @@
-{{- define "tidemark.podSecurity" -}}
-{runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-{{- end }}
-
-{{- define "tidemark.containerSecurity" -}}
-{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-{{- end }}
-
 {{- /* What `tidemark cluster` needs, as {name: volume}. Each volume is mounted at /etc/tidemark/NAME.
 A pod has its configuration in an annotation. A ConfigMap would change under the old pods of a rolling upgrade, and one that restarted could
 find a file that is invalid, or that names a Secret which it lacks. */ -}}
@@ -71,13 +63,14 @@ metadata:
     {{- with $settings.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   serviceAccountName: {{ include "tidemark.serviceAccount" $root }}
-  automountServiceAccountToken: {{ not (not (or $hasPrometheus $hasOperator)) }}
+  automountServiceAccountToken: {{ not (not (or $hasPrometheus $hasOperator (eq $role "ingester"))) }}
   {{- with $root.Values.imagePullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
   {{- end }}
   # The last checkpoint takes as long as the disk needs for the samples in memory. Other roles only finish their requests.
-  terminationGracePeriodSeconds: {{ ternary 300 60 $keepsData }}
-  securityContext: {{ include "tidemark.podSecurity" $root }}
+  {{- $stopSeconds := ternary 300 60 $keepsData }}
+  terminationGracePeriodSeconds: {{ add $stopSeconds (ternary $root.Values.ingester.drainTimeoutSeconds 0 (eq $role "ingester") | int64) }}
+  securityContext: {{ $root.Values.podSecurityContext | default dict | toJson }}
   {{- if $settings.spread }}
   topologySpreadConstraints:
     {{- range $key, $unsatisfiable := dict "kubernetes.io/hostname" $settings.spread "topology.kubernetes.io/zone" "ScheduleAnyway" }}
@@ -91,6 +84,9 @@ spec:
   {{- end }}
   {{- with pick $settings "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
   {{- toYaml . | nindent 2 }}
+  {{- end }}
+  {{- with $settings.initContainers }}
+  initContainers: {{- toYaml . | nindent 4 }}
   {{- end }}
   containers:
     - name: tidemark
@@ -106,6 +102,7 @@ spec:
         {{- end }}
         {{- if eq $role "ingester" }}
         - --advertise=$(POD_NAME).{{ $name }}-ingester:9095
+        - --set=cluster.activate_on_start=true
         {{- end }}
         {{- if has $role (list "ingester" "querier") }}
         - --zone=$(ZONE)
@@ -119,8 +116,19 @@ spec:
         {{- if $hasDashboards }}
         - --set=dashboards.directory=/etc/tidemark/dashboards
         {{- end }}
-      {{- if or $root.Values.env (has $role (list "ingester" "querier")) }}
+        {{- if and (has $role (list "querier" "single")) (not ($root.Values.config.http).status_scrape_interval) }}
+        {{- with include "tidemark.scrapeInterval" $root }}
+        - --set=http.status_scrape_interval={{ . }}
+        {{- end }}
+        {{- end }}
       env:
+        # Without this key, the pod does not start: see safeguards.yaml.
+        - name: INSTALLATION
+          valueFrom: {configMapKeyRef: {name: {{ include "tidemark.installation" $root }}, key: {{ include "tidemark.statefulSet" $root }}}}
+        {{- if eq $role "ingester" }}
+        - name: POD_NAMESPACE
+          valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        {{- end }}
         {{- if has $role (list "ingester" "querier") }}
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -129,7 +137,6 @@ spec:
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         {{- end }}
         {{- with $root.Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
-      {{- end }}
       {{- $s3 := and $root.Values.s3.secret (not (has $role (list "distributor" "scraper"))) }}
       {{- if or $s3 $root.Values.envFrom }}
       envFrom:
@@ -149,13 +156,20 @@ spec:
         - {name: {{ $portName }}, containerPort: {{ $receiver.port }}, protocol: {{ $receiver.protocol }}}
         {{- end }}
         {{- end }}
+      {{- if eq $role "ingester" }}
+      # Moves the data away before a scale-in. Before a restart, it waits for other ingesters that are down.
+      lifecycle:
+        preStop:
+          exec:
+            command: [/usr/bin/tidemark, cluster, pre-stop, --timeout=1h, --config.file=/etc/tidemark/config/tidemark.yaml]
+      {{- end }}
       # The port opens when the process has found its cluster, or has read its data. That may take long, later answers may not.
       {{- $scheme := ternary "HTTPS" "HTTP" $root.Values.web.https }}
-      startupProbe: {httpGet: {path: /-/healthy, port: http, scheme: {{ $scheme }}}, periodSeconds: 2, failureThreshold: 900}
-      livenessProbe: {httpGet: {path: /-/healthy, port: http, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+      startupProbe: {httpGet: {path: /-/healthy, port: http, scheme: {{ $scheme }}}, periodSeconds: 2, failureThreshold: 900, terminationGracePeriodSeconds: {{ $stopSeconds }}}
+      livenessProbe: {httpGet: {path: /-/healthy, port: http, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: {{ $stopSeconds }}}
       readinessProbe: {httpGet: {path: /-/ready, port: http, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 5}
       resources: {{- toYaml $settings.resources | nindent 8 }}
-      securityContext: {{ include "tidemark.containerSecurity" $root }}
+      securityContext: {{ $root.Values.containerSecurityContext | default dict | toJson }}
       volumeMounts:
         - {name: data, mountPath: /var/lib/tidemark}
         {{- include "tidemark.mounts" $files | trim | nindent 8 }}
@@ -163,6 +177,8 @@ spec:
         - {name: {{ .name }}, mountPath: {{ quote .path }}, readOnly: true}
         {{- end }}
         {{- with $root.Values.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- with $settings.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
+    {{- with $settings.extraContainers }}{{ toYaml . | nindent 4 }}{{ end }}
   volumes:
     {{- if not (or $keepsData (eq $role "scraper")) }}
     - {name: data, emptyDir: {}}
@@ -172,4 +188,5 @@ spec:
     - {{ merge (dict "name" .name) .volume | toJson }}
     {{- end }}
     {{- with $root.Values.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with $settings.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

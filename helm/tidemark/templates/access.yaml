@@ -1,4 +1,6 @@
 {{- $name := include "tidemark.fullname" . }}
+{{- $single := eq .Values.mode "single" }}
+{{- $writePaths := list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/v1/traces" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
@@ -35,6 +37,57 @@ spec:
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
 {{- end }}
+{{- if and .Values.networkPolicy.scraperEgress.enabled (include "tidemark.scrapes" .) }}
+{{- if $single }}{{ fail "networkPolicy.scraperEgress needs a cluster, in which the scrapers have their own pods" }}{{ end }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}-scraper
+  labels: {{- include "tidemark.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "tidemark.release" . | nindent 6 }}
+      app.kubernetes.io/component: scraper
+  policyTypes: [Egress]
+  egress:
+    - to:
+        - podSelector:
+            matchLabels: {{- include "tidemark.release" . | nindent 14 }}
+              app.kubernetes.io/component: ingester
+      ports: [{port: rpc}, {port: streams}]
+    # The name server. That of OpenShift has the port 5353.
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}, {port: 5353, protocol: UDP}, {port: 5353, protocol: TCP}]
+    {{- with .Values.networkPolicy.scraperEgress.rules }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- end }}
+{{- if .Values.httpRoute.enabled }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata:
+  name: {{ $name }}
+  labels: {{- include "tidemark.labels" . | nindent 4 }}
+  {{- with .Values.httpRoute.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- if not .Values.httpRoute.parentRefs }}{{ fail "httpRoute.parentRefs must name a Gateway" }}{{ end }}
+  parentRefs: {{- toYaml .Values.httpRoute.parentRefs | nindent 4 }}
+  {{- with .Values.httpRoute.hostnames }}
+  hostnames: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  rules:
+    {{- /* Before version 1.2 of the Gateway API, a rule has at most eight matches. */}}
+    {{- range ternary list (chunk 8 $writePaths) $single }}
+    - matches:
+        {{- range . }}
+        - {path: {type: PathPrefix, value: {{ . }}}}
+        {{- end }}
+      backendRefs: [{name: {{ $name }}-distributor, port: 9009}]
+    {{- end }}
+    - matches: [{path: {type: PathPrefix, value: /}}]
+      backendRefs: [{name: {{ $name }}{{ if not $single }}-querier{{ end }}, port: 9009}]
+{{- end }}
 {{- if .Values.ingress.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -53,13 +106,12 @@ spec:
   tls: {{- toYaml . | nindent 4 }}
   {{- end }}
   rules:
-    {{- $single := eq .Values.mode "single" }}
     {{- range .Values.ingress.hosts }}
     - host: {{ . | quote }}
       http:
         paths:
           {{- if not $single }}
-          {{- range list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/v1/traces" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
+          {{- range $writePaths }}
           - {path: {{ . }}, pathType: Prefix, backend: {service: {name: {{ $name }}-distributor, port: {name: http}}}}
           {{- end }}
           {{- end }}

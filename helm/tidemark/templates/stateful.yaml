@@ -1,7 +1,9 @@
 {{- $role := ternary "single" "ingester" (eq .Values.mode "single") }}
 {{- $settings := index .Values $role }}
 {{- $name := include "tidemark.statefulSet" . }}
-{{- include "tidemark.checkUpgrade" . }}
+{{- if not .Values.ingester.drainTimeoutSeconds }}
+{{- fail "the values lack defaults of this chart: upgrade with --reset-then-reuse-values in place of --reuse-values" }}
+{{- end }}
 {{- if eq $role "ingester" }}
 {{- if lt (int .Values.ingester.replicas) (include "tidemark.replication" . | int) }}
 {{- fail (printf "ingester.replicas must be at least config.cluster.replication_factor, which is %s" (include "tidemark.replication" .)) }}
@@ -37,7 +39,6 @@ metadata:
   name: {{ $name }}
   labels: {{- include "tidemark.labels" . | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
-  annotations: {{- include "tidemark.annotations" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ if eq $role "single" }}1{{ else }}{{ $settings.replicas }}{{ end }}

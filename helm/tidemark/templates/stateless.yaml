@@ -15,6 +15,9 @@ metadata:
   labels: {{- include "tidemark.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
 spec:
+  {{- with $settings.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector: {{- include "tidemark.release" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
   ports:
