@@ -42,6 +42,7 @@ STEPS = {
     "migration": Step(NOT_PROGRAM),
     "pairs": Step(NOT_PROGRAM),
     "floods": Step(NOT_PROGRAM),
+    "acceptance": Step(NOT_PROGRAM),  # It takes two hours, and cannot be divided.
     "discovery": Step(NOT_PROGRAM),
     "fleet": Step(NOT_PROGRAM, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
     "sources": Step(NOT_PROGRAM, parts=7),

@@ -30,17 +30,19 @@
 #   day         an operator's day with the program of the packages
 #   systemd     the Debian package under a real systemd, and its upgrade from the previous release
 #   containers  the image in Docker and Podman, and the files of Docker Compose
+#   supply_chain  the SBOMs of the packages against their schema, and the workflows with actionlint
 #   kubernetes  the Helm chart on a real Kubernetes
 #   operator    the resources of the Prometheus Operator: against its own tests, and on that Kubernetes
 #   soak        an hour of load and faults on that Kubernetes
 #   power_cuts  power cuts of Debian's kernel in QEMU, on ext4 and XFS, and of a cluster of three guests
 #   cgroup2     the tests of memory limits under that kernel, with control groups of version 2
 #   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
-#   seaweedfs   the tests of S3 with SeaweedFS
+#   seaweedfs   the tests of S3 with SeaweedFS, and the loss of all disks under real senders
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
 #   migration   imports from a real Prometheus and a real VictoriaMetrics, with kill -9
 #   pairs       real pairs of Prometheus and of vmagent with faults, compared with one Prometheus and with VictoriaMetrics
 #   floods      one target of a real Prometheus, vmagent or Collector floods a process or a cluster with new series
+#   acceptance  two hours of a real pair of Prometheus and a cluster, with rollouts, a flood and the loss of all disks
 #   discovery   a real Consul, compared with Prometheus, and OAuth2 with a real authorization server
 #   fleet       the web pages with incidents from a real Collector, 1,000 services and oauth2-proxy
 #   sources     the two commands of README.md on a bare Debian 12 and 13, and the Dockerfile
@@ -61,7 +63,7 @@ default_steps="format unit system"
 ci_steps="$default_steps extended upgrade sim asan"
 full_steps="$ci_steps tooling asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
-nightly_steps="$full_steps fuzz coverage day systemd containers kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods discovery fleet sources $internet_steps"
+nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods acceptance discovery fleet sources $internet_steps"
 
 case $* in
 -h | --help)
@@ -396,6 +398,11 @@ step_containers() {
     run_or_skip tests/deploy/packages.py Docker Podman Compose
 }
 
+step_supply_chain() {
+    say "The SBOMs and the workflows"
+    run_or_skip tests/deploy/supply_chain.py
+}
+
 step_kubernetes() {
     say "The Helm chart on a real Kubernetes"
     run_or_skip tests/kubernetes/chart.py
@@ -440,6 +447,7 @@ step_seaweedfs() {
     [ -n "${OBJECT_TOOL:-}" ] || build release object_tool
     [ -n "${MOVED_CLOCK_LIBRARY:-}" ] || build release passed_time
     run_or_skip tests/deploy/seaweedfs.py
+    run_or_skip tests/deploy/disk_loss.py
 }
 
 step_clouds() {
@@ -465,6 +473,12 @@ step_floods() {
     say "Floods of real senders"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
     run_or_skip tests/deploy/floods.py
+}
+
+step_acceptance() {
+    say "Two hours of the most common set-up"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/acceptance.py
 }
 
 step_discovery() {
@@ -513,15 +527,15 @@ for step in $steps; do
     tooling) packages="$packages unit system quickstart package tooling" ;;
     documents) packages="$packages unit system quickstart package tooling clients" ;;
     packages) ;; # scripts/package.sh installs what it needs.
-    day) packages="$packages quickstart package" ;;
+    day | supply_chain) packages="$packages quickstart package" ;;
     sources | systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes | soak) packages="$packages kubernetes quickstart clients" ;;
     operator | kube_prometheus) packages="$packages unit system kubernetes quickstart clients" ;;
     fleet | mixins) packages="$packages unit system quickstart clients" ;;
-    seaweedfs | upgrade) packages="$packages unit" ;;
+    upgrade) packages="$packages unit" ;;
     power_cuts | cgroup2) packages="$packages unit kernel" ;;
     arm64) packages="$packages unit package arm64" ;;
-    clients | clouds | migration | pairs | floods | discovery) packages="$packages unit quickstart clients" ;;
+    clients | seaweedfs | clouds | migration | pairs | floods | acceptance | discovery) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

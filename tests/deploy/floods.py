@@ -16,7 +16,6 @@ import random
 import struct
 import sys
 import tempfile
-import threading
 import time
 
 import real_pairs
@@ -24,7 +23,7 @@ from cluster import Cluster
 from control_group import MemoryGroup
 from peer import Collector
 from tidemark import Tidemark, field_bytes, field_double
-from waiting import wait_until
+from waiting import repeat, wait_until
 
 INTERVAL_S = 15
 ORDINARY_SERIES = 500
@@ -115,24 +114,9 @@ def otlp_request(target, scope):
 
 
 def otlp_gauge(target, name, ids, value):
-    point = b"\x19" + struct.pack("<Q", time.time_ns()) + field_double(4, value)
+    point = b"\x19" + struct.pack("<Q", time.time_ns()) + field_double(4, float(value))
     points = b"".join(field_bytes(1, point + attribute(7, b"id", one)) for one in ids)
     return otlp_request(target, field_bytes(2, field_bytes(1, name) + field_bytes(5, points)))
-
-
-def repeat(stack, interval_s, step):
-    stopped = threading.Event()
-
-    def run():
-        due = time.monotonic()
-        while not stopped.wait(max(0, due - time.monotonic())):
-            step()
-            due = max(due + interval_s, time.monotonic())
-
-    thread = threading.Thread(target=run)
-    thread.start()
-    stack.callback(thread.join)
-    stack.callback(stopped.set)
 
 
 def start_collector(stack, tide, targets):
@@ -181,6 +165,22 @@ SENDERS = {"prometheus": start_prometheus, "vmagent": start_vmagent, "collector"
 # ---- A run ----
 
 
+def limit_memory(stack, processes, memory_bytes):
+    """Gives each process, which has not started yet, its own limit."""
+    for process in processes:
+        group = MemoryGroup("flood-%d" % process.port, memory_bytes)
+        if group.path is None:
+            print("SKIPPED, because this test may not make a control group")
+            sys.exit(77)
+        stack.callback(group.close)
+        process.prefix = group.prefix()
+
+
+def fitting_series(memory_bytes):
+    """One origin gets 85 % of the write limit, which is 85 % of the memory."""
+    return int((memory_bytes * 0.85 * 0.85 - EMPTY_BYTES) / (ID_BYTES + 300))
+
+
 def start_store(stack, ingesters, memory_bytes):
     """Returns the processes. Each has all roles, and its own limit."""
     rule_file = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "rules.yml"
@@ -192,13 +192,7 @@ def start_store(stack, ingesters, memory_bytes):
     else:
         store = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=ingesters, more=config)
         processes = list(store.nodes.values())
-    for number, process in enumerate(processes):
-        group = MemoryGroup("flood-%d" % number, memory_bytes)
-        if group.path is None:
-            print("floods: SKIPPED, because it may not make a control group")
-            sys.exit(77)
-        stack.callback(group.close)
-        process.prefix = group.prefix()
+    limit_memory(stack, processes, memory_bytes)
     stack.enter_context(store)
     return [process.wait_for("/-/ready") for process in processes]
 
@@ -233,15 +227,14 @@ def check_samples(tide, targets):
         series = 'scrapes{instance="%s"}[2h]' % target[1]
         arrived = "count by (instance) (max_over_time(%s) >= %d)" % (series, last)
         wait_until(lambda: values(tide, arrived) == {target[1]: ORDINARY_SERIES}, "%s has not arrived" % (target,))
-        missing = values(tide, "sum by (instance) (max_over_time({0}) - count_over_time({0}))".format(series))
+        difference = "sum by (instance) (max_over_time({0}) - count_over_time({0}))".format(series)
+        missing = wait_until(lambda: values(tide, difference), "the store has no memory for the query")
         assert missing == {target[1]: 0}, "samples are missing: %s" % missing
 
 
 def run(sender, ingesters, options):
     memory_bytes = options.memory_mib << 20
-    # One origin gets 85 % of the write limit, which is 85 % of the memory.
-    fitting = (memory_bytes * 0.85 * 0.85 - EMPTY_BYTES) / (ID_BYTES + 300)
-    targets = Targets(int(options.times * fitting))
+    targets = Targets(int(options.times * fitting_series(memory_bytes)))
     with contextlib.ExitStack() as stack:
         processes = start_store(stack, ingesters, memory_bytes)
         tide = processes[0]
@@ -257,6 +250,7 @@ def run(sender, ingesters, options):
         assert "TargetDown" in fired, "the dead target has raised no alert"
         assert sender == "lines" or "TidemarkNoMemoryForNewSeries" in fired, "the flood has raised no alert"
         check_samples(tide, targets)
+        print("no sample of the other targets is missing", flush=True)
 
 
 def main():

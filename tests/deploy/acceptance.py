@@ -1,0 +1,268 @@
+"""Two hours of the most common set-up, with default settings: a real pair of Prometheus writes to a cluster with memory
+limits, a bucket and rules. Pods, Prometheus and Tidemark are rolled out, a target floods, and settings change. At the
+end all disks are lost, and a new cluster takes the bucket over.
+
+That cluster must have the alerts and recorded results of an undisturbed Prometheus, and all scrapes except those of
+the last 30 s.
+
+    acceptance.py [--minutes N] [--memory-mib N]
+
+It exits with 77 if SeaweedFS cannot be installed, or without the permission to make a control group."""
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import sys
+import tempfile
+import time
+import unittest
+
+import floods
+import real_pairs
+from cluster import Cluster
+from object_store import KEYS, SeaweedFS
+from pairs import samples
+from real_pairs import BROKEN_TARGET, HEALTHY_TARGETS, TARGETS
+from waiting import wait_until
+
+SCRAPE_S, EVALUATION_S, LOSS_S_MAX = 15, 30, 30
+# Two Prometheus scrape and evaluate at other moments, so their results may be this far apart in time and in value.
+SLACK_S, TOLERANCE = SCRAPE_S + 2 * EVALUATION_S, 0.02
+# A job with its rule results that is there all the time, and whose pods keep their names.
+LASTING = 'job="database"'
+FLOOD_TIMES = 2  # It has so many times the series that fit.
+FAULTS_SHOWN = 200
+
+REQUESTS = "sum by (job) (rate(latency_seconds_count[5m]))"
+RECORDS = {
+    "instance:latency_seconds:p99": "histogram_quantile(0.99, sum without (handler) (rate(latency_seconds_bucket[2m])))",
+    "instance:worker_state:sum": "sum without (state) (worker_state)",
+    "job:requests:rate5m": REQUESTS,
+    "job:up:sum": 'sum by (job) (up{job!="flood"})',
+    "job:ballast:count": "count by (job) (ballast)",
+}
+ALERTS = {
+    "HighLatency": "instance:latency_seconds:p99 > 0.5",
+    "TargetDown": 'up{job!="flood"} == 0',
+    "WorkerInNoSingleState": "instance:worker_state:sum != 1",
+    "TrafficHasDropped": "job:requests:rate5m < 0.5 * job:requests:rate5m offset 5m",
+    "JobAbsent": 'absent(up{job="shop"})',
+}
+os.environ.update(KEYS, no_proxy="*")
+
+
+# ---- The targets ----
+
+
+class Fleet(real_pairs.Server):
+    """Serves the targets of two jobs and of the flood, and their discovery. The pods of `shop` get new names in a
+    rollout."""
+
+    def __init__(self, flood_series):
+        self.started, self.down, self.is_flooding = time.monotonic(), {BROKEN_TARGET}, False
+        self.generations = dict.fromkeys(TARGETS, 0)
+        self.ballast = floods.page(b"ballast", [b"%d" % n for n in range(floods.ORDINARY_SERIES)], 1)
+        self.flood_page = floods.page(*floods.Targets(flood_series).scrape(floods.FLOOD))
+        super().__init__(FleetHandler)
+
+    def groups(self, has_flood):
+        pods = [("shop", "%s-%d" % pod, pod[0]) for pod in self.generations.items()]
+        pods += [("database", target, target) for target in HEALTHY_TARGETS[:4]]
+        pods += [("flood", "flood", "flood")] if has_flood else []
+        return [
+            {"targets": [self.address], "labels": {"job": job, "instance": name, "__metrics_path__": "/" + target}}
+            for job, name, target in pods
+        ]
+
+    def scrape_config(self, discovery):
+        source = {"url": "http://%s/%s" % (self.address, discovery), "refresh_interval": "5s"}
+        return {
+            "global": {"scrape_interval": "%ds" % SCRAPE_S, "scrape_timeout": "%ds" % SCRAPE_S},
+            "scrape_configs": [{"job_name": "all", "http_sd_configs": [source]}],
+        }
+
+
+class FleetHandler(real_pairs.Handler):
+    def do_GET(self):
+        fleet, name = self.server, self.path[1:]
+        if name in ("disturbed", "undisturbed"):
+            self.respond(200, json.dumps(fleet.groups(name == "disturbed")).encode(), "application/json")
+        elif name == "flood":
+            self.respond(200, fleet.flood_page if fleet.is_flooding else b"")
+        elif name in fleet.down:
+            self.respond(503, b"")
+        else:
+            self.respond(200, real_pairs.page(name, time.monotonic() - fleet.started) + fleet.ballast)
+
+
+# ---- The set-up, and what happens to it ----
+
+
+class Testbed:
+    def __init__(self, stack, memory_bytes, event_s):
+        """event_s is the duration of an outage of a target, and of the flood."""
+        self.stack, self.memory_bytes, self.event_s = stack, memory_bytes, event_s
+        self.rule_file = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "rules.yml"
+        rules = [{"record": name, "expr": query} for name, query in RECORDS.items()]
+        rules += [{"alert": name, "expr": query, "for": "1m"} for name, query in ALERTS.items()]
+        group = {"name": "shop", "interval": "%ds" % EVALUATION_S, "rules": rules}
+        self.rule_file.write_text(json.dumps({"groups": [group]}))
+        self.bucket = stack.enter_context(contextlib.closing(SeaweedFS()))
+        self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.fitting_series(memory_bytes)))
+        self.cluster = self.start_cluster("")
+        reference = {**self.fleet.scrape_config("undisturbed"), "rule_files": [str(self.rule_file)]}
+        self.reference = stack.enter_context(real_pairs.prometheus(reference))
+        self.pair = [self.start_replica(name, node) for name, node in zip("ab", self.cluster.ingesters)]
+
+    def start_cluster(self, takeover):
+        s3 = "s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}" % self.bucket.port
+        config = "blocks: {store: 's3://blocks/acceptance', %s%s}\n" % (s3, takeover)
+        config += "ha: {replica_label: __replica__, cluster_label: cluster}\n"
+        config += "ruler: {rule_files: [%s]}" % self.rule_file
+        cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more=config)
+        floods.limit_memory(self.stack, cluster.ingesters, self.memory_bytes)
+        return self.stack.enter_context(cluster)
+
+    def start_replica(self, name, node):
+        config = self.fleet.scrape_config("disturbed")
+        config["global"]["external_labels"] = {"cluster": "eu", "__replica__": name}
+        return self.stack.enter_context(real_pairs.sending_prometheus(config, floods.write_url(node), None))
+
+    def roll_out_pods(self):
+        for target in TARGETS:
+            self.fleet.generations[target] += 1
+            time.sleep(self.event_s / len(TARGETS))
+
+    def roll_out_prometheus(self):
+        for replica in self.pair:
+            replica.stop()
+            time.sleep(2 * SCRAPE_S)
+            replica.start()
+            time.sleep(4 * SCRAPE_S)
+
+    def roll_out_tidemark(self):
+        for node in self.cluster.ingesters:
+            assert node.stop() == 0, node.log()
+            node.start().wait_for("/-/ready")
+
+    def lose_target(self):
+        self.fleet.down.add(HEALTHY_TARGETS[-1])
+        time.sleep(self.event_s)
+        self.fleet.down.remove(HEALTHY_TARGETS[-1])
+
+    def flood(self):
+        self.fleet.is_flooding = True
+        self.lose_target()
+        self.fleet.is_flooding = False
+        fired = 'count_over_time(ALERTS{alertname="TidemarkNoMemoryForNewSeries"}[1h])'
+        wait_until(lambda: floods.values(self.cluster.ingesters[0], fired, "_tidemark"), "the flood had no alert")
+
+    def change_settings(self):
+        for node in self.cluster.ingesters:
+            with open(node.config_path, "a", encoding="utf-8") as file:
+                file.write("retention: 400d\n")
+        self.roll_out_tidemark()
+        wait_until(lambda: "400d" in self.cluster.cli("settings")[1], "the cluster has not applied the retention")
+
+    def lose_all_disks(self):
+        """Returns the time of the loss."""
+        assert all(node.alive() for node in self.cluster.ingesters), "a process was killed"
+        for process in (*self.cluster.ingesters, *self.pair):
+            process.kill()
+        lost_s = time.time()
+        self.cluster = self.start_cluster(", take_over: 1")
+        self.cluster.ingesters[0].await_idle()
+        return lost_s
+
+
+EVENTS = [
+    Testbed.lose_target,
+    Testbed.roll_out_pods,
+    Testbed.roll_out_prometheus,
+    Testbed.roll_out_tidemark,
+    Testbed.flood,
+    Testbed.change_settings,
+    Testbed.roll_out_pods,
+]
+
+
+# ---- The judgement ----
+
+
+def by_labels(store, selector, start_s, end_s):
+    """Returns the samples by the labels that both stores have."""
+    return {
+        tuple(sorted(item for item in labels.items() if item[0] != "cluster")): [(t, float(v)) for t, v in points]
+        for labels, points in samples(store, selector, start_s, end_s)
+    }
+
+
+def unexplained(results, others, start_s, end_s):
+    """Yields the results of a time that are not within the range of the other store's results around them."""
+    for labels, points in results.items():
+        for at, value in points:
+            near = [other for t, other in others.get(labels, ()) if abs(t - at) <= SLACK_S]
+            is_explained = near and min(near) * (1 - TOLERANCE) <= value <= max(near) * (1 + TOLERANCE)
+            if start_s <= at <= end_s and not is_explained:
+                yield at, "%s is %g, and the other has %s" % (dict(labels), value, near)
+
+
+def gaps(series, interval_s, end_s):
+    """Yields the times at which lasting series lack a sample."""
+    for labels, points in series.items():
+        for before, after in itertools.pairwise([*(t for t, _ in points), end_s]):
+            if after - before >= 1.9 * interval_s:  # A change of the replica shifts the samples by less than one.
+                yield before, "%s has a gap of %.0f s" % (dict(labels), after - before)
+
+
+def judge(bed, began_s, lost_s):
+    """Returns the faults, as (time, text)."""
+    tide, faults = bed.cluster.ingesters[0], []
+    for selector in '{__name__=~"%s"}' % "|".join(RECORDS), 'ALERTS{alertstate="firing"}':
+        ours, theirs = (by_labels(store, selector, began_s, lost_s) for store in (tide, bed.reference))
+        period = began_s + 2 * SLACK_S, lost_s - LOSS_S_MAX - SLACK_S
+        assert theirs, "the reference has no " + selector
+        print("%s: %d samples, and %d in Prometheus" % (selector, *(sum(map(len, s.values())) for s in (ours, theirs))))
+        faults += [(at, "in Tidemark, " + text) for at, text in unexplained(ours, theirs, *period)]
+        faults += [(at, "in Prometheus, " + text) for at, text in unexplained(theirs, ours, *period)]
+    results = by_labels(tide, '{__name__=~"job:.*",%s}' % LASTING, began_s, lost_s)
+    scrapes = by_labels(tide, '{__name__=~"up|latency_seconds_count",%s}' % LASTING, began_s, lost_s)
+    assert results and scrapes, "the lasting job is missing"
+    faults += [*gaps(results, EVALUATION_S, lost_s - LOSS_S_MAX), *gaps(scrapes, SCRAPE_S, lost_s - LOSS_S_MAX)]
+    missing_s = max(0, lost_s - min(points[-1][0] for points in scrapes.values()) - SCRAPE_S)
+    print("the scrapes of the last %.0f s are missing" % missing_s)
+    return faults + ([(lost_s, "too much is missing at the end")] if missing_s > LOSS_S_MAX else [])
+
+
+def run(seconds, memory_bytes):
+    turn_s = seconds / (len(EVENTS) + 1)
+    with contextlib.ExitStack() as stack:
+        bed, began_s = Testbed(stack, memory_bytes, event_s=min(300, turn_s)), time.time()
+        for number, event in enumerate(EVENTS):
+            time.sleep(max(0, began_s + (number + 0.5) * turn_s - time.time()))
+            print("%5.0f s: %s" % (time.time() - began_s, event.__name__), flush=True)
+            event(bed)
+        time.sleep(max(0, began_s + seconds - time.time()))
+        faults = sorted(judge(bed, began_s, bed.lose_all_disks()))
+        for at, text in faults[:FAULTS_SHOWN]:
+            print("%5.0f s: %s" % (at - began_s, text))
+        assert not faults, "%d faults" % len(faults)
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("--minutes", type=float, default=120)
+    parser.add_argument("--memory-mib", type=int, default=256)
+    options = parser.parse_args()
+    try:
+        SeaweedFS.program()
+    except unittest.SkipTest as reason:
+        print("acceptance: SKIPPED, %s" % reason)
+        sys.exit(77)
+    run(options.minutes * 60, options.memory_mib << 20)
+
+
+if __name__ == "__main__":
+    main()
