@@ -15,9 +15,10 @@
 /* When a connection breaks, its name is resolved again, so that a peer that comes back elsewhere is
  * found. This is the shortest interval. */
 #define RESOLVE_INTERVAL_MS 1000
-/* While a name does not exist, as that of a pod that waits for a machine, gRPC asks for it less and
- * less often, in the end every two minutes. No option changes that. So a failing connection to a
- * name is replaced at this age. */
+/* A failing connection is replaced at this age, because gRPC may not try again soon, whatever its
+ * options say. While a name does not exist, as that of a pod that waits for a machine, it asks less
+ * and less often, in the end every two minutes. And its backoff ends at a time of the wall clock,
+ * so it lasts for an hour if that clock is set back by one. */
 #define FAILING_AGE_MAX_MS 5000
 #define DNS_SCHEME "dns:///"
 
@@ -121,10 +122,8 @@ static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
     if (connection == NULL ||
         (tls != NULL && connection->generation != tide__rpc_tls_generation(tls)))
         return true;
-    if (!has_name(channel))
-        return false;
     /* gRPC never resolves a name again while its connection works. */
-    if (channel->is_suspect)
+    if (channel->is_suspect && has_name(channel))
         return tide_clock_mono_ms() - channel->connection_made_ms >= RESOLVE_INTERVAL_MS;
     return state_of(connection) == GRPC_CHANNEL_TRANSIENT_FAILURE &&
            tide_clock_mono_ms() - channel->connection_made_ms >= FAILING_AGE_MAX_MS;
