@@ -1,5 +1,6 @@
 """The WAL archive of a single process: what a takeover brings back after the loss of the disk.
 docs/design/wal-archive.md has the invariants. cluster/test_wal_archive.py has clusters."""
+import contextlib
 import datetime
 import json
 import pathlib
@@ -25,6 +26,7 @@ QUIET = "self_scrape: {interval: 0s}\n"
 # With this interval, only await_idle() makes a segment, so a test knows what each one has.
 RARELY = "archive_interval: 1h"
 BACKLOG_BYTES_MAX, METRICS, TEXT_BYTES = 64 * 2**20, 1000, 1000
+UNDELETE = "blocks/undelete?cause=deletion&within=1h"
 WARNING = "still being replayed from the WAL archive"
 
 
@@ -52,7 +54,7 @@ def send_delta(node, ms, value):
     assert reply.status == 200, reply
 
 
-def delete_lines_twice(node):
+def delete_lines_twice(node, before_undelete=lambda: None):
     """A deletion is too wide, and is undone. That cannot bring back the lines of NOW_MS, which were in the head. So the
     intended deletion, which goes by the ids of the lines that it finds, has none to delete."""
 
@@ -65,7 +67,8 @@ def delete_lines_twice(node):
     write(node, NOW_MS)
     node.await_idle()
     delete('{app="a"}', OLD_MS)
-    admin(node, "blocks/undelete?cause=deletion&within=1h")
+    before_undelete()
+    admin(node, UNDELETE)
     delete('{app="a"} |= "line"', NOW_MS)
 
 
@@ -488,6 +491,28 @@ class Bucket(Case):
         wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] == 0)
         node = self.replace(node)
         self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS + 5000)), (ALL, ALL))
+
+    def test_an_undelete_that_a_crash_interrupts_brings_nothing_back_with_a_takeover(self):
+        def crash_at_manifest(client, request, ask):
+            if "/store/manifests/" in request.path:
+                node.kill()
+                return None
+            return change_answer(lambda *answer: answer)(client, request, ask)
+
+        def crash_in_undelete():
+            node.await_idle()
+            self.proxy.always["PUT"] = crash_at_manifest
+            with contextlib.suppress(OSError):
+                admin(node, UNDELETE)
+            wait_until(lambda: not node.alive())
+            self.proxy.always.clear()
+            self.assertEqual(counts(node.start().wait_for("/-/ready"), OLD_MS), ALL)
+
+        self.settings = tiers.SETTINGS + "shards: 1\n"
+        node = self.start()
+        delete_lines_twice(node, crash_in_undelete)
+        node.await_idle()
+        self.assertEqual(counts(self.replace(node), NOW_MS), (COUNT, 0, COUNT))
 
     def test_a_backlog_that_overflows_is_a_gap_until_a_flush(self):
         def gap_s():

@@ -385,17 +385,23 @@ enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t id)
 
 /* Records may have items that the ended tombstones had removed from the heads. No undelete brings
  * those back, and so no later deletion by ids finds them, but a replay would. In the hot store a
- * flush makes these records needless. In the cold one, giving them up would leave a gap. */
-enum tide_err tide__archive_note_undelete(struct tide_ingester *ingester, uint32_t shard)
+ * flush makes these records needless. In the cold one, giving them up would leave a gap.
+ * The entry of the undelete itself asks for that flush, so no crash can come between the two. */
+enum tide_err tide__archive_undelete(struct tide_ingester *ingester, uint32_t shard,
+                                     struct undelete request, struct undelete_result *out,
+                                     struct tide_diag *diag)
 {
     const enum tier tier = ingester->archive == NULL ? TIERS : upload_tier(ingester);
+    enum tide_err err;
 
-    if (tier == TIER_COLD)
+    request.purges_archive = tier == TIER_HOT;
+    err = tide__undelete(ingester, shard, &request, out, diag);
+    if (err == TIDE_OK && tier == TIER_COLD && !request.is_dry_run && out->tombstones > 0)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "what was deleted before its flush stays in the WAL archive, from which a reader "
                  "or a takeover gets it, until a purge",
                  "shard=%u", shard);
-    return tier == TIER_HOT ? tide__archive_purge(ingester, shard) : TIDE_OK;
+    return err;
 }
 
 /* ---- Life ---- */

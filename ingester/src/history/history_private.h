@@ -196,6 +196,7 @@ struct undelete {
     bool of_deletions;        /* It reverts deletions. Otherwise it reverts the retention. */
     int64_t within_ms;        /* It reverts what has happened in this much uptime. */
     bool is_dry_run;
+    bool purges_archive; /* If it reverts a deletion, its log entry has the flag of this name. */
 };
 /* Returns whether an undelete asks for a marked block of the history. */
 bool tide__undelete_wants(const struct history *history, const struct undelete *request,

@@ -126,6 +126,7 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
                               enum tide_err (*change)(struct attempt *attempt))
 {
     struct history before = {.kv = {0}}, after = {.kv = {0}};
+    History__Edit entry = HISTORY__EDIT__INIT;
     enum tide_err err =
         tide__confirmed_state(attempt->ingester, shard, &attempt->state, attempt->diag);
 
@@ -141,10 +142,10 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
         err = change(attempt);
+    entry.purges_archive = attempt->request->purges_archive && attempt->result.tombstones > 0;
     if (err == TIDE_OK && !attempt->request->is_dry_run &&
         attempt->result.blocks + attempt->result.tombstones > 0)
-        err = tide__history_edit(attempt->ingester, shard, &before, &after,
-                                 (History__Edit)HISTORY__EDIT__INIT);
+        err = tide__history_edit(attempt->ingester, shard, &before, &after, entry);
     tide__history_deinit(&before);
     tide__history_deinit(&after);
     tide__state_unref(attempt->state);

@@ -776,6 +776,7 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
 
 /* ---- Followers ---- */
 
+/* A follower waits so long for a quorum, and otherwise compares again at its next visit. */
 #define CONFIRM_MS 2000
 
 /* Returns whether a follower has applied all that its leader has committed. */

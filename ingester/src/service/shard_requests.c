@@ -201,11 +201,9 @@ static enum tide_err handle_undelete(struct request_call *call)
                                       .within_ms = request->within_ms,
                                       .is_dry_run = request->is_dry_run};
     struct undelete_result result = {.blocks = 0};
-    enum tide_err err =
-        tide__undelete(call->ingester, request->shard, &undelete, &result, call->diag);
+    const enum tide_err err =
+        tide__archive_undelete(call->ingester, request->shard, undelete, &result, call->diag);
 
-    if (err == TIDE_OK && !undelete.is_dry_run && result.tombstones > 0)
-        err = tide__archive_note_undelete(call->ingester, request->shard);
     add_changed_marks(&result, call->response);
     return err;
 }

@@ -132,6 +132,8 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
         if (blocks->last < edit->adopted->catalog_index)
             blocks->last = edit->adopted->catalog_index + edit->adopted->catalog_index % 2;
     }
+    if (edit->purges_archive)
+        state->archive.coverage.purged_index = tide__catalog_next_index(blocks);
     (void)tide__catalog_next_index(blocks); /* Other edits that have seen the old index fail. */
     if (edit->adopted != NULL && edit->replays)
         tide__archive_begin_replay(state, origin_of(edit->adopted) == MANIFEST_FOLLOWED);
