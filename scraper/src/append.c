@@ -384,11 +384,12 @@ static bool keep_family_name(struct tide__appender *a, struct tide_slice name)
 
 static void append_metadata(struct tide__appender *a, const struct tide_metadata *m)
 {
-    static struct tide_log_limit warnings;
+    static struct tide_log_limits warnings;
 
     if (a->metadata.len + m->metric.len + m->help.len + m->unit.len <= METADATA_BYTES_MAX)
         tide_write_encode_metadata(&a->metadata, m);
-    else if (tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+    else if (tide_log_is_due_for(&warnings, tide_labels_get(a->in.target, TIDE_SLICE("job")),
+                                 WARNING_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "scraper", "a target has too much metadata; the rest is dropped",
                  "job=%.*s instance=%.*s bytes_max=%zu",
                  TIDE_SLICE_ARGS(tide_labels_get(a->in.target, TIDE_SLICE("job"))),

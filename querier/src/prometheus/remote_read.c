@@ -265,10 +265,10 @@ static void send_samples(struct reading *r, struct tide_buf *body)
 /* The protocol has no place for a warning. */
 static void log_downsampled(const struct reading *r)
 {
-    static struct tide_log_limit warnings;
+    static struct tide_log_limits warnings;
 
     if (r->resolutions_read[TIDE_OVERLAP_ANY] != 0 && !r->downsample.is_exact &&
-        tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log_is_due_for(&warnings, r->call->tenant, WARNING_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "querier",
                  "only downsampled data is left for a part of a remote read, which gets the first "
                  "and last sample of each interval",

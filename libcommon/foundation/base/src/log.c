@@ -1,6 +1,7 @@
 #include "tide/base/log.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/rfc3339.h"
 #include "tide/base/slice.h"
 
@@ -39,6 +40,14 @@ bool tide_log_is_due(struct tide_log_limit *limit, int64_t interval_ms)
     return now_ms >= next_ms &&
            atomic_compare_exchange_strong_explicit(&limit->next_ms, &next_ms, now_ms + interval_ms,
                                                    memory_order_relaxed, memory_order_relaxed);
+}
+
+bool tide_log_is_due_for(struct tide_log_limits *limits, struct tide_slice key, int64_t period_ms)
+{
+    const int64_t period = 1 + tide_clock_mono_ms() / period_ms;
+    const size_t slot = tide_hash64(key, (uint64_t)period) % TIDE_LOG_KEYS_MAX;
+
+    return atomic_exchange_explicit(&limits->periods[slot], period, memory_order_relaxed) != period;
 }
 
 /* ---- Writing into the bounded line; text that does not fit is cut off ---- */

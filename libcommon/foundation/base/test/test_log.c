@@ -120,6 +120,19 @@ static void test_log__a_limit_allows_one_line_in_its_interval(void **state)
     assert_false(tide_log_is_due(&limit, 0));
 }
 
+static void test_log__a_limit_by_key_allows_one_line_for_many_keys(void **state)
+{
+    struct tide_log_limits limits = {0};
+    unsigned due_count = 0;
+
+    (void)state;
+    for (uint8_t key = 0; key < UINT8_MAX; key++) {
+        due_count += tide_log_is_due_for(&limits, (struct tide_slice){&key, 1}, INT64_MAX);
+        assert_false(tide_log_is_due_for(&limits, (struct tide_slice){&key, 1}, INT64_MAX));
+    }
+    assert_in_range(due_count, TIDE_LOG_KEYS_MAX / 2, TIDE_LOG_KEYS_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -130,6 +143,7 @@ int main(void)
         cmocka_unit_test(test_log__levels_are_kept),
         cmocka_unit_test(test_log__urls_have_no_password),
         cmocka_unit_test(test_log__a_limit_allows_one_line_in_its_interval),
+        cmocka_unit_test(test_log__a_limit_by_key_allows_one_line_for_many_keys),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -133,17 +133,17 @@ static void prepare(const struct counting *c, const struct tide_span_arrival *ar
 
 static void warn_if_forgetting_early(const struct counting *c)
 {
-    static struct tide_log_limit warnings;
+    static struct tide_log_limits warnings;
     const struct generation *newer = &c->state->spans.generations[0];
     const int64_t remembered_ms = c->clock_ms - newer->begun_ms;
 
     if (newer->count >= c->spans_max && remembered_ms < RETRY_MS &&
-        tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log_is_due_for(&warnings, c->state->tenant, WARNING_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "ingester",
                  "span metrics forget spans so soon that a retry may count twice; raise "
                  "span_metrics.remembered_spans",
-                 "remembered_seconds=%lld spans_in_shard=%zu", (long long)remembered_ms / 1000,
-                 c->spans_max);
+                 "tenant=%.*s remembered_seconds=%lld spans_in_shard=%zu",
+                 TIDE_SLICE_ARGS(c->state->tenant), (long long)remembered_ms / 1000, c->spans_max);
 }
 
 static enum tide_err count_span(const struct counting *c, const struct tide_span *span,

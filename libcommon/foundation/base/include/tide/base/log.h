@@ -3,6 +3,7 @@
 #define TIDE_BASE_LOG_H
 
 #include "tide/base/err.h"
+#include "tide/base/slice.h"
 
 #include <stdint.h>
 
@@ -33,6 +34,16 @@ struct tide_log_limit {
 };
 /* Returns true at the first call, and then at most once in interval_ms. Threads: any. */
 bool tide_log_is_due(struct tide_log_limit *limit, int64_t interval_ms);
+
+/* The same for an event that concerns many, such as tenants, so that one cannot hide the others. */
+#define TIDE_LOG_KEYS_MAX 64u
+struct tide_log_limits {
+    _Atomic int64_t periods[TIDE_LOG_KEYS_MAX]; /* When each slot was used last. Relaxed, too. */
+};
+/* Divides the time into periods of period_ms > 0. In each, it returns true once for a key, and for
+ * at most TIDE_LOG_KEYS_MAX keys. Two keys may share a slot, but then only for that period.
+ * Threads: any. */
+bool tide_log_is_due_for(struct tide_log_limits *limits, struct tide_slice key, int64_t period_ms);
 
 /* Returns the part of a URL that is safe to log: what follows the user name and password. */
 const char *tide_log_url(const char *url);
