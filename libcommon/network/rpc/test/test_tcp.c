@@ -8,6 +8,7 @@
 #include "tide/base/mem.h"
 #include "tide/rpc/link.h"
 
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -450,6 +451,40 @@ static void test_tcp__is_canceled_before_there_is_a_ticket(void **state)
     rig_stop(&rig);
 }
 
+/* A full receive buffer stands for a partition. */
+static void test_tcp__a_failed_client_sends_nothing_more(void **state)
+{
+    static uint8_t bytes[65536];
+    struct rig rig;
+    struct tide__tcp_streams streams = {0};
+    struct tide__tcp_stream *stream;
+    ssize_t missing = 0, count;
+    int listener, server;
+    uint16_t port;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    assert_int_equal(tide_listen("127.0.0.1:0", &listener, &port, NULL), TIDE_OK);
+    tide__tcp_streams_init(&streams);
+    stream = streams.first = tide__tcp_new(rig.env);
+    stream->owner = &streams;
+    stream->route = tide__tcp_route(rig.channel);
+    stream->socket.fd = rig_connect(port);
+    assert_int_equal(poll(&(struct pollfd){listener, POLLIN, 0}, 1, 60000), 1);
+    server = accept(listener, NULL, NULL);
+    assert_true(server >= 0);
+    while ((count = send(stream->socket.fd, bytes, sizeof(bytes), MSG_DONTWAIT)) > 0)
+        missing += count;
+    tide_rpc_stream_cancel(&stream->base);
+    tide__tcp_streams_deinit(&streams); /* It waits until the socket is closed. */
+    while ((count = recv(server, bytes, sizeof(bytes), 0)) > 0)
+        missing -= count;
+    assert_true(missing > 0);
+    close(server);
+    close(listener);
+    rig_stop(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -465,6 +500,7 @@ int main(void)
         cmocka_unit_test(test_tcp__a_ping_that_waits_refuses_no_message),
         cmocka_unit_test(test_tcp__what_was_not_read_is_a_sign_of_life),
         cmocka_unit_test(test_tcp__is_canceled_before_there_is_a_ticket),
+        cmocka_unit_test(test_tcp__a_failed_client_sends_nothing_more),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

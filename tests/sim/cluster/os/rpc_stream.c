@@ -170,6 +170,11 @@ static void abandon(struct tide_rpc_stream *stream, enum packet_kind kind, enum 
 {
     if (stream->is_ending)
         return;
+    /* A real client discards what a partition has kept in its socket. */
+    if (stream->is_client && !stream->peer->is_closed && is_cut(stream->env, stream->peer->env)) {
+        drop_all(&stream->peer->inbox);
+        stream->peer->inbox_bytes = 0;
+    }
     transmit(stream, packet_new(kind, 0));
     end(stream, err, tide_err_text(err));
 }

@@ -357,10 +357,23 @@ static void notify_closed(struct tide__tcp_stream *stream)
         tide__rpc_count_stream(stream->route != NULL ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
 }
 
+/* After an ordinary close(), the kernel goes on sending. But a client repeats the pushes of a
+ * failed stream by another route, so the first copies would arrive after their acknowledgement,
+ * when a partition ends, and could bring back what was deleted meanwhile. */
+static void close_socket(const struct tide__tcp_stream *stream)
+{
+    const struct linger discard_unsent = {.l_onoff = 1, .l_linger = 0};
+
+    if (stream->route != NULL && stream->err != TIDE_OK)
+        (void)setsockopt(stream->socket.fd, SOL_SOCKET, SO_LINGER, &discard_unsent,
+                         sizeof(discard_unsent));
+    (void)close(stream->socket.fd);
+}
+
 static void stream_free(struct tide__tcp_stream *stream)
 {
     if (stream->socket.fd >= 0)
-        (void)close(stream->socket.fd);
+        close_socket(stream);
     tide__tcp_leave(stream);
     SSL_free(stream->ssl);
     count_unfinished(stream, 0);
