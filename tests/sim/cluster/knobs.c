@@ -6,6 +6,8 @@
 
 #define MOVE_BATCHES_MAX 64
 
+static struct tide_knobs knobs;
+
 /* Returns the value of a knob, which is in its range in so many percent of the seeds. */
 static int64_t draw(const char *name, int64_t standard, int64_t min, int64_t max, const char *unit,
                     int percent)
@@ -19,7 +21,6 @@ static int64_t draw(const char *name, int64_t standard, int64_t min, int64_t max
 
 void knobs_draw(void)
 {
-    static struct tide_knobs knobs;
     /* One tiny value can hide another: a batch of one series never fills a message. So most seeds
      * keep some of the defaults, and a few keep all. */
     const int percent =
@@ -33,4 +34,9 @@ void knobs_draw(void)
     if (knobs.wal_move_bytes < knobs.wal_segment_bytes / MOVE_BATCHES_MAX)
         knobs.wal_move_bytes = knobs.wal_segment_bytes / MOVE_BATCHES_MAX;
     sim_set_knobs(&knobs);
+}
+
+struct tide_knobs *knobs_drawn(void)
+{
+    return &knobs;
 }

@@ -3,11 +3,14 @@
  * series as it allows, and no more. The samples that a rejected request has for existing series
  * must be stored, and those of a request that exceeds the ingestion rate must not. */
 #include "../kinds/kinds.h"
+#include "../knobs.h"
 #include "../queries.h"
 #include "../requests.h"
 #include "../swarm.h"
 #include "../workload.h"
 #include "workloads.h"
+
+#include "tide/base/knobs.h"
 
 #include <inttypes.h>
 
@@ -32,6 +35,8 @@ static void configure(const struct workload_plan *plan)
     const char *unit = units[swarm_between("limits.unit", 0, 2)];
 
     (void)plan;
+    /* Evicted series count towards no limit. A release spares those of so small a tenant. */
+    knobs_drawn()->idle_evicted_series_min = SERIES_LIMIT_MAX + 1;
     series_limit = sim_between(4, SERIES_LIMIT_MAX);
     cluster_configure("limits.tenants." TENANT ".max_global_series_per_%s=%" PRId64, unit,
                       series_limit);
