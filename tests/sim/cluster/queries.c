@@ -264,6 +264,14 @@ static void verify_in_each_way(struct query query)
     verify_downsampled_sum(query);
 }
 
+void queries_verify_time(struct client *client, int64_t time_ms)
+{
+    const struct query query = query_of(client, time_ms, time_ms);
+
+    verify_items(query);
+    verify_series(query);
+}
+
 void queries_verify_all(struct client *client)
 {
     struct query query = query_of_all(client);

@@ -18,6 +18,8 @@ void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms);
 /* Checks in a randomly chosen way that a user sees one series of a client, and no other. `user` is
  * the value of the header Authorization. */
 void queries_verify_restricted(struct client *client, const char *user, int64_t visible_series);
+/* Checks the items of one time, and the list of their series. */
+void queries_verify_time(struct client *client, int64_t time_ms);
 /* Checks all items of a client in each way. The model learns the items that it did not know. */
 void queries_verify_all(struct client *client);
 /* Lists the items of a client at one time. The model learns those that it did not know. */

@@ -3,6 +3,7 @@
 #include "busy_heads.h"
 #include "cluster.h"
 #include "corruption.h"
+#include "crash_points.h"
 #include "faults.h"
 #include "floods.h"
 #include "history.h"
@@ -344,6 +345,7 @@ const struct scenario scenarios[] = {
     {"rolling-replacement", rolling_replacement, .weight = 1},
     {"retention", retention, .weight = 1},
     {"busy-heads", busy_heads_run, .weight = 8},
+    {"crash-points", crash_points_run, .weight = 6},
     {"stale-reads", stale_reads_run, .weight = 2},
     {"corruption", corruption_run, .weight = 4},
     {"settings", settings_run, .weight = 2},

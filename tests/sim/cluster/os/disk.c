@@ -158,7 +158,10 @@ void directory_set(struct inode *directory, const char *name, struct inode *inod
                    bool is_continuation)
 {
     struct change *change = os_new(sizeof(*change) + strlen(name) + 1);
+    struct sim_machine *machine = os_process == NULL ? NULL : os_process->machine;
 
+    if (machine != NULL && machine->pauses_after != NULL && !machine->is_paused)
+        machine->is_paused = machine->pauses_after(name, inode == NULL);
     memcpy(change->name, name, strlen(name) + 1);
     change->directory = directory;
     change->previous = directory_get(directory, name);

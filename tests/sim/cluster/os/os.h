@@ -49,6 +49,9 @@ struct sim_machine {
 
     /* Scenarios may change these at any time. */
     bool is_paused;
+    /* If this returns true for a file that the process has just created, renamed or removed, the
+     * machine is paused before its next file operation. May be NULL. */
+    bool (*pauses_after)(const char *name, bool is_removal);
     bool is_stuck;    /* The threads of Raft groups block. */
     uint32_t cut_off; /* Bit i: no packets pass between this machine and sim_machines[i]. */
     enum sim_disk_fault disk_fault;

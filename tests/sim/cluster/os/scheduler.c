@@ -250,7 +250,7 @@ void os_preempt(void)
 {
     os_compute(STEP_NS);
     os_pay_for_computation();
-    if (--until_preempt > 0)
+    if (--until_preempt > 0 && (os_process == NULL || !os_process->machine->is_paused))
         return;
     until_preempt = sim_between(1, 2 * preempt_interval);
     sim_sleep(sim_one_in(16) ? sim_between(0, 10 * SIM_MS) : 0);
