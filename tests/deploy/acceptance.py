@@ -5,7 +5,10 @@ end all disks are lost, and a new cluster takes the bucket over.
 That cluster must have the alerts and recorded results of an undisturbed Prometheus, and all scrapes except those of
 the last 30 s.
 
-    acceptance.py [--minutes N] [--memory-mib N]
+    acceptance.py [--minutes N] [--memory-mib N] [--flood-interval SECONDS]
+
+By default the flooding target is scraped as often as the others, which is more than two cores can scrape, send and
+refuse.
 
 It exits with 77 if SeaweedFS cannot be installed, or without the permission to make a control group."""
 import argparse
@@ -60,7 +63,8 @@ class Fleet(real_pairs.Server):
     """Serves the targets of two jobs and of the flood, and their discovery. The pods of `shop` get new names in a
     rollout."""
 
-    def __init__(self, flood_series):
+    def __init__(self, flood_series, flood_interval_s):
+        self.flood_interval_s = flood_interval_s
         self.started, self.down, self.is_flooding = time.monotonic(), {BROKEN_TARGET}, False
         self.generations = dict.fromkeys(TARGETS, 0)
         self.ballast = floods.page(b"ballast", [b"%d" % n for n in range(floods.ORDINARY_SERIES)], 1)
@@ -70,11 +74,11 @@ class Fleet(real_pairs.Server):
     def groups(self, has_flood):
         pods = [("shop", "%s-%d" % pod, pod[0]) for pod in self.generations.items()]
         pods += [("database", target, target) for target in HEALTHY_TARGETS[:4]]
-        pods += [("flood", "flood", "flood")] if has_flood else []
-        return [
-            {"targets": [self.address], "labels": {"job": job, "instance": name, "__metrics_path__": "/" + target}}
-            for job, name, target in pods
-        ]
+        labels = [{"job": job, "instance": name, "__metrics_path__": "/" + target} for job, name, target in pods]
+        if has_flood:
+            timing = dict.fromkeys(("__scrape_interval__", "__scrape_timeout__"), "%ds" % self.flood_interval_s)
+            labels.append({"job": "flood", "instance": "flood", "__metrics_path__": "/flood", **timing})
+        return [{"targets": [self.address], "labels": each} for each in labels]
 
     def scrape_config(self, discovery):
         source = {"url": "http://%s/%s" % (self.address, discovery), "refresh_interval": "5s"}
@@ -101,7 +105,7 @@ class FleetHandler(real_pairs.Handler):
 
 
 class Testbed:
-    def __init__(self, stack, memory_bytes, event_s):
+    def __init__(self, stack, memory_bytes, flood_interval_s, event_s):
         """event_s is the duration of an outage of a target, and of the flood."""
         self.stack, self.memory_bytes, self.event_s = stack, memory_bytes, event_s
         self.rule_file = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "rules.yml"
@@ -110,7 +114,7 @@ class Testbed:
         group = {"name": "shop", "interval": "%ds" % EVALUATION_S, "rules": rules}
         self.rule_file.write_text(json.dumps({"groups": [group]}))
         self.bucket = stack.enter_context(contextlib.closing(SeaweedFS()))
-        self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.fitting_series(memory_bytes)))
+        self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.fitting_series(memory_bytes), flood_interval_s))
         self.cluster = self.start_cluster("")
         reference = {**self.fleet.scrape_config("undisturbed"), "rule_files": [str(self.rule_file)]}
         self.reference = stack.enter_context(real_pairs.prometheus(reference))
@@ -236,10 +240,10 @@ def judge(bed, began_s, lost_s):
     return faults + ([(lost_s, "too much is missing at the end")] if missing_s > LOSS_S_MAX else [])
 
 
-def run(seconds, memory_bytes):
+def run(seconds, memory_bytes, flood_interval_s):
     turn_s = seconds / (len(EVENTS) + 1)
     with contextlib.ExitStack() as stack:
-        bed, began_s = Testbed(stack, memory_bytes, event_s=min(300, turn_s)), time.time()
+        bed, began_s = Testbed(stack, memory_bytes, flood_interval_s, event_s=min(300, turn_s)), time.time()
         for number, event in enumerate(EVENTS):
             time.sleep(max(0, began_s + (number + 0.5) * turn_s - time.time()))
             print("%5.0f s: %s" % (time.time() - began_s, event.__name__), flush=True)
@@ -255,13 +259,14 @@ def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--minutes", type=float, default=120)
     parser.add_argument("--memory-mib", type=int, default=256)
+    parser.add_argument("--flood-interval", type=int, default=SCRAPE_S)
     options = parser.parse_args()
     try:
         SeaweedFS.program()
     except unittest.SkipTest as reason:
         print("acceptance: SKIPPED, %s" % reason)
         sys.exit(77)
-    run(options.minutes * 60, options.memory_mib << 20)
+    run(options.minutes * 60, options.memory_mib << 20, options.flood_interval)
 
 
 if __name__ == "__main__":
