@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "quota/quota_state_private.h"
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
@@ -87,6 +88,39 @@ static void test_quotas__exactly_as_many_series_as_the_limit_says(void **state)
         assert_int_equal(write_new(store, "a", "y", 0, 50, TIDE_ERR_SERIES_LIMIT), 50);
         assert_int_equal(count_lines(read_all(store, "a", "x")), 100);
     }
+}
+
+static unsigned lost_demands;
+
+/* Implements tide__demand_sender for a former leader, whose successor gets the response. */
+static enum tide_err lose_demand(struct tide_ingester *ingester, const struct tide_quotas *demand,
+                                 struct tide_arena *arena)
+{
+    (void)ingester, (void)demand, (void)arena;
+    lost_demands++;
+    return TIDE_OK;
+}
+
+static void test_quotas__unanswered_demand_ends_with_the_refusals(void **state)
+{
+    struct store *store = *state;
+    struct request request;
+    struct outcome out;
+
+    store->options.limits.others.shard.series_max = 2;
+    store_open(store);
+    tide__quotas_stop(store->ingester);
+    request_init(&request, store, "a");
+    for (unsigned refusals = 1; refusals <= 2; refusals++) {
+        for (int n = 0; n < 10; n++)
+            request_sample(&request, "x", n, 1000, n);
+        request_send(&request, 1000, &out);
+        assert_true(is_scarce(&out));
+        pause_ms(tide__quota_demand_send(store->ingester, lose_demand) + 1);
+        (void)tide__quota_demand_send(store->ingester, lose_demand);
+        assert_int_equal(lost_demands, refusals);
+    }
+    request_deinit(&request);
 }
 
 /* Refusing is the same for histograms, and for each series alone. */
@@ -322,6 +356,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(test_quotas__##name, store_setup, store_teardown)
     const struct CMUnitTest tests[] = {
         TEST(exactly_as_many_series_as_the_limit_says),
+        TEST(unanswered_demand_ends_with_the_refusals),
         TEST(histograms_of_series_over_the_limit_are_refused),
         TEST(a_limit_below_the_number_of_shards_is_exact_too),
         TEST(a_changed_limit_is_exact_at_once),

@@ -156,7 +156,11 @@ void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard)
 
 static bool is_due(const struct need *need, int64_t now_ms)
 {
-    return need->series > 0 && (need->asked_ms == 0 || now_ms - need->asked_ms >= ASK_MS) &&
+    /* Only another refusal shows that this node still leads. A former leader gets no response, and
+     * its demand would keep the last places from the shards that need them. */
+    const bool asks_again = need->refused_ms > need->asked_ms && now_ms - need->asked_ms >= ASK_MS;
+
+    return need->series > 0 && (need->asked_ms == 0 || asks_again) &&
            (need->full_ms == 0 || now_ms - need->full_ms >= FULL_ASK_MS);
 }
 
