@@ -176,6 +176,8 @@ class Pairs(unittest.TestCase):
         chance, done = random.Random(seed), []
         print("seed %d" % seed)
         start = self.both_send(time.time()) - 0.01  # The first sample belongs to it.
+        # A sample of the other replica may yet replace that one, so the reset needs some more before it.
+        self.both_send(start + 3 * INTERVAL)
         end = start
         while end < start + SECONDS:
             if Counters.again == Counters.start:
