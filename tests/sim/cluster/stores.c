@@ -11,6 +11,10 @@
 #include <stdio.h>
 
 #define OTHER_TENANTS_MAX 8
+/* Blocks get so many turns to move to the cold store. With tiny knobs, a turn may move only one, so
+ * the first block of the first client gets more. */
+#define MOVE_TURNS 4
+#define MOVE_TURNS_MAX 16
 /* The clocks of the machines are off by no more than this, unless they have a fault. */
 #define CLOCK_ERROR_US (100 * SIM_MS)
 
@@ -116,9 +120,11 @@ static bool await_cold_store(void)
     bool have_moved = false;
 
     workload_hold_changes(true); /* Otherwise there would always be a new block. */
-    for (int turns = 0; turns < 4 && !have_moved; turns++) {
+    for (int turns = 1; turns <= MOVE_TURNS_MAX && !have_moved; turns++) {
         faults_fast_forward(SIM_MINUTE);
         have_moved = have_only_cold_blocks();
+        if (turns >= MOVE_TURNS && has_cold_blocks(model_clients[0].tenant))
+            break;
     }
     sim_sleep(2 * SIM_SECOND); /* The manifests follow the catalogs within a second. */
     workload_hold_changes(false);
