@@ -312,6 +312,7 @@ step_sim() {
     simulate --seeds 8 --scenario checkpoints
     simulate --seeds 4 --scenario slow-disks
     simulate --seeds 4 --scenario rolling-restart
+    simulate --seeds 4 --scenario bucket-reads
     simulate --scenario repair-without-memory
     simulate --seeds 2 --scenario hostile-query
     simulate --seeds 2 --scenario lowered-memory

@@ -1,7 +1,7 @@
-"""What queries ask of a bucket, and whom they hold up: docs/design/bucket-reads.md."""
+"""Whom the queries of a bucket hold up: docs/design/bucket-reads.md. The scenario `bucket-reads` of the simulation
+counts their requests."""
 import concurrent.futures
 import contextlib
-import itertools
 import threading
 import unittest
 
@@ -9,10 +9,10 @@ import object_store
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from tidemark import v1_series
-from tiers import ALL, COUNT, NOW_MS, OLD_MS, counts, flush, write
-from waiting import TIMEOUT_S, answered, eventually, wait_until
+from tiers import COUNT, NOW_MS, OLD_MS, flush, write
+from waiting import TIMEOUT_S, answered, wait_until
 
-# One slot in each querier, and four threads in each ingester.
+# One slot in the querier, and four threads in each ingester.
 SETTINGS = "query: {max_concurrency: 1, threads: 1}\nblocks: {store: 's3://bucket'}\n"
 PANELS = 12
 
@@ -21,7 +21,7 @@ class BucketReads(unittest.TestCase):
     def setUp(self):
         server = self.enterContext(contextlib.closing(object_store.Server("127.0.0.1", "bucket")))
         self.proxy = self.enterContext(contextlib.closing(object_store.Proxy(server.port)))
-        self.cluster = Cluster(distributors=1, queriers=2, shards=4, more=ONLY_LOAD_OF_TEST + tiers.SETTINGS + SETTINGS)
+        self.cluster = Cluster(distributors=1, queriers=1, shards=4, more=ONLY_LOAD_OF_TEST + tiers.SETTINGS + SETTINGS)
         for node in self.cluster.nodes.values():
             node.env.update(object_store.KEYS, AWS_ENDPOINT_URL="http://127.0.0.1:%d" % self.proxy.port)
         self.enterContext(self.cluster)
@@ -32,43 +32,9 @@ class BucketReads(unittest.TestCase):
         flush(self.querier)
         self.querier.await_idle()
 
-    def block_reads(self, tenant):
-        reads = [each for each in self.proxy.seen("GET") if "/%s/" % tenant in each.path and ".block" in each.path]
-        return [(each.path, each.headers.get("range")) for each in reads]
-
     def count_old(self, querier, panel, tenant):
-        """Each panel has another text, which alone would send it to other replicas."""
         (result,) = querier.query("count(last_over_time(m[%ds]))" % (panel + 1), OLD_MS / 1000, tenant)
         return int(result["value"][1])
-
-    def needless_reads(self, tenant):
-        """Returns the reads that concurrent queries repeat, and all reads after a restart."""
-
-        def ask_all():
-            with concurrent.futures.ThreadPoolExecutor(PANELS) as pool:
-                found = pool.map(lambda n: self.count_old(self.cluster.queriers[n % 2], n, tenant), range(PANELS))
-                self.assertEqual(set(found), {COUNT})
-            of_panels = self.block_reads(tenant)
-            self.assertEqual(eventually(lambda: counts(self.querier, OLD_MS, tenant)), ALL)
-            return of_panels
-
-        self.write_blocks(tenant)
-        before = len(self.block_reads(tenant))
-        reads = ask_all()[before:]
-        self.assertGreater(len(reads), 1)
-        for node in self.cluster.nodes.values():
-            node.kill()
-        self.cluster.start().wait_settled()
-        self.querier.await_idle()
-        before = len(self.block_reads(tenant))
-        ask_all()
-        return [read for read in set(reads) if reads.count(read) > 1] + self.block_reads(tenant)[before:]
-
-    def test_a_byte_is_fetched_once_in_a_cluster(self):
-        """That holds only while no replica is late, because after 100 ms another one is asked, too. So a busy machine
-        may need several rounds, each with new blocks."""
-        tenants = ("t%d" % n for n in itertools.count())
-        wait_until(lambda: not self.needless_reads(next(tenants)), "each round has fetched bytes twice")
 
     def test_a_query_of_recent_data_does_not_wait_for_the_bucket(self):
         """The bucket trickles its responses, so it never counts as stalled."""

@@ -101,6 +101,31 @@ static void slow_down_flushes(void)
     faults_heal_s3();
 }
 
+static void stall_directories(uint64_t choice)
+{
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].stalled_directories = choice;
+}
+
+/* A split overtakes a flush or a compaction, or is itself overtaken. Perhaps all crash then. */
+static void stall_some_work(void)
+{
+    const struct request flush = {"operator", "POST", "/api/v1/admin/compact?wait=true",
+                                  .headers = NULL};
+    const bool crashes = sim_one_in(3);
+
+    stall_directories((uint64_t)sim_between(1, INT32_MAX));
+    json_decref(cluster_request(cluster_entry(), &flush, SIM_SECOND).json);
+    if (!cluster_is_single())
+        (void)cluster_command("split 0");
+    sim_sleep(sim_between(SIM_SECOND, 3 * SIM_SECOND));
+    for (int i = 0; crashes && i < ingester_count; i++)
+        cluster_stop(&sim_machines[i], sim_kill);
+    stall_directories(0);
+    for (int i = 0; i < ingester_count; i++)
+        cluster_start(&sim_machines[i]);
+}
+
 static const struct event {
     const char *name;
     void (*run)(void);
@@ -109,6 +134,8 @@ static const struct event {
     {"busy split", split},
     {"busy crash", crash},
     {"busy crash", crash},
+    {"busy stalls", stall_some_work},
+    {"busy stalls", stall_some_work},
     {"busy faults", inject_faults},
     {"busy memory pressure", press_memory},
     {"busy slow flushes", slow_down_flushes},

@@ -3,7 +3,7 @@
  * the file that they create or remove, and crashes right after one that has had no crash yet. See
  * Pillai and others, "All file systems are not created equal", OSDI 2014.
  *
- * Nothing asks for a flush here, because that would empty the heads. They are cut by age, and go
+ * Half of the seeds ask for no flush, because that empties the heads. They are cut by age, and go
  * through many restores with their late samples. */
 #include "crash_points.h"
 
@@ -18,17 +18,21 @@
 #include "workloads/workloads.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 
 #define CRASHES 12
+#define FILLER_SAMPLES 1000
 /* If no new kind of step comes within this time, the process crashes all the same. */
 #define WAIT_US (4 * SIM_SECOND)
-#define CHECKED_TIMES 3
 
 static uint64_t crashed_kinds[CRASHES];
 static size_t crashed_count;
 static struct client *steady, *wide;
+static struct sim_machine *victim;
+static bool is_over;
 
 /* Names that differ only in their numbers are of one kind. */
 static uint64_t kind_of_step(const char *name, bool is_removal)
@@ -41,7 +45,7 @@ static uint64_t kind_of_step(const char *name, bool is_removal)
     return kind;
 }
 
-/* Implements sim_machine.pauses_after. It lets some steps pass, so that later ones get a turn. */
+/* Implements sim_machine.pauses_after. A temporary file counts when it gets its final name. */
 static bool is_crash_point(const char *name, bool is_removal)
 {
     const uint64_t kind = kind_of_step(name, is_removal);
@@ -49,51 +53,105 @@ static bool is_crash_point(const char *name, bool is_removal)
     for (size_t i = 0; i < crashed_count; i++)
         if (crashed_kinds[i] == kind)
             return false;
-    if (sim_one_in(2))
+    if (strstr(name, ".tmp") != NULL)
         return false;
     sim_log("crash after the %s of %s", is_removal ? "removal" : "creation", name);
     crashed_kinds[crashed_count++] = kind;
     return true;
 }
 
-static void crash_and_restart(struct sim_machine *machine)
+static void await_crash_point(void)
 {
     const int64_t deadline_us = sim_now() + WAIT_US;
 
-    machine->pauses_after = is_crash_point;
-    while (!machine->is_paused && sim_now() < deadline_us)
-        sim_await_directory_change(machine, deadline_us);
-    machine->pauses_after = NULL;
-    cluster_stop(machine, sim_one_in(2) ? sim_kill : sim_power_off);
-    machine->is_paused = false;
+    victim->pauses_after = is_crash_point;
+    while (!victim->is_paused && sim_now() < deadline_us)
+        sim_await_directory_change(victim, deadline_us);
+    if (!victim->is_paused) /* All kinds get another turn. */
+        crashed_count = 0;
+}
+
+/* Implements sim_machine.pauses_after, but only watches for the first block of a flush. */
+static bool slow_down_upload(const char *name, bool is_removal)
+{
+    if (strcmp(name, "shard-0-0") == 0)
+        victim->s3_fault = is_removal ? SIM_S3_HEALTHY : SIM_S3_SLOW;
+    return false;
+}
+
+/* Returns when the last checkpoint is likely to have the seal and the deferred samples of a flush,
+ * and the log after it the publication. The start of a backup waits for just that flush. */
+static void await_slow_flush(void)
+{
+    const struct request flush = {"operator", "POST", "/api/v1/admin/backup", .headers = NULL};
+
+    victim->pauses_after = slow_down_upload;
+    json_decref(cluster_request(cluster_entry(), &flush, 3 * WAIT_US).json);
     faults_heal_s3();
-    cluster_start(machine);
-    cluster_await_ready(machine);
+}
+
+static void crash_and_restart(void)
+{
+    victim->pauses_after = NULL;
+    cluster_stop(victim, sim_one_in(3) ? sim_power_off : sim_kill);
+    victim->is_paused = false;
+    cluster_start(victim);
+    cluster_await_ready(victim);
+}
+
+/* Repeats one request. That fills the log, but not the heads, so checkpoints stay frequent. */
+static void *fill_log(void *context)
+{
+    struct request request = {"filler", "POST", "/api/v1/import/prometheus", .headers = NULL};
+    struct tide_buf body = {0};
+
+    for (int i = FILLER_SAMPLES; i > 0; i--)
+        tide_buf_printf(&body, "filler 0.%" PRId64 " %" PRId64 "\n", sim_between(0, INT64_MAX / 2),
+                        sim_wall() / SIM_MS - i);
+    request.body = tide_buf_view(&body);
+    for (; !is_over; sim_sleep(200 * SIM_MS))
+        json_decref(cluster_request(cluster_entry(), &request, SIM_SECOND).json);
+    tide_buf_deinit(&body);
+    return context;
+}
+
+/* A restore builds the time ranges of a head again, and a wrong one shows at its edge. */
+static void verify_oldest(struct client *client)
+{
+    int64_t oldest_ms = INT64_MAX;
+
+    for (size_t i = 0; i < client->item_count; i++)
+        oldest_ms = tide_min_i64(oldest_ms, client->items[i].time_ms);
+    queries_verify_time(client, oldest_ms);
 }
 
 static void add_clients(void)
 {
-    /* The lines only fill the log, so that checkpoints follow one another within seconds. */
-    const struct client lines = {"tenant-0", CLIENT_LINES, .series = 1, .padding_bytes = 12000,
-                                 .interval_us = 400 * SIM_MS};
     struct client samples = {"tenant-0", .series = 2, .interval_us = 100 * SIM_MS,
                              .late_us = SIM_DAY, .uses_remote_write = true};
 
-    samples.deletes = swarm_is_on("deletions among crashes", 40);
+    samples.deletes = swarm_is_on("deletions among crashes", 60);
     steady = workload_add(samples, 6 * SIM_HOUR, 8);
+    /* These series pause, so they have their newest samples at different times. */
+    strcpy(samples.tenant, "pausing");
+    samples.choices = 4;
+    workload_add(samples, SIM_MINUTE, 2);
+    samples.choices = 0;
     /* A head has a zone map only for the series after its first 64. */
     strcpy(samples.tenant, "tenant-1");
     samples.series = 70;
-    samples.interval_us = 2 * SIM_SECOND;
+    samples.interval_us = SIM_SECOND;
     wide = workload_add(samples, SIM_SECOND, 1);
-    workload_add(lines, 0, 1);
+    sim_spawn(fill_log, NULL);
     workloads_start();
 }
 
 void crash_points_run(void)
 {
+    const bool asks_for_flushes = swarm_is_on("flushes among crashes", 50);
+
     workloads_configure((struct workload_plan){SIM_HOUR, .skips_hours = true});
-    if (sim_one_in(2))
+    if (asks_for_flushes || sim_one_in(3))
         stores_configure(true, false);
     cluster_configure("shards=1");
     cluster_configure("storage.checkpoint_threshold=64KiB");
@@ -102,18 +160,18 @@ void crash_points_run(void)
     add_clients();
     requests_expect_service(false);
     for (int i = 0; i < CRASHES; i++) {
-        struct sim_machine *machine = cluster_random_ingester();
-
-        if (sim_one_in(2)) /* A flush then lasts long enough for a checkpoint. */
-            machine->s3_fault = SIM_S3_SLOW;
-        if (!sim_one_in(3))
+        victim = cluster_random_ingester();
+        if (!asks_for_flushes && !sim_one_in(3))
             faults_pass_time(SIM_MINUTE);
-        crash_and_restart(machine);
+        if (asks_for_flushes && sim_one_in(3))
+            await_slow_flush();
+        else
+            await_crash_point();
+        crash_and_restart();
         queries_verify_all(steady);
-        for (int k = 0; k < CHECKED_TIMES; k++)
-            queries_verify_time(wide,
-                                wide->items[sim_between(0, (int64_t)wide->item_count - 1)].time_ms);
+        verify_oldest(wide);
     }
+    is_over = true;
     cluster_await_stable();
     scenario_check_all();
 }

@@ -357,6 +357,7 @@ const struct scenario scenarios[] = {
     {"upgrade", history_upgrade, .weight = 3},
     {"slow-disks", timing_slow_disks, .has_real_sizes = true},
     {"rolling-restart", timing_rolling_restart, .has_real_sizes = true},
+    {"bucket-reads", timing_bucket_reads, .has_real_sizes = true},
     {"checkpoints", checkpoints, .weight = 0},
     {"repair-without-memory", repair_without_memory, .has_real_sizes = true},
     {"hostile-query", hostile_query, .has_real_sizes = true},

@@ -38,6 +38,9 @@ static void lag_for_a_second(struct sim_machine *machine)
     sim_log("%s lags", machine->name);
     machine->nearby = 1u << (GATEWAY - sim_machines);
     machine->link_delay_us = swarm_between("lag in ms", 20, 50) * SIM_MS;
+    /* If it is near another follower, that one confirms its reads in place of the leader. */
+    if (swarm_is_on("lag behind one ingester", 50))
+        machine->nearby |= 1u << (machine - sim_machines + sim_between(1, 2)) % INGESTERS;
     sim_sleep(SIM_SECOND);
     machine->link_delay_us = 0;
 }

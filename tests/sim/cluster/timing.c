@@ -1,6 +1,11 @@
 #include "timing.h"
 
 #include "cluster.h"
+#include "queries.h"
+#include "stores.h"
+#include "writes.h"
+
+#include "tide/base/map.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -168,4 +173,79 @@ void timing_rolling_restart(void)
         cluster_await_stable();
         cluster_post("/api/v1/admin/await_idle");
     }
+}
+
+/* ---- Reads from a bucket ---- */
+
+#define PANELS 12
+/* After 100 ms a querier asks another replica, too. With these delays, none takes so long. */
+#define FAST_US 100
+
+static struct tide_map fetched_ranges;
+static int running_panels;
+
+static void note_fetch(const char *key, const char *range)
+{
+    char name[512];
+
+    if (strstr(key, ".block") == NULL)
+        return;
+    snprintf(name, sizeof(name), "%s of %s", range, key);
+    if (tide_map_get(&fetched_ranges, tide_slice_str(name)) != NULL)
+        sim_fail("the bytes %s are fetched again", name);
+    if (tide_map_add(&fetched_ranges, tide_slice_str(name), sizeof(struct tide_map_node)) == NULL)
+        sim_fail("out of memory");
+}
+
+/* Each panel has another text, which alone would send it to other replicas. */
+static void *draw_panel(void *context)
+{
+    struct client *client = context;
+    const int64_t time_ms = client->items[0].time_ms;
+
+    queries_verify_range(client, time_ms - sim_between(1, 100000), time_ms);
+    running_panels--;
+    return NULL;
+}
+
+static void draw_dashboard(void)
+{
+    sim_sleep(QUERIES_US);
+    cluster_post("/api/v1/admin/await_idle");
+    sim_s3_observe_reads(note_fetch);
+    running_panels = PANELS;
+    for (size_t i = 0; i < PANELS; i++)
+        sim_spawn(draw_panel, &model_clients[i % model_client_count]);
+    while (running_panels > 0)
+        sim_sleep(100 * SIM_MS);
+    sim_s3_observe_reads(NULL);
+}
+
+void timing_bucket_reads(void)
+{
+    static const enum client_kind kinds[] = {CLIENT_SAMPLES, CLIENT_LINES, CLIENT_SPANS};
+    size_t count_before;
+
+    sim_set_processor_slowness(1);
+    stores_configure(true, false);
+    create_idle_cluster();
+    for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
+        machine->latency_us = machine->sync_us = FAST_US;
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+        writes_send_batch(model_add_client((struct client){"tenant-0", kinds[i], .series = SERIES}),
+                          (sim_wall() - SIM_DAY) / SIM_MS);
+    cluster_compact();
+    draw_dashboard();
+    count_before = fetched_ranges.count;
+    cluster_stop(GATEWAY, sim_kill);
+    cluster_start(GATEWAY);
+    for (int i = 0; i < INGESTERS; i++) {
+        cluster_stop(&sim_machines[i], sim_kill);
+        cluster_start(&sim_machines[i]);
+    }
+    cluster_await_stable();
+    draw_dashboard();
+    if (count_before == 0 || fetched_ranges.count != count_before)
+        sim_fail("the dashboard has fetched %zu ranges, and %zu after a restart", count_before,
+                 fetched_ranges.count - count_before);
 }

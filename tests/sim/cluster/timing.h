@@ -7,5 +7,7 @@
 void timing_slow_disks(void);
 /* While one ingester after another is restarted, no write is refused or waits for an election. */
 void timing_rolling_restart(void);
+/* While no replica is late, a cluster fetches a range of a block once, also through a restart. */
+void timing_bucket_reads(void);
 
 #endif

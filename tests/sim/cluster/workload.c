@@ -5,8 +5,10 @@
 #include "writes.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 
 #define POLL_US (100 * SIM_MS)
+#define LAST_BATCHES 8
 #define PARTITION_MS (2 * SIM_HOUR / SIM_MS)
 
 /* What the writing thread of a client remembers. */
@@ -29,6 +31,17 @@ static int64_t random_time_ms(const struct client *client)
 
     return client->items[sim_between(0, (sim_one_in(2) && oldest < count ? oldest : count) - 1)]
         .time_ms;
+}
+
+/* Returns the oldest time of the last batches. A running flush may have deferred its items. */
+static int64_t just_written_time_ms(const struct client *client)
+{
+    const size_t count = LAST_BATCHES * (size_t)client->series;
+    int64_t time_ms = INT64_MAX;
+
+    for (size_t i = tide_excess_u64(client->item_count, count); i < client->item_count; i++)
+        time_ms = tide_min_i64(time_ms, client->items[i].time_ms);
+    return time_ms;
 }
 
 /* ---- Changes ---- */
@@ -72,7 +85,8 @@ static int64_t random_reach_ms(int64_t span_ms)
 static void delete_items(struct writer *writer)
 {
     struct client *client = writer->client;
-    const int64_t time_ms = random_time_ms(client), now_ms = sim_wall() / SIM_MS;
+    const int64_t time_ms = sim_one_in(4) ? just_written_time_ms(client) : random_time_ms(client);
+    const int64_t now_ms = sim_wall() / SIM_MS;
     const int64_t span_ms = sim_one_in(3) ? 2 * SIM_DAY / SIM_MS : 10000;
     struct deletion deletion = {-1, time_ms - random_reach_ms(span_ms),
                                 time_ms + random_reach_ms(span_ms)};

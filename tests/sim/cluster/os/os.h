@@ -55,6 +55,9 @@ struct sim_machine {
     bool is_stuck;    /* The threads of Raft groups block. */
     uint32_t cut_off; /* Bit i: no packets pass between this machine and sim_machines[i]. */
     enum sim_disk_fault disk_fault;
+    /* If not 0, it chooses a third of the directories. A thread that creates a file in one of them
+     * waits until this changes. So some background work stands still, while the rest goes on. */
+    uint64_t stalled_directories;
     enum sim_s3_fault s3_fault;
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
@@ -181,6 +184,8 @@ struct sim_s3_observer {
     void (*deleting)(const struct sim_object *object, int network);
 };
 void sim_s3_observe(const struct sim_s3_observer *observer);
+/* Makes the server call a function for each range of bytes that it sends. NULL ends that. */
+void sim_s3_observe_reads(void (*reading)(const char *key, const char *range));
 /* Waits until the server has got all requests that SIM_S3_LATE has delayed. */
 void sim_s3_await_late_requests(void);
 

@@ -14,6 +14,12 @@
 static struct sim_object *objects; /* Sorted by key. */
 static size_t object_count, object_capacity;
 static const struct sim_s3_observer *observer;
+static void (*read_observer)(const char *key, const char *range);
+
+void sim_s3_observe_reads(void (*reading)(const char *key, const char *range))
+{
+    read_observer = reading;
+}
 
 void sim_s3_observe(const struct sim_s3_observer *new_observer)
 {
@@ -104,6 +110,8 @@ static void get(const char *key, const struct s3_request *request, struct s3_res
     } else if (sscanf(request->range, "%zu-%zu", &first, &last) != 2 || last >= object->bytes.len) {
         out->status = 416;
     } else {
+        if (read_observer != NULL)
+            read_observer(key, request->range);
         out->status = 206;
         tide_buf_add(&out->body, object->bytes.ptr + first, last - first + 1);
         snprintf(out->content_range, sizeof(out->content_range), "bytes %zu-%zu/%zu", first, last,
