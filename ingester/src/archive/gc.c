@@ -31,11 +31,46 @@ struct collection {
     enum tier tier;
     struct archive_listing *listing;
     struct tide_routing routing;
+    uint32_t writer_shard; /* This node leads it. */
+    bool is_confirmed;     /* The store has shown that this shard is still its writer. */
     struct tide_manifest_list manifests; /* Listed when the first one is needed. */
     bool has_manifests;
     struct published *published; /* For each shard. */
     struct tide_diag *diag;
 };
+
+/* ---- The writer ---- */
+
+static bool is_writer(const struct collection *collection, uint32_t shard)
+{
+    return tide__history_role(collection->ingester, collection->tier, shard) == WRITER_ACTIVE;
+}
+
+/* Returns whether this node leads a shard that is the writer as far as it knows, and gets one. */
+static bool find_writer(const struct collection *collection, uint32_t *shard)
+{
+    for (*shard = 0; *shard < collection->routing.shard_count; (*shard)++)
+        if (is_writer(collection, *shard))
+            return true;
+    return false;
+}
+
+/* A shard learns of a takeover only when it looks at the store, so it looks before the first
+ * deletion. Errors: TIDE_ERR_CANCELED, it is no longer the writer; those of the store. */
+static enum tide_err confirm_writer(struct collection *collection)
+{
+    enum tide_err err;
+
+    if (collection->is_confirmed)
+        return TIDE_OK;
+    err = tide__history_sync(collection->ingester, collection->tier, collection->writer_shard,
+                             collection->diag);
+    if (!is_writer(collection, collection->writer_shard))
+        return TIDE_ERR_CANCELED;
+    /* A full disk has no room for a manifest until something is deleted. */
+    collection->is_confirmed = err == TIDE_OK || err == TIDE_ERR_DISK_FULL;
+    return collection->is_confirmed ? TIDE_OK : err;
+}
 
 /* ---- Periods ---- */
 
@@ -136,6 +171,8 @@ static enum tide_err delete_if_covered(struct collection *collection, struct per
 
         err = check_covered(collection, &total);
     }
+    if (err == TIDE_OK)
+        err = confirm_writer(collection);
     if (err != TIDE_OK)
         return err;
     TIDE_CODE_PROBE("archive: a covered period is deleted");
@@ -148,19 +185,6 @@ static enum tide_err delete_if_covered(struct collection *collection, struct per
     }
     period->is_deleted = err == TIDE_OK;
     return err;
-}
-
-static bool is_writer(const struct collection *collection, uint32_t shard)
-{
-    return tide__history_role(collection->ingester, collection->tier, shard) == WRITER_ACTIVE;
-}
-
-static bool has_writer(const struct collection *collection)
-{
-    for (uint32_t shard = 0; shard < collection->routing.shard_count; shard++)
-        if (is_writer(collection, shard))
-            return true;
-    return false;
 }
 
 /* Returns whether it is this node's job to delete a period. */
@@ -305,7 +329,7 @@ enum tide_err tide__archive_collect(struct tide_ingester *ingester, enum tier ti
     uint64_t *unarchived;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    if (!has_writer(&collection))
+    if (!find_writer(&collection, &collection.writer_shard))
         return TIDE_OK;
     unarchived = tide_mem_array(shard_count, sizeof(*unarchived));
     collection.published = tide_mem_array(shard_count, sizeof(*collection.published));
