@@ -85,6 +85,23 @@ static void check_admissions(const struct item *items, int64_t new_count, bool w
             admitted[admitted_count++] = items[i].series;
 }
 
+/* Finds out which items of the last batch were stored. A query teaches the model nothing if an
+ * undelete begins meanwhile, or if its results are not expected. */
+static void learn_batch(size_t first, int64_t sent_us)
+{
+    bool is_uncertain;
+
+    do {
+        sim_sleep(SIM_MS);
+        queries_learn(client, client->items[first].time_ms);
+        knows_series &= queries_were_expected_since(sent_us);
+        update_knowledge();
+        is_uncertain = false;
+        for (size_t i = first; i < client->item_count; i++)
+            is_uncertain |= client->items[i].presence == ITEM_UNCERTAIN;
+    } while (knows_series && is_uncertain);
+}
+
 static void write_batch(int64_t new_count)
 {
     const int64_t sent_us = sim_now(), time_ms = sim_wall() / SIM_MS;
@@ -104,10 +121,7 @@ static void write_batch(int64_t new_count)
         model_end_rejected_write(client, first, outcome.was_repeated && !knows_series);
         if (knows_series)
             model_end_write(client, first + (size_t)new_count, outcome.was_repeated);
-        sim_sleep(SIM_MS);
-        queries_learn(client, time_ms);
-        knows_series &= queries_were_expected_since(sent_us); /* Otherwise it has taught nothing. */
-        update_knowledge();
+        learn_batch(first, sent_us);
     }
     if (knows_series)
         check_admissions(&client->items[first], new_count, outcome.status / 100 != 2);
