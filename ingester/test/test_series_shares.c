@@ -214,6 +214,23 @@ static void test_series_shares__work_refuses_only_a_flood_for_good(void **unused
     assert_int_equal(offer("small"), TIDE_OK);
 }
 
+/* The retries of a sender with a backlog are work for as long as it is behind. */
+static void test_series_shares__work_does_not_prolong_a_moment_without_room(void **unused)
+{
+    (void)unused;
+    seconds_until_final("flood");
+    for (int i = 0; i < 150; i++)
+        assert_int_equal(offer("small"), TIDE_OK);
+    node.pinned_bytes = 94 * PERCENT_BYTES;
+    assert_int_equal(offer("small"), TIDE_ERR_MEMORY_SHORT);
+    node.pinned_bytes = 87 * PERCENT_BYTES;
+    node.work_bytes = 10 * PERCENT_BYTES;
+    for (int second = 0; second < 200; second++, node.facts.now_ms += SECOND_MS)
+        assert_int_equal(offer("small"), TIDE_ERR_MEMORY_SHORT);
+    node.work_bytes = 0;
+    assert_int_equal(offer("small"), TIDE_OK);
+}
+
 static void test_series_shares__a_flood_gains_nothing_by_lasting(void **unused)
 {
     (void)unused;
@@ -275,6 +292,7 @@ int main(void)
         TEST(a_rollout_has_not_grown_after_an_eviction),
         TEST(who_has_not_grown_waits_for_the_whole_minute),
         TEST(work_refuses_only_a_flood_for_good),
+        TEST(work_does_not_prolong_a_moment_without_room),
         TEST(a_flood_gains_nothing_by_lasting),
         TEST(a_shortage_ends_when_nothing_is_refused),
         TEST(a_backfill_is_never_refused_for_good),

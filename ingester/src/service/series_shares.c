@@ -249,7 +249,7 @@ static enum tide_err share_room(struct series_shares *shares, const struct share
             continue;
         if (shortage == NULL && !is_flood(needed, facts) && room_after_work == 0)
             return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);
-        if (shortage == NULL && !is_flood(needed, facts) && needed < room_after_work)
+        if (!has_lasted && !is_flood(needed, facts) && needed < room_after_work)
             return TIDE_ERR_MEMORY_SHORT;
         if (shortage == NULL)
             shortage = begin_shortage(shares, facts->now_ms, accounts[i], tenant, series);
