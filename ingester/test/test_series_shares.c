@@ -231,6 +231,15 @@ static void test_series_shares__work_does_not_prolong_a_moment_without_room(void
     assert_int_equal(offer("small"), TIDE_OK);
 }
 
+static void test_series_shares__work_does_not_hide_a_flood_after_an_eviction(void **unused)
+{
+    (void)unused;
+    flood_until_evicted("flood");
+    node.pinned_bytes = 80 * PERCENT_BYTES;
+    node.work_bytes = 8 * PERCENT_BYTES;
+    assert_int_equal(seconds_until_final("flood"), SETTLE_MS / SECOND_MS);
+}
+
 static void test_series_shares__a_flood_gains_nothing_by_lasting(void **unused)
 {
     (void)unused;
@@ -293,6 +302,7 @@ int main(void)
         TEST(who_has_not_grown_waits_for_the_whole_minute),
         TEST(work_refuses_only_a_flood_for_good),
         TEST(work_does_not_prolong_a_moment_without_room),
+        TEST(work_does_not_hide_a_flood_after_an_eviction),
         TEST(a_flood_gains_nothing_by_lasting),
         TEST(a_shortage_ends_when_nothing_is_refused),
         TEST(a_backfill_is_never_refused_for_good),

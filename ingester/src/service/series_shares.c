@@ -242,14 +242,17 @@ static enum tide_err share_room(struct series_shares *shares, const struct share
         const bool has_lasted = shortage != NULL && shortage->state == SHORTAGE_LASTING;
         const uint64_t grown = growth_of(shares, accounts[i].hash);
         const uint64_t needed = grown / scope_factors[accounts[i].scope];
+        /* An eviction resets the growth, but a shortage remembers it. */
+        const uint64_t peak = shortage == NULL ? grown : tide_max_u64(grown, shortage->grown_bytes);
+        const bool is_small = !is_flood(peak / scope_factors[accounts[i].scope], facts);
 
         if (has_lasted && facts->awaits_evicted)
             return refuse(shares, facts, shortage, cause);
         if (needed < room)
             continue;
-        if (shortage == NULL && !is_flood(needed, facts) && room_after_work == 0)
+        if (shortage == NULL && is_small && room_after_work == 0)
             return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);
-        if (!has_lasted && !is_flood(needed, facts) && needed < room_after_work)
+        if (!has_lasted && is_small && needed < room_after_work)
             return TIDE_ERR_MEMORY_SHORT;
         if (shortage == NULL)
             shortage = begin_shortage(shares, facts->now_ms, accounts[i], tenant, series);
