@@ -15,7 +15,7 @@
 /* When a connection breaks, its name is resolved again, so that a peer that comes back elsewhere is
  * found. This is the shortest interval. */
 #define RESOLVE_INTERVAL_MS 1000
-/* A failing connection is replaced at this age, because gRPC may not try again soon, whatever its
+/* A failing connection gets a new attempt at this age. gRPC may not make one soon, whatever its
  * options say. While a name does not exist, as that of a pod that waits for a machine, it asks less
  * and less often, in the end every two minutes. And its backoff ends at a time of the wall clock,
  * so it lasts for an hour if that clock is set back by one. */
@@ -114,6 +114,12 @@ static bool has_name(const struct tide_rpc_channel *channel)
     return strncmp(channel->target, DNS_SCHEME, strlen(DNS_SCHEME)) == 0;
 }
 
+static bool has_failed_long_locked(const struct tide_rpc_channel *channel)
+{
+    return state_of(channel->connection) == GRPC_CHANNEL_TRANSIENT_FAILURE &&
+           tide_clock_mono_ms() - channel->connection_made_ms >= FAILING_AGE_MAX_MS;
+}
+
 static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
 {
     struct tide__rpc_tls *tls = tls_of(channel);
@@ -122,11 +128,12 @@ static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
     if (connection == NULL ||
         (tls != NULL && connection->generation != tide__rpc_tls_generation(tls)))
         return true;
+    if (!has_name(channel))
+        return false;
     /* gRPC never resolves a name again while its connection works. */
-    if (channel->is_suspect && has_name(channel))
+    if (channel->is_suspect)
         return tide_clock_mono_ms() - channel->connection_made_ms >= RESOLVE_INTERVAL_MS;
-    return state_of(connection) == GRPC_CHANNEL_TRANSIENT_FAILURE &&
-           tide_clock_mono_ms() - channel->connection_made_ms >= FAILING_AGE_MAX_MS;
+    return has_failed_long_locked(channel);
 }
 
 /* Returns the connection for a new call, with a reference. The caller releases *stale without the
@@ -143,6 +150,10 @@ static struct tide__rpc_connection *connection_locked(struct tide_rpc_channel *c
         *stale = channel->connection;
         channel->connection = connection;
         channel->is_suspect = false;
+        channel->connection_made_ms = tide_clock_mono_ms();
+    } else if (has_failed_long_locked(channel)) {
+        /* On a new connection, calls to a halted peer would wait instead of failing at once. */
+        grpc_channel_reset_connect_backoff(connection->channel);
         channel->connection_made_ms = tide_clock_mono_ms();
     }
     atomic_fetch_add_explicit(&connection->refs, 1, memory_order_relaxed);
