@@ -47,7 +47,9 @@ class Lists(unittest.TestCase):
             target=lambda: replies.append(self.there.get("/api/v1/query", tenant="team", query=QUERY, time=0))
         )
         client.start()
-        (query,) = self.ask(self.here, "active_queries", lambda reply: reply["data"])["data"]
+        # A query that is canceled while it waits has cost nothing, and is not among the top queries.
+        active = self.ask(self.here, "active_queries", lambda reply: [q["state"] for q in reply["data"]] == ["running"])
+        (query,) = active["data"]
         self.assertEqual((query["query"], query["process"]), (QUERY, "%s:%d" % (self.there.host, self.there.port)))
         self.assertEqual(self.here.get("/api/v1/status/active_queries", tenant="other").json()["data"], [])
         self.assertEqual(self.cancel(query, "other"), 404)
