@@ -186,6 +186,21 @@ class Loss(Case):
         node.await_idle()
         self.assertEqual(self.replace(node).query("count(m)", NOW_MS / 1000, "a")[0]["value"][1], "1800")
 
+    def test_a_replay_ends_although_its_labels_alone_exceed_the_memory_limit(self):
+        requests, series = 16, 2000
+        node = self.start()
+        for request in range(requests):
+            ids = (("%d-%d" % (request, n)).ljust(2000, "x") for n in range(series))
+            body = b"".join(v1_series({"__name__": "flood", "id": each}, [(NOW_MS, 1.0)]) for each in ids)
+            self.assertEqual(answered(lambda: node.write(body, tenant="b")).status, 204)
+        node.await_idle()
+        write(node, NOW_MS)
+        node.await_idle()
+        self.settings += "storage: {memory_limit: 64MiB}\n"
+        node = self.replace(node)
+        self.assertEqual(counts(node, NOW_MS), ALL)
+        self.assertEqual(node.query("count(flood)", NOW_MS / 1000, "b")[0]["value"][1], str(requests * series))
+
     def test_what_a_limit_has_rejected_stays_out(self):
         self.settings = tiers.SETTINGS + "limits: {max_global_series_per_user: 2}\n"
         node = self.start()

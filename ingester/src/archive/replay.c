@@ -30,6 +30,10 @@
 #define RECENT_MS 600000
 /* A reader keeps the dictionaries of a period for so long after its last segment. */
 #define DICTIONARY_IDLE_MS 120000
+/* At critical pressure, flushes get this time. The replay may then take another part in so many of
+ * the reserve for series. */
+#define MEMORY_WAIT_MS 10000
+#define OVERDRAFT_RESERVE_PART 4u
 
 TIDE_GAUGE(replaying, "tide_ingester_archive_replaying_shards", "",
            "Shards that this ingester leads, and that still lack data of the WAL archive. Queries "
@@ -57,6 +61,9 @@ struct replayer {
     struct tide_map periods; /* struct replayed_period */
     uint32_t failures;       /* Consecutive ones. */
     struct outcome outcome;
+
+    int64_t waits_until_ms; /* The end of its wait for memory. 0: it does not wait. */
+    uint64_t allowed_bytes; /* At critical pressure, it goes on below this much pinned memory. */
 };
 
 struct replayer *tide__replayer_new(struct tide_ingester *ingester)
@@ -186,12 +193,39 @@ static enum tide_err update_listing(struct replayer *replayer, enum tier tier,
 
 /* ---- Choosing ---- */
 
-/* Returns the signals whose heads have room for more. Flushes make room for the others. */
-static uint8_t signals_with_room(const struct tide_ingester *ingester)
+/* Returns whether the replay waits for flushes to free memory. That must end, because its own
+ * dictionaries may fill the memory, and only the end of their period frees them. What does not fit
+ * is spilled. A reader never flushes, so it would only grow. */
+static bool waits_for_memory(struct replayer *replayer)
 {
+    const struct tide_memory_decision memory = tide__memory(replayer->ingester);
+
+    if (memory.pressure < TIDE_PRESSURE_CRITICAL)
+        replayer->allowed_bytes = 0;
+    if (memory.pressure < TIDE_PRESSURE_CRITICAL || memory.pinned_bytes < replayer->allowed_bytes) {
+        replayer->waits_until_ms = 0;
+        return false;
+    }
+    if (replayer->waits_until_ms == 0)
+        replayer->waits_until_ms = tide_clock_mono_ms() + MEMORY_WAIT_MS;
+    if (replayer->active[0]->is_reader || tide_clock_mono_ms() < replayer->waits_until_ms)
+        return true;
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "the replay of the WAL archive lacks memory, and goes on slowly", "pinned_bytes=%llu",
+             (unsigned long long)memory.pinned_bytes);
+    replayer->waits_until_ms = 0;
+    replayer->allowed_bytes =
+        memory.pinned_bytes + memory.series_reserve_bytes / OVERDRAFT_RESERVE_PART;
+    return false;
+}
+
+/* Returns the signals whose heads have room for more. Flushes make room for the others. */
+static uint8_t signals_with_room(struct replayer *replayer)
+{
+    const struct tide_ingester *ingester = replayer->ingester;
     uint8_t signals = TIDE__ALL_SIGNALS;
 
-    if (tide__memory(ingester).pressure >= TIDE_PRESSURE_CRITICAL)
+    if (waits_for_memory(replayer))
         return 0;
     for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(ingester, id);
@@ -559,7 +593,7 @@ static enum tide_err replay_some(struct replayer *replayer, bool *is_blocked,
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && !*is_blocked && tide_clock_mono_ms() < until_ms) {
-        const uint8_t signals = signals_with_room(replayer->ingester);
+        const uint8_t signals = signals_with_room(replayer);
         const struct period *period = choose_period(replayer, signals);
 
         if (period != NULL)
