@@ -286,6 +286,15 @@ static enum tide_err keep_blocks(struct shard_state *half, const struct shard_st
     return err;
 }
 
+/* A new shard numbers its own manifests. Until it has one, a checkpoint cannot say that it follows
+ * the store, so the replicas that build it must not say so either. */
+static struct last_manifest inherited_manifest(const struct last_manifest *parents)
+{
+    return (struct last_manifest){
+        .origin = parents->origin == MANIFEST_FOLLOWED ? MANIFEST_RECOVERING : parents->origin,
+        .epoch = parents->epoch};
+}
+
 enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, bool upper,
                                struct shard_state *half)
 {
@@ -298,9 +307,8 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
         tide__backlog_renumber(half, TIDE_RAFT_FIRST_CHECKPOINT, 0);
         tide__kv_deinit(&half->kv);           /* The KV store stays in the initial shards. */
         tide__uploads_deinit(&half->uploads); /* Their objects have the names of the parent. */
-        for (enum tier tier = 0; tier < TIERS; tier++) /* It numbers its own manifests. */
-            half->manifests[tier] = (struct last_manifest){.origin = half->manifests[tier].origin,
-                                                           .epoch = half->manifests[tier].epoch};
+        for (enum tier tier = 0; tier < TIERS; tier++)
+            half->manifests[tier] = inherited_manifest(&half->manifests[tier]);
     }
     err = keep_heads(half, whole, upper);
     return err == TIDE_OK ? keep_blocks(half, whole, upper ? whole->split_shard : shard) : err;
