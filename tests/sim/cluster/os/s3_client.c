@@ -1,11 +1,26 @@
 /* The connection of the HTTP client to the simulated S3 server, with the faults of a machine. So
- * the program's own code signs, retries and interprets the requests. */
+ * the program's own code builds, retries and interprets the requests. */
 #include "s3_private.h"
+
+#include <openssl/hmac.h>
+#include <openssl/sha.h>
 
 /* The longest delay of a request that arrives after its sender has given up. */
 #define LATE_US_MAX (20 * SIM_SECOND)
 
 static int late_count;
+
+/* The server accepts any signature, and computing them would take a twentieth of a run. */
+static unsigned char *sim_HMAC(const EVP_MD *type, const void *key, int key_len,
+                               const unsigned char *data, size_t len, unsigned char *out,
+                               unsigned *out_len)
+{
+    (void)type, (void)key, (void)key_len, (void)data, (void)len;
+    if (out_len != NULL)
+        *out_len = SHA256_DIGEST_LENGTH;
+    return memset(out, 0, SHA256_DIGEST_LENGTH);
+}
+REPLACE(HMAC);
 
 /* ---- Requests that arrive late ---- */
 
