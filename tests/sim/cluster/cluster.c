@@ -66,6 +66,11 @@ void cluster_configure_owners(void)
     cluster_configure("limits.max_cost_attribution_cardinality=%d", (int)sim_between(1, 40));
 }
 
+void cluster_use_all_roles(void)
+{
+    has_all_roles = true;
+}
+
 void cluster_add_gateway_role(const char *role)
 {
     const size_t len = strlen(gateway_roles);
@@ -202,7 +207,7 @@ void cluster_create(int ingesters, bool has_zones)
 
     is_single = ingesters == 1;
     uses_zones = has_zones;
-    has_all_roles = sim_one_in(4);
+    has_all_roles |= sim_one_in(4);
     for (int i = 0; i < SIM_MACHINES_MAX; i++) {
         struct sim_machine *machine = &sim_machines[i];
 
@@ -232,6 +237,13 @@ void cluster_create(int ingesters, bool has_zones)
 struct sim_machine *cluster_random_ingester(void)
 {
     return &sim_machines[sim_between(0, ingester_count - 1)];
+}
+
+struct sim_machine *cluster_random_entry(void)
+{
+    struct sim_machine *ingester = cluster_random_ingester();
+
+    return has_all_roles && ingester->is_running && !sim_one_in(4) ? ingester : cluster_entry();
 }
 
 int cluster_run(struct sim_machine *machine, const char *format, ...)

@@ -28,6 +28,9 @@ void cluster_configure_machine(const struct sim_machine *machine, const char *fo
     TIDE_PRINTF(2, 3);
 /* Turns cost attribution on. Call it before the cluster is created. */
 void cluster_configure_owners(void);
+/* Gives the ingesters all roles, as in a quarter of all seeds. Call it before the cluster is
+ * created. */
+void cluster_use_all_roles(void);
 /* Gives the gateway one more role. Call it before the cluster is created. */
 void cluster_add_gateway_role(const char *role);
 /* Gives each process that starts from now on the file /NAME. Both texts are borrowed. */
@@ -42,6 +45,8 @@ void cluster_create(int ingesters, bool has_zones);
 bool cluster_is_single(void);
 /* Returns the machine to which clients send their requests. */
 struct sim_machine *cluster_entry(void);
+/* Returns a random one of the running processes that have the roles of the entry. */
+struct sim_machine *cluster_random_entry(void);
 struct sim_machine *cluster_random_ingester(void);
 
 /* Starts the process of a machine, unless it runs. It must not exit by itself, unless its disk has
@@ -66,6 +71,7 @@ struct request {
     struct tide_slice body;
     struct tide_buf *into; /* If set, it gets the body of the response, which need not be JSON. */
     const char *authorization; /* The value of that header. NULL: the token of the operator. */
+    bool is_balanced;          /* requests_send() may pass it to any process that has the roles. */
     bool may_be_rejected;      /* requests_send() also returns the status 400 or 422. */
 };
 struct response cluster_request(struct sim_machine *machine, const struct request *request,

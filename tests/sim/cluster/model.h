@@ -43,15 +43,17 @@ enum client_kind {
 struct client {
     char tenant[16];
     enum client_kind kind;
-    int series;        /* Each gets one item in a batch. */
-    int choices;       /* If not 0, each series of a batch is one of so many, which are renewed. */
-    int padding_bytes; /* Random bytes in a line, or the length of a label of each series. */
+    const char *metric; /* The name of its samples. NULL: "m". */
+    int series;         /* Each gets one item in a batch. */
+    int choices;        /* If not 0, each series of a batch is one of so many, which are renewed. */
+    int padding_bytes;  /* Random bytes in a line, or the length of a label of each series. */
     int64_t lifetime_us;  /* Series are replaced at this interval. 0: never. */
     int64_t interval_us;  /* The mean pause between two batches. */
     int64_t retention_us; /* Older items are not checked. 0: all are. */
     int64_t late_us;      /* Some batches are out of order by up to this much. */
     bool uses_remote_write;
     bool deletes;
+    int changes_per_deletion; /* 0: twenty. */
 
     struct item *items; /* They move when one is added, so keep no pointer while others run. */
     size_t item_count, item_capacity;

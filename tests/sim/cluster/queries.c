@@ -56,14 +56,12 @@ static enum presence expectation(const struct query *query, const struct item *i
 
 /* ---- Sums, which are pushed down to the ingesters ---- */
 
-static void verify_sum(struct query query)
+static void compare_sum(struct query query, int64_t found)
 {
     const struct client *client = query.client;
     const struct item_kind *kind = kind_of(client);
-    int64_t found, least = 0, most = 0;
+    int64_t least = 0, most = 0;
 
-    if (kind->sum == NULL || !kind->sum(&query, &found))
-        return;
     for (size_t i = 0; i < client->item_count; i++) {
         const enum presence expected = expectation(&query, &client->items[i]);
 
@@ -77,6 +75,17 @@ static void verify_sum(struct query query)
              ", not %" PRId64 " to %" PRId64 " (resolution %s)",
              query.machine->name, kind->name, query.tenant, query.from_ms, query.to_ms, found,
              least, most, query.resolution == NULL ? "raw" : query.resolution);
+}
+
+/* Returns the query with the times that it was widened to. */
+static struct query verify_sum(struct query query)
+{
+    const struct item_kind *kind = kind_of(query.client);
+    int64_t found;
+
+    if (kind->sum != NULL && kind->sum(&query, &found))
+        compare_sum(query, found);
+    return query;
 }
 
 /* Downsampled sums are exact for whole hours, but may lack the late samples in heads. */
@@ -245,6 +254,30 @@ void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms)
     if (sim_one_in(4))
         query.series = (sim_one_in(2) ? item : &client->items[client->item_count - 1])->series;
     verify_in_random_way(query);
+}
+
+void queries_cache_sum(struct client *client, int64_t min_ms, int64_t max_ms,
+                       struct cached_sum *out)
+{
+    struct query query = query_of(client, min_ms, max_ms);
+
+    query.sum_url = &out->url;
+    out->query = verify_sum(query);
+}
+
+bool queries_verify_cached(const struct cached_sum *cached)
+{
+    struct query query = cached->query;
+    int64_t found;
+
+    /* A part of the range may have expired meanwhile: see query_of(). */
+    if (cached->url.text[0] == '\0' || query.client->retention_us != 0)
+        return false;
+    query.since_us = SIM_NEVER;
+    query.sum_url = NULL;
+    if (query_add_up(&query, &cached->url, &found))
+        compare_sum(query, found);
+    return true;
 }
 
 void queries_verify_restricted(struct client *client, const char *user, int64_t visible_series)

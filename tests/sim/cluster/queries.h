@@ -4,7 +4,7 @@
 #ifndef SIM_QUERIES_H
 #define SIM_QUERIES_H
 
-#include "model.h"
+#include "kinds/kinds.h"
 
 /* While this is off, results are not compared: an older copy of the disks answers from what it has
  * until it has adopted the manifests. It begins as on. */
@@ -15,6 +15,16 @@ bool queries_were_expected_since(int64_t time_us);
 
 /* Checks the items from min_ms to max_ms, both inclusive, in a randomly chosen way. */
 void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms);
+/* A sum that the results cache may have. All zeros stand for none. */
+struct cached_sum {
+    struct query query;
+    struct url url;
+};
+/* Checks the sum of the items from min_ms to max_ms, if their kind has a results cache. */
+void queries_cache_sum(struct client *client, int64_t min_ms, int64_t max_ms,
+                       struct cached_sum *out);
+/* Checks it again with the same request, as a dashboard does. Returns false if there is none. */
+bool queries_verify_cached(const struct cached_sum *cached);
 /* Checks in a randomly chosen way that a user sees one series of a client, and no other. `user` is
  * the value of the header Authorization. */
 void queries_verify_restricted(struct client *client, const char *user, int64_t visible_series);

@@ -33,7 +33,16 @@ static bool must_be_served(const struct sim_machine *machine, const struct reque
            strstr(request->path, "/dashboards") == NULL && strstr(request->path, "/rules/") == NULL;
 }
 
-struct outcome requests_send(struct sim_machine *machine, const struct request *request)
+/* Each process has its own cluster map and caches, so a read at one may miss a write at another.
+ * While service is expected, a load balancer would have to know which ones have faults. */
+static struct sim_machine *choose_machine(struct sim_machine *named, const struct request *request)
+{
+    const bool is_free = request->is_balanced && named == cluster_entry();
+
+    return is_free && expected_since_us == SIM_NEVER ? cluster_random_entry() : named;
+}
+
+struct outcome requests_send(struct sim_machine *named, const struct request *request)
 {
     /* Anything but a write gets the time to go on to other replicas by itself. */
     const bool is_write = request->body.len > 0 && request->into == NULL;
@@ -41,6 +50,7 @@ struct outcome requests_send(struct sim_machine *machine, const struct request *
     int64_t start_us = sim_now();
 
     for (int attempt = 0;; attempt++) {
+        struct sim_machine *machine = choose_machine(named, request);
         const int64_t sent_us = sim_now();
         const struct response response = cluster_request(machine, request, timeout_us);
         const int64_t since_us = start_us > expected_since_us ? start_us : expected_since_us;

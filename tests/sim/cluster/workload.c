@@ -9,6 +9,7 @@
 
 #define POLL_US (100 * SIM_MS)
 #define LAST_BATCHES 8
+#define CHANGES_PER_DELETION 20
 #define PARTITION_MS (2 * SIM_HOUR / SIM_MS)
 
 /* What the writing thread of a client remembers. */
@@ -44,6 +45,15 @@ static int64_t just_written_time_ms(const struct client *client)
     return time_ms;
 }
 
+/* Returns the millisecond before or after an item, which is mostly the last one. */
+static int64_t neighbour_time_ms(const struct client *client)
+{
+    const int64_t time_ms =
+        sim_one_in(3) ? random_time_ms(client) : client->items[client->item_count - 1].time_ms;
+
+    return time_ms + (sim_one_in(3) ? -1 : 1);
+}
+
 /* ---- Changes ---- */
 
 static bool is_free(const struct writer *writer, int64_t time_ms)
@@ -71,6 +81,8 @@ static int64_t next_time_ms(const struct writer *writer)
     late_ms = (sim_one_in(2) ? now_ms : random_time_ms(client)) - sim_between(1, 10000);
     if (sim_one_in(4)) /* Flushes cut at the edges of partitions. */
         late_ms -= late_ms % PARTITION_MS + sim_between(0, 1);
+    else if (sim_one_in(4)) /* Many ranges in a head begin or end beside an item. */
+        late_ms = tide_min_i64(now_ms, neighbour_time_ms(client));
     return now_ms - late_ms < client->late_us / SIM_MS && is_free(writer, late_ms) ? late_ms
                                                                                    : now_ms;
 }
@@ -88,6 +100,7 @@ static void delete_items(struct writer *writer)
     const int64_t time_ms = sim_one_in(4) ? just_written_time_ms(client) : random_time_ms(client);
     const int64_t now_ms = sim_wall() / SIM_MS;
     const int64_t span_ms = sim_one_in(3) ? 2 * SIM_DAY / SIM_MS : 10000;
+    struct cached_sum cached = {0};
     struct deletion deletion = {-1, time_ms - random_reach_ms(span_ms),
                                 time_ms + random_reach_ms(span_ms)};
 
@@ -100,9 +113,33 @@ static void delete_items(struct writer *writer)
             deletion.series = client->items[i].series;
     if (client->choices > 0 && sim_one_in(3)) /* Without blocks, even its head is removed. */
         deletion = (struct deletion){-1, now_ms - 100 * SIM_DAY / SIM_MS, now_ms - 1};
+    if (sim_one_in(2))
+        queries_cache_sum(client, deletion.min_ms, deletion.max_ms, &cached);
     if (writes_delete(client, &deletion))
         tide_buf_add(&writer->avoided, &deletion, sizeof(deletion));
-    queries_verify_some(client, deletion.min_ms, deletion.max_ms);
+    if (!queries_verify_cached(&cached))
+        queries_verify_some(client, deletion.min_ms, deletion.max_ms);
+}
+
+/* In some batches each item has a time of its own, so only a part of a push is late. */
+static void write_items(struct writer *writer)
+{
+    struct client *client = writer->client;
+    const int64_t began_us = sim_now();
+    const bool has_one_time = !sim_one_in(4);
+    struct cached_sum cached = {0};
+    int64_t time_ms = next_time_ms(writer);
+
+    if (time_ms < sim_wall() / SIM_MS ? sim_one_in(3) : sim_one_in(16))
+        queries_cache_sum(client, time_ms - random_reach_ms(10000),
+                          time_ms + random_reach_ms(10000), &cached);
+    if (holds_changes || sim_now() - began_us > SIM_SECOND) /* The time may be too old by now. */
+        return;
+    for (int place = 0; place < client->series; place++)
+        writes_add_item(client, has_one_time || place == 0 ? time_ms : next_time_ms(writer));
+    writes_send_added(client);
+    if (!queries_verify_cached(&cached) && sim_one_in(2)) /* A stale read is most likely now. */
+        queries_verify_some(client, time_ms, time_ms);
 }
 
 static void change_dashboard(struct writer *writer)
@@ -123,19 +160,17 @@ static void change(struct writer *writer)
 {
     struct client *client = writer->client;
     const bool is_dashboards = client->kind == CLIENT_DASHBOARDS;
+    const int rarity =
+        client->changes_per_deletion != 0 ? client->changes_per_deletion : CHANGES_PER_DELETION;
     const bool deletes =
-        is_dashboards || writer->must_delete || (client->deletes && sim_one_in(20));
+        is_dashboards || writer->must_delete || (client->deletes && sim_one_in(rarity));
 
     if (deletes && !holds_deletions) {
         writer->is_deleting = true;
         (is_dashboards ? change_dashboard : delete_items)(writer);
         writer->is_deleting = writer->must_delete = false;
     } else if (!is_dashboards) {
-        const int64_t time_ms = next_time_ms(writer);
-
-        writes_send_batch(client, time_ms);
-        if (sim_one_in(2)) /* A stale read is most likely now. */
-            queries_verify_some(client, time_ms, time_ms);
+        write_items(writer);
     }
 }
 

@@ -12,6 +12,7 @@ static bool send_change(struct client *client, struct request request)
     struct outcome outcome;
 
     request.tenant = client->tenant;
+    request.is_balanced = true;
     client->requests_begun++;
     outcome = requests_send(cluster_entry(), &request);
     client->requests_ended++;
@@ -34,20 +35,29 @@ static int64_t series_at(const struct client *client, int place, int64_t time_ms
     return place;
 }
 
-void writes_send_batch(struct client *client, int64_t time_ms)
+void writes_add_item(struct client *client, int64_t time_ms)
 {
-    const struct item_kind *kind = kind_of(client);
-    const size_t first_item = client->item_count;
+    const int place = (int)(client->item_count % (size_t)client->series);
+    const int64_t series = series_at(client, place, time_ms);
+
+    model_add(client, series, time_ms, kind_of(client)->draw_weight(client));
+}
+
+void writes_send_added(struct client *client)
+{
+    const size_t first_item = client->item_count - (size_t)client->series;
     struct post post;
 
-    for (int place = 0; place < client->series; place++) {
-        const int64_t series = series_at(client, place, time_ms);
-
-        model_add(client, series, time_ms, kind->draw_weight(client));
-    }
-    kind->encode(client, first_item, &post);
+    kind_of(client)->encode(client, first_item, &post);
     model_end_write(client, first_item, send_change(client, post_request(&post, client->tenant)));
     tide_buf_deinit(&post.body);
+}
+
+void writes_send_batch(struct client *client, int64_t time_ms)
+{
+    for (int place = 0; place < client->series; place++)
+        writes_add_item(client, time_ms);
+    writes_send_added(client);
 }
 
 bool writes_delete(struct client *client, const struct deletion *deletion)

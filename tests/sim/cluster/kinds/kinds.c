@@ -32,6 +32,7 @@ bool query_send(struct query *query, struct request request, json_t **out)
 
     request.tenant = query->tenant;
     request.authorization = query->user;
+    request.is_balanced = true;
     outcome = requests_send(query->machine, &request);
     if (outcome.sent_us < query->since_us)
         query->since_us = outcome.sent_us;
@@ -84,7 +85,7 @@ int64_t query_choose_step_ms(struct query *query)
 
     /* Downsampled data could stand in for expired samples in the wider range. */
     if (query->client->retention_us != 0 || query->ignores_retention || query->resolution != NULL ||
-        !sim_one_in(3))
+        !sim_one_in(query->sum_url != NULL ? 2 : 3))
         return 0;
     while ((query->to_ms - query->from_ms) / step_ms > STEPS_MAX)
         step_ms *= 8;
@@ -99,6 +100,8 @@ bool query_add_up(struct query *query, const struct url *url, int64_t *out)
 
     if (response == NULL)
         return false;
+    if (query->sum_url != NULL)
+        *query->sum_url = *url;
     *out = 0;
     EACH_ELEMENT (series, json_at(response, "data.result")) {
         const json_t *points = json_at(series, "values");

@@ -25,6 +25,7 @@ struct query {
     const char *resolution; /* A sum may use the downsampled data of this resolution. NULL: none. */
     bool ignores_retention;
     bool teaches_model;
+    struct url *sum_url;   /* If set, query_add_up() copies its URL there. */
     struct tide_buf found; /* The indexes of the items that a listing has, each a size_t. */
 };
 

@@ -4,6 +4,8 @@
 
 const char *metrics_name(const struct client *client)
 {
+    if (client->metric != NULL)
+        return client->metric;
     return client->kind == CLIENT_HISTOGRAMS ? "h" : "m";
 }
 

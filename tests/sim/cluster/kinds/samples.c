@@ -16,8 +16,8 @@ static void encode_text(const struct client *client, size_t first, struct post *
         const struct item *item = &client->items[i];
         const struct tide_slice id = metrics_id(client, item->series);
 
-        tide_buf_printf(&out->body, "m{id=\"%.*s\"} %" PRId64 " %" PRId64 "\n", TIDE_SLICE_ARGS(id),
-                        item->weight, item->time_ms);
+        tide_buf_printf(&out->body, "%s{id=\"%.*s\"} %" PRId64 " %" PRId64 "\n",
+                        metrics_name(client), TIDE_SLICE_ARGS(id), item->weight, item->time_ms);
     }
 }
 
@@ -30,7 +30,7 @@ static void encode_remote_write(const struct client *client, size_t first, struc
         char sample[64];
 
         snprintf(sample, sizeof(sample), "1d%" PRId64 " 2u%" PRId64, item->weight, item->time_ms);
-        remote_write_add(&write, "m", metrics_id(client, item->series), false,
+        remote_write_add(&write, metrics_name(client), metrics_id(client, item->series), false,
                          tide_slice_str(sample));
     }
     remote_write_finish(&write, out);
@@ -112,8 +112,8 @@ static bool list_by_remote_read(struct query *query)
     struct request request;
     bool is_compared;
 
-    tide_buf_printf(&post.body, "1{ 1u%" PRId64 " 2u%" PRId64 " 3{2'__name__' 3'm'}",
-                    query->from_ms + 1, query->to_ms);
+    tide_buf_printf(&post.body, "1{ 1u%" PRId64 " 2u%" PRId64 " 3{2'__name__' 3'%s'}",
+                    query->from_ms + 1, query->to_ms, metrics_name(query->client));
     if (query->series >= 0)
         tide_buf_printf(&post.body, "3{2'id' 3'%.*s'}", TIDE_SLICE_ARGS(id));
     tide_buf_str(&post.body, "}");

@@ -29,6 +29,7 @@ struct export
 
 static struct export *exports;
 static size_t export_count, export_capacity;
+static int64_t interval_us;
 
 /* ---- Writing ---- */
 
@@ -76,7 +77,7 @@ static void send_export(void)
 
 static void *send_forever(void *context)
 {
-    for (;; sim_sleep(sim_between(2 * SIM_MS, 2 * SIM_SECOND)))
+    for (;; sim_sleep(sim_between(2 * SIM_MS, 2 * interval_us)))
         if (!workload_holds_changes())
             send_export();
     return context;
@@ -148,7 +149,7 @@ static void configure(const struct workload_plan *plan)
 
 static void start(const struct workload_plan *plan)
 {
-    (void)plan;
+    interval_us = workloads_interval_us(plan);
     send_export();
     sim_sleep(SIM_MS); /* No two exports have the same time. */
     sim_spawn(send_forever, NULL);

@@ -7,7 +7,7 @@ static void start(const struct workload_plan *plan)
     const struct client client = {"tenant-0",
                                   CLIENT_HISTOGRAMS,
                                   .series = (int)sim_between(1, 4),
-                                  .interval_us = SIM_SECOND,
+                                  .interval_us = workloads_interval_us(plan),
                                   .late_us = sim_one_in(4) ? 0 : plan->history_us,
                                   .deletes = sim_one_in(2)};
 

@@ -27,11 +27,10 @@ static void start(const struct workload_plan *plan)
                                  CLIENT_SPANS,
                                  .series = (int)sim_between(1, 4),
                                  .choices = 4,
-                                 .interval_us = SIM_SECOND,
+                                 .interval_us = workloads_interval_us(plan),
                                  .late_us = history_us,
                                  .deletes = !is_counted && !sim_one_in(3)};
 
-    (void)plan;
     client = workload_add(spans, history_us, is_counted ? 1 : 6);
 }
 

@@ -13,6 +13,11 @@ static struct workload_plan scenario_plan;
 static const struct workload *chosen[WORKLOAD_COUNT];
 static size_t chosen_count;
 
+int64_t workloads_interval_us(const struct workload_plan *plan)
+{
+    return plan->is_busy ? 150 * SIM_MS : SIM_SECOND;
+}
+
 void workloads_configure(struct workload_plan plan)
 {
     scenario_plan = plan;

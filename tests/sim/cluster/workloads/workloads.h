@@ -10,7 +10,10 @@
 struct workload_plan {
     int64_t history_us; /* They may write data that is up to this old. */
     bool skips_hours;   /* It uses faults_pass_time(), so nothing should be done for each second. */
+    bool is_busy;       /* It takes only seconds, so they should write several times in each. */
 };
+/* Returns the mean pause between two writes of a workload. */
+int64_t workloads_interval_us(const struct workload_plan *plan);
 
 /* Each function may be NULL. All run in the thread of the scenario. */
 struct workload {
