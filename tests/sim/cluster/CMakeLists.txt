@@ -15,9 +15,9 @@ target_include_directories(sim_os PRIVATE ${rpc_headers}
     $<TARGET_PROPERTY:tide_http,INTERFACE_INCLUDE_DIRECTORIES>)
 # The fortified longjmp() refuses to change stacks.
 target_compile_options(sim_os PRIVATE -O2 -U_FORTIFY_SOURCE -D_GNU_SOURCE)
-add_library(sim_image OBJECT image/image.c)
-target_include_directories(sim_image PRIVATE ${rpc_headers})
-target_link_libraries(sim_image PRIVATE tide_base)
+add_library(sim_image OBJECT image/image.c image/replica_observer.c)
+target_include_directories(sim_image PRIVATE ${rpc_headers} ${CMAKE_SOURCE_DIR}/ingester/src)
+target_link_libraries(sim_image PRIVATE tide_ingester)
 
 # The archives of the program, with their dependencies.
 get_target_property(pending tidemark LINK_LIBRARIES)

@@ -88,6 +88,19 @@ static void start_operation(struct sim_machine *machine)
             sim_await_directory_change(machine, deadline_us);
 }
 
+/* ---- Stalls of threads ---- */
+
+void faults_choose_stalls(void)
+{
+    if (swarm_is_on("stalls of threads", 70))
+        sim_choose_slow_places(swarm_magnitude("places for each slow one", 8, 64, 100, 0));
+}
+
+void faults_begin_stalls(void)
+{
+    sim_set_stalls(swarm_magnitude("longest stall in ms", 200, 3200, 100, 0) * SIM_MS);
+}
+
 /* ---- Faults ---- */
 
 static void kill_process(struct sim_machine *machine)
@@ -270,6 +283,7 @@ void faults_inject_one(void)
 void faults_inject_many(int64_t duration_us)
 {
     requests_expect_service(false);
+    faults_begin_stalls();
     for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
         struct sim_machine *machine = sim_one_in(10) ? cluster_entry() : cluster_random_ingester();
 
@@ -296,6 +310,7 @@ void faults_inject_many(int64_t duration_us)
     for (int i = 0; i < ingester_count; i++)
         heal(&sim_machines[i]);
     faults_heal_s3();
+    sim_set_stalls(0);
     settle();
     requests_expect_service(true);
 }

@@ -1,5 +1,6 @@
 #include "invariants.h"
 
+#include "catalogs.h"
 #include "cluster.h"
 #include "manifests.h"
 
@@ -76,6 +77,8 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
         sim_fail("%s was overwritten", object->key);
     if (!manifests_parse_key(object->key, &id) || !manifests_note(id))
         return;
+    if (!catalogs_has(manifests_fingerprint(&newest_manifests[id.bucket][id.shard])))
+        sim_fail("%s describes a catalog that its shard has never had", object->key);
     check_children(object, id);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].live);
     check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].marked);

@@ -1,8 +1,11 @@
 /* Runs each seed in a process of its own. */
+#define _DEFAULT_SOURCE /* wait3() */
 #include "coverage.h"
+#include "faults.h"
 #include "knobs.h"
 #include "os/os.h"
 #include "probes.h"
+#include "replicas.h"
 #include "scenarios.h"
 #include "swarm.h"
 
@@ -58,8 +61,11 @@ static void run(long seed, const struct scenario *scenario)
     setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_SECONDS_MAX, CPU_SECONDS_MAX + 1});
     coverage_begin();
     swarm_begin((uint64_t)seed);
-    if (!scenario->has_real_sizes)
+    if (!scenario->has_real_sizes) {
         knobs_draw();
+        replicas_begin_checks();
+        faults_choose_stalls();
+    }
     if (swarm_is_on("computation takes time", 80))
         sim_set_processor_slowness(swarm_magnitude("slowness of processors", 1, 64, 100, 1));
     sim_log("passed, hash %016" PRIx64, sim_run((uint64_t)seed, scenario->run));
@@ -94,13 +100,19 @@ static void start_child(long seed, const struct scenario *scenario)
     }
 }
 
+static double seconds_of(struct timeval time)
+{
+    return (double)time.tv_sec + (double)time.tv_usec / 1e6;
+}
+
 /* Waits for the next child that ends, prints its last line, and returns whether it has passed. */
 static bool await_child(void)
 {
     struct child *child = children;
     char line[2048] = "no output\n";
     int status = -1;
-    const pid_t pid = wait(&status);
+    struct rusage usage_of_child;
+    const pid_t pid = wait3(&status, 0, &usage_of_child);
 
     while (child->pid != pid)
         child++;
@@ -108,7 +120,8 @@ static bool await_child(void)
     while (fgets(line, sizeof(line), child->output) != NULL)
         continue;
     fclose(child->output);
-    printf("seed %-5ld %-20s %s", child->seed, child->scenario->name, line);
+    printf("seed %-5ld %-20s %4.1f CPU s %s", child->seed, child->scenario->name,
+           seconds_of(usage_of_child.ru_utime) + seconds_of(usage_of_child.ru_stime), line);
     fflush(stdout);
     child->pid = 0;
     return status == 0;

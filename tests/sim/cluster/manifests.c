@@ -1,5 +1,6 @@
 #include "manifests.h"
 
+#include "catalogs.h"
 #include "cluster.h"
 
 #include "tide/base/assert.h"
@@ -50,9 +51,10 @@ static void put_block(struct tide_map *list, const History__Block *message)
     snprintf(block->key, sizeof(block->key), "%s/%s", bucket_names[block->bucket], target.text);
 }
 
-static void apply_changes(struct tide_map *list, ProtobufCBinaryData bytes,
+static void apply_changes(struct newest_manifest *newest, bool is_marked, ProtobufCBinaryData bytes,
                           struct tide_arena *arena)
 {
+    struct tide_map *list = is_marked ? &newest->marked : &newest->live;
     enum tide_err err;
     const History__Changes *changes =
         tide_proto_read(&history__changes__descriptor, tide_proto_slice(bytes), arena, &err);
@@ -70,6 +72,12 @@ static void apply_changes(struct tide_map *list, ProtobufCBinaryData bytes,
         tide_map_remove(list, &block->node);
         tide_mem_free(block);
     }
+    for (size_t i = 0; i < changes->n_tombstones; i++)
+        newest->tombstones_hash +=
+            catalogs_hash_tombstone(changes->tombstones[i]->tombstone->index, is_marked);
+    for (size_t i = 0; i < changes->n_removed_tombstones; i++)
+        newest->tombstones_hash -= catalogs_hash_tombstone(
+            catalogs_tombstone_index(changes->removed_tombstones[i]), is_marked);
 }
 
 /* A process that is one level behind could not read a manifest of the last level. */
@@ -81,8 +89,8 @@ static void check_level(const History__Manifest *manifest, const char *key)
                      sim_machines[i].name);
 }
 
-static void note_children(struct newest_manifest *newest, const History__Manifest *snapshot,
-                          struct tide_arena *arena)
+static void note_description(struct newest_manifest *newest, const History__Manifest *snapshot,
+                             struct tide_arena *arena)
 {
     enum tide_err err;
     const History__Description *description = tide_proto_read(
@@ -90,6 +98,7 @@ static void note_children(struct newest_manifest *newest, const History__Manifes
 
     if (description == NULL)
         sim_fail("the description in a manifest is malformed");
+    newest->range_hash = catalogs_hash_range(description->range->first, description->range->last);
     memset(newest->is_child, 0, sizeof(newest->is_child));
     TIDE_ASSERT(description->initial_shards + description->n_splits <= MANIFEST_SHARDS_MAX);
     for (size_t i = 0; i < description->n_splits; i++)
@@ -110,9 +119,9 @@ static void apply(struct newest_manifest *newest, const struct sim_object *objec
         sim_fail("%s is malformed", object->key);
     check_level(manifest, object->key);
     if (manifest->description.len > 0)
-        note_children(newest, manifest, arena);
-    apply_changes(&newest->live, manifest->live, arena);
-    apply_changes(&newest->marked, manifest->marked, arena);
+        note_description(newest, manifest, arena);
+    apply_changes(newest, false, manifest->live, arena);
+    apply_changes(newest, true, manifest->marked, arena);
     tide_arena_free(arena);
 }
 
@@ -126,6 +135,7 @@ static void read_chain(struct newest_manifest *newest, struct manifest_id last)
         sim_fail("the newest chain of shard %u in the %s bucket lacks manifest %" PRIu64, id.shard,
                  bucket_names[id.bucket], id.number);
     newest->snapshot_number = id.number;
+    newest->tombstones_hash = 0;
     tide_map_clear(&newest->live, tide_mem_free);
     tide_map_clear(&newest->marked, tide_mem_free);
     apply(newest, find(id, "snapshot"));
@@ -148,6 +158,21 @@ bool manifests_note(struct manifest_id id)
         read_chain(newest, id);
     newest->id = id;
     return true;
+}
+
+static uint64_t hash_of_blocks(struct tide_map *list)
+{
+    uint64_t sum = 0;
+
+    TIDE_MAP_EACH (struct listed_block, block, list)
+        sum += catalogs_hash_block(block->node.key, block->index, block->state);
+    return sum;
+}
+
+uint64_t manifests_fingerprint(struct newest_manifest *newest)
+{
+    return newest->range_hash + newest->tombstones_hash + hash_of_blocks(&newest->live) +
+           hash_of_blocks(&newest->marked);
 }
 
 bool manifests_cover(enum bucket bucket, const struct listed_block *block)

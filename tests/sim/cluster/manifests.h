@@ -31,8 +31,9 @@ struct manifest_id {
 struct newest_manifest {
     struct manifest_id id; /* The number is 0 if the shard has none. */
     uint64_t snapshot_number;
-    struct tide_map live, marked;       /* struct listed_block */
-    bool is_child[MANIFEST_SHARDS_MAX]; /* By shard: a split has given it keys of this one. */
+    struct tide_map live, marked;         /* struct listed_block */
+    uint64_t range_hash, tombstones_hash; /* These are parts of its fingerprint. */
+    bool is_child[MANIFEST_SHARDS_MAX];   /* By shard: a split has given it keys of this one. */
 };
 extern struct newest_manifest newest_manifests[BUCKETS][MANIFEST_SHARDS_MAX];
 
@@ -41,6 +42,8 @@ bool manifests_parse_key(const char *key, struct manifest_id *out);
 /* Takes note of a manifest that was written, and returns whether it has become the newest. Fails
  * the run if a part of its chain is missing. */
 bool manifests_note(struct manifest_id id);
+/* Returns the fingerprint of the catalog that a manifest describes: see catalogs.h. */
+uint64_t manifests_fingerprint(struct newest_manifest *newest);
 /* Returns the lowest state in which the newest manifests list the object of a block. */
 enum block_state manifests_state_of(const char *key);
 /* Returns whether a manifest in a bucket speaks for a block. Hot blocks are deleted whatever the

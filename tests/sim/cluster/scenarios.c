@@ -1,6 +1,6 @@
 #include "scenarios.h"
 
-#include "busy_heads.h"
+#include "busy.h"
 #include "cluster.h"
 #include "corruption.h"
 #include "crash_points.h"
@@ -340,21 +340,23 @@ static void ninety_days(void)
 }
 
 const struct scenario scenarios[] = {
-    {"single-faults", single_faults, .weight = 6},
+    {"single-faults", single_faults, .weight = 4},
     {"many-faults", many_faults, .weight = 6},
     {"rolling-replacement", rolling_replacement, .weight = 1},
     {"retention", retention, .weight = 1},
-    {"busy-heads", busy_heads_run, .weight = 8},
+    {"busy-heads", busy_heads_run, .weight = 10},
+    {"busy-splits", busy_splits_run, .weight = 12},
+    {"busy-references", busy_references_run, .weight = 8},
     {"crash-points", crash_points_run, .weight = 6},
     {"stale-reads", stale_reads_run, .weight = 2},
     {"corruption", corruption_run, .weight = 4},
-    {"settings", settings_run, .weight = 2},
+    {"settings", settings_run, .weight = 1},
     {"history", history_ordinary, .weight = 5},
     {"all-disks-lost", history_all_disks_lost, .weight = 5},
     {"rollback", history_rollback, .weight = 5},
-    {"clone", history_clone, .weight = 4},
+    {"clone", history_clone, .weight = 2},
     {"recover", history_recover, .weight = 4},
-    {"upgrade", history_upgrade, .weight = 3},
+    {"upgrade", history_upgrade, .weight = 2},
     {"slow-disks", timing_slow_disks, .has_real_sizes = true},
     {"rolling-restart", timing_rolling_restart, .has_real_sizes = true},
     {"bucket-reads", timing_bucket_reads, .has_real_sizes = true},

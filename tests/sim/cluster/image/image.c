@@ -1,4 +1,4 @@
-/* The only code that is added to the program. */
+/* Describes an image to the simulated operating system. */
 #include "image.h"
 
 #include "tide/base/knobs.h"
@@ -6,12 +6,15 @@
 #include <raft.h>
 
 int main(int argc, char **argv);
+extern const char image_code[], image_code_end[];
 extern char image_data[], image_data_end[];
 extern void (*image_constructors[])(void), (*image_constructors_end[])(void);
 
 static const struct sim_image image = {.main = main,
                                        .proxy_open = tide__rpc_proxy_open,
                                        .knobs = &tide_knobs,
+                                       .code = image_code,
+                                       .code_end = image_code_end,
                                        .data = image_data,
                                        .data_end = image_data_end,
                                        .constructors = image_constructors,

@@ -1,14 +1,14 @@
 #!/bin/sh
 # Usage: link.sh OUTPUT OS_ARCHIVE INPUT...
 # Links the program's objects and archives into an image without global symbols, and writes one copy of it for each simulated machine.
-# The image calls __wrap_NAME in place of NAME wherever OS_ARCHIVE or the first input defines that.
+# The image calls __wrap_NAME in place of NAME wherever OS_ARCHIVE or one of the first two inputs defines that.
 set -eu
 output=$1
 os=$2
 shift 2
 copies=11 # SIM_MACHINES_MAX
 
-nm --defined-only "$os" "$1" | sed -n 's/.* T __wrap_/--wrap=/p' >"$output.options"
+nm --defined-only "$os" "$1" "$2" | sed -n 's/.* T __wrap_/--wrap=/p' >"$output.options"
 ld.bfd -r --strip-debug --force-group-allocation -T "$(dirname "$0")/image.ld" "@$output.options" -o "$output.image" --start-group "$@" --end-group
 if nm --undefined-only "$output.image" | grep -q ' grpc_'; then
     echo "link.sh: the program calls a function of libcommon/network/rpc that tests/sim/cluster/os does not replace" >&2

@@ -11,17 +11,30 @@ struct change {
     char name[];
 };
 
-static struct disk disks[SIM_MACHINES_MAX];
+static struct disk disks[SIM_MACHINES_MAX], observation_disk;
 
-struct disk *disk_of(const struct sim_machine *machine)
+static struct disk *with_root(struct disk *disk)
 {
-    struct disk *disk = &disks[machine - sim_machines];
-
     if (disk->root == NULL) {
         disk->root = inode_new(disk, true);
         disk->root->links = 1;
     }
     return disk;
+}
+
+struct disk *disk_of(const struct sim_machine *machine)
+{
+    return with_root(&disks[machine - sim_machines]);
+}
+
+struct disk *disk_of_running_thread(void)
+{
+    return os_is_observing() ? with_root(&observation_disk) : disk_of(os_process->machine);
+}
+
+void os_observation_disk_sync(void)
+{
+    inode_sync(with_root(&observation_disk)->root);
 }
 
 int64_t disk_usage(const struct disk *disk, enum sim_resource resource)
@@ -158,7 +171,8 @@ void directory_set(struct inode *directory, const char *name, struct inode *inod
                    bool is_continuation)
 {
     struct change *change = os_new(sizeof(*change) + strlen(name) + 1);
-    struct sim_machine *machine = os_process == NULL ? NULL : os_process->machine;
+    struct sim_machine *machine =
+        os_process == NULL || os_is_observing() ? NULL : os_process->machine;
 
     if (machine != NULL && machine->pauses_after != NULL && !machine->is_paused)
         machine->is_paused = machine->pauses_after(name, inode == NULL);

@@ -32,6 +32,7 @@ struct disk {
 };
 
 struct disk *disk_of(const struct sim_machine *machine);
+struct disk *disk_of_running_thread(void);
 int64_t disk_usage(const struct disk *disk, enum sim_resource resource);
 /* Undoes a random part of what is not durable. No file may be open. */
 void disk_lose_power(struct disk *disk);

@@ -22,6 +22,8 @@ bool disk_admits_change(bool needs_space)
 {
     const struct sim_machine *machine = os_process->machine;
 
+    if (os_is_observing())
+        return true;
     os_preempt();
     while (machine->disk_fault == SIM_DISK_FROZEN)
         sim_sleep(FAULT_POLL_US);

@@ -55,14 +55,13 @@ struct sim_machine {
     bool is_stuck;    /* The threads of Raft groups block. */
     uint32_t cut_off; /* Bit i: no packets pass between this machine and sim_machines[i]. */
     enum sim_disk_fault disk_fault;
-    /* If not 0, it chooses a third of the directories. A thread that creates a file in one of them
-     * waits until this changes. So some background work stands still, while the rest goes on. */
-    uint64_t stalled_directories;
     enum sim_s3_fault s3_fault;
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
     int64_t link_delay_us;   /* A further delay of each packet to and from other machines. */
     uint32_t nearby;         /* Bit i: that delay spares the packets to and from sim_machines[i]. */
+    const char *slow_method; /* NULL, or a part of the names of some methods of RPC. */
+    int64_t method_delay_us; /* A further delay of each of their packets to and from here. */
     int64_t wake_delay_us;   /* A thread that is woken waits so long for a processor. */
     int64_t ballast_bytes;   /* The process sees this as resident memory, besides its heap. */
     int64_t clock_offset_us; /* The wall clock is off by so much. */
@@ -91,6 +90,25 @@ bool sim_one_in(int64_t count);
 void sim_log(const char *format, ...) TIDE_PRINTF(1, 2);
 /* Prints why the run has failed, and aborts. */
 _Noreturn void sim_fail(const char *format, ...) TIDE_PRINTF(1, 2);
+
+/* ---- Observations ---- */
+
+/* Between these two calls, a thread of a process checks the program and does not belong to it. It
+ * takes no time, is not preempted, and has a disk of its own that knows no faults. */
+void sim_begin_observation(void);
+void sim_end_observation(void);
+/* Returns the machine of the running thread, which belongs to a process. */
+const struct sim_machine *sim_running_machine(void);
+
+/* ---- Stalls ---- */
+
+/* Lets one in `rarity` of the places at which the program locks or uses a file be slow. Call it
+ * before processes start, because frequent places are spared. */
+void sim_choose_slow_places(int64_t rarity);
+/* Makes threads wait at the slow places for up to this time. 0 ends that, and all stalls. */
+void sim_set_stalls(int64_t duration_us_max);
+/* Returns when the next stall begins, with its duration, or with 0 at the deadline. */
+int64_t sim_await_stall(int64_t deadline_us);
 
 /* ---- Machines ---- */
 

@@ -86,6 +86,10 @@ void os_wake_one(struct tide_list *queue);
 void os_wake_all(struct tide_list *queue);
 /* Sometimes lets other threads run. */
 void os_preempt(void);
+/* Returns whether the running thread has called sim_begin_observation(). */
+bool os_is_observing(void);
+/* Returns whether some bytes are on the stack of the running thread. */
+bool os_is_on_stack(const void *address, size_t bytes);
 
 /* The processor time of a thread. */
 struct thread_time {
@@ -105,6 +109,11 @@ void os_compute(int64_t duration_ns);
 /* Waits for the time that this work takes, once that has added up. */
 void os_pay_for_computation(void);
 
+/* ---- stalls.c ---- */
+
+/* Waits if the running thread is at a slow place. */
+void os_stall_if_slow(void);
+
 /* ---- process.c ---- */
 
 struct process *os_process_of(const struct sim_machine *machine);
@@ -120,8 +129,10 @@ void *sim_calloc(size_t count, size_t bytes_each);
 void sim_free(void *memory);
 void os_heap_release(struct process *process);
 
-/* ---- file.c, socket.c, rpc_stream.c ---- */
+/* ---- disk.c, file.c, socket.c, rpc_stream.c ---- */
 
+/* Frees the files that observations have removed. */
+void os_observation_disk_sync(void);
 int os_descriptor_new(struct descriptor descriptor);
 /* Fails the run if fd is not open. */
 struct descriptor *os_descriptor(int fd);

@@ -1,8 +1,6 @@
 /* The system calls on paths and directories. The working directory is the root. */
 #include "disk_private.h"
 
-#include "tide/base/hash.h"
-
 #include <dirent.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -23,7 +21,7 @@ struct location {
 /* The result is valid until other threads run. */
 static struct location locate(int at, const char *path)
 {
-    struct location found = {.inode = at == AT_FDCWD ? disk_of(os_process->machine)->root
+    struct location found = {.inode = at == AT_FDCWD ? disk_of_running_thread()->root
                                                      : os_descriptor(at)->inode};
 
     for (size_t len; *(path += strspn(path, "/")) != '\0'; path += len) {
@@ -85,25 +83,12 @@ static void sim_globfree(glob_t *found)
 }
 REPLACE(globfree);
 
-static void wait_while_stalled(const char *path)
-{
-    const uint64_t *choice = &os_process->machine->stalled_directories;
-    const char *slash = strrchr(path, '/');
-    const struct tide_slice directory = {(const uint8_t *)path,
-                                         slash == NULL ? 0 : (size_t)(slash - path)};
-
-    while (*choice != 0 && tide_hash64(directory, *choice) % 3 == 0)
-        sim_sleep(10 * SIM_MS);
-}
-
 static int sim_open(const char *path, int flags, ...)
 {
     struct location file;
 
     TIDE_ASSERT((flags & (O_APPEND | O_DSYNC)) == 0);
     os_preempt();
-    if ((flags & O_CREAT) != 0)
-        wait_while_stalled(path);
     if ((flags & (O_CREAT | O_TRUNC)) != 0 && !disk_admits_change(false))
         return -1;
     file = locate(AT_FDCWD, path);

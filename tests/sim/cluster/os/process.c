@@ -31,6 +31,11 @@ struct process *os_process_of(const struct sim_machine *machine)
     return &processes[machine - sim_machines];
 }
 
+const struct sim_machine *sim_running_machine(void)
+{
+    return os_process->machine;
+}
+
 int64_t sim_usage(const struct sim_machine *machine, enum sim_resource resource)
 {
     if (resource == SIM_DISK_BYTES || resource == SIM_INODES)

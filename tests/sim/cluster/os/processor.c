@@ -22,7 +22,8 @@ void sim_set_processor_slowness(int64_t factor)
 
 void os_compute(int64_t duration_ns)
 {
-    os_thread_time(os_thread)->owed_ns += duration_ns * slowness;
+    if (!os_is_observing())
+        os_thread_time(os_thread)->owed_ns += duration_ns * slowness;
 }
 
 void os_pay_for_computation(void)

@@ -118,11 +118,23 @@ static void drop_all(struct tide_list *packets)
     *packets = (struct tide_list){0};
 }
 
+/* Returns the delay that the machine of one side adds to the packets of a stream. */
+static int64_t method_delay_us(struct tide_rpc_stream *side)
+{
+    const struct sim_machine *machine = side->env == NULL ? NULL : machine_of(side->env);
+
+    if (machine == NULL || machine->slow_method == NULL ||
+        strstr(client_of(side)->method_name, machine->slow_method) == NULL)
+        return 0;
+    return machine->method_delay_us;
+}
+
 static void transmit(struct tide_rpc_stream *stream, struct packet *packet)
 {
     struct tide_rpc_stream *peer = stream->peer;
     const struct packet *last = (void *)peer->inbox.last;
-    const int64_t earliest_us = sim_now() + link_delay_us(stream->env, peer->env);
+    const int64_t earliest_us = sim_now() + link_delay_us(stream->env, peer->env) +
+                                method_delay_us(stream) + method_delay_us(peer);
 
     if (peer->is_closed) {
         free(packet);

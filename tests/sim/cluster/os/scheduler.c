@@ -30,7 +30,7 @@ struct thread {
     enum { UNUSED, RUNNABLE, WAITING, ENDED } state;
     int64_t deadline_us;
     int64_t timer_us; /* A timer will look at deadline_us at this time, if it is in the future. */
-    bool has_begun, has_timed_out;
+    bool has_begun, has_timed_out, is_observing;
     struct process *process;
     struct thread_time time;
     void *locals; /* Its thread-local variables, while another thread runs. */
@@ -248,12 +248,33 @@ void sim_sleep(int64_t duration_us)
 
 void os_preempt(void)
 {
+    if (os_thread->is_observing)
+        return;
     os_compute(STEP_NS);
     os_pay_for_computation();
+    os_stall_if_slow();
     if (--until_preempt > 0 && (os_process == NULL || !os_process->machine->is_paused))
         return;
     until_preempt = sim_between(1, 2 * preempt_interval);
     sim_sleep(sim_one_in(16) ? sim_between(0, 10 * SIM_MS) : 0);
+}
+
+/* ---- Observations ---- */
+
+void sim_begin_observation(void)
+{
+    os_thread->is_observing = true;
+}
+
+void sim_end_observation(void)
+{
+    os_thread->is_observing = false;
+    os_observation_disk_sync();
+}
+
+bool os_is_observing(void)
+{
+    return os_thread->is_observing;
 }
 
 /* ---- Threads ---- */
@@ -273,7 +294,7 @@ struct thread *os_thread_new(struct process *process, void *(*function)(void *),
         thread->locals = os_new(locals_bytes);
     }
     memcpy(thread->locals, initial_locals, locals_bytes);
-    thread->has_begun = false;
+    thread->has_begun = thread->is_observing = false;
     thread->time = (struct thread_time){0};
     thread->process = process;
     thread->function = function;
@@ -287,6 +308,13 @@ struct thread *os_thread_new(struct process *process, void *(*function)(void *),
 struct thread_time *os_thread_time(struct thread *thread)
 {
     return &thread->time;
+}
+
+bool os_is_on_stack(const void *address, size_t bytes)
+{
+    const uintptr_t offset = (uintptr_t)address - (uintptr_t)os_thread->stack;
+
+    return offset >= GUARD_BYTES && offset <= STACK_BYTES - bytes;
 }
 
 int os_thread_clock(const struct thread *thread)
