@@ -1,5 +1,7 @@
 /* Peers that are stopped, killed or idle. They are processes of their own, forked before gRPC
  * starts. */
+#define _DEFAULT_SOURCE /* syscall(), MAP_ANONYMOUS */
+#include "support_clock.h"
 #include "support_rpc.h"
 
 #include "tide/base/assert.h"
@@ -21,27 +23,64 @@
 #define NOTICE_MS 2500
 #define SERVER_NOTICE_MS 4500
 #define SLACK_MS 15000
-#define TRIES_MAX 10
+#define IDLE_MS 6000 /* This is longer than either side waits for a sign of life. */
 
 struct process {
     pid_t pid;
-    int to;   /* Write ports here. */
-    int from; /* Read ports here. */
+    int to;          /* Write ports here. */
+    int from;        /* Read ports here. */
+    bool is_running; /* It is in answer_ticks(), and the clock waits for it. */
 };
 
 static struct process server; /* Runs a rig. */
 static struct process client; /* Opens a stream to the given port. */
 static struct rig rig;        /* Ours: its channel leads to the other process. */
 
+/* Guards is_running, and the pipes of a process for which that is set. */
+static pthread_mutex_t ticks_lock = PTHREAD_MUTEX_INITIALIZER;
+
+/* Shows that this process is not halted, until the test ends. */
+static void answer_ticks(int in, int out)
+{
+    char tick;
+
+    while (read(in, &tick, 1) == 1 && write(out, &tick, 1) == 1)
+        continue;
+    _exit(0);
+}
+
+static void await_tick_locked(const struct process *process)
+{
+    char tick = 0;
+
+    if (!process->is_running)
+        return;
+    TIDE_ASSERT(write(process->to, &tick, 1) == 1);
+    TIDE_ASSERT(read(process->from, &tick, 1) == 1);
+}
+
+static void await_processes(void)
+{
+    pthread_mutex_lock(&ticks_lock);
+    await_tick_locked(&server);
+    await_tick_locked(&client);
+    pthread_mutex_unlock(&ticks_lock);
+}
+
+static void set_running(struct process *process, bool is_running)
+{
+    pthread_mutex_lock(&ticks_lock);
+    process->is_running = is_running;
+    pthread_mutex_unlock(&ticks_lock);
+}
+
 static void serve(int in, int out)
 {
     struct rig theirs;
-    uint16_t again;
 
     rig_start(&theirs, &(struct tide_rpc_options){.pollers = 1});
     TIDE_ASSERT(write(out, &theirs.port, sizeof(theirs.port)) == sizeof(theirs.port));
-    (void)!read(in, &again, sizeof(again)); /* Until the test ends. */
-    _exit(0);
+    answer_ticks(in, out);
 }
 
 static void visit(int in, int out)
@@ -51,15 +90,13 @@ static void visit(int in, int out)
     char address[64];
     uint16_t port;
 
-    (void)out;
     if (read(in, &port, sizeof(port)) != sizeof(port))
         _exit(1);
     snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)port);
     TIDE_ASSERT(tide_rpc_env_new(&(struct tide_rpc_options){0}, &theirs.env, NULL) == TIDE_OK);
     TIDE_ASSERT(tide_rpc_channel_new(theirs.env, address, &theirs.channel) == TIDE_OK);
     rig_client_open(&stream, &theirs, "/test.Rig/Sink", 0);
-    (void)!read(in, &port, sizeof(port));
-    _exit(0);
+    answer_ticks(in, out);
 }
 
 static void start_process(struct process *process, void (*run)(int in, int out))
@@ -85,6 +122,7 @@ static void start_process(struct process *process, void (*run)(int in, int out))
 
 static void end_process(struct process *process)
 {
+    set_running(process, false);
     if (process->pid > 0) {
         kill(process->pid, SIGKILL);
         waitpid(process->pid, NULL, 0);
@@ -96,10 +134,11 @@ static void end_process(struct process *process)
 
 /* Stops a process, and waits until all its threads have stopped. They go on responding briefly
  * after kill() has returned. */
-static void suspend(const struct process *process)
+static void suspend(struct process *process)
 {
     int status;
 
+    set_running(process, false);
     assert_int_equal(kill(process->pid, SIGSTOP), 0);
     assert_int_equal(waitpid(process->pid, &status, WUNTRACED), process->pid);
     assert_true(WIFSTOPPED(status));
@@ -109,6 +148,7 @@ static void suspend(const struct process *process)
 static int resume_server(void **state)
 {
     (void)state;
+    set_running(&server, true);
     return kill(server.pid, SIGCONT);
 }
 
@@ -118,9 +158,12 @@ static int start(void **state)
     uint16_t port;
 
     (void)state;
+    rig_clock_init();
     start_process(&client, visit);
     start_process(&server, serve);
     TIDE_ASSERT(read(server.from, &port, sizeof(port)) == sizeof(port));
+    set_running(&server, true);
+    rig_clock_run(await_processes);
     rig_start(&rig, &(struct tide_rpc_options){.pollers = 2});
     tide_rpc_channel_free(rig.channel);
     snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)port);
@@ -179,37 +222,28 @@ static void deinit_both(struct rig_client streams[2])
     }
 }
 
-/* Opens a stream over gRPC and a TCP one, and waits for an echo on both after idle_ms.
- *
- * The system may halt one of the processes for longer than its peer waits. Then the peer rightly
- * closes the streams, so others are opened. Streams that never last are a fault. */
-static void open_both(struct rig_client streams[2], int idle_ms)
+/* Opens a stream over gRPC and a TCP one, and waits for an echo on both. */
+static void open_both(struct rig_client streams[2])
 {
-    for (int tries = 0;; tries++) {
-        bool last = true;
-
-        assert_in_range(tries, 0, TRIES_MAX - 1);
-        for (int i = 0; i < 2; i++) {
-            rig.tcp = i == 1;
-            rig_client_open(&streams[i], &rig, "/test.Rig/Echoes", 0);
-            last = echoes(&streams[i], "one") && last;
-        }
-        if (last && idle_ms > 0)
-            rig_sleep_ms(idle_ms);
-        for (int i = 0; i < 2; i++)
-            last = echoes(&streams[i], "two") && last;
-        if (last)
-            return;
-        deinit_both(streams);
+    for (int i = 0; i < 2; i++) {
+        rig.tcp = i == 1;
+        rig_client_open(&streams[i], &rig, "/test.Rig/Echoes", 0);
+        assert_true(echoes(&streams[i], "one"));
     }
 }
 
 static void test_peer__idle_streams_stay(void **state)
 {
     struct rig_client streams[2];
+    int64_t until_ms;
 
     (void)state;
-    open_both(streams, 6000);
+    open_both(streams);
+    until_ms = tide_clock_mono_ms() + IDLE_MS;
+    while (tide_clock_mono_ms() < until_ms)
+        rig_sleep_ms(RIG_TICK_MS);
+    for (int i = 0; i < 2; i++)
+        assert_true(echoes(&streams[i], "two"));
     deinit_both(streams);
 }
 
@@ -221,7 +255,7 @@ static void test_peer__a_stopped_server_is_noticed_and_found_again(void **state)
 
     (void)state;
     until_it_answers_ms();
-    open_both(streams, 0);
+    open_both(streams);
     suspend(&server);
     before = tide_clock_mono_ms();
     rig_client_open(&streams[2], &rig, "/test.Rig/Echoes", 0); /* It has no ticket. */
@@ -236,7 +270,7 @@ static void test_peer__a_stopped_server_is_noticed_and_found_again(void **state)
     assert_int_equal(rig_call(&rig, "/test.Rig/Echo", TIDE_SLICE("x"), 60000, &response, NULL),
                      TIDE_ERR_UNAVAILABLE);
     assert_true(tide_clock_mono_ms() - before < NOTICE_MS + SLACK_MS);
-    kill(server.pid, SIGCONT);
+    assert_int_equal(resume_server(NULL), 0);
     assert_true(until_it_answers_ms() < 4500 + SLACK_MS);
 }
 
@@ -246,6 +280,7 @@ static void test_peer__a_stopped_client_is_noticed(void **state)
 
     (void)state;
     assert_int_equal(write(client.to, &rig.port, sizeof(rig.port)), sizeof(rig.port));
+    set_running(&client, true);
     pthread_mutex_lock(&rig.gate.lock);
     while (rig.sink_open == 0)
         rig_gate_wait(&rig.gate);
@@ -263,7 +298,7 @@ static void test_peer__a_killed_server_is_noticed_at_once(void **state)
 
     (void)state;
     until_it_answers_ms();
-    open_both(streams, 0);
+    open_both(streams);
     end_process(&server);
     for (int i = 0; i < 2; i++) {
         bool is_closed = false;

@@ -1,5 +1,7 @@
 /* Which clients get a TCP stream, and how the others are refused. test_stream.c tests messages
  * on TCP streams. */
+#define _DEFAULT_SOURCE /* syscall(), MAP_ANONYMOUS */
+#include "support_clock.h"
 #include "support_rpc.h"
 #include "tcp/tcp_private.h"
 
@@ -126,9 +128,7 @@ static void test_tcp__unfinished_messages_have_a_common_limit(void **state)
     for (int i = 0; i < STREAMS; i++)
         echoed += finish(fds[i]);
     assert_in_range(echoed, 0, STREAMS - 1);
-    /* The memory is free again. A pause of this process may end a stream, too. */
-    for (int tries = 0; !finish(send_unfinished(&rig, MESSAGE_BYTES)); tries++)
-        assert_in_range(tries, 0, 10);
+    assert_true(finish(send_unfinished(&rig, MESSAGE_BYTES))); /* The memory is free again. */
     rig_stop(&rig);
 }
 
@@ -292,11 +292,8 @@ static void test_tcp__a_link_comes_back_from_gRPC(void **state)
     for (int pauses = 0; !(owner.answered && link.tcp); pauses++) {
         assert_in_range(pauses, 0, 60000);
         (void)tide_rpc_link_open(&link);
-        if (!link.tcp) {
-            link.probe_ms = 0; /* A busy machine may let a probe fail. */
-            if (owner.answered)
-                atomic_store(&tide__tcp_route(rig.channel)->blocked_ms, 0);
-        }
+        if (!link.tcp && owner.answered)
+            atomic_store(&tide__tcp_route(rig.channel)->blocked_ms, 0);
         pthread_mutex_unlock(&owner.gate.lock);
         rig_sleep_ms(1);
         pthread_mutex_lock(&owner.gate.lock);
@@ -503,5 +500,7 @@ int main(void)
         cmocka_unit_test(test_tcp__a_failed_client_sends_nothing_more),
     };
 
+    rig_clock_init();
+    rig_clock_run(NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
