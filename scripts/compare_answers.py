@@ -29,10 +29,26 @@ PANELS = [
     ("CPU by mode", "sum by (mode) (rate(node_cpu_seconds_total[20s]))"),
 ]
 JOBS = {"prometheus", "node", "tidemark"}
-# Samples older than this have usually been sent, because Prometheus' queue sends at least every second.
+# The panels read these series, in a window of 20 s.
+INPUTS = [
+    "up",
+    "prometheus_http_requests_total",
+    "prometheus_http_request_duration_seconds_bucket",
+    "node_cpu_seconds_total",
+]
+# The results are compared for a time that is so long ago.
 SETTLE_SECONDS = 5
-# On a busy machine they may be late, so the results are compared again for so long.
-TRY_SECONDS = 60
+# This has the targets whose scrapes must give the same results at its time. Its lines say, in this order:
+# - Prometheus does not send the samples of its first seconds, so they must lie before the window.
+# - A later scrape is stored, so Prometheus has all of the window.
+# - A rate needs two samples.
+# - Prometheus 2 extrapolates differently from Prometheus 3 and Tidemark if a window begins with a gap.
+# - Only Prometheus 2 includes a sample exactly at the left border of a window.
+STEADY = """count_over_time(up[30s]) >= 25
+    and count_over_time(up[5s] offset -5s)
+    and sum_over_time(up[19s]) >= 2
+    and sum_over_time(up[1s] offset 19s) >= 1
+    unless count_over_time(up[1ms] offset 20s)"""
 
 
 def ask(base, query, at):
@@ -57,8 +73,7 @@ def cause_an_error(prometheus):
 
 
 def wait_for_samples(tidemark, prometheus, seconds):
-    """Waits until both have samples of all three targets for longer than the longest window. Prometheus does not send
-    the samples of its first seconds, so a window that includes them would differ."""
+    """Waits until both have steady samples of all three targets at some time, and returns that time."""
     deadline = time.monotonic() + seconds
     reason = "nothing was tried"
     while time.monotonic() < deadline:
@@ -66,7 +81,7 @@ def wait_for_samples(tidemark, prometheus, seconds):
             at = time.time() - SETTLE_SECONDS
             cause_an_error(prometheus)
             for base in (prometheus, tidemark):
-                found = ask(base, "count_over_time(up[30s]) >= 25", at)
+                found = ask(base, STEADY, at)
                 if {json.loads(k)["job"] for k in found} != JOBS:
                     reason = "%s has no steady samples of %s yet" % (
                         base,
@@ -74,11 +89,23 @@ def wait_for_samples(tidemark, prometheus, seconds):
                     )
                     break
             else:
-                return
+                return at
         except (OSError, ValueError, KeyError) as err:
             reason = str(err)
         time.sleep(0.5)
     sys.exit("compare_answers: gave up after %d s: %s" % (seconds, reason))
+
+
+def wait_for_arrival(tidemark, prometheus, at, seconds):
+    """Waits until Tidemark has received as many samples of the window as Prometheus has. The queues of remote write
+    do not keep the order of different series."""
+    deadline = time.monotonic() + seconds
+    for name in INPUTS:
+        query = "sum(count_over_time(%s[20s]))" % name
+        while sum(ask(tidemark, query, at).values()) < sum(ask(prometheus, query, at).values()):
+            if time.monotonic() >= deadline:
+                sys.exit("compare_answers: gave up after %d s: Tidemark lacks samples of %s" % (seconds, name))
+            time.sleep(0.5)
 
 
 def compare(tidemark, prometheus, at):
@@ -103,16 +130,10 @@ def main():
 
     print("== Waiting for samples of all three targets in Prometheus and Tidemark")
     sys.stdout.flush()
-    wait_for_samples(args.tidemark, args.prometheus, args.wait)
-    # Prometheus 2 includes a sample exactly at the left border of a window; Prometheus 3 and Tidemark do not. Each
-    # attempt is for a different time, which excludes this cause of a difference, and for one that is longer ago.
-    begin, good = time.time(), False
-    while not good and time.time() < begin + TRY_SECONDS:
-        late = time.time() - begin
-        answers = compare(args.tidemark, args.prometheus, begin - SETTLE_SECONDS + late / 2)
-        good = all(same(ours, theirs) and ours for _, _, ours, theirs in answers)
-        if not good:
-            time.sleep(1)
+    at = wait_for_samples(args.tidemark, args.prometheus, args.wait)
+    wait_for_arrival(args.tidemark, args.prometheus, at, args.wait)
+    answers = compare(args.tidemark, args.prometheus, at)
+    good = all(same(ours, theirs) and ours for _, _, ours, theirs in answers)
     show(answers)
     empty = [title for title, _, ours, _ in answers if not ours]
     if empty:
