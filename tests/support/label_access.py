@@ -3,7 +3,6 @@
 The reference is a store with only the visible data. Another store has the same, and hidden data of the same metrics,
 streams and traces. The program lists its routes, and each must refuse restricted users, or respond as the reference
 does. A route that filters needs requests in PROBES."""
-import functools
 import hashlib
 import json
 import os
@@ -19,17 +18,25 @@ from targets import Targets, targets_of, write_json
 from tidemark import Reply, Tidemark, field_bytes, field_varint, histogram, snappy, v1_metadata, v1_series
 from traces import CLIENT, ERROR, MS, S, SERVER, Event, Span
 from under_load import Retrying
-from waiting import answered, eventually, wait_until
+from waiting import answered, wait_until
 
 START = int(time.time()) // 60 * 60 - 1800
 END = START + 600
 OWN = [{"team": "a", "zone": "1"}, {"team": "a", "zone": "2"}, {"team": "b", "zone": "1"}, {"team": "b"}]
+SCRAPED = OWN[:2]  # These have a target.
 HIDDEN = [{"team": "secret", "zone": "1"}, {"team": "aa", "zone": "secret"}, {"zone": "1", "secret": "yes"}]
 # Both allow exactly OWN. The selectors of the second one overlap.
 POLICIES = {
     "ann": ['{team="a"}', '{team="b"}'],
     "bob": ['{team="a", zone="1"}', '{zone="1", team=~"a|b"}', '{team=~"[ab]"}'],
 }
+SERIES_OF_SCRAPE = [
+    "up",
+    "scrape_duration_seconds",
+    "scrape_samples_scraped",
+    "scrape_samples_post_metric_relabeling",
+    "scrape_series_added",
+]
 CONFIG = """query: {lookback_delta: 6h, max_fetched_series_per_query: 300}
 traces: {max_spans_per_trace: 20}
 span_metrics: {interval: 0s}
@@ -182,7 +189,9 @@ def rule_groups(with_hidden):
         {"alert": "Quiet", "expr": 'nothing{team="a"}', "labels": of_a},
         {"record": "fails", "expr": "secret_total * on () secret_total", "labels": of_a},
     ]
-    groups = [{"name": "own", "interval": "1s", "rules": rules}]
+    # The offset exceeds the longest delay that shards tell apart. Otherwise the alerts of a store would have the
+    # annotation `incomplete_data` if it happened to get the two halves of the old samples in consecutive periods.
+    groups = [{"name": "own", "interval": "1s", "query_offset": "40s", "rules": rules}]
     if with_hidden:
         rules.insert(0, {"alert": "Secret", "expr": "secret_total"})
         groups.append({"name": "a secret", "interval": "1s", "rules": [{"alert": "Secret", "expr": "vector(1)"}]})
@@ -195,7 +204,7 @@ def scrape_config(server, with_hidden):
         return {"job_name": name, "scrape_interval": "1s", "static_configs": groups, **more}
 
     hidden = [job("secret", HIDDEN), job("dropped", HIDDEN, relabel_configs=[{"action": "drop"}])]
-    return {"scrape_configs": [job("pods", OWN[:2])] + (hidden if with_hidden else [])}
+    return {"scrape_configs": [job("pods", SCRAPED)] + (hidden if with_hidden else [])}
 
 
 def write(node, half, with_hidden):
@@ -235,6 +244,26 @@ def owners(**params):
             data = without(reply.json()["data"], {"since", "samples", "newSeries", "activeSeriesDayAgo"})
             reply.body = json.dumps(data)
         return reply
+
+    probe.name = request.name
+    return probe
+
+
+def targets(**params):
+    """A stall fails a scrape, or moves a target to another scraper. So this waits until the own targets are up."""
+    request = get("/api/v1/targets", **params)
+
+    def is_undisturbed(reply, count):
+        own = [target for target in reply.json()["data"]["activeTargets"] if target["scrapePool"] == "pods"]
+        states = [(target["health"], target["lastError"]) for target in own]
+        return states == [("up", "")] * count and "warnings" not in reply.json()
+
+    def probe(node, headers):
+        count = 0 if "scrapePool" in params or headers.get("X-Scope-OrgID") == "empty" else len(SCRAPED)
+        return wait_until(
+            lambda: is_undisturbed(reply := request(node, headers), count) and reply,
+            lambda: request(node, headers).body,
+        )
 
     probe.name = request.name
     return probe
@@ -351,7 +380,7 @@ PROBES = {
     "/api/v1/status/ha_pairs": [get("/api/v1/status/ha_pairs", time=INSTANT)],
     "/api/v1/rules": [get("/api/v1/rules"), get("/api/v1/rules", group_limit=1, exclude_alerts="true")],
     "/api/v1/alerts": [get("/api/v1/alerts")],
-    "/api/v1/targets": [get("/api/v1/targets"), get("/api/v1/targets", scrapePool="secret")],
+    "/api/v1/targets": [targets(), targets(scrapePool="secret")],
     "/loki/api/v1/query": each("/loki/api/v1/query", "query", LOGQL_METRICS, time=INSTANT),
     "/loki/api/v1/query_range": each("/loki/api/v1/query_range", "query", LOGQL_METRICS, **STEPS)
     + each("/loki/api/v1/query_range", "query", [API, API + ' |= "secret"', '{zone="1"} | logfmt'], limit=9, **RANGE),
@@ -402,11 +431,8 @@ PROBES = {
     "/jaeger/api/v3/dependencies": [get("/jaeger/api/v3/dependencies", startTime=FIRST, endTime=LAST)],
 }
 
-# These show rules and scrapes, which may fail for a moment on a busy machine. Their comparison is repeated.
-LIVE = {"/api/v1/status/owners", "/api/v1/rules", "/api/v1/alerts", "/api/v1/targets"}
 # Fields that differ between any two processes: when they have done something, and their addresses.
-# An alert has `incomplete_data` if the test's samples were slow to arrive.
-VOLATILE = {"activeAt", "lastEvaluation", "lastScrape", "lastScrapeDuration", "scraper", "incomplete_data"}
+VOLATILE = {"activeAt", "lastEvaluation", "lastScrape", "lastScrapeDuration", "scraper"}
 # Fields that restricted users do not get, or get as 0, by the beginning of the path.
 WITHHELD = {
     "/api/v1/query": {"stats"},
@@ -469,12 +495,12 @@ class Stores(unittest.TestCase):
             alerts = retrying.get("/api/v1/alerts").json()["data"]["alerts"]
             return [
                 sum(alert["labels"]["alertname"] == "Lag" for alert in alerts),
-                stored('ALERTS{alertname="Lag"}'),
+                *(stored(name + '{alertname="Lag"}') for name in ("ALERTS", "ALERTS_FOR_STATE")),
                 sum(target["health"] == "up" for target in targets_of(retrying)) + 2,
-                stored('up{__replica__=""}') + 2,
+                *(stored(name + '{__replica__=""}') + 2 for name in SERIES_OF_SCRAPE),
             ]
 
-        wait_until(lambda: counts() == [owners] * 4, counts)
+        wait_until(lambda: set(counts()) == {owners}, counts)
 
     def routes(self, node, treatment):
         listed = node.get("/api/v1/status/routes").json()["data"]
@@ -515,8 +541,7 @@ class Stores(unittest.TestCase):
         reaches_visible = reaches_hidden = False
         for probe in PROBES[path]:
             with self.subTest(probe=probe.name, headers=restricted):
-                check = functools.partial(self.check_probe, node, probe, withheld, restricted, unrestricted)
-                visible, everything = eventually(check) if path in LIVE else check()
+                visible, everything = self.check_probe(node, probe, withheld, restricted, unrestricted)
                 if visible[0] == 200 and not reaches_visible:
                     nothing = probe(self.reference, bearer("root", X_Scope_OrgID="empty"))
                     reaches_visible = visible != content(nothing, withheld)
@@ -556,6 +581,7 @@ class Stores(unittest.TestCase):
             self.check_filters(node, bearer("bob"))
         for store, _ in stores:
             self.assertEqual(answered(lambda: store.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+            store.await_idle()
         with self.subTest(data="in blocks"):
             self.check_filters(node, bearer("ann"))
         for store, with_hidden in stores:
