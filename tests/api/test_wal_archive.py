@@ -15,6 +15,7 @@ import history
 import logs
 import tiers
 import traces
+from clocks import PASSED_TIME, Clock
 from object_store import KEYS, Proxy, Server, change_answer, say
 from tidemark import V2, Tidemark, histogram, v1_series, v2_request
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
@@ -325,14 +326,19 @@ class Lifecycle(Case):
         self.assertEqual(counts(self.replace(node), NOW_MS), (COUNT, 0, COUNT))
 
     def test_a_deletion_just_before_format_level_9_holds_for_it(self):
-        node = self.start()
+        """A process keeps the records of its first minute for the archive, so the level must rise within that."""
+        clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
+        node = self.start(env=clock.env)
         node.stop()
         with tarfile.open(pathlib.Path(__file__).parents[1] / "golden/0.3.0.tar.gz") as golden:
             pathlib.Path(node.data_dir, "format").write_bytes(golden.extractfile("golden/data/format").read())
-        pathlib.Path(node.config_path).write_text(self.config(RARELY) + "format_upgrade_delay: 3s\n")
+        pathlib.Path(node.config_path).write_text(self.config(RARELY) + "format_upgrade_delay: 30s\n")
         write(node.start().wait_for("/-/ready"), NOW_MS)
         write(node, NOW_MS + 5000)  # The series stay.
         admin(node, "tsdb/delete_series?match[]=m&end=%d" % (NOW_MS // 1000))
+        if "level 8" not in pathlib.Path(node.data_dir, "format").read_text():
+            self.skipTest("the machine has stalled for 30 s, so the deletion came too late")
+        clock.move(30)
         wait_until(lambda: "level 9" in pathlib.Path(node.data_dir, "format").read_text())
         node.await_idle()
         self.assertEqual(counts(self.replace(node), NOW_MS)[0], 0)
