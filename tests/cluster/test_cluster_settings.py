@@ -12,13 +12,22 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import wait_until
+from waiting import answered, wait_until
 
 HOUR_MS = 3600 * 1000
 
 
 def body(name, at_ms, series=20):
     return b"".join(v1_series({"__name__": name, "s": str(s)}, [(at_ms, float(s))]) for s in range(series))
+
+
+def write(node, request, tenant=None):
+    """Returns the final status. A stall of the machine causes elections, and so 503."""
+    return answered(lambda: node.write(request, tenant=tenant)).status
+
+
+def compact(node):
+    return answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true"))
 
 
 class Agree(unittest.TestCase):
@@ -49,10 +58,10 @@ class Agree(unittest.TestCase):
             f.write(text)
 
     def write(self, name, age_ms):
-        self.assertEqual(self.distributor.write(body(name, self.now_ms - age_ms)).status, 204)
+        self.assertEqual(write(self.distributor, body(name, self.now_ms - age_ms)), 204)
 
     def archive(self):
-        return self.querier.request("POST", "/api/v1/admin/compact?wait=true")
+        return compact(self.querier)
 
     def ask(self, path="/api/v1/query", **params):
         return self.querier.get(path, **params)
@@ -153,17 +162,15 @@ class Agree(unittest.TestCase):
             self.assertEqual(code, 1, (wrong, text))
             self.assertIn(told, text)
         self.assertIn("retention=30d\n", self.cluster.cli("set")[1])
-        self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status, 400)
+        self.assertEqual(write(self.distributor, body("ancient", self.now_ms - 40 * 24 * HOUR_MS)), 400)
         code, text = self.cluster.cli("set", "retention=60d", "limits.tenants.team.retention=1y")
         self.assertEqual(text, "limits.tenants.team.retention: unset -> 1y\nretention: 30d -> 60d\n")
         wait_until(
             lambda: self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status == 204,
             "the retention holds",
         )
-        self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS)).status, 400)
-        self.assertEqual(
-            self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS), tenant="team").status, 204
-        )
+        self.assertEqual(write(self.distributor, body("ancient", self.now_ms - 70 * 24 * HOUR_MS)), 400)
+        self.assertEqual(write(self.distributor, body("ancient", self.now_ms - 70 * 24 * HOUR_MS), tenant="team"), 204)
 
     def test_5_a_full_disk_and_a_lost_majority_are_told(self):
         left, *lost = self.cluster.ingesters
@@ -275,8 +282,8 @@ class FilesAreTheSource(unittest.TestCase):
     def test_4_another_store_waits_for_a_confirmation(self):
         node, store = self.nodes[0], os.path.join(self.cluster.dir, "store")
         old_ms = int(time.time() * 1000) - 12 * HOUR_MS
-        self.assertEqual(node.write(body("old", old_ms)).status, 204)
-        self.assertEqual(node.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        self.assertEqual(write(node, body("old", old_ms)), 204)
+        self.assertEqual(compact(node).status, 204)
         text, command = "retention: 4y\nblocks: {store: %s}\n" % store, "tidemark cluster set blocks.store=" + store
         code, said = self.cluster.cli("diff", self.file(text), check=False)
         self.assertEqual((code, command in said), (3, True), said)
@@ -299,7 +306,7 @@ class ScaleIn(unittest.TestCase):
     def test_the_file_of_the_ingester_that_stays_lowers_the_replication_factor(self):
         with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, replication=3) as cluster:
             now_ms = int(time.time() * 1000)
-            self.assertEqual(cluster.ingesters[0].write(body("m", now_ms)).status, 204)
+            self.assertEqual(write(cluster.ingesters[0], body("m", now_ms)), 204)
             # The control leader is among those that leave with their old files.
             *leaving, staying = sorted(
                 cluster.ingesters, key=lambda node: -node.metrics()["tide_cluster_control_is_leader"]
@@ -323,9 +330,9 @@ class Clone(unittest.TestCase):
         with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=1, replication=1, more=more) as cluster:
             (node,) = cluster.ingesters
             flush = "/api/v1/admin/compact?wait=true"
-            self.assertEqual(node.write(body("old", int(time.time() * 1000) - 12 * HOUR_MS)).status, 204)
-            self.assertEqual(node.request("POST", flush).status, 204)
-            self.assertEqual(node.write(body("older", int(time.time() * 1000) - 13 * HOUR_MS)).status, 204)
+            self.assertEqual(write(node, body("old", int(time.time() * 1000) - 12 * HOUR_MS)), 204)
+            self.assertEqual(compact(node).status, 204)
+            self.assertEqual(write(node, body("older", int(time.time() * 1000) - 13 * HOUR_MS)), 204)
             cluster.cli("set", "blocks.read_only=false")  # So the map stays that of a writer.
             self.assertEqual(node.stop(), 0)
             file = pathlib.Path(node.config_path)
@@ -344,9 +351,10 @@ class Audit(unittest.TestCase):
     def test_a_deletion_and_a_new_ingester_are_logged_where_they_arrive(self):
         with Cluster(ingesters=1, distributors=1, queriers=1, replication=1) as cluster:
             (ingester,) = cluster.ingesters
-            self.assertEqual(cluster.distributors[0].write(body("m", 5000), tenant="team").status, 204)
+            self.assertEqual(write(cluster.distributors[0], body("m", 5000), tenant="team"), 204)
             path = "/api/v1/admin/tsdb/delete_series?match[]=m{s='secret'}&start=1&end=9"
-            self.assertEqual(cluster.queriers[0].request("POST", path, headers={"X-Scope-OrgID": "team"}).status, 204)
+            reply = answered(lambda: cluster.queriers[0].request("POST", path, headers={"X-Scope-OrgID": "team"}))
+            self.assertEqual(reply.status, 204)
             ingester.wait_for_log(
                 "address=127.0.0.1 request=DELETE shard=0 tenant=team signal=metrics min_ms=1000 max_ms=9000"
             )
@@ -360,8 +368,7 @@ class NewCluster(unittest.TestCase):
         """It reaches the leaders of the shards as soon as they are elected."""
         with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more="retention: 30d") as cluster:
             old = body("old", int(time.time() * 1000) - 1000 * HOUR_MS, series=100)
-            while (reply := cluster.distributors[0].write(old)).status == 503:
-                pass
+            reply = answered(lambda: cluster.distributors[0].write(old))
             self.assertEqual(reply.status, 400, reply)
             self.assertIn(b"100 of 100", reply.body)
 

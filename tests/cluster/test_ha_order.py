@@ -204,7 +204,9 @@ class Order(unittest.TestCase):
 
             def split():
                 cluster.wait_settled()
-                cluster.cli("split", str(chance.randrange(2)))
+                shard = str(chance.randrange(2))
+                # A stall may unsettle the cluster again, and it then refuses.
+                wait_until(lambda: cluster.cli("split", shard, check=False)[0] == 0, "gave up splitting")
 
             for period in range(PERIODS):
                 if period > 0:

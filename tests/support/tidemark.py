@@ -15,7 +15,7 @@ import time
 import urllib.parse
 
 from seed import next_identity_seed, set_time_of_day
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, answered
 
 set_time_of_day()
 
@@ -266,7 +266,7 @@ class Client:
 
     def head_stats(self, tenant=None):
         """Returns the statistics of a tenant's heads and blocks together."""
-        return self.get("/api/v1/status/tsdb", tenant=tenant).json()["data"]["headStats"]
+        return answered(lambda: self.get("/api/v1/status/tsdb", tenant=tenant)).json()["data"]["headStats"]
 
     def block_stats(self, tenant=None):
         return self.get("/api/v1/status/blocks", tenant=tenant).json()["data"]
