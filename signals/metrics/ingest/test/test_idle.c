@@ -315,6 +315,40 @@ static void test_idle__a_gap_between_two_flushes_is_filled(void **state)
                         "x{n=\"0\"} 50000:2 60000:2 70000:2 80000:2\n");
 }
 
+/* The head knows only the last three flushed samples of each replica. By those, the interval seems
+ * so long that `b` has no gap. A flush writes what a read returns, so it would lose the sample. */
+static void test_idle__the_first_sample_for_a_gap_in_blocks_is_chosen(void **state)
+{
+    static const int64_t seconds[] = {40, 50, 60, 70, 100};
+    struct flush_store *a = *state;
+
+    for (int64_t second = 3; second < 40; second += 10)
+        send_as(&a->store, "a", second * SECOND_MS);
+    for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++)
+        send_as(&a->store, "b", seconds[i] * SECOND_MS);
+    flush_and_restart(a);
+    for (int64_t second = 43; second < 90; second += 10)
+        send_as(&a->store, "a", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 83000:1\n");
+    /* The preferred replica still wins if it fills the gap itself. */
+    send_as(&a->store, "b", 80 * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 80000:2\n");
+}
+
+/* The gap is before all that the head knows of `b`, which has no other gap and goes on. */
+static void test_idle__a_gap_in_blocks_is_not_the_beginning_of_a_series(void **state)
+{
+    static const int64_t seconds[] = {10, 20, 30, 40, 60, 70, 80};
+    struct flush_store *a = *state;
+
+    for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++)
+        send_as(&a->store, "b", seconds[i] * SECOND_MS);
+    flush_and_restart(a);
+    send_as(&a->store, "b", 90 * SECOND_MS);
+    send_as(&a->store, "a", 50 * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 50000:1 90000:2\n");
+}
+
 /* The last scrape of `b` was so slow that it has read the counter after the next one of `a`. */
 static void test_idle__a_retry_after_a_flush_makes_no_false_reset(void **state)
 {
@@ -687,6 +721,8 @@ int main(void)
         FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
         FLUSHED(test_idle__a_replica_continues_a_series_with_two_flushed_samples),
         FLUSHED(test_idle__a_gap_between_two_flushes_is_filled),
+        FLUSHED(test_idle__the_first_sample_for_a_gap_in_blocks_is_chosen),
+        FLUSHED(test_idle__a_gap_in_blocks_is_not_the_beginning_of_a_series),
         FLUSHED(test_idle__a_retry_after_a_flush_makes_no_false_reset),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),

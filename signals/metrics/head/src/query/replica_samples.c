@@ -311,6 +311,7 @@ bool tide__find_steady(const struct tide_head *head, struct tide__chooser *choos
                        const struct tide__replica_samples *series, struct tide__steady *out)
 {
     struct tide__spacing spacings[TIDE__REPLICAS_MAX];
+    int64_t flushed_ms = INT64_MIN; /* The end of the tails of the replicas so far. */
     size_t count = 0;
 
     chooser->choice.is_sticky = (series->traits & TIDE__TRAIT_STICKY) != 0;
@@ -324,6 +325,10 @@ bool tide__find_steady(const struct tide_head *head, struct tide__chooser *choos
 
         if (samples->count == 0 && tail == NULL)
             continue;
+        if (samples->count > 0 && samples->times_ms[0] < flushed_ms)
+            return false; /* The sample fills a gap in the blocks. */
+        if (tail != NULL && tail->last_ms > flushed_ms)
+            flushed_ms = tail->last_ms;
         if (tail == NULL)
             *spacing = summarize(&chooser->known[count % 2], samples);
         else if (!summarize_with_tail(tail, samples, spacing))

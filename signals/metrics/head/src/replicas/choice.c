@@ -214,10 +214,25 @@ static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, 
     return !goes_on(scan, replica, side == EARLIER ? LATER : EARLIER);
 }
 
+/* Returns whether the value of a replica has arrived for a time that another one has flushed all
+ * around. It was then stored only because it fills a gap in the blocks. The few flushed points that
+ * the head has kept must not overrule that, because they show neither the interval nor that the
+ * series goes on before them. */
+static bool fills_flushed_gap(const struct scan *scan, size_t replica, size_t other)
+{
+    const struct tide__point *first = before(scan, other), *second = after(scan, other);
+
+    if (!is_value(second) || second->index != TIDE__POINT_FLUSHED)
+        return false;
+    if (first != NULL && first->index != TIDE__POINT_FLUSHED)
+        return false;
+    return is_value(before(scan, replica)) && before(scan, replica)->index != TIDE__POINT_FLUSHED;
+}
+
 static bool is_value_chosen(const struct scan *scan, size_t replica)
 {
     for (size_t other = 0; other < scan->choice->replica_count; other++) {
-        if (!outranks(scan, other, replica))
+        if (!outranks(scan, other, replica) || fills_flushed_gap(scan, replica, other))
             continue;
         if (bridges(scan, other, scan->interval_ms) || is_too_near(scan, replica, other, EARLIER) ||
             is_too_near(scan, replica, other, LATER))
@@ -397,7 +412,8 @@ static bool is_chosen(struct pass *pass, size_t replica, int64_t *ts_ms)
     *ts_ms = point->ts_ms;
     if (replica == leader && is_value(point) && !falls)
         return true;
-    if (replica != leader && bridges(scan, leader, pass->interval_min_ms))
+    if (replica != leader && bridges(scan, leader, pass->interval_min_ms) &&
+        !fills_flushed_gap(scan, replica, leader))
         return false;
     scan->interval_ms = estimate_interval(scan);
     check_margin(pass, point);
