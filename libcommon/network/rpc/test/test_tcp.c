@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -482,6 +483,67 @@ static void test_tcp__a_failed_client_sends_nothing_more(void **state)
     rig_stop(&rig);
 }
 
+static void count_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
+{
+    (void)stream, (void)message;
+    ++*(int *)context;
+}
+
+static void ignore_closed(void *context, enum tide_err err, const char *detail)
+{
+    (void)context, (void)err, (void)detail;
+}
+
+/* Waits for some events of a stream's socket or for its reset, and does what the loop would. */
+static void handle_events(struct tide__tcp_stream *stream, short awaited)
+{
+    const int epoll = epoll_create1(0);
+    struct epoll_event event = {.events = EPOLLIN};
+
+    assert_int_equal(poll(&(struct pollfd){stream->socket.fd, awaited, 0}, 1, 60000), 1);
+    assert_int_equal(epoll_ctl(epoll, EPOLL_CTL_ADD, stream->socket.fd, &event), 0);
+    assert_int_equal(epoll_wait(epoll, &event, 1, 60000), 1);
+    stream->socket.ready(&stream->socket, event.events);
+    close(epoll);
+}
+
+static void test_tcp__a_stalled_server_drops_what_its_client_has_given_up(void **state)
+{
+    static const struct tide_rpc_stream_handler handler = {.message = count_message,
+                                                           .closed = ignore_closed};
+    static const uint8_t frame[] = {1, 0, 0, 0, TIDE__FRAME_MESSAGE, 'x'};
+    const struct linger reset = {.l_onoff = 1};
+    struct pair pair;
+    int listener, client, messages = 0;
+    uint16_t port;
+
+    (void)state;
+    pair_start(&pair);
+    assert_int_equal(tide_listen("127.0.0.1:0", &listener, &port, NULL), TIDE_OK);
+    client = rig_connect(port);
+    assert_int_equal(poll(&(struct pollfd){listener, POLLIN, 0}, 1, 60000), 1);
+    close(pair.stream->socket.fd);
+    pair.stream->socket.fd = accept(listener, NULL, NULL);
+    pair.stream->handler = &handler;
+    pair.stream->context = &messages;
+    pair.stream->is_kicked = true; /* So it is neither given to the loop nor freed when it ends. */
+
+    assert_int_equal(send(client, frame, sizeof(frame), 0), sizeof(frame));
+    handle_events(pair.stream, POLLIN);
+    assert_int_equal(messages, 1);
+
+    assert_int_equal(send(client, frame, sizeof(frame), 0), sizeof(frame));
+    assert_int_equal(poll(&(struct pollfd){pair.stream->socket.fd, POLLIN, 0}, 1, 60000), 1);
+    assert_int_equal(setsockopt(client, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+    close(client);
+    handle_events(pair.stream, 0);
+    assert_int_equal(messages, 1);
+    assert_int_equal(pair.stream->state, TIDE__TCP_FAILED);
+    close(listener);
+    tide_buf_deinit(&pair.stream->in);
+    pair_stop(&pair);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -498,6 +560,7 @@ int main(void)
         cmocka_unit_test(test_tcp__what_was_not_read_is_a_sign_of_life),
         cmocka_unit_test(test_tcp__is_canceled_before_there_is_a_ticket),
         cmocka_unit_test(test_tcp__a_failed_client_sends_nothing_more),
+        cmocka_unit_test(test_tcp__a_stalled_server_drops_what_its_client_has_given_up),
     };
 
     rig_clock_init();

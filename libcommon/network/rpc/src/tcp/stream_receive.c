@@ -298,6 +298,11 @@ static void ready(struct tide__tcp_socket *socket, uint32_t events)
 
     pthread_mutex_lock(&stream->lock);
     proceed(stream, events);
+    /* What has arrived before a reset can still be read. But the client has given it up and repeats
+     * it by another route, so after a stall it could bring back what was deleted meanwhile. */
+    if (stream->route == NULL && stream->state == TIDE__TCP_OPEN &&
+        (events & (EPOLLERR | EPOLLHUP)) != 0)
+        tide__tcp_fail_locked(stream, TIDE_ERR_CANCELED, "the peer closed the connection");
     if (stream->state == TIDE__TCP_OPEN && stream->waits_out) {
         const size_t before = tide__tcp_waiting_locked(stream);
 
