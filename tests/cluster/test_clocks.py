@@ -1,13 +1,15 @@
 """Some ingesters and a distributor have wrong clocks. The clocks of most replicas must decide."""
+import re
 import time
 import unittest
 
 from clocks import DAY, YEAR
 from cluster import Cluster
-from tidemark import v1_series
-from waiting import TIMEOUT_S, answered
+from tidemark import OWN_TENANT, v1_series
+from waiting import TIMEOUT_S, answered, wait_until
 
 SERIES = 40
+DELETE = "/api/v1/admin/tsdb/delete_series?match[]=r"
 
 
 def now_ms():
@@ -46,6 +48,31 @@ class Clocks(unittest.TestCase):
                 node.clock.move(days * DAY)
             reply = answered(lambda: self.cluster.nodes["d1"].write(series(now_ms() + days * DAY * 1000)))
             self.assertEqual(reply.status, 204, reply)
+
+    def test_a_write_that_a_deletion_has_overtaken_is_logged(self):
+        """The writes of a distributor whose clock is behind look as if they had been held up."""
+        distributor = self.cluster.nodes["d1"]
+
+        def write(tenant):
+            self.assertEqual(answered(lambda: distributor.write(series(now_ms()), tenant=tenant)).status, 204)
+
+        def warned_tenants():
+            log = "".join(node.whole_log() for node in self.cluster.ingesters)
+            return set(re.findall(r"arrived after a deletion.* tenant=(\w+)", log)) - {OWN_TENANT}
+
+        def is_warned():  # Only the leader of a deletion knows its time, so an election may come between.
+            distributor.clock.move(0)
+            reply = answered(lambda: self.cluster.nodes["q1"].request("POST", DELETE))
+            self.assertEqual(reply.status, 204, reply)
+            write("later")
+            distributor.clock.move(-DAY)
+            write("overtaken")
+            return warned_tenants()
+
+        distributor.clock.move(-DAY)
+        write("earlier")
+        wait_until(is_warned)
+        self.assertEqual(warned_tenants(), {"overtaken"})
 
     def test_one_wrong_clock_changes_nothing_and_most_do(self):
         start = now_ms()

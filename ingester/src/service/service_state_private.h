@@ -34,6 +34,7 @@ struct service_state {
     struct memory_forecast memory;
     struct wal_purge purge;
     struct tide_log_limit invalid_pushes;
+    struct tide_log_limits overtaken_pushes;
 };
 
 /* Where to split a shard by its blocks, and the catalog for which that was calculated. */

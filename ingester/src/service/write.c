@@ -14,6 +14,9 @@ TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
 #define LOG_INTERVAL_MS 60000
 /* The reading of another clock usually arrives within this time. */
 #define CLOCK_DELAY_MS 1000
+/* A push that is this much older than a deletion is not just concurrent with it. A sender waits a
+ * little longer than this before it repeats a push by another route. */
+#define OVERTAKEN_MS 2000
 
 /* Appends the push whose abbreviated form this is, with the labels that the shard has. */
 static enum tide_err expand(struct tide_shard *shard, const struct tide_signal *signal,
@@ -192,6 +195,26 @@ static enum tide_err set_clock(struct tide_shard *shard, struct write *write)
     return TIDE_OK;
 }
 
+/* A process that has stalled can deliver a push whose repetition was acknowledged and then deleted.
+ * It is not refused, because the pushes of a sender whose clock is behind look the same. */
+static void warn_if_overtaken(struct tide_shard *shard, const struct write *write)
+{
+    const struct tide_push_summary *push = &write->summary;
+    const int64_t deleted_ms =
+        atomic_load_explicit(&shard->deleted_ms[write->signal->id], memory_order_relaxed);
+
+    if (deleted_ms == INT64_MIN || shard->ingester->replicas == NULL ||
+        push->clock_ms >= deleted_ms - OVERTAKEN_MS || !tide__shard_proposes(shard) ||
+        !tide_log_is_due_for(&shard->ingester->service->overtaken_pushes, push->tenant,
+                             LOG_INTERVAL_MS))
+        return;
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "a write arrived after a deletion, but is older by its sender's clock; repeat the "
+             "deletion if it was meant for this data",
+             "tenant=%.*s shard=%u signal=%s", TIDE_SLICE_ARGS(push->tenant), shard->id,
+             write->signal->name);
+}
+
 /* Rejects what the signal has no room for, before the push is decoded: a flood must cost little. */
 static enum tide_err check_share(struct tide_shard *shard, const struct write *write)
 {
@@ -219,6 +242,8 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
         err = check_deferred(shard, write);
     if (err == TIDE_OK)
         err = set_clock(shard, write);
+    if (err == TIDE_OK)
+        warn_if_overtaken(shard, write);
     if (err == TIDE_OK && !tide__is_bulk(write->signal))
         err = tide__admit(shard, write, &admitted);
     bytes = write->bytes; /* The callback may free the write. */

@@ -47,6 +47,8 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     shard->id = id;
     atomic_init(&shard->refs, 0);
     atomic_init(&shard->clock_offset_ms, INT64_MIN);
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        atomic_init(&shard->deleted_ms[i], INT64_MIN);
     atomic_init(&shard->blocks_changed, true);
     pthread_mutex_init(&shard->state_lock, NULL);
     pthread_mutex_init(&shard->freeze_lock, NULL);

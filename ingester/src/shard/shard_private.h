@@ -223,6 +223,9 @@ struct tide_shard {
     /* In a cluster: the time that the clocks of most replicas have reached, minus
      * tide_clock_mono_ms(). INT64_MIN: too few clocks are known. Relaxed. */
     _Atomic int64_t clock_offset_ms;
+    /* When this process has last completed a deletion as the leader, by tide__clock_now().
+     * INT64_MIN: it has not, or the time was not known. Relaxed. */
+    _Atomic int64_t deleted_ms[TIDE_SIGNALS];
 
     /* The pushes that this process has applied have this size. Relaxed. */
     _Atomic uint64_t written_bytes;
