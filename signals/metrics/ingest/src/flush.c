@@ -4,6 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
+#include "tide/base/log.h"
 #include "tide/base/search.h"
 #include "tide/block/block.h"
 #include "tide/block/name.h"
@@ -20,6 +21,8 @@
 /* The slices of a block of sparse series. Their few samples in a block range then fill a chunk at
  * most. */
 #define SPARSE_SLICE_MS (14 * TIDE_BLOCK_RANGE_MS)
+/* Regular flushes take samples before they are this much older than the newest ones. */
+#define UNFLUSHED_MS_MAX (INT64_C(3) * 3600 * 1000)
 
 /* The flush of one head. */
 struct writer {
@@ -216,6 +219,22 @@ static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
     return err == TIDE_OK ? make_block(w, tenant, set, slice_ms, min_ms, cut_ms - 1) : err;
 }
 
+/* Warns if the ring has lost exemplars of the time that is flushed. Late samples can be much older
+ * than the last flush, which already had the exemplars of their time. */
+static void warn_of_lost_exemplars(const struct tenant *tenant, const struct tide_head_extent *all)
+{
+    static struct tide_log_limits warnings;
+    const int64_t overwritten_ms = tide_exemplars_overwritten_ms(atomic_load(&tenant->exemplars));
+
+    if (all->samples > 0 && overwritten_ms >= all->first_ms &&
+        overwritten_ms >= all->last_ms - UNFLUSHED_MS_MAX &&
+        tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "exemplars were dropped before they could be flushed; raise "
+                 "limits.max_global_exemplars_per_user",
+                 "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
+}
+
 static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
 {
     const int64_t cut_ms = w->flush->cut_ms;
@@ -228,6 +247,7 @@ static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
     if (err != TIDE_OK)
         return err;
     census_take(tenant->head, set, &census);
+    warn_of_lost_exemplars(tenant, &census.all);
     if (census.all.samples >= tide_knobs.flush_cut_samples_min) {
         TIDE_CODE_PROBE("flush: a large head may be divided");
         pthread_mutex_lock(w->flush->large);

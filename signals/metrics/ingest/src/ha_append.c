@@ -1,6 +1,7 @@
 /* Appends the samples of a push that names its HA replicas. */
 #include "ingest_private.h"
 
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 
 /* Appends some samples of a push as if they had no replica. Their rejects get the indexes that they
@@ -49,12 +50,26 @@ static enum tide_err append_unnamed(struct applier *applier, struct tenant *tena
     return err == TIDE_OK ? append_subset(applier, tenant, &subset, m->range) : err;
 }
 
+static void warn_of_long_interval(const struct tenant *tenant, int64_t interval_ms)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "an HA pair scrapes a target so rarely that the samples of both replicas can "
+                 "stay; scrape at least every five minutes",
+                 "tenant=%.*s interval_seconds=%lld", TIDE_SLICE_ARGS(tenant->name),
+                 (long long)interval_ms / 1000);
+}
+
 /* Notes what has become of the samples of a replica, the first of which has this index. */
 static enum tide_err note_outcomes(struct applier *applier, struct tenant *tenant,
                                    const struct tide_head_replica_samples *samples, uint32_t index)
 {
     struct tide_head_rejects *rejects = &applier->rejects;
 
+    if (samples->long_interval_ms > 0)
+        warn_of_long_interval(tenant, samples->long_interval_ms);
     if (samples->late_count > 0)
         tide_shard_deferred_add(applier->shard, samples->late_count);
     for (size_t i = 0; i < samples->count; i++) {

@@ -126,6 +126,10 @@ struct tenant {
     uint32_t assigned_refs;               /* The series from this reference on are new. */
 };
 
+/* Each warning about a tenant's data is logged at most once in this time, whatever the number of
+ * its series and shards. */
+#define TIDE__WARNING_INTERVAL_MS 600000
+
 /* Returns whether a vacuum is ending a flush, and so still needs its deferred samples. */
 static inline bool tide__is_truncating(const struct tenant *tenant)
 {

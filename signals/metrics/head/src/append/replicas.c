@@ -6,8 +6,12 @@
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 
+#include <inttypes.h>
+
 /* Samples whose memory is prefetched together. */
 #define GROUP_SAMPLES 64u
+/* Two distances between regular scrapes differ by less, although one is rounded up to seconds. */
+#define INTERVAL_JITTER_MS 2000
 
 /* ---- Replica records ---- */
 
@@ -233,6 +237,19 @@ static bool counts_as_usage(struct tide__replica_set *set, const struct tide__re
     return true;
 }
 
+/* Returns whether a replica scrapes so rarely that each interval counts as a gap, which the other
+ * replica then fills. Only series like `up` have every scrape, and an outage is not as long as the
+ * distance before it. */
+static bool is_interval_too_long(const struct tide__replica_set *set,
+                                 const struct tide__replica *replica, int64_t distance_ms)
+{
+    const int64_t previous_ms = INT64_C(1000) * replica->distances_s[0];
+
+    return tide__is_gap(distance_ms, TIDE__INTERVAL_MS_MAX) &&
+           (set->traits & TIDE__TRAIT_UP) != 0 &&
+           imaxabs(distance_ms - previous_ms) <= INTERVAL_JITTER_MS;
+}
+
 static void note_distance(struct tide__replica *replica, int64_t distance_ms)
 {
     replica->distances_s[1] = replica->distances_s[0];
@@ -270,6 +287,8 @@ static enum tide_err note_stored(struct appending *a, uint32_t ref, int64_t ts_m
     note_changed(a, replica, ts_ms, last_ms);
     if (!counts_as_usage(set, replica, is_alone, ts_ms, distance_ms))
         *why = TIDE_ERR_EXISTS;
+    if (!is_alone && is_interval_too_long(set, replica, distance_ms))
+        a->samples->long_interval_ms = distance_ms;
     if (distance_ms > 0)
         note_distance(replica, distance_ms);
     return ts_ms < a->samples->sealed_ms ? note_deferred(a, ref, ts_ms, newest_ms) : TIDE_OK;

@@ -32,8 +32,9 @@ struct tide_exemplars {
     uint32_t capacity;
     uint32_t count_max;
     uint32_t count;
-    uint32_t next;         /* Position of the next entry. Equal to count until the ring is full. */
-    uint64_t labels_bytes; /* Memory of all entries' labels. */
+    uint32_t next;          /* Position of the next entry. Equal to count until the ring is full. */
+    uint64_t labels_bytes;  /* Memory of all entries' labels. */
+    int64_t overwritten_ms; /* See tide_exemplars_overwritten_ms(). */
 };
 
 enum tide_err tide_exemplars_new(uint32_t count_max, struct tide_exemplars **out)
@@ -43,6 +44,7 @@ enum tide_err tide_exemplars_new(uint32_t count_max, struct tide_exemplars **out
     if (store == NULL)
         return TIDE_ERR_NO_MEMORY;
     store->count_max = count_max > 0 ? count_max : 1;
+    store->overwritten_ms = INT64_MIN;
     pthread_mutex_init(&store->lock, NULL);
     *out = store;
     return TIDE_OK;
@@ -103,10 +105,12 @@ static void put(struct tide_exemplars *store, struct entry *entry)
     entry->series->exemplar_count++;
     entry->series->newest = store->next;
     store->labels_bytes += entry->labels_bytes;
-    if (store->count == store->capacity)
+    if (store->count == store->capacity) {
+        store->overwritten_ms = store->ring[store->next].ts_ms;
         release(store, &store->ring[store->next]);
-    else
+    } else {
         store->count++;
+    }
     store->ring[store->next] = *entry;
     store->next = store->next + 1 == store->count_max ? 0 : store->next + 1;
 }
@@ -489,6 +493,18 @@ uint32_t tide_exemplars_count(struct tide_exemplars *store)
     count = store->count;
     pthread_mutex_unlock(&store->lock);
     return count;
+}
+
+int64_t tide_exemplars_overwritten_ms(struct tide_exemplars *store)
+{
+    int64_t overwritten_ms;
+
+    if (store == NULL)
+        return INT64_MIN;
+    pthread_mutex_lock(&store->lock);
+    overwritten_ms = store->overwritten_ms;
+    pthread_mutex_unlock(&store->lock);
+    return overwritten_ms;
 }
 
 uint64_t tide_exemplars_bytes(struct tide_exemplars *store)

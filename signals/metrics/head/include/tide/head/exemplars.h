@@ -31,6 +31,9 @@ TIDE_CHECK_RESULT enum tide_err tide_exemplars_add(struct tide_exemplars *store,
                                                    struct tide_labels series,
                                                    const struct tide_exemplar *exemplar,
                                                    bool shares_time);
+/* Returns the time of the last exemplar that had to make room for a new one, or INT64_MIN.
+ * Checkpoints and copies do not have it, so replicas may differ in it. */
+int64_t tide_exemplars_overwritten_ms(struct tide_exemplars *store);
 /* Deletes the exemplars with mint_ms <= ts <= maxt_ms of all series that satisfy the matchers.
  * Without matchers, these are all series. Errors: TIDE_ERR_NO_MEMORY, and the store must not be
  * written to a checkpoint. */

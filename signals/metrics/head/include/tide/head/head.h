@@ -140,6 +140,8 @@ struct tide_head_replica_samples {
      */
     int64_t sealed_ms;
     uint64_t late_count; /* Is raised for each deferred sample that is out of order. */
+    /* Is set to the scrape interval of a target if that is too long for a choice of one replica. */
+    int64_t long_interval_ms;
 };
 /* Appends the samples of a replica, in any order. Errors: those of tide_head_append_histograms().
  */

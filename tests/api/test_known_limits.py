@@ -1,0 +1,66 @@
+"""The log warns of some cases of docs/reference/known-limits.md, and is silent about ordinary ones beside them."""
+import re
+import time
+import unittest
+
+from tidemark import Tidemark, v1_series
+
+CONFIG = "shards: 1\nha: {replica_label: __replica__}\n"
+MINUTE_MS = 60000
+NOW_MS = int(time.time()) * 1000
+
+
+class Warnings(unittest.TestCase):
+    def start(self, more=""):
+        self.tide = self.enterContext(Tidemark(config=CONFIG + more)).wait_for("/-/ready")
+
+    def scrape(self, tenant, minutes, replicas="ab", name="up"):
+        for minute in minutes:
+            for number, replica in enumerate(replicas):
+                ms = NOW_MS + (minute - 60) * MINUTE_MS + number * 20000
+                body = v1_series({"__name__": name, "job": "j", "instance": "i", "__replica__": replica}, [(ms, 1)])
+                self.assertEqual(self.tide.write(body, tenant=tenant).status, 204)
+
+    def post(self, path, tenant):
+        reply = self.tide.request("POST", path, headers={"X-Scope-OrgID": tenant})
+        self.assertIn(reply.status, (200, 204), reply)
+
+    def warned_tenants(self, text):
+        self.tide.stop()  # It writes the rest of its log.
+        return re.findall(r"level=warn .*%s.* tenant=(\w+)" % text, self.tide.whole_log())
+
+    def test_a_pair_that_scrapes_too_rarely(self):
+        self.start()
+        self.scrape("usual", range(0, 40, 5))
+        self.scrape("outages", [0, 1, 2, 12, 13, 23, 43])
+        self.scrape("alone", range(0, 40, 10), replicas="a")
+        self.scrape("sporadic", range(0, 40, 10), name="job_running")
+        self.scrape("rare", range(0, 30, 10))
+        self.assertEqual(set(self.warned_tenants("scrapes a target so rarely")), {"rare"})
+
+    def test_a_deletion_within_the_samples_of_a_pair(self):
+        self.start()
+        for tenant, replicas, first, last in (
+            ("all", "ab", -1, 20),
+            ("none", "ab", 30, 40),
+            ("alone", "a", 3, 6),
+            ("part", "ab", 3, 6),
+        ):
+            self.scrape(tenant, range(10), replicas)
+            start, end = (NOW_MS // 1000 + (minute - 60) * 60 for minute in (first, last))
+            self.post("/api/v1/admin/tsdb/delete_series?match[]=up&start=%d&end=%d" % (start, end), tenant)
+        self.assertEqual(set(self.warned_tenants("samples of an HA pair")), {"part"})
+
+    def test_exemplars_that_miss_their_flush(self):
+        self.start("limits: {max_global_exemplars_per_user: 10}\n")
+        for first in 0, 100, 200:  # The ring of each tenant overflows, but `few` loses only what is flushed.
+            for tenant, count in ("few", 8), ("many", 20):
+                times = [NOW_MS - (300 - first - n) * 1000 for n in range(count)]
+                body = v1_series({"__name__": "x"}, [(ms, 1) for ms in times], [({"id": "1"}, 1, ms) for ms in times])
+                self.assertEqual(self.tide.write(body, tenant=tenant).status, 204)
+            self.post("/api/v1/admin/compact?wait=true", "few")
+        self.assertEqual(set(self.warned_tenants("before they could be flushed")), {"many"})
+
+
+if __name__ == "__main__":
+    unittest.main()
