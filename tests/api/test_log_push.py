@@ -52,6 +52,13 @@ class LogPush(unittest.TestCase):
         self.assertEqual(logs.push(self.tide, [({"app": "names"}, [(NOW, "line", metadata)])]).status, 204)
         wait_until(lambda: self.tide.metrics()[counter] == before + 1)
 
+    def test_equal_entries_that_loki_would_drop_are_reported(self):
+        counter = 'tide_distributor_client_errors_total{reason="value_ignored"}'
+        before = self.tide.metrics()[counter]
+        for entries in [(NOW, "a"), (NOW, "b")], [(NOW, "a"), (NOW, "b")], [(NOW, "c")] * 3:
+            self.assertEqual(logs.push(self.tide, [({"app": "equal"}, entries)]).status, 204)
+        self.assertEqual(self.tide.metrics()[counter], before + 2)
+
     def test_loki_in_each_encoding(self):
         ways = [
             (PUSH, JSON + "; charset=utf-8", None, bytes),

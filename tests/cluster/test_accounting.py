@@ -288,6 +288,18 @@ class InACluster(Accounting, unittest.TestCase):
             self.assertEqual(counts["received"], 50 + counts.get("duplicate", 0) + counts["unavailable"])
             self.assertIn("unavailable requests", counts)
 
+    def test_a_failed_write_of_lines_without_timestamps_is_logged(self):
+        def send(tenant, **fields):
+            body = "\n".join(json.dumps(dict(fields, app=str(n))) for n in range(50))
+            return logs.post(self.first, "/api/v1/import/logs?label_fields=app", body, tenant=tenant).status
+
+        self.ingester.kill()
+        self.assertEqual([send("dated", ts=NOW_S), send("undated")], [503, 503])
+        self.assertIn("tenant=undated lines=50", self.first.wait_for_log("may store them twice"))
+        self.ingester.start()
+        self.cluster.wait_ready()
+        self.cluster.wait_settled()
+
 
 if __name__ == "__main__":
     unittest.main()

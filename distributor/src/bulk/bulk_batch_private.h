@@ -32,8 +32,9 @@ struct tide__bulk_rules {
 /* What has become of the records of a request. */
 struct tide__bulk_outcome {
     uint64_t accepted, rejected;
-    uint64_t repeated;          /* Accepted ones that are in no push, because an equal one is. */
-    uint64_t too_large;         /* Those of the rejected ones that exceed record_bytes_max. */
+    uint64_t repeated;  /* Accepted ones that are in no push, because an equal one is. */
+    uint64_t undated;   /* Records with neither a time nor an id, which a retry stores again. */
+    uint64_t too_large; /* Those of the rejected ones that exceed record_bytes_max. */
     uint64_t over_stream_limit; /* Those whose stream was one too many. */
     uint64_t bytes;             /* The accepted records have this size, uncompressed. */
     uint64_t label_bytes;       /* The labels of their streams have this size. */

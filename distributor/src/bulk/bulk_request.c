@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/units.h"
 
@@ -13,6 +14,8 @@
 /* Requests that are larger when decompressed are decoded one at a time, so that their memory does
  * not multiply by the number of threads. */
 #define LARGE_REQUEST_BYTES ((size_t)16 << 20)
+/* Senders retry all through an outage, so a tenant gets at most one warning in this time. */
+#define WARNING_INTERVAL_MS 600000
 
 struct push {
     struct bulk_request *request;
@@ -88,6 +91,23 @@ static uint64_t stored_bytes(const struct tide__bulk_outcome *outcome, uint64_t 
                : (uint64_t)((double)bytes * (double)stored_count / (double)outcome->accepted);
 }
 
+/* Warns if the retry of a failed request will store records again. A shard that has not responded
+ * may have stored its push all the same. */
+static void warn_of_undated(const struct bulk_request *request, uint64_t stored_count)
+{
+    static struct tide_log_limits warnings;
+    bool may_be_stored = stored_count > 0;
+
+    for (size_t i = 0; i < request->push_count; i++)
+        may_be_stored = may_be_stored || request->pushes[i].err == TIDE_ERR_UNAVAILABLE;
+    if (may_be_stored && tide_log_is_due_for(&warnings, request->base.tenant, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "distributor",
+                 "a request with lines without timestamps has failed, and its retry may store "
+                 "them twice; send timestamps",
+                 "tenant=%.*s lines=%llu", TIDE_SLICE_ARGS(request->base.tenant),
+                 (unsigned long long)request->outcome.undated);
+}
+
 /* Responds and frees the request. */
 static void respond(struct bulk_request *request, int status, const char *text)
 {
@@ -102,6 +122,8 @@ static void respond(struct bulk_request *request, int status, const char *text)
                     : status < 500 && status != 429 ? signal->requests_refused
                                                     : signal->requests_failed,
                     1);
+    if (sent.has_failed && outcome->undated > 0)
+        warn_of_undated(request, sent.stored);
     if (!sent.has_failed) {
         tide_metric_add(signal->records_stored, (int64_t)outcome->accepted);
         tide_metric_add(signal->records_refused, (int64_t)outcome->rejected);

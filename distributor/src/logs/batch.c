@@ -329,7 +329,9 @@ int64_t tide__logs_arrival_ns(struct tide__logs_batch *batch, struct tide_slice 
         next_ns = last_ns >= now_ns && last_ns - now_ns < CLOCK_STEP_NS ? last_ns + 1 : now_ns;
     while (!atomic_compare_exchange_weak_explicit(batch->arrival_ns, &last_ns, next_ns,
                                                   memory_order_relaxed, memory_order_relaxed));
-    if (batch->id_hash != 0 && batch->stream != NULL)
+    if (batch->id_hash == 0)
+        batch->base.outcome->undated++;
+    else if (batch->stream != NULL)
         tide__bulk_fail(
             &batch->base,
             tide__recent_keys_use(batch->undated_documents, batch->base.rules.tenant, SIZE_MAX,
@@ -538,6 +540,10 @@ static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_st
 
         if (event->position > 0 && (event->id_hash != 0 || batch->drops_repeats)) {
             batch->base.outcome->repeated++;
+            if (event->id_hash == 0)
+                tide__client_errors_note_ignored(
+                    &batch->base.outcome->client_errors, 1,
+                    "equal entries with the same timestamp are stored once, as in Loki");
             continue;
         }
         if (event->position > 0 || event->id_hash != 0) {
