@@ -1,9 +1,13 @@
 #include "scraper_private.h"
 
 #include "tide/base/cond.h"
+#include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
+#include <limits.h>
+#include <stdio.h>
 #include <unistd.h>
 
 /* How long a stop waits for scrapes that are running, and then for their writes. */
@@ -23,6 +27,33 @@ static uint64_t queue_id_of(const char *dir)
                        tide_hash64(tide_slice_str(host), 0));
 }
 
+/* ---- The file that tells the next process whether this one was stopped ---- */
+
+static const char *running_path(const char *dir, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/running", dir);
+    return path;
+}
+
+/* A disk that fails costs only the warning, because scrapes must go on without it. */
+static void running_file_create(const char *dir)
+{
+    char path[PATH_MAX];
+
+    if (dir != NULL && tide_file_mkdirs(dir, NULL) == TIDE_OK)
+        (void)!tide_file_save(running_path(dir, path), TIDE_SLICE(""), NULL);
+}
+
+/* Returns whether the file was there. */
+static bool running_file_remove(const char *dir)
+{
+    char path[PATH_MAX];
+
+    return dir != NULL && unlink(running_path(dir, path)) == 0;
+}
+
+/* ---- Life ---- */
+
 enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
                                struct tide_scraper **out)
 {
@@ -39,6 +70,10 @@ enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
     tide__refusals_init(&s->refusals);
     s->queue_id = queue_id_of(options->queue_dir);
     tide_metrics_register("tide_scraper_");
+    if (running_file_remove(options->queue_dir))
+        tide_log(TIDE_LOG_WARN, "scraper",
+                 "the previous process did not stop cleanly, so its last scrapes may be lost",
+                 "path=%s", options->queue_dir);
     if (tide__queue_new(&s->options, &s->refusals, &s->queue) != TIDE_OK) {
         s->is_stopped = true;
         tide_scraper_free(s);
@@ -72,6 +107,8 @@ static enum tide_err start(struct tide_scraper *s)
     const struct tide_discovery_options discovery = {"scraper", &discovery_failures, on_change, s};
     enum tide_err err = tide__queue_start(s->queue);
 
+    if (s->syncer == NULL)
+        running_file_create(s->options.queue_dir);
     if (err == TIDE_OK && s->marker == NULL && s->options.view != NULL)
         err = tide_worker_new(tide__mark_takeovers, s, 1, &s->marker);
     if (err == TIDE_OK && s->http == NULL)
@@ -155,6 +192,7 @@ void tide_scraper_free(struct tide_scraper *s)
     tide_worker_free(s->marker);
     tide__markers_clear_locked(s);
     tide__queue_free(s->queue);
+    (void)running_file_remove(s->options.queue_dir);
     tide_worker_free(s->syncer);
     tide_worker_free(s->heartbeat);
     tide_worker_free(s->fetcher);

@@ -114,6 +114,16 @@ class Configuration(Test):
 
 
 class Scrapes(Test):
+    def test_the_next_process_warns_of_a_kill(self):
+        self.start(self.server.job("a"))
+        for end, warnings in (self.tide.stop, 0), (self.tide.kill, 1):
+            self.tide.wait_for("/-/ready")
+            end()
+            self.tide.start().wait_for("/-/ready")
+            self.tide.stop()  # It writes the rest of its log.
+            self.assertEqual(self.tide.whole_log().count("did not stop cleanly"), warnings)
+            self.tide.start()
+
     def test_a_bad_target_costs_only_its_own_scrape(self):
         noise = random.Random(1).randbytes(1 << 21)
         bad = {
