@@ -18,6 +18,7 @@
 
 #define EVENTS 5
 #define SPLITS 4
+#define BUSY_US (15 * SIM_SECOND)
 #define INTERVAL_US (50 * SIM_MS)
 #define MEMORY_LIMIT_BYTES (INT64_C(1) << 30)
 
@@ -145,6 +146,7 @@ static void create(int ingesters, int64_t shards)
         cluster_configure_owners();
     if (sim_one_in(2))
         cluster_use_all_roles();
+    faults_choose_stalls(80);
     cluster_create(ingesters, false);
 }
 
@@ -160,11 +162,28 @@ static void *flush_until_the_end(void *context)
     return context;
 }
 
+static void calm_down(void)
+{
+    is_over = true;
+    sim_set_stalls(0);
+    for (size_t i = 0; i < model_client_count; i++)
+        model_clients[i].interval_us = SIM_SECOND;
+}
+
+/* Stalls can make an event take minutes, and each check reads all that was written before it. */
+static void *calm_down_in_time(void *context)
+{
+    sim_sleep(BUSY_US);
+    calm_down();
+    return context;
+}
+
 static void run_events(void)
 {
     workloads_start();
     requests_expect_service(false);
-    for (int i = 0; i < EVENTS; i++) {
+    sim_spawn(calm_down_in_time, NULL);
+    for (int i = 0; i < EVENTS && !is_over; i++) {
         const struct event *event =
             &events[swarm_pick(sizeof(events) / sizeof(events[0]), name_of_event)];
 
@@ -173,8 +192,7 @@ static void run_events(void)
         sim_log("event: %s", event->name);
         event->run();
     }
-    is_over = true;
-    sim_set_stalls(0);
+    calm_down();
     while (is_splitting)
         sim_sleep(100 * SIM_MS);
     cluster_await_stable();

@@ -90,9 +90,9 @@ static void start_operation(struct sim_machine *machine)
 
 /* ---- Stalls of threads ---- */
 
-void faults_choose_stalls(void)
+void faults_choose_stalls(int percent)
 {
-    if (swarm_is_on("stalls of threads", 70))
+    if (swarm_is_on("stalls of threads", percent))
         sim_choose_slow_places(swarm_magnitude("places for each slow one", 8, 64, 100, 0));
 }
 

@@ -29,8 +29,9 @@ void faults_fast_forward(int64_t duration_us);
 void faults_disturb_s3(void);
 void faults_heal_s3(void);
 
-/* Lets most seeds choose places at which threads may stall. Call it before the run. */
-void faults_choose_stalls(void);
+/* Chooses places at which threads may stall, in so many percent of the seeds. Call it before the
+ * cluster is created. */
+void faults_choose_stalls(int percent);
 /* Lets threads stall there until sim_set_stalls(0). */
 void faults_begin_stalls(void);
 

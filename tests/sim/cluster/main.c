@@ -1,7 +1,6 @@
 /* Runs each seed in a process of its own. */
 #define _DEFAULT_SOURCE /* wait3() */
 #include "coverage.h"
-#include "faults.h"
 #include "knobs.h"
 #include "os/os.h"
 #include "probes.h"
@@ -64,7 +63,6 @@ static void run(long seed, const struct scenario *scenario)
     if (!scenario->has_real_sizes) {
         knobs_draw();
         replicas_begin_checks();
-        faults_choose_stalls();
     }
     if (swarm_is_on("computation takes time", 80))
         sim_set_processor_slowness(swarm_magnitude("slowness of processors", 1, 64, 100, 1));

@@ -10,11 +10,11 @@
 #include <inttypes.h>
 
 /* A digest reads the whole state. A difference usually lasts, so few of them are enough. */
-#define PUSHES_PER_DIGEST 32
-#define COMMANDS_PER_DIGEST 4
+#define PUSHES_PER_DIGEST 64
+#define COMMANDS_PER_DIGEST 16
 /* Most fields of a state are in use only after a command, or during a flush. */
-#define PUSHES_PER_CHECKPOINT 128
-#define COMMANDS_PER_CHECKPOINT 16
+#define PUSHES_PER_CHECKPOINT 512
+#define COMMANDS_PER_CHECKPOINT 48
 
 struct observation {
     struct tide_map_node node; /* Its key names an item. */

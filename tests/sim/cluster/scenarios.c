@@ -87,6 +87,7 @@ static void single_faults(void)
 
 static void many_faults(void)
 {
+    faults_choose_stalls(50);
     create_random_cluster((int)sim_between(3, 5), short_plan);
     add_random_clients();
     faults_inject_many(30 * SIM_SECOND);
@@ -348,7 +349,7 @@ const struct scenario scenarios[] = {
     {"busy-splits", busy_splits_run, .weight = 12},
     {"busy-references", busy_references_run, .weight = 8},
     {"crash-points", crash_points_run, .weight = 6},
-    {"stale-reads", stale_reads_run, .weight = 2},
+    {"stale-reads", stale_reads_run, .weight = 4},
     {"corruption", corruption_run, .weight = 4},
     {"settings", settings_run, .weight = 1},
     {"history", history_ordinary, .weight = 5},
