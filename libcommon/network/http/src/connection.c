@@ -48,7 +48,8 @@ static void watch_reads(struct tide__http_conn *conn, bool wanted)
 /* Returns whether the bytes that the client sends have to wait. */
 static bool is_waiting(const struct tide__http_conn *conn)
 {
-    return conn->phase == TIDE__HTTP_RESPONSE || conn->phase == TIDE__HTTP_LOGIN;
+    return conn->phase == TIDE__HTTP_RESPONSE || conn->phase == TIDE__HTTP_LOGIN ||
+           conn->phase == TIDE__HTTP_TURN;
 }
 
 static void end_reads(struct tide__http_conn *conn)
@@ -156,12 +157,10 @@ static void dispatch(struct tide__http_conn *conn)
         respond_refusal(conn);
 }
 
-/* Receives the body of a request whose sender is known. */
-static void receive(struct tide__http_conn *conn)
+static void begin_body(struct tide__http_conn *conn)
 {
     struct tide_http_exchange *x = conn->x;
 
-    tide__http_request_check(x);
     tide__http_loop_enter(conn, TIDE__HTTP_BODY);
     if (!x->head.is_chunked && x->body_left == 0) {
         dispatch(conn);
@@ -172,6 +171,16 @@ static void receive(struct tide__http_conn *conn)
     } else if (x->head.expects_continue && !x->head.is_1_0 && !tide__http_send_continue(conn)) {
         cut(conn);
     }
+}
+
+/* Receives the body of a request whose sender is known, as soon as it has its turn. */
+static void receive(struct tide__http_conn *conn)
+{
+    tide__http_request_check(conn->x);
+    if (tide__http_turn_take(conn->x, conn->x->started_ms))
+        begin_body(conn);
+    else
+        tide__http_loop_enter(conn, TIDE__HTTP_TURN);
 }
 
 /* Begins an exchange when the head of a request is complete. */
@@ -292,6 +301,7 @@ static size_t take(struct tide__http_conn *conn, struct tide_slice bytes)
             now = take_body(conn, rest);
             break;
         case TIDE__HTTP_LOGIN:
+        case TIDE__HTTP_TURN:
         case TIDE__HTTP_RESPONSE:
             return used;
         default:
@@ -323,10 +333,9 @@ static void take_kept(struct tide__http_conn *conn)
         cut(conn);
 }
 
-/* Continues with a request whose credentials have been checked. */
-static void logged_in(struct tide__http_conn *conn)
+/* Goes on reading a request that has waited for a login or for its turn. */
+static void read_on(struct tide__http_conn *conn)
 {
-    receive(conn);
     take_kept(conn);
     if (conn->phase == TIDE__HTTP_BODY)
         watch_reads(conn, true);
@@ -603,7 +612,8 @@ void tide__http_conn_woken(struct tide_http_exchange *x, bool last)
         if (speaks_http2(conn))
             follow_http2(conn, tide__http2_serve(conn));
     } else if (conn->phase == TIDE__HTTP_LOGIN) {
-        logged_in(conn);
+        receive(conn);
+        read_on(conn);
     } else if (last && x->subscription != NULL && conn->phase != TIDE__HTTP_CLOSED) {
         if (conn->phase != TIDE__HTTP_SUBSCRIBED)
             tide__http_loop_enter(conn, TIDE__HTTP_SUBSCRIBED);
@@ -649,6 +659,12 @@ void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms)
     case TIDE__HTTP_HEAD:
     case TIDE__HTTP_BODY:
         check_reading(conn, now_ms);
+        break;
+    case TIDE__HTTP_TURN:
+        if (tide__http_turn_take(conn->x, now_ms)) {
+            begin_body(conn);
+            read_on(conn);
+        }
         break;
     case TIDE__HTTP_RESPONSE:
         if (conn->blocked && now_ms - conn->since_ms > idle_ms)

@@ -18,13 +18,14 @@
 enum { TIDE__HTTP_PRIORITY_NORMAL = 1, TIDE__HTTP_PRIORITY_LOW, TIDE__HTTP_PRIORITIES };
 
 /* Phases of a connection: IDLE -> HEAD -> BODY -> RESPONSE -> IDLE, or RESPONSE -> LINGER ->
- * CLOSED. Between HEAD and BODY there may be LOGIN. With TLS, HANDSHAKE comes first. A connection
- * for gRPC alternates between IDLE and STREAMS. Any phase may go to CLOSED. */
+ * CLOSED. Between HEAD and BODY there may be LOGIN and TURN. With TLS, HANDSHAKE comes first. A
+ * connection for gRPC alternates between IDLE and STREAMS. Any phase may go to CLOSED. */
 enum tide__http_phase {
     TIDE__HTTP_HANDSHAKE,  /* Agrees on keys with the client. */
     TIDE__HTTP_IDLE,       /* Waits for the first byte of a request. */
     TIDE__HTTP_HEAD,       /* Has received a part of a head. */
     TIDE__HTTP_LOGIN,      /* Waits until a password has been checked. */
+    TIDE__HTTP_TURN,       /* Waits until earlier writes of its tenant have been answered. */
     TIDE__HTTP_BODY,       /* Receives the body; the exchange is READING. */
     TIDE__HTTP_RESPONSE,   /* A handler is working, or its response is being sent. */
     TIDE__HTTP_STREAMS,    /* HTTP/2: calls are open. */
@@ -127,6 +128,11 @@ void tide__http_conn_close(struct tide__http_conn *conn);
 TIDE_CHECK_RESULT bool tide__http_request_log_in(struct tide_http_exchange *x);
 /* Refuses a request whose sender is known, if it lacks rights or memory, or is too long. */
 void tide__http_request_check(struct tide_http_exchange *x);
+/* Returns whether the body of a checked request may be read now. If not, call it again later. This
+ * is for HTTP/1.1 only. */
+bool tide__http_turn_take(struct tide_http_exchange *x, int64_t now_ms);
+/* Gives up the turn of a request, or its wait for one, if it has either. Threads: any. */
+void tide__http_turn_end(struct tide_http_exchange *x);
 /* Passes a complete request to its pool. Returns false if it is refused. */
 TIDE_CHECK_RESULT bool tide__http_request_queue(struct tide_http_exchange *x);
 /* Returns 0, or the status and the reason for refusing a request that takes too long to arrive. x

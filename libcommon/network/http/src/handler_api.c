@@ -49,6 +49,7 @@ static void body_free(struct tide_http_exchange *x)
 {
     tide_buf_deinit(&x->body);
     tide__http_reservation_shrink(&x->reservation, x->text_held);
+    tide__http_turn_end(x);
 }
 
 /* Must be the last step when an exchange is freed, because the server may be freed right
@@ -72,6 +73,7 @@ void tide__http_exchange_free(struct tide_http_exchange *x)
     tide__http_audit(x);
     tide__http_subscription_free(x->subscription);
     tide_buf_deinit(&x->body);
+    tide__http_turn_end(x);
     tide__http_reservation_release(&x->reservation);
     tide__http_reservation_release(&x->unsent_reservation);
     tide_identity_unref(x->identity);

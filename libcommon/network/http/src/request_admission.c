@@ -4,6 +4,7 @@
 #include "event_loop_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/mem.h"
 
 /* Room allocated for a body before any of it has arrived. Content-Length is only a claim of the
@@ -18,6 +19,16 @@
 #define LEAST_PARTS 6
 /* While the server is stopping, requests that are being received get this much time to complete. */
 #define STOP_READ_MS 1000
+/* The large writes of a tenant that are read at a time have one part in this many of the write
+ * limit. With their decoded copies they take a few times that, which must leave most of the room
+ * between a flood of series and the write limit. */
+#define TURNS_WRITE_LIMIT_PART 64u
+/* A write is large from one part in this many of the write limit on. Dozens of smaller ones fit, so
+ * the scrapes of a tenant do not wait behind its imports. */
+#define LARGE_WRITE_LIMIT_PART 2048u
+/* A write waits for its turn for one part in this many of the time allowed for a whole request. By
+ * default that is less than the 30 s after which Prometheus gives a request up. */
+#define TURN_WAIT_PART 3
 
 /* ---- The body ---- */
 
@@ -87,6 +98,65 @@ void tide__http_body_add(struct tide_http_exchange *x, struct tide_slice bytes)
     }
     memcpy(x->body.ptr + x->body.len, bytes.ptr, bytes.len);
     x->body.len += bytes.len;
+}
+
+/* ---- Turns ----
+ *
+ * A sender that is behind opens dozens of requests at once. Together they could fill the memory of
+ * a small process, which would then refuse all writes, and get them again. So large writes take
+ * turns. One that waits is not read, and its body stays with the sender. */
+
+static bool needs_turn(const struct tide_http_exchange *x, uint64_t write_limit)
+{
+    return x->refused == 0 && write_limit > 0 && x->head.body_bytes > BODY_BYTES_FIRST &&
+           x->head.body_bytes > write_limit / LARGE_WRITE_LIMIT_PART &&
+           tide__http_body_quota(x) == TIDE__HTTP_QUOTA_WRITES;
+}
+
+static bool is_turn(const struct tide_http_exchange *x, const struct tide__http_turns *turns,
+                    uint64_t write_limit, int64_t now_ms)
+{
+    const uint64_t bytes = atomic_load_explicit(&turns->bytes, memory_order_relaxed);
+
+    if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0 ||
+        now_ms - x->started_ms >=
+            (int64_t)x->server->options.request_timeout_s * 1000 / TURN_WAIT_PART)
+        return true;
+    /* A new request does not overtake those that wait. */
+    if (x->turn == TIDE__HTTP_TURN_NONE &&
+        atomic_load_explicit(&turns->waiting, memory_order_relaxed) > 0)
+        return false;
+    return bytes < write_limit / TURNS_WRITE_LIMIT_PART;
+}
+
+bool tide__http_turn_take(struct tide_http_exchange *x, int64_t now_ms)
+{
+    struct tide__http_turns *turns = &x->server->turns[x->reservation.bucket];
+    const uint64_t write_limit = tide_memory_budget_stats().write_limit_bytes;
+
+    if (!needs_turn(x, write_limit))
+        return true;
+    if (is_turn(x, turns, write_limit, now_ms)) {
+        tide__http_turn_end(x);
+        atomic_fetch_add_explicit(&turns->bytes, x->head.body_bytes, memory_order_relaxed);
+        x->turn = TIDE__HTTP_TURN_TAKEN;
+    } else if (x->turn == TIDE__HTTP_TURN_NONE) {
+        TIDE_CODE_PROBE("memory: a large write waits for its turn");
+        atomic_fetch_add_explicit(&turns->waiting, 1, memory_order_relaxed);
+        x->turn = TIDE__HTTP_TURN_AWAITED;
+    }
+    return x->turn == TIDE__HTTP_TURN_TAKEN;
+}
+
+void tide__http_turn_end(struct tide_http_exchange *x)
+{
+    struct tide__http_turns *turns = &x->server->turns[x->reservation.bucket];
+
+    if (x->turn == TIDE__HTTP_TURN_AWAITED)
+        atomic_fetch_sub_explicit(&turns->waiting, 1, memory_order_relaxed);
+    if (x->turn == TIDE__HTTP_TURN_TAKEN)
+        atomic_fetch_sub_explicit(&turns->bytes, x->head.body_bytes, memory_order_relaxed);
+    x->turn = TIDE__HTTP_TURN_NONE;
 }
 
 /* ---- From the head to the pool ---- */

@@ -112,6 +112,7 @@ struct tide_http_exchange {
     struct tide__http_chunks chunks;
     struct tide__http_reservation reservation; /* Memory that the request holds. */
     size_t text_held;                          /* The part of it for a long head, or a gRPC call. */
+    enum { TIDE__HTTP_TURN_NONE, TIDE__HTTP_TURN_AWAITED, TIDE__HTTP_TURN_TAKEN } turn;
     size_t discarded;
     int64_t rate_checked_ms; /* Time of the last check whether the body arrives fast enough, and its
                           length then. */
@@ -232,6 +233,11 @@ struct tide_http_server {
     struct tide__http_pool pools[TIDE_HTTP_POOL_COUNT];
     struct tide__http_logins logins;
     struct tide__http_quota quotas[TIDE__HTTP_QUOTAS];
+    /* The large writes of the tenants in each bucket. Relaxed: they order nothing. */
+    struct tide__http_turns {
+        atomic_uint_fast64_t bytes; /* Those that have their turn have announced so much. */
+        atomic_uint waiting;
+    } turns[TIDE__HTTP_QUOTA_BUCKETS];
     struct tide_memory_consumer writes; /* For the bodies of samples, lines and spans. */
     atomic_uint_fast64_t last_id;       /* Id of the last exchange. Relaxed. */
     atomic_uint connections;            /* Relaxed: used only for a limit. */

@@ -10,8 +10,11 @@
 #include <unistd.h>
 
 #include "tide/base/clock.h"
+#include "tide/base/memory_budget.h"
 
 #include "support_server.h"
+
+#define LARGE_WRITE_BYTES 100000
 
 /* ---- Clients that disconnect or are slow ---- */
 
@@ -309,6 +312,63 @@ static void test_server__cuts_bodies_that_stand_still(void **state)
     assert_int_equal(end_half(fds[0]), 204);
 }
 
+/* Sends the head of a large write, which the server answers when it is ready for the body. */
+static int announce_write(const char *tenant)
+{
+    const int fd = client_connect(port);
+    char head[200];
+
+    snprintf(head, sizeof(head),
+             "POST /write HTTP/1.1\r\nHost: t\r\nX-Scope-OrgID: %s\r\nContent-Length: %d\r\n"
+             "Expect: 100-continue\r\n\r\n",
+             tenant, LARGE_WRITE_BYTES);
+    client_send_str(fd, head);
+    return fd;
+}
+
+static void expect_turn(int fd)
+{
+    char text[32] = "";
+
+    assert_int_equal(recv(fd, text, 25, MSG_WAITALL), 25);
+    assert_string_equal(text, "HTTP/1.1 100 Continue\r\n\r\n");
+}
+
+static void end_write(int fd)
+{
+    static const char body[LARGE_WRITE_BYTES - 1];
+
+    client_send(fd, body, sizeof(body));
+    assert_int_equal(end_half(fd), 204);
+}
+
+static void test_server__large_writes_of_a_tenant_take_turns(void **state)
+{
+    struct tide_http_options options = server_options();
+    int first, second, gone, other;
+    char byte;
+
+    (void)state;
+    options.request_timeout_s = 3600;
+    tide_memory_write_limit_set(1 << 20);
+    server_begin(&options);
+    first = announce_write("a");
+    expect_turn(first);
+    gone = announce_write("a");
+    second = announce_write("a");
+    close(gone);
+    /* Small writes and other tenants do not wait. */
+    assert_int_equal(end_half(send_half("/write", "X-Scope-OrgID: a\r\n", 1000)), 204);
+    other = announce_write("b");
+    expect_turn(other);
+    end_write(other);
+    assert_int_equal(recv(second, &byte, 1, MSG_DONTWAIT), -1);
+    end_write(first);
+    expect_turn(second);
+    end_write(second);
+    tide_memory_write_limit_set(0);
+}
+
 static void test_server__closes_idle_connections_but_not_busy_ones(void **state)
 {
     struct tide_http_options options = server_options();
@@ -517,6 +577,8 @@ int main(int argc, char **argv)
                                   server_teardown),
         WITH_SERVER(test_server__a_writer_hears_that_its_client_has_gone),
         cmocka_unit_test_teardown(test_server__cuts_bodies_that_stand_still, server_teardown),
+        cmocka_unit_test_teardown(test_server__large_writes_of_a_tenant_take_turns,
+                                  server_teardown),
         cmocka_unit_test_teardown(test_server__cuts_slow_senders, server_teardown),
         cmocka_unit_test_teardown(test_server__closes_idle_connections_but_not_busy_ones,
                                   server_teardown),
