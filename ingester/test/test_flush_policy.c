@@ -178,8 +178,8 @@ static void test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_
     write_one(&store, "t", "x", 0, now_ms, 1);
     shard = tide__shard_use(store.ingester, id);
     assert_int_equal(planned(shard).cut_ms, INT64_MIN);
-    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= TIDE__ACTIVE_MS;
-    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - TIDE__ACTIVE_MS;
+    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= DAY_MS;
+    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 20 * MINUTE_MS;
     used_percent = 74;
     assert_int_equal(planned(shard).cut_ms, INT64_MIN);
     used_percent = 75;
@@ -190,6 +190,63 @@ static void test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
+}
+
+static void test_flush_policy__no_series_has_ended_while_a_sender_is_behind(void **state)
+{
+    const int64_t now_ms = INT64_C(21000) * DAY_MS, sent_ms = now_ms - 30 * MINUTE_MS;
+    struct store store;
+    struct request request;
+    struct tide_shard *shard;
+    uint32_t id;
+
+    (void)state;
+    used_percent = 84;
+    store_init(&store);
+    store.options.memory = memory;
+    store_open(&store);
+    store_clock_set(&store, now_ms);
+    request_init(&request, &store, "t");
+    request_series(&request, "x", 0, &id);
+    request_deinit(&request);
+    write_one(&store, "t", "x", 0, sent_ms, 1);
+    write_one(&store, "punctual", "x", 0, now_ms, 1);
+    shard = tide__shard_use(store.ingester, id);
+    assert_true(planned(shard).active_since_ms <= sent_ms);
+    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= DAY_MS;
+    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 20 * MINUTE_MS;
+    assert_false(planned(shard).evicts);
+    shard->blocks_part->evicted_ms -= 30 * MINUTE_MS;
+    assert_true(planned(shard).evicts);
+    tide__shard_release(shard);
+    store_close(&store);
+    store_deinit(&store);
+}
+
+static void test_flush_policy__the_slowest_sender_sets_the_time(void **state)
+{
+    struct sender_progress progress = {0};
+    int64_t now_ms = START_MS;
+
+    (void)state;
+    /* One sender repeats its request once a minute, and another one is on time. */
+    for (; now_ms < START_MS + 10 * MINUTE_MS; now_ms += SECOND_MS) {
+        if ((now_ms - START_MS) % MINUTE_MS == 0)
+            tide__progress_note(&progress, now_ms, now_ms - START_MS);
+        tide__progress_note(&progress, now_ms, 0);
+        assert_in_range(now_ms - tide__progress_behind_ms(&progress, now_ms), START_MS - SECOND_MS,
+                        START_MS + MINUTE_MS);
+    }
+    for (; now_ms < START_MS + 12 * MINUTE_MS; now_ms += SECOND_MS)
+        tide__progress_note(&progress, now_ms, 0);
+    assert_in_range(tide__progress_behind_ms(&progress, now_ms), 0, 2 * SECOND_MS);
+
+    /* After a silence, the others get the time to come back. */
+    now_ms += 10 * MINUTE_MS;
+    assert_true(tide__progress_behind_ms(&progress, now_ms) >= 10 * MINUTE_MS);
+    tide__progress_note(&progress, now_ms, 0);
+    assert_true(tide__progress_behind_ms(&progress, now_ms) >= 10 * MINUTE_MS);
+    assert_true(tide__progress_behind_ms(&progress, now_ms + DAY_MS) < DAY_MS);
 }
 
 /* Writes 250,000 samples into one shard, and returns the size of its log. */
@@ -376,6 +433,8 @@ int main(void)
         cmocka_unit_test(test_flush_policy__recent_samples_get_early_checkpoints),
         cmocka_unit_test(test_flush_policy__samples_wait_while_many_arrive),
         cmocka_unit_test(test_flush_policy__a_trickle_is_not_awaited),
+        cmocka_unit_test(test_flush_policy__no_series_has_ended_while_a_sender_is_behind),
+        cmocka_unit_test(test_flush_policy__the_slowest_sender_sets_the_time),
         cmocka_unit_test(test_flush_policy__samples_that_vanish_change_nothing),
         cmocka_unit_test(test_flush_policy__the_next_backfill_is_awaited_again),
         cmocka_unit_test_setup_teardown(

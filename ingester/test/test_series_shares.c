@@ -231,6 +231,43 @@ static void test_series_shares__work_does_not_prolong_a_moment_without_room(void
     assert_int_equal(offer("small"), TIDE_OK);
 }
 
+/* Some memory of requests is not reserved, and looks as if it were that of series. */
+static void
+test_series_shares__beside_a_flood_only_a_shortage_without_a_break_is_final(void **unused)
+{
+    const struct tide_series_candidate others[] = {series_of(TIDE_CANDIDATE_NEW, "small", "up"),
+                                                   series_of(TIDE_CANDIDATE_EVICTED, "small", "up"),
+                                                   series_of(TIDE_CANDIDATE_NEW, "small", "flood")};
+    /* The room ends for the flood's tenant, for the node, and for the flood's metric. */
+    const uint64_t percents[] = {93, 96, 91};
+
+    (void)unused;
+    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+        setup(NULL);
+        seconds_until_final("flood");
+        for (int second = 0; second < 600; second++, node.facts.now_ms += SECOND_MS) {
+            node.pinned_bytes = 85 * PERCENT_BYTES;
+            assert_int_equal(flood("flood"), TIDE_ERR_MEMORY_LIMIT);
+            node.pinned_bytes = percents[i] * PERCENT_BYTES;
+            assert_int_equal(offer_to("a", others[i]), TIDE_ERR_MEMORY_SHORT);
+        }
+        node.facts.now_ms += 2 * SECOND_MS;
+        assert_int_equal(offer_to("a", others[i]), TIDE_ERR_MEMORY_SHORT);
+        node.facts.now_ms += TIDE__SHORTAGE_MS - SECOND_MS;
+        assert_int_equal(offer_to("a", others[i]), TIDE_ERR_MEMORY_LIMIT);
+    }
+}
+
+static void test_series_shares__a_flood_stays_known_while_its_sender_is_behind(void **unused)
+{
+    (void)unused;
+    seconds_until_final("flood");
+    node.facts.now_ms += 10 * TIDE__ACTIVE_MS;
+    node.facts.behind_ms = 10 * TIDE__ACTIVE_MS;
+    assert_int_equal(flood("flood"), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(percent(), 85);
+}
+
 static void test_series_shares__work_does_not_hide_a_flood_after_an_eviction(void **unused)
 {
     (void)unused;
@@ -302,6 +339,8 @@ int main(void)
         TEST(who_has_not_grown_waits_for_the_whole_minute),
         TEST(work_refuses_only_a_flood_for_good),
         TEST(work_does_not_prolong_a_moment_without_room),
+        TEST(beside_a_flood_only_a_shortage_without_a_break_is_final),
+        TEST(a_flood_stays_known_while_its_sender_is_behind),
         TEST(work_does_not_hide_a_flood_after_an_eviction),
         TEST(a_flood_gains_nothing_by_lasting),
         TEST(a_shortage_ends_when_nothing_is_refused),

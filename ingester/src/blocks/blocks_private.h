@@ -26,6 +26,13 @@ void tide__flusher_stop(struct tide_ingester *ingester);
 /* Makes the flusher look for due shards now. Threads: any. */
 void tide__flusher_wake(struct tide_ingester *ingester);
 
+/* ---- sender_progress.c. Threads: any. Times are those of tide_clock_mono_ms(). ---- */
+
+/* Notes that a sender has offered a push whose newest item is late_ms old. */
+void tide__senders_note(struct tide_ingester *ingester, int64_t now_ms, int64_t late_ms);
+/* Returns how long before now_ms the time is up to which the slowest sender has got. */
+int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t now_ms);
+
 /* ---- eviction.c. Threads: any. Times are those of tide_clock_mono_ms(). ---- */
 
 /* A series that goes on gets a sample within this time. Prometheus advises against scrape intervals
@@ -41,8 +48,8 @@ struct eviction_times {
     int64_t settled_ms;
 };
 struct eviction_times tide__eviction_times(const struct tide_ingester *ingester);
-/* Returns whether any leader has evicted active series from a replica of this node so lately that
- * they may still come back. */
+/* Returns whether any leader has evicted active series from a replica of this node so lately, by
+ * the progress of the senders, that they may still come back. */
 bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms);
 /* Gives TIDE_CANDIDATE_EVICTED to the new series that this node had before that. */
 void tide__eviction_find(struct tide_ingester *ingester, struct tide_series_candidate *series,

@@ -16,6 +16,7 @@ enum tide_err tide__blocks_new(struct tide_ingester *ingester)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&ingester->blocks->sizes.lock, NULL);
     pthread_mutex_init(&ingester->blocks->eviction.lock, NULL);
+    pthread_mutex_init(&ingester->blocks->progress_lock, NULL);
     ingester->listeners.evicting = tide__eviction_applied;
     ingester->listeners.retention_applied = wake_size_retention;
     return TIDE_OK;
@@ -32,5 +33,6 @@ void tide__blocks_free(struct tide_ingester *ingester)
     pthread_mutex_destroy(&blocks->sizes.lock);
     tide_buf_deinit(&blocks->eviction.keys);
     pthread_mutex_destroy(&blocks->eviction.lock);
+    pthread_mutex_destroy(&blocks->progress_lock);
     tide_mem_free(blocks);
 }

@@ -17,7 +17,7 @@ struct eviction {
     _Atomic bool is_requested;
     _Atomic bool is_suggested; /* Another leader has evicted while this node was under pressure. */
     _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
-    _Atomic int64_t active_ms; /* When a replica last had its active series evicted; 0: never. */
+    _Atomic int64_t active_ms; /* When a replica last lost active series; 0: none are awaited. */
 
     /* Only the flusher uses these two. */
     int64_t began_ms;      /* When the running eviction has begun; 0: none is running. */
@@ -27,12 +27,22 @@ struct eviction {
     struct tide_buf keys; /* These are sorted uint32_t. */
 };
 
+/* Times are monotonic. A zeroed struct has seen no push. */
+struct sender_progress {
+    int64_t noted_ms; /* This is the time of the last push. */
+    int64_t period_began_ms;
+    int64_t late_ms,
+        late_before_ms; /* The most that a push was late in this period and the last. */
+};
+
 struct blocks_state {
     struct flusher *flusher;     /* NULL: everything stays in memory. */
     struct migration *migration; /* The same. */
     struct autovacuum *autovacuum;
     struct size_retention sizes;
     struct eviction eviction;
+    pthread_mutex_t progress_lock; /* Guards the next field. No lock is taken while it is held. */
+    struct sender_progress progress;
     struct dirty_tracker checkpoint_dirty; /* Guarded by the ingester's lock. */
     _Atomic uint32_t copy_err; /* See tide__migration_error(). Relaxed: it is for reports. */
 };
@@ -80,6 +90,12 @@ struct blocks_part {
         _Atomic uint64_t done; /* The ID of the last store that is no longer needed. */
     } migration;
 };
+
+/* ---- sender_progress.c ---- */
+
+/* These are the pure parts of tide__senders_note() and tide__senders_behind_ms(). */
+void tide__progress_note(struct sender_progress *progress, int64_t now_ms, int64_t late_ms);
+int64_t tide__progress_behind_ms(const struct sender_progress *progress, int64_t now_ms);
 
 /* ---- eviction.c ---- */
 

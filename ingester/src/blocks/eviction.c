@@ -147,7 +147,25 @@ bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t 
     const int64_t active_ms =
         atomic_load_explicit(&ingester->blocks->eviction.active_ms, memory_order_relaxed);
 
-    return active_ms != 0 && now_ms - active_ms < TIDE__ACTIVE_MS;
+    return active_ms != 0 &&
+           now_ms - tide__senders_behind_ms(ingester, now_ms) - active_ms < TIDE__ACTIVE_MS;
+}
+
+/* Returns whether evicted series are awaited. If not, a late sender does not renew the wait. */
+static bool update_wait(struct tide_ingester *ingester, int64_t now_ms)
+{
+    _Atomic int64_t *active_ms = &ingester->blocks->eviction.active_ms;
+    int64_t seen_ms = atomic_load_explicit(active_ms, memory_order_relaxed);
+
+    if (tide__eviction_awaits_series(ingester, now_ms))
+        return true;
+    /* This fails if series are being evicted again, which the next call finds. */
+    atomic_compare_exchange_strong_explicit(active_ms, &seen_ms, 0, memory_order_relaxed,
+                                            memory_order_relaxed);
+    /* Nobody looks at pushes while memory is plentiful, and that must not count as silence. */
+    if (tide__memory(ingester).pressure < TIDE_PRESSURE_HIGH)
+        tide__senders_note(ingester, now_ms, 0);
+    return false;
 }
 
 /* ---- When to evict ---- */
@@ -194,14 +212,15 @@ int64_t tide__eviction_update(struct tide_ingester *ingester)
 {
     struct eviction *eviction = &ingester->blocks->eviction;
     const int64_t now_ms = tide_clock_mono_ms();
-    const bool awaits_series = tide__eviction_awaits_series(ingester, now_ms);
+    const bool awaits_series = update_wait(ingester, now_ms);
 
     if (eviction->began_ms == 0 && is_due(ingester, now_ms)) {
         const int64_t ended_ms = tide__eviction_times(ingester).ended_ms;
+        const int64_t sent_ms = now_ms - tide__senders_behind_ms(ingester, now_ms);
 
         eviction->began_ms = now_ms;
         /* The keys of an earlier shortage lack the series that have been admitted since. */
-        if (now_ms - tide_max_i64(ended_ms, eviction->keys_taken_ms) >= RETURN_MS)
+        if (sent_ms - tide_max_i64(ended_ms, eviction->keys_taken_ms) >= RETURN_MS)
             eviction->keys_taken_ms = 0;
     }
     if (eviction->began_ms == 0 && !awaits_series) {

@@ -121,15 +121,32 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
     return mono_ms - wait->changed_ms < tide_knobs.flush_quiet_ms;
 }
 
-/* Returns whether each active series has had the time for a sample since the last evicting flush.
- * That may have been just before this replica began to lead. */
-static bool may_evict(const struct tide_shard *shard, const struct flush_timing *timing)
+static void read_is_replaying(void *is_replaying, const struct shard_state *state)
 {
+    *(bool *)is_replaying = state->archive.replay != 0;
+}
+
+/* Returns how far the senders are behind. A replay does not wait for them: it needs the room of its
+ * own series, and may have no senders at all. */
+static int64_t senders_behind_ms(const struct tide_shard *shard, struct shard_state *state)
+{
+    bool is_replaying;
+
+    tide__state_read(state, read_is_replaying, &is_replaying);
+    return is_replaying ? 0 : tide__senders_behind_ms(shard->ingester, tide_clock_mono_ms());
+}
+
+/* Returns whether the senders have got so far that each active series has had a sample since the
+ * last evicting flush. That may have been just before this replica began to lead. */
+static bool may_evict(const struct flush_job *job, struct shard_state *state)
+{
+    const struct tide_shard *shard = job->shard;
+    const struct flush_timing *timing = &shard->blocks_part->flushes[job->signal->id];
+    const int64_t sent_ms = tide_clock_mono_ms() - senders_behind_ms(shard, state);
     const int64_t evicted_ms =
         atomic_load_explicit(&shard->blocks_part->evicted_ms, memory_order_relaxed);
 
-    return tide_clock_mono_ms() - tide_max_i64(evicted_ms, timing->first_seen_ms) >=
-           TIDE__ACTIVE_MS;
+    return sent_ms - tide_max_i64(evicted_ms, timing->first_seen_ms) >= TIDE__ACTIVE_MS;
 }
 
 /* Plans a flush of recent samples under high memory pressure. It removes the series that have
@@ -141,7 +158,7 @@ static void plan_under_pressure(struct flush_job *job, struct shard_state *state
     const int64_t partition_ms = partition_begin(signal, now_ms);
 
     /* A head without series may still have the state of evicted ones. */
-    if (held.bytes > 0 && may_evict(job->shard, &job->shard->blocks_part->flushes[signal->id])) {
+    if (held.bytes > 0 && may_evict(job, state)) {
         TIDE_CODE_PROBE("memory: ended series are evicted");
         job->evicts = true;
         job->cut_ms = INT64_MAX;
@@ -187,7 +204,7 @@ static bool plan(struct flush_job *job, struct shard_state *state)
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
         return pressure >= TIDE_PRESSURE_MODERATE;
     if (pressure >= TIDE_PRESSURE_HIGH)
-        job->active_since_ms = now_ms - TIDE__ACTIVE_MS;
+        job->active_since_ms = now_ms - senders_behind_ms(shard, state) - TIDE__ACTIVE_MS;
     old_ms = old_before(shard, signal, now_ms);
     old = held_before(state, signal, old_ms);
     /* If the time was set back since then, the last flushing counts as very long ago. */

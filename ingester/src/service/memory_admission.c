@@ -69,7 +69,7 @@ static uint32_t replicas_per_leader(struct admission *admission, int64_t now_ms)
     return replicas;
 }
 
-/* Leaves out replicas_per_leader, which only pushes with new series need. */
+/* Leaves out replicas_per_leader and behind_ms, which only pushes with new series need. */
 static struct shares_facts facts_of(const struct tide_ingester *ingester)
 {
     const int64_t now_ms = tide_clock_mono_ms();
@@ -279,6 +279,7 @@ static enum tide_err admit_series(struct tide_shard *shard, struct shares_facts 
         push.arena == NULL ? TIDE_ERR_NO_MEMORY : describe(shard, write->signal, tenant, &push);
 
     facts->replicas_per_leader = replicas_per_leader(admission, facts->now_ms);
+    facts->behind_ms = tide__senders_behind_ms(shard->ingester, facts->now_ms);
     if (err == TIDE_OK && decide(admission, facts, tenant, &push, &refusal))
         err = omit_refused(write, &push, tide_buf_view(&refusal), out);
     tide_buf_deinit(&refusal);
@@ -304,6 +305,24 @@ static bool count_pushed(struct admission *admission, const struct shares_facts 
     *pushed_bytes += bytes;
     pthread_mutex_unlock(&admission->lock);
     return is_within;
+}
+
+/* Notes how far the sender of a push has got. An import counts as on time, because its samples say
+ * nothing about live series, and it needs the room of those that it has finished. */
+static void note_progress(struct tide_shard *shard, struct write *write, int64_t now_ms)
+{
+    const struct tide_push_summary *push = &write->summary;
+    const int64_t clock_ms = tide__clock_now(shard);
+    bool is_import;
+
+    if (write->signal->admission == NULL || clock_ms == INT64_MIN ||
+        !write->signal->admission->is_from_sender(tide_buf_view(&write->bytes)) ||
+        tide__write_check(shard->ingester, write, NULL) != TIDE_OK || push->min_ms > push->max_ms)
+        return;
+    is_import = push->min_ms < tide__backfill_before(shard->ingester, write->signal, clock_ms) ||
+                push->min_ms < push->max_ms - TIDE__ACTIVE_MS;
+    tide__senders_note(shard->ingester, now_ms,
+                       is_import || push->max_ms > clock_ms ? 0 : clock_ms - push->max_ms);
 }
 
 bool tide__is_own_push(const struct tide_ingester *ingester, struct tide_slice push)
@@ -337,6 +356,7 @@ enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct 
         tide__is_own_push(shard->ingester, tide_buf_view(&write->bytes)) ||
         !signal->pushes->peek(tide_buf_view(&write->bytes), &tenant, &has_series))
         return TIDE_OK;
+    note_progress(shard, write, facts.now_ms);
     tenant_hash = tide_hash_keyed(tenant); /* The name goes with the bytes of the write. */
     if (is_critical && !count_pushed(admission, &facts, tenant_hash, 0)) {
         TIDE_CODE_PROBE("memory: a push of a busy tenant is refused");

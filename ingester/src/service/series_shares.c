@@ -13,10 +13,13 @@
  *   NONE      BEGUN     it is refused
  *   BEGUN     EVICTING  it is refused 2 s later
  *   EVICTING  LASTING   it is refused although the eviction has settled, or after a minute
- *   any       NONE      it has not been refused for a minute, or for 150 s if it was LASTING
+ *   any       NONE      it has not been refused for a minute, or if it was LASTING, for
+ *                       150 s of the slowest sender
  *
  * The step to EVICTING frees the series that have ended. The step to LASTING asks for a second
- * eviction, which takes back what the account has got from series that had not ended after all. */
+ * eviction, which takes back what the account has got from series that had not ended after all.
+ *
+ * Beside a flood, the times of other shortages begin anew whenever there is room for them. */
 #include "series_shares_private.h"
 
 #include "tide/base/assert.h"
@@ -96,13 +99,57 @@ bool tide__shortage_is_current(const struct shortage *shortage, int64_t now_ms)
     return shortage->state != SHORTAGE_NONE && now_ms - shortage->last_ms < quiet_ms;
 }
 
+static bool is_flood(uint64_t grown_bytes, const struct shares_facts *facts)
+{
+    return grown_bytes >= facts->memory.series_reserve_bytes / FLOOD_RESERVE_PART;
+}
+
+/* Returns the room that the account of a shortage needs to get a series. */
+static uint64_t needed_room(const struct shortage *shortage)
+{
+    return shortage->scope == SCOPE_NODE ? 0
+                                         : shortage->grown_bytes / scope_factors[shortage->scope];
+}
+
+/* The requests of a flood fill the memory again and again, also where no reservation shows it. And
+ * its growth counts for its metric and its tenant, too. So the shortages of those, and of all who
+ * have hardly grown, begin anew whenever there is room for them. */
+static void restart_shortages_beside_floods(struct series_shares *shares,
+                                            const struct shares_facts *facts)
+{
+    enum account_scope narrowest = SCOPE_NODE;
+
+    for (size_t i = 1; i < SHORTAGES_MAX; i++) {
+        const struct shortage *shortage = &shares->shortages[i];
+
+        if (shortage->state != SHORTAGE_NONE && shortage->scope < narrowest &&
+            is_flood(needed_room(shortage), facts))
+            narrowest = shortage->scope;
+    }
+    for (size_t i = 0; narrowest != SCOPE_NODE && i < SHORTAGES_MAX; i++) {
+        struct shortage *shortage = &shares->shortages[i];
+        const uint64_t needed = needed_room(shortage);
+
+        if (shortage->state != SHORTAGE_LASTING &&
+            (shortage->scope > narrowest || !is_flood(needed, facts)) &&
+            needed < facts->memory.series_room_after_work_bytes)
+            shortage->first_ms = facts->now_ms;
+    }
+}
+
 void tide__shares_update(struct series_shares *shares, const struct shares_facts *facts)
 {
     const int64_t periods = (facts->now_ms - shares->aged_ms) / TIDE__ACTIVE_MS;
 
-    for (size_t i = 0; i < SHORTAGES_MAX; i++)
-        if (!tide__shortage_is_current(&shares->shortages[i], facts->now_ms))
-            shares->shortages[i].state = SHORTAGE_NONE;
+    for (size_t i = 0; i < SHORTAGES_MAX; i++) {
+        struct shortage *shortage = &shares->shortages[i];
+        /* A flood has not ended just because its sender is held up. */
+        const int64_t behind_ms = shortage->state == SHORTAGE_LASTING ? facts->behind_ms : 0;
+
+        if (!tide__shortage_is_current(shortage, facts->now_ms - behind_ms))
+            shortage->state = SHORTAGE_NONE;
+    }
+    restart_shortages_beside_floods(shares, facts);
     /* The series that an account has replaced in a rollout are gone now, so it has not grown. */
     if (facts->eviction.ended_ms != shares->evicted_ms)
         forget_growth(shares, INT64_MAX, SHORTAGE_LASTING);
@@ -164,11 +211,6 @@ static struct shortage *begin_shortage(struct series_shares *shares, int64_t now
         return shortage;
     }
     return node_shortage(shares, now_ms);
-}
-
-static bool is_flood(uint64_t grown_bytes, const struct shares_facts *facts)
-{
-    return grown_bytes >= facts->memory.series_reserve_bytes / FLOOD_RESERVE_PART;
 }
 
 /* Returns whether further waiting cannot help the account of a shortage that is refused now. */

@@ -22,6 +22,7 @@
 /* What the decisions depend on. All times are those of tide_clock_mono_ms(). */
 struct shares_facts {
     int64_t now_ms;
+    int64_t behind_ms; /* The slowest sender is so far behind. */
     struct tide_memory_decision memory;
     /* The node has so many replicas for each one that it leads. They all grow alike. At least 1. */
     uint32_t replicas_per_leader;

@@ -19,6 +19,15 @@
 
 /* ---- Describing ---- */
 
+static bool is_from_sender(struct tide_slice push)
+{
+    const uint8_t kind = push.ptr[0];
+
+    /* A client whose samples replace others has first sent them in an ordinary push. */
+    return kind != TIDE_PUSH_RULE_RESULTS && kind != TIDE_PUSH_REPLACES &&
+           kind != TIDE_PUSH_GENERATED && kind != TIDE_PUSH_RAISES;
+}
+
 /* Lowers oldest_ms, which has an item for each series of the push, to the times of a column. */
 static void find_oldest(const uint32_t *refs, const int64_t *times_ms, uint32_t count,
                         int64_t *oldest_ms)
@@ -203,6 +212,7 @@ static void append_keys(void *head, struct tide_buf *keys)
 }
 
 const struct tide_admission_ops tide__admission_ops = {
+    .is_from_sender = is_from_sender,
     .describe = describe,
     .omit = omit,
     .append_keys = append_keys,

@@ -1,0 +1,60 @@
+/* Follows how far the senders of this node are behind.
+ *
+ * That a series has had no sample for some time says nothing while its sender is held up. It has
+ * ended only if newer samples have arrived without it. So whatever waits for the samples of live
+ * series measures its time by the slowest sender, and not by the clock
+ * (docs/design/series-admission.md). A push tells the progress of its sender even if it is refused.
+ *
+ * Senders have no identity here, so one that is silent while others write cannot be told from one
+ * that has ended. Source: the low watermark of Akidau and others, "MillWheel" (VLDB 2013). */
+#include "blocks_state_private.h"
+
+#include "tide/base/integer.h"
+
+/* A late push counts for one to two such periods. Senders retry at least once a minute. */
+#define PERIOD_MS 60000
+/* By default, older samples are a backfill, which is never refused for good. */
+#define BEHIND_MS_MAX (INT64_C(3) * 3600 * 1000)
+
+void tide__progress_note(struct sender_progress *progress, int64_t now_ms, int64_t late_ms)
+{
+    /* The first sender that is back after a silence does not speak for the others. */
+    const int64_t silent_ms = progress->noted_ms == 0 ? 0 : now_ms - progress->noted_ms;
+
+    if (now_ms - progress->period_began_ms >= PERIOD_MS) {
+        progress->period_began_ms = now_ms;
+        progress->late_before_ms = progress->late_ms;
+        progress->late_ms = 0;
+    }
+    progress->late_ms = tide_max_i64(progress->late_ms, tide_max_i64(late_ms, silent_ms));
+    progress->noted_ms = tide_max_i64(progress->noted_ms, now_ms);
+}
+
+int64_t tide__progress_behind_ms(const struct sender_progress *progress, int64_t now_ms)
+{
+    const int64_t late_ms = tide_max_i64(progress->late_ms, progress->late_before_ms);
+
+    if (progress->noted_ms == 0)
+        return 0;
+    return tide_min_i64(tide_max_i64(now_ms - progress->noted_ms, 0) + late_ms, BEHIND_MS_MAX);
+}
+
+void tide__senders_note(struct tide_ingester *ingester, int64_t now_ms, int64_t late_ms)
+{
+    struct blocks_state *blocks = ingester->blocks;
+
+    pthread_mutex_lock(&blocks->progress_lock);
+    tide__progress_note(&blocks->progress, now_ms, late_ms);
+    pthread_mutex_unlock(&blocks->progress_lock);
+}
+
+int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t now_ms)
+{
+    struct blocks_state *blocks = ingester->blocks;
+    int64_t behind_ms;
+
+    pthread_mutex_lock(&blocks->progress_lock);
+    behind_ms = tide__progress_behind_ms(&blocks->progress, now_ms);
+    pthread_mutex_unlock(&blocks->progress_lock);
+    return behind_ms;
+}
