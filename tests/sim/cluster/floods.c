@@ -22,8 +22,20 @@
 #define SMALL_TARGET_SERIES 20
 #define INTERVAL_US (20 * SIM_SECOND)
 #define BACKOFF_US_MAX (5 * SIM_SECOND)
+/* This is more than two evictions of ended series take. */
+#define STALL_US (8 * SIM_MINUTE)
+/* This makes 10 MB a second. A faster flood gets far beyond its share between two measurements of
+ * so small a memory, and then leaves no room for requests. */
+#define PAUSE_US (20 * SIM_MS)
+/* A Prometheus that is behind has so many requests open. Each has a MB here. */
+#define QUEUES 50
+#define QUEUE_BATCH_SERIES 500
+/* With an idle processor, they would all be answered between two measurements of the memory. */
+#define BUSY_SLOWNESS 32
 
-static int64_t refused_requests;
+static int64_t refused_requests, repeated_requests;
+static int64_t stalled_us; /* The sender has lost so much time for reasons of its own. */
+static int64_t pause_us;   /* It waits so long after each batch. */
 static char last_refusal[sizeof(((struct response *)NULL)->text)];
 
 /* ---- The sender ---- */
@@ -36,7 +48,7 @@ static void send_in_order(struct post *post, int64_t scraped_us)
         const struct response response = cluster_request(cluster_entry(), &request, SIM_MINUTE);
 
         json_decref(response.json);
-        if (sim_wall() - scraped_us > SIM_MINUTE)
+        if (sim_wall() - scraped_us > stalled_us + SIM_MINUTE)
             sim_fail("the sender is more than a minute behind: %d %s", response.status,
                      response.text);
         if (response.status / 100 == 4) {
@@ -45,6 +57,7 @@ static void send_in_order(struct post *post, int64_t scraped_us)
         }
         if (response.status / 100 == 2 || response.status / 100 == 4)
             break;
+        repeated_requests++;
         backoff_us = backoff_us < BACKOFF_US_MAX ? backoff_us : BACKOFF_US_MAX;
         sim_sleep(backoff_us);
     }
@@ -68,26 +81,64 @@ static void append_padding(struct tide_buf *out, uint64_t series, int bytes)
     }
 }
 
-static void send_scrape(struct target target, int64_t scraped_us)
+static void send_batches(struct target target, int64_t batch_series, int64_t scraped_us)
 {
     const int64_t end = target.first + target.count;
 
-    for (int64_t first = target.first; first < end; first += BATCH_SERIES) {
+    for (int64_t first = target.first; first < end; first += batch_series) {
         struct post post = {"/api/v1/import/prometheus", TEXT_HEADERS, {0}};
 
-        for (int64_t series = first; series < end && series < first + BATCH_SERIES; series++) {
+        for (int64_t series = first; series < end && series < first + batch_series; series++) {
             tide_buf_printf(&post.body, "m{job=\"%s\",instance=\"%s\",id=\"%" PRId64, target.job,
                             target.instance, series);
             append_padding(&post.body, (uint64_t)series, target.padding_bytes);
             tide_buf_printf(&post.body, "\"} 1 %" PRId64 "\n", scraped_us / SIM_MS);
         }
         send_in_order(&post, scraped_us);
+        if (pause_us > 0)
+            sim_sleep(pause_us);
     }
+}
+
+static void send_scrape(struct target target, int64_t scraped_us)
+{
+    send_batches(target, BATCH_SERIES, scraped_us);
 }
 
 static void send_small(const char *job, const char *instance, int64_t scraped_us)
 {
     send_scrape((struct target){job, instance, 0, SMALL_TARGET_SERIES, 0}, scraped_us);
+}
+
+struct queue {
+    struct target part;
+    int64_t scraped_us;
+    bool is_done;
+};
+
+static void *run_queue(void *argument)
+{
+    struct queue *queue = argument;
+
+    send_batches(queue->part, QUEUE_BATCH_SERIES, queue->scraped_us);
+    queue->is_done = true;
+    return NULL;
+}
+
+/* Sends each part of a scrape through a queue of its own. */
+static void send_at_once(struct target target, int64_t scraped_us)
+{
+    struct queue queues[QUEUES];
+
+    for (int i = 0; i < QUEUES; i++) {
+        queues[i] = (struct queue){target, scraped_us, false};
+        queues[i].part.count = target.count / QUEUES;
+        queues[i].part.first += i * queues[i].part.count;
+        sim_spawn(run_queue, &queues[i]);
+    }
+    for (int i = 0; i < QUEUES; i++)
+        while (!queues[i].is_done)
+            sim_sleep(100 * SIM_MS);
 }
 
 /* Waits for the next scrape, unless the sender is behind, and returns its time. */
@@ -127,7 +178,64 @@ static void expect_samples(const char *instance, int64_t expected)
 
 /* ---- The scenarios ---- */
 
-void floods_flood(void)
+/* After the stall, the flood comes first, and would take any memory that has become free. */
+static void flood_with_stall(void)
+{
+    enum { SCRAPES = 6, FIRST_FLOODED = 1, FIRST_LATE = 3 };
+    const struct target other = {"shop", "other-job", 0, 3 * FITTING_SERIES / 4, PADDING_BYTES};
+    const struct target flood = {"api", "flood", 0, 3 * FITTING_SERIES, PADDING_BYTES};
+    int64_t scraped_us;
+
+    create();
+    pause_us = PAUSE_US;
+    scraped_us = sim_wall();
+    for (int scrape = 0; scrape < SCRAPES; scrape++) {
+        if (scrape == FIRST_LATE) {
+            repeated_requests = 0;
+            stalled_us = STALL_US;
+            sim_sleep(STALL_US);
+        }
+        scraped_us = next_scrape(scraped_us);
+        if (scrape >= FIRST_FLOODED)
+            send_scrape(flood, scraped_us);
+        send_small("shop", "small-job", scraped_us);
+        send_scrape(other, scraped_us);
+    }
+    expect_samples("other-job", SCRAPES * other.count);
+    if (repeated_requests > 0)
+        sim_fail("after the stall, series have had to wait for room again");
+}
+
+/* The requests together are larger than the memory. */
+static void flood_with_many_queues(void)
+{
+    enum { SCRAPES = 2, REQUESTS = 2 * QUEUES };
+    struct target flood = {"api", "flood", 0, 3 * FITTING_SERIES, PADDING_BYTES};
+    int64_t scraped_us;
+
+    create();
+    pause_us = PAUSE_US;
+    scraped_us = sim_wall();
+    for (int scrape = 0; scrape < SCRAPES; scrape++) {
+        scraped_us = next_scrape(scraped_us);
+        send_small("shop", "other-job", scraped_us);
+        send_scrape(flood, scraped_us);
+    }
+    if (refused_requests == 0)
+        sim_fail("the flood is not known yet");
+    scraped_us = next_scrape(scraped_us);
+    repeated_requests = 0;
+    flood.count = REQUESTS * QUEUE_BATCH_SERIES;
+    sim_set_processor_slowness(BUSY_SLOWNESS);
+    send_at_once(flood, scraped_us);
+    if (repeated_requests > REQUESTS / 10)
+        sim_fail("%d requests of a known flood were repeated %" PRId64 " times", REQUESTS,
+                 repeated_requests);
+    send_small("shop", "other-job", scraped_us);
+    expect_samples("other-job", (SCRAPES + 1) * SMALL_TARGET_SERIES);
+}
+
+static void flood_until_it_ends(void)
 {
     enum { CALM_SCRAPES = 2, FLOOD_SCRAPES = 5, NEW_POD_SCRAPES = 2, LATER_SCRAPES = 18 };
     /* Its series are either the same in each scrape, or others. */
@@ -164,6 +272,16 @@ void floods_flood(void)
                    (CALM_SCRAPES + FLOOD_SCRAPES + LATER_SCRAPES) * SMALL_TARGET_SERIES);
     expect_samples("other-job",
                    (CALM_SCRAPES + FLOOD_SCRAPES + LATER_SCRAPES) * SMALL_TARGET_SERIES);
+}
+
+void floods_flood(void)
+{
+    if (swarm_is_on("the sender stalls", 33))
+        flood_with_stall();
+    else if (swarm_is_on("the sender has many queues", 50))
+        flood_with_many_queues();
+    else
+        flood_until_it_ends();
 }
 
 void floods_rollout(void)
