@@ -202,13 +202,12 @@ static void test_listing__names_the_missing_segments(void **state)
 /* Returns the point of one of two shards, whose flushes have covered the records below an index. */
 static int64_t point_of(struct fixture *f, uint32_t id, uint64_t whole_index)
 {
-    const struct tide_routing routing = {.shard_count = 2};
     const struct coverage coverage = {.of[0].whole_index = whole_index};
     const struct recovering_shard shard = {id, everything, &coverage, 0};
 
     list(f);
     assert_int_equal(tide__listing_find_losses(&f->listing, NULL), TIDE_OK);
-    return tide__recovery_point(&f->listing, &routing, &shard);
+    return tide__recovery_point(&f->listing, &shard);
 }
 
 static void test_recovery_point__is_that_of_the_newest_intact_header(void **state)

@@ -183,11 +183,10 @@ struct recovering_shard {
     const struct coverage *coverage;
     uint64_t floor_index;
 };
-/* Returns the time before which the store has all writes that a shard of a routing has
- * acknowledged, or INT64_MIN if no header vouches for any. Call tide__listing_find_losses() first.
+/* Returns the time before which the store has all writes that a shard has acknowledged, or
+ * INT64_MIN if no header vouches for any. Call tide__listing_find_losses() first.
  */
 int64_t tide__recovery_point(const struct archive_listing *listing,
-                             const struct tide_routing *routing,
                              const struct recovering_shard *shard);
 
 /* ---- worker.c. Threads: any. Without an object store, they do nothing. ---- */

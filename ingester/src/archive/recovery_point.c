@@ -122,16 +122,10 @@ static int64_t point_before_loss(const struct archive_listing *listing, const st
 }
 
 int64_t tide__recovery_point(const struct archive_listing *listing,
-                             const struct tide_routing *routing,
                              const struct recovering_shard *shard)
 {
     int64_t complete_ms = newest_point(listing, shard->id, INT64_MAX);
-    /* No manifest may have the last split yet. Its new shard may be a part of this one then. */
-    const uint32_t child = routing->shard_count;
-    const int64_t child_ms = newest_point(listing, child, INT64_MAX);
 
-    if (child_ms != INT64_MIN)
-        complete_ms = tide_min_i64(complete_ms, child_ms);
     for (size_t i = 0; i < listing->count; i++) {
         const struct period *period = &listing->periods[i];
 

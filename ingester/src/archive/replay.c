@@ -500,10 +500,9 @@ static uint64_t index_end(const struct archive_listing *listing, const struct ta
 
 static void note_outcome(struct replayer *replayer, const struct target *target)
 {
-    const struct tide_routing routing = tide_ingester_routing(replayer->ingester);
     const struct recovering_shard shard = {target->shard, target->state->range, &target->coverage,
                                            target->floor_index};
-    const int64_t complete_ms = tide__recovery_point(&replayer->listing, &routing, &shard);
+    const int64_t complete_ms = tide__recovery_point(&replayer->listing, &shard);
     struct outcome *outcome = &replayer->outcome;
 
     if (complete_ms == INT64_MIN)

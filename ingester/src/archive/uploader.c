@@ -296,6 +296,21 @@ static void find_gaps(const struct uploader *uploader, struct shard_state *state
     }
 }
 
+/* Returns whether a segment may say how complete the store is for a shard. If not, the points of
+ * earlier segments go on counting. */
+static bool has_recovery_point(const struct uploader *uploader, uint32_t shard,
+                               struct shard_state *state)
+{
+    if (tide__state_summary(state).replay != 0) /* They say how much the replay can bring back. */
+        return false;
+    if (tide__history_has_split(uploader->ingester, uploader->tier, shard, state))
+        return true;
+    /* Until a manifest has the split, a takeover would give this shard the keys of its child, and
+     * would take its point for theirs. But only the segments of the child have them. */
+    TIDE_CODE_PROBE("archive: a split is in no manifest yet");
+    return false;
+}
+
 static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
                                struct shard_state *state)
 {
@@ -318,7 +333,7 @@ static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
     /* A split has given the shard another state, whose records this one lacks. */
     if (err != TIDE_OK || tide__state_is_retired(state))
         return err;
-    if (summary.replay == 0) /* The earlier points say how much its replay can bring back. */
+    if (has_recovery_point(uploader, shard, state))
         tide__header_add_point(&builder->header, shard, complete_before(&note));
     if (exposure.since_ms == 0)
         return TIDE_OK;

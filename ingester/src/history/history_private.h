@@ -418,6 +418,7 @@ struct manifest_writer {
     _Atomic uint64_t incarnation; /* That of the state for which the role holds. */
     /* The value of tide_ingester.history_versions when the last manifest was made. */
     _Atomic uint32_t published_version;
+    _Atomic uint32_t published_child; /* The last child that a manifest of this process has had. */
 
     pthread_mutex_t lock; /* Level 0 in docs/design/locks.md. Guards the rest. */
     /* Until then, by tide_clock_mono_ms(), earlier manifests are not kept: a purge has asked for
@@ -641,6 +642,9 @@ TIDE_CHECK_RESULT enum tide_err tide__history_check_current(struct tide_ingester
                                                             struct tide_diag *diag);
 /* Returns the role of a shard that this node leads in a tier, as far as it is known. */
 enum writer_role tide__history_role(struct tide_ingester *ingester, enum tier tier, uint32_t shard);
+/* Returns whether this node has stored a manifest of a shard from after its last split, if any. */
+bool tide__history_has_split(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
+                             const struct shard_state *state);
 /* Returns whether the manifests in a tier have all changes of a shard that this node leads. */
 bool tide__history_is_published(struct tide_ingester *ingester, enum tier tier, uint32_t shard);
 /* Returns whether a shard may not add blocks to the hot store, as far as that is known. */

@@ -630,6 +630,15 @@ enum writer_role tide__history_role(struct tide_ingester *ingester, enum tier ti
     return hot == WRITER_ACTIVE ? role_of(ingester, tier, shard) : hot;
 }
 
+bool tide__history_has_split(struct tide_ingester *ingester, enum tier tier, uint32_t id,
+                             const struct shard_state *state)
+{
+    const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+    const uint32_t published = shard == NULL ? 0 : atomic_load(&shard->writer.published_child);
+
+    return published >= tide__state_last_child(state);
+}
+
 bool tide__history_is_published(struct tide_ingester *ingester, enum tier tier, uint32_t id)
 {
     const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);

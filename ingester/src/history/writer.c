@@ -295,6 +295,7 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
         tide__writer_end_chain(writer); /* The number may be used up, and a chain has no gaps. */
         return err;
     }
+    atomic_store(&writer->published_child, changes->last_child);
     if (description.len > 0) {
         writer->snapshot_number = id.number;
         writer->snapshot_bytes = bytes;

@@ -60,7 +60,7 @@ static void print_recovery_point(const struct inventory *inventory,
 
     for (uint32_t id = 0; id < inventory->routing.shard_count; id++) {
         const struct recovering_shard shard = shard_of(inventory, id);
-        const int64_t point_ms = tide__recovery_point(listing, &inventory->routing, &shard);
+        const int64_t point_ms = tide__recovery_point(listing, &shard);
 
         unknown_count += point_ms == INT64_MIN;
         complete_ms = point_ms == INT64_MIN ? complete_ms : tide_min_i64(complete_ms, point_ms);

@@ -9,6 +9,7 @@
 #include "reader.h"
 #include "requests.h"
 #include "stores.h"
+#include "swarm.h"
 #include "workload.h"
 
 #include <stdio.h>
@@ -87,6 +88,7 @@ static void lose_disks_and_attach(int64_t archived_us)
 
     sim_log("disaster: all disks are lost");
     stop_all();
+    faults_heal_s3();
     for (int i = 0; i < ingester_count; i++)
         sim_disk_replace(&sim_machines[i]);
     point_us = stores_recovery_point();
@@ -103,6 +105,24 @@ static void lose_disks_and_attach(int64_t archived_us)
     requests_expect_service(true);
 }
 
+/* The new shard gets another leader, which cannot reach the store. So the parent goes on uploading
+ * to the WAL archive, but neither shard has a manifest from after the split. */
+static void split_unknown_to_the_store(void)
+{
+    size_t count;
+
+    requests_expect_service(false);
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].s3_fault = SIM_S3_DOWN;
+    faults_split();
+    count = json_array_size(json_object_get(cluster_status(), "shards"));
+    for (size_t shard = 0; shard < count; shard++)
+        (void)cluster_command("transfer-leader %zu n%d:9095", shard, shard + 1 == count);
+    sim_sleep(SIM_SECOND);
+    sim_machines[0].s3_fault = SIM_S3_HEALTHY;
+    sim_sleep(ARCHIVE_DELAY_US);
+}
+
 void disasters_lose_all_disks(void)
 {
     int64_t archived_us = 0;
@@ -115,6 +135,8 @@ void disasters_lose_all_disks(void)
         archived_us = sim_now();
         sim_sleep(ARCHIVE_DELAY_US);
     }
+    if (!cluster_is_single() && swarm_is_on("a split before the loss", 25))
+        split_unknown_to_the_store();
     await_bad_moment();
     lose_disks_and_attach(archived_us);
 }
