@@ -53,7 +53,7 @@ static void crash(void)
 /* What has overtaken the stalled thread is then on the disks, and its own step is not. */
 static void crash_all_in_a_stall(void)
 {
-    sim_sleep(sim_await_stall(sim_now() + SIM_SECOND) * sim_between(50, 99) / 100);
+    faults_await_end_of_stall();
     for (int i = 0; i < ingester_count; i++)
         cluster_stop(&sim_machines[i], sim_one_in(2) ? sim_kill : sim_power_off);
     for (int i = 0; i < ingester_count; i++)
@@ -81,33 +81,17 @@ static void press_memory(void)
         sim_machines[i].ballast_bytes = 0;
 }
 
-/* A flush then keeps its seal for seconds, and many samples are deferred. */
-static void slow_down_flushes(void)
-{
-    for (int i = 0; i < ingester_count; i++)
-        sim_machines[i].s3_fault = SIM_S3_SLOW;
-    sim_sleep(2 * SIM_SECOND);
-    faults_heal_s3();
-}
-
-/* One process has an old cluster map or an old log, or its requests are overtaken by others. */
-static void slow_down_method(void)
-{
-    static const char *const methods[] = {"Watch", "Watch", "Frames", "Push", "Read", "Ask"};
-    struct sim_machine *machine = sim_one_in(3) ? cluster_entry() : cluster_random_ingester();
-
-    machine->slow_method = methods[sim_between(0, sizeof(methods) / sizeof(methods[0]) - 1)];
-    machine->method_delay_us = sim_between(100 * SIM_MS, 2 * SIM_SECOND);
-    sim_log("%s of %s is slow", machine->slow_method, machine->name);
-    sim_sleep(2 * SIM_SECOND);
-    machine->slow_method = NULL;
-}
-
 /* Marks become final, and a sweep asks which shards still need a shared block. */
 static void purge(void)
 {
     post_once("/api/v1/admin/blocks/purge", SIM_SECOND);
     sim_sleep(SIM_SECOND);
+}
+
+/* Stalls, flushes and splits go on, and nothing cuts them short. */
+static void pause_events(void)
+{
+    sim_sleep(3 * SIM_SECOND);
 }
 
 static const struct event {
@@ -121,9 +105,8 @@ static const struct event {
     {"busy crash in a stall", crash_all_in_a_stall},
     {"busy faults", inject_faults},
     {"busy memory pressure", press_memory},
-    {"busy slow flushes", slow_down_flushes},
-    {"busy slow method", slow_down_method},
-    {"busy slow method", slow_down_method},
+    {"busy pause", pause_events},
+    {"busy pause", pause_events},
     {"busy purge", purge},
 };
 
@@ -137,23 +120,27 @@ static const char *name_of_event(size_t index)
 static void create(int ingesters, int64_t shards)
 {
     workloads_configure((struct workload_plan){.history_us = SIM_HOUR, .is_busy = true});
-    if (sim_one_in(2))
+    if (swarm_is_on("busy bucket", 70))
         stores_configure(true, false);
     cluster_configure("shards=%" PRId64, shards);
     cluster_configure("storage.checkpoint_threshold=64KiB");
     cluster_configure("storage.memory_limit=%" PRId64, MEMORY_LIMIT_BYTES);
     if (sim_one_in(3))
         cluster_configure_owners();
-    if (sim_one_in(2))
+    if (swarm_is_on("busy ingesters have all roles", 70))
         cluster_use_all_roles();
-    faults_choose_stalls(80);
     cluster_create(ingesters, false);
+    /* A flush then keeps its seal long after it has read the heads, and many samples are deferred.
+     */
+    for (int i = 0; i < ingesters; i++)
+        sim_machines[i].upload_delay_us =
+            swarm_magnitude("uploads in ms", 200, 1600, 80, 0) * SIM_MS;
 }
 
 /* The start of a backup flushes, but does not compact. So tombstones and small blocks add up. */
 static void *flush_until_the_end(void *context)
 {
-    const int64_t pause_us = swarm_magnitude("busy pause of flushes", 400, 8000, 100, 0) * SIM_MS;
+    const int64_t pause_us = swarm_magnitude("busy pause of flushes", 400, 4000, 100, 0) * SIM_MS;
     const int64_t per_compaction = swarm_between("busy flushes for each compaction", 1, 4);
 
     for (sim_sleep(pause_us); !is_over; sim_sleep(sim_between(0, 2 * pause_us)))
@@ -165,9 +152,11 @@ static void *flush_until_the_end(void *context)
 static void calm_down(void)
 {
     is_over = true;
-    sim_set_stalls(0);
+    faults_end_stalls();
     for (size_t i = 0; i < model_client_count; i++)
         model_clients[i].interval_us = SIM_SECOND;
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].upload_delay_us = 0;
 }
 
 /* Stalls can make an event take minutes, and each check reads all that was written before it. */
@@ -187,7 +176,7 @@ static void run_events(void)
         const struct event *event =
             &events[swarm_pick(sizeof(events) / sizeof(events[0]), name_of_event)];
 
-        faults_begin_stalls();
+        faults_begin_stalls(80);
         sim_sleep(sim_between(0, SIM_SECOND));
         sim_log("event: %s", event->name);
         event->run();
@@ -219,12 +208,21 @@ static void add_lines(int streams, bool deletes)
 
 void busy_heads_run(void)
 {
-    struct client steady = busy_client, churning = busy_client;
+    struct client steady = busy_client, lagging = busy_client, churning = busy_client;
 
     create(sim_one_in(3) ? 1 : 3, sim_between(1, 2));
     steady.series = (int)sim_between(2, 12);
-    steady.deletes = swarm_is_on("busy deletions", 60);
+    steady.deletes = swarm_is_on("busy deletions", 70);
+    steady.changes_per_deletion = 10;
     workload_add(steady, sim_one_in(2) ? SIM_MINUTE : 6 * SIM_HOUR, 8);
+
+    /* Its series share a head with others whose newest samples are seconds ahead. */
+    lagging.metric = "n";
+    lagging.series = 2;
+    lagging.lag_us = sim_between(SIM_SECOND, 10 * SIM_SECOND);
+    lagging.late_us = 0;
+    lagging.interval_us = 2 * INTERVAL_US;
+    workload_add(lagging, SIM_MINUTE, 1);
 
     strcpy(churning.tenant, "tenant-1");
     churning.series = 2;
@@ -242,7 +240,8 @@ void busy_heads_run(void)
 static void *split_until_the_end(void *context)
 {
     for (int i = 0; i < SPLITS && !is_over; i++) {
-        sim_sleep(sim_between(SIM_MS, 2 * SIM_SECOND));
+        sim_sleep(sim_between(SIM_MS, SIM_SECOND));
+        faults_await_end_of_stall(); /* Most of the next one is then left for the split. */
         faults_split();
     }
     is_splitting = false;

@@ -10,6 +10,9 @@
 
 /* A shard does not count a suspension of 20 minutes as time that has passed. */
 #define SUSPEND_US (18 * SIM_MINUTE)
+#define STALL_POLL_US (50 * SIM_MS)
+/* Between two stalls, the work that has waited may go on for up to this time. */
+#define STALL_PAUSE_US_MAX SIM_SECOND
 
 /* ---- Operations ---- */
 
@@ -88,17 +91,73 @@ static void start_operation(struct sim_machine *machine)
             sim_await_directory_change(machine, deadline_us);
 }
 
-/* ---- Stalls of threads ---- */
+/* ---- Stalls ---- */
 
-void faults_choose_stalls(int percent)
+static bool has_stalls, is_staller_running;
+static int64_t stall_end_us;
+
+static struct sim_machine *random_process(void)
 {
-    if (swarm_is_on("stalls of threads", percent))
-        sim_choose_slow_places(swarm_magnitude("places for each slow one", 8, 64, 100, 0));
+    return sim_one_in(4) ? cluster_entry() : cluster_random_ingester();
 }
 
-void faults_begin_stalls(void)
+/* One process has an old cluster map or an old log, or its requests are overtaken by others. */
+static void slow_down_method(struct sim_machine *machine, int64_t delay_us)
 {
-    sim_set_stalls(swarm_magnitude("longest stall in ms", 200, 3200, 100, 0) * SIM_MS);
+    static const char *const methods[] = {"Watch",  "Watch", "Watch", "Watch",
+                                          "Frames", "Push",  "Read",  "Ask"};
+
+    machine->slow_method = methods[sim_between(0, sizeof(methods) / sizeof(methods[0]) - 1)];
+    machine->method_delay_us = delay_us;
+    sim_log("%s of %s is slow", machine->slow_method, machine->name);
+}
+
+static void stall_once(void)
+{
+    const int64_t duration_us = sim_between(200 * SIM_MS, 3 * SIM_SECOND);
+    const uint32_t machines = sim_one_in(2) ? UINT32_MAX : 1u << (random_process() - sim_machines);
+    struct sim_machine *late = random_process();
+
+    sim_log("stall of %#x for %.3f s", machines, (double)duration_us / SIM_SECOND);
+    stall_end_us = sim_now() + duration_us;
+    /* The commands of the operator and other installations have deadlines of their own. */
+    sim_begin_stall(machines & ((2u << (GATEWAY - sim_machines)) - 1));
+    if (swarm_is_on("slow methods", 80) && !sim_one_in(4))
+        slow_down_method(late, duration_us);
+    while (has_stalls && sim_now() < stall_end_us)
+        sim_sleep(STALL_POLL_US);
+    late->slow_method = NULL;
+    sim_end_stall();
+}
+
+static void *stall_again_and_again(void *context)
+{
+    while (has_stalls) {
+        stall_once();
+        sim_sleep(sim_between(0, STALL_PAUSE_US_MAX));
+    }
+    is_staller_running = false;
+    return context;
+}
+
+void faults_begin_stalls(int percent)
+{
+    has_stalls = swarm_is_on("stalls", percent);
+    if (has_stalls && !is_staller_running)
+        sim_spawn(stall_again_and_again, NULL);
+    is_staller_running |= has_stalls;
+}
+
+void faults_end_stalls(void)
+{
+    has_stalls = false;
+    sim_sleep(STALL_POLL_US);
+}
+
+void faults_await_end_of_stall(void)
+{
+    if (has_stalls && stall_end_us > sim_now())
+        sim_sleep(stall_end_us - sim_now() - 1);
 }
 
 /* ---- Faults ---- */
@@ -283,7 +342,7 @@ void faults_inject_one(void)
 void faults_inject_many(int64_t duration_us)
 {
     requests_expect_service(false);
-    faults_begin_stalls();
+    faults_begin_stalls(50);
     for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
         struct sim_machine *machine = sim_one_in(10) ? cluster_entry() : cluster_random_ingester();
 
@@ -310,7 +369,7 @@ void faults_inject_many(int64_t duration_us)
     for (int i = 0; i < ingester_count; i++)
         heal(&sim_machines[i]);
     faults_heal_s3();
-    sim_set_stalls(0);
+    faults_end_stalls();
     settle();
     requests_expect_service(true);
 }

@@ -29,10 +29,11 @@ void faults_fast_forward(int64_t duration_us);
 void faults_disturb_s3(void);
 void faults_heal_s3(void);
 
-/* Chooses places at which threads may stall, in so many percent of the seeds. Call it before the
- * cluster is created. */
-void faults_choose_stalls(int percent);
-/* Lets threads stall there until sim_set_stalls(0). */
-void faults_begin_stalls(void);
+/* In so many percent of the seeds, lets one stall follow another until the next function is called.
+ * Each stops some kinds of threads on one machine or on all, and delays one method of RPC. */
+void faults_begin_stalls(int percent);
+void faults_end_stalls(void);
+/* Returns just before the present stall ends, or at once if there is none. */
+void faults_await_end_of_stall(void);
 
 #endif

@@ -68,7 +68,6 @@ static void create(int ingesters, bool needs_hot_bucket)
     if (sim_one_in(3))
         cluster_configure_owners();
     workloads_configure((struct workload_plan){HISTORY_US, .skips_hours = true});
-    faults_choose_stalls(30);
     cluster_create(ingesters, false);
     add_clients();
     workloads_start();

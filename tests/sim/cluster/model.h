@@ -50,6 +50,7 @@ struct client {
     int64_t lifetime_us;  /* Series are replaced at this interval. 0: never. */
     int64_t interval_us;  /* The mean pause between two batches. */
     int64_t retention_us; /* Older items are not checked. 0: all are. */
+    int64_t lag_us;       /* Its items are so much older than the clock, but in order. */
     int64_t late_us;      /* Some batches are out of order by up to this much. */
     bool uses_remote_write;
     bool deletes;

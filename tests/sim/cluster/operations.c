@@ -47,6 +47,8 @@ static void delete_and_undelete(void)
         operations_delete_and_flush();
     if (sim_one_in(2))
         faults_fast_forward(sim_between(SIM_HOUR, 3 * SIM_HOUR));
+    if (!cluster_is_single() && sim_one_in(2)) /* Both halves need the marks. */
+        faults_split();
     operations_undelete();
 }
 

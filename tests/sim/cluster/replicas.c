@@ -25,6 +25,8 @@ struct observation {
 
 static struct tide_map observations;
 static bool is_on;
+/* For each shard, bit i says whether sim_machines[i] has ever had it on its disk. */
+static uint32_t durable_on[REPLICAS_SHARDS_MAX];
 
 void replicas_begin_checks(void)
 {
@@ -45,14 +47,21 @@ static const char *differing_part(struct sim_digest a, struct sim_digest b)
     return NULL;
 }
 
+/* Other installations have logs and shards of their own. */
+static bool is_of_original(void)
+{
+    return is_on && sim_running_machine()->network == NETWORK_ORIGINAL &&
+           sim_running_machine() < GATEWAY;
+}
+
 bool replicas_wants_digest(const struct sim_log_item *item)
 {
-    /* Other installations have logs of their own. */
-    return is_on && sim_running_machine()->network == NETWORK_ORIGINAL &&
-           sim_running_machine() < GATEWAY &&
-           (item->hash + item->index) %
-                   (item->is_command ? COMMANDS_PER_DIGEST : PUSHES_PER_DIGEST) ==
-               0;
+    if (!is_of_original())
+        return false;
+    /* A flush may wipe out a difference, so each is compared before it begins. */
+    return item->is_seal || (item->hash + item->index) %
+                                    (item->is_command ? COMMANDS_PER_DIGEST : PUSHES_PER_DIGEST) ==
+                                0;
 }
 
 void replicas_compare(const struct sim_log_item *item, struct sim_digest digest)
@@ -95,5 +104,19 @@ void replicas_compare_restored(uint32_t shard, uint64_t index, struct sim_digest
 bool replicas_wants_restored_state(void)
 {
     /* A state that is replaced often would hide the faults that only an old one has. */
-    return swarm_is_on("followers restore checkpoints", 50);
+    return swarm_is_on("followers restore checkpoints", 70);
+}
+
+void replicas_note_durable(uint32_t shard)
+{
+    if (is_of_original())
+        durable_on[shard] |= 1u << (sim_running_machine() - sim_machines);
+}
+
+void replicas_check_child(uint32_t parent, uint32_t child)
+{
+    /* A recovery or a takeover may make a shard again, with a single replica. */
+    if (is_of_original() && model_loss_count() == 0 && __builtin_popcount(durable_on[child]) < 2)
+        sim_fail("shard %" PRIu32 " has cut its log before a quorum had its child %" PRIu32, parent,
+                 child);
 }

@@ -6,6 +6,8 @@
 
 #include "os/os.h"
 
+#define REPLICAS_SHARDS_MAX 64
+
 /* Turns the checks on. They take memory of the processes, so scenarios about memory have none. */
 void replicas_begin_checks(void);
 
@@ -14,6 +16,7 @@ struct sim_log_item {
     uint32_t place; /* So many items of its entry come before it. */
     uint64_t index, hash;
     bool is_command; /* Otherwise it is a push. */
+    bool is_seal;
 };
 
 enum digest_part {
@@ -44,5 +47,11 @@ void replicas_compare_restored(uint32_t shard, uint64_t index, struct sim_digest
                                struct sim_digest after);
 /* Returns whether a follower goes on with the state that it has restored. */
 bool replicas_wants_restored_state(void);
+
+/* Notes that the running machine has the first state of a shard on its disk. */
+void replicas_note_durable(uint32_t shard);
+/* Fails the run unless a quorum has had that of a child, whose parent has just taken a checkpoint
+ * from after the split (docs/design/cluster.md). */
+void replicas_check_child(uint32_t parent, uint32_t child);
 
 #endif

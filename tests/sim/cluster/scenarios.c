@@ -87,7 +87,6 @@ static void single_faults(void)
 
 static void many_faults(void)
 {
-    faults_choose_stalls(50);
     create_random_cluster((int)sim_between(3, 5), short_plan);
     add_random_clients();
     faults_inject_many(30 * SIM_SECOND);

@@ -73,7 +73,7 @@ static bool is_free(const struct writer *writer, int64_t time_ms)
 static int64_t next_time_ms(const struct writer *writer)
 {
     const struct client *client = writer->client;
-    const int64_t now_ms = sim_wall() / SIM_MS;
+    const int64_t now_ms = (sim_wall() - client->lag_us) / SIM_MS;
     int64_t late_ms;
 
     if (client->late_us == 0 || !sim_one_in(6))
@@ -97,7 +97,7 @@ static int64_t random_reach_ms(int64_t span_ms)
 static void delete_items(struct writer *writer)
 {
     struct client *client = writer->client;
-    const int64_t time_ms = sim_one_in(4) ? just_written_time_ms(client) : random_time_ms(client);
+    const int64_t time_ms = sim_one_in(3) ? just_written_time_ms(client) : random_time_ms(client);
     const int64_t now_ms = sim_wall() / SIM_MS;
     const int64_t span_ms = sim_one_in(3) ? 2 * SIM_DAY / SIM_MS : 10000;
     struct cached_sum cached = {0};
@@ -130,7 +130,7 @@ static void write_items(struct writer *writer)
     struct cached_sum cached = {0};
     int64_t time_ms = next_time_ms(writer);
 
-    if (time_ms < sim_wall() / SIM_MS ? sim_one_in(3) : sim_one_in(16))
+    if (time_ms < (sim_wall() - client->lag_us) / SIM_MS ? sim_one_in(3) : sim_one_in(16))
         queries_cache_sum(client, time_ms - random_reach_ms(10000),
                           time_ms + random_reach_ms(10000), &cached);
     if (holds_changes || sim_now() - began_us > SIM_SECOND) /* The time may be too old by now. */

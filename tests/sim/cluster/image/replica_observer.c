@@ -1,7 +1,7 @@
 /* Watches each replica of a shard from within its process.
  *
  * Queries see only a part of a state, and a restart restores only the last of many checkpoints. So
- * this code stands between the Raft group and the state machine, and does three things:
+ * this code stands between the Raft group and the state machine, and does these things:
  *
  *   - It reports digests of the state, which replicas.c compares with those that other replicas and
  *     earlier processes had at the same place in the log.
@@ -21,15 +21,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define SHARDS_MAX 64
-
 __typeof__(tide__shard_app) __real_tide__shard_app, __wrap_tide__shard_app;
+__typeof__(tide__checkpoint_take) __real_tide__checkpoint_take, __wrap_tide__checkpoint_take;
 __typeof__(tide__state_read) __real_tide__state_read, __wrap_tide__state_read;
 
 static enum tide_err (*apply_item)(void *shard, uint64_t index, struct tide_slice item,
                                    void *token);
 /* The item that each shard has applied last. */
-static struct sim_log_item last_items[SHARDS_MAX];
+static struct sim_log_item last_items[REPLICAS_SHARDS_MAX];
 
 /* ---- Digests ---- */
 
@@ -170,6 +169,27 @@ static void check_checkpoint(struct tide_shard *shard, uint64_t applied)
     pthread_mutex_unlock(&shard->freeze_lock);
 }
 
+/* Implements tide_raft_app.restore. A new shard begins with a checkpoint that its log names. */
+static enum tide_err restore_and_observe(void *context, uint64_t index,
+                                         struct tide_slice descriptor, struct tide_diag *diag)
+{
+    const struct tide_shard *shard = context;
+
+    replicas_note_durable(shard->id);
+    return tide__checkpoint_restore(context, index, descriptor, diag);
+}
+
+enum tide_err __wrap_tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *diag)
+{
+    const uint64_t index_before = shard->checkpoint_index;
+    const uint32_t child = shard->state->routing_epoch;
+    const enum tide_err err = __real_tide__checkpoint_take(shard, diag);
+
+    if (shard->checkpoint_index > index_before && child != 0 && child != TIDE__EPOCH_RETIRED)
+        replicas_check_child(shard->id, child);
+    return err;
+}
+
 /* ---- The state machine ---- */
 
 static bool has_state(const struct tide_shard *shard)
@@ -202,7 +222,8 @@ static enum tide_err apply_and_observe(void *context, uint64_t index, struct tid
                                   .place = begins_entry ? 0 : last->place + 1,
                                   .index = index,
                                   .hash = tide_hash64(bytes, 0),
-                                  .is_command = is_command(bytes)};
+                                  .is_command = is_command(bytes),
+                                  .is_seal = bytes.len > 0 && bytes.ptr[0] == TIDE__ITEM_SEAL};
     err = apply_item(shard, index, bytes, token);
     if (err == TIDE_OK && has_state(shard) && replicas_wants_digest(last)) {
         sim_begin_observation();
@@ -216,9 +237,10 @@ struct tide_raft_app __wrap_tide__shard_app(struct tide_shard *shard)
 {
     struct tide_raft_app app = __real_tide__shard_app(shard);
 
-    TIDE_ASSERT(shard->id < SHARDS_MAX);
+    TIDE_ASSERT(shard->id < REPLICAS_SHARDS_MAX);
     last_items[shard->id] = (struct sim_log_item){0};
     apply_item = app.apply;
     app.apply = apply_and_observe;
+    app.restore = restore_and_observe;
     return app;
 }

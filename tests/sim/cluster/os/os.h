@@ -56,6 +56,7 @@ struct sim_machine {
     uint32_t cut_off; /* Bit i: no packets pass between this machine and sim_machines[i]. */
     enum sim_disk_fault disk_fault;
     enum sim_s3_fault s3_fault;
+    int64_t upload_delay_us; /* The upload of a block to S3 takes up to this much longer. */
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
     int64_t link_delay_us;   /* A further delay of each packet to and from other machines. */
@@ -102,13 +103,10 @@ const struct sim_machine *sim_running_machine(void);
 
 /* ---- Stalls ---- */
 
-/* Lets one in `rarity` of the places at which the program locks or uses a file be slow. Call it
- * before processes start, because frequent places are spared. */
-void sim_choose_slow_places(int64_t rarity);
-/* Makes threads wait at the slow places for up to this time. 0 ends that, and all stalls. */
-void sim_set_stalls(int64_t duration_us_max);
-/* Returns when the next stall begins, with its duration, or with 0 at the deadline. */
-int64_t sim_await_stall(int64_t deadline_us);
+/* Stops some kinds of threads, chosen at random, until the next function is called. Bit i of
+ * `machines` stands for sim_machines[i]. */
+void sim_begin_stall(uint32_t machines);
+void sim_end_stall(void);
 
 /* ---- Machines ---- */
 

@@ -111,8 +111,10 @@ void os_pay_for_computation(void);
 
 /* ---- stalls.c ---- */
 
-/* Waits if the running thread is at a slow place. */
-void os_stall_if_slow(void);
+/* Returns the kind of the thread that the running one, which is of a process, is creating. */
+struct thread_kind *os_kind_of_new_thread(void);
+/* Perhaps waits for the end of a stall. `kind` is that of the running thread, and may be NULL. */
+void os_stall_if_chosen(struct thread_kind *kind);
 
 /* ---- process.c ---- */
 

@@ -97,9 +97,11 @@ static enum tide_err exchange(const struct s3_request *request, struct s3_respon
                               const struct tide_http_client_request *http, enum sim_s3_fault fault)
 {
     const int64_t deadline_us = sim_now() + http->timeout_ms * SIM_MS;
-    const int64_t latency_us =
-        fault == SIM_S3_SLOW ? 3 * SIM_SECOND : os_process->machine->latency_us;
-    const enum tide_err err = wait_for(http, sim_between(1, latency_us), deadline_us);
+    const struct sim_machine *machine = os_process->machine;
+    const int64_t latency_us = fault == SIM_S3_SLOW ? 3 * SIM_SECOND : machine->latency_us;
+    const bool is_upload = request->body.len > 0 && strstr(request->target, ".block") != NULL;
+    const enum tide_err err = wait_for(
+        http, sim_between(1, latency_us + (is_upload ? machine->upload_delay_us : 0)), deadline_us);
 
     if (err != TIDE_OK)
         return err;

@@ -32,6 +32,7 @@ struct thread {
     int64_t timer_us; /* A timer will look at deadline_us at this time, if it is in the future. */
     bool has_begun, has_timed_out, is_observing;
     struct process *process;
+    struct thread_kind *kind; /* NULL in a main thread, and outside of processes. */
     struct thread_time time;
     void *locals; /* Its thread-local variables, while another thread runs. */
     jmp_buf context;
@@ -252,7 +253,7 @@ void os_preempt(void)
         return;
     os_compute(STEP_NS);
     os_pay_for_computation();
-    os_stall_if_slow();
+    os_stall_if_chosen(os_thread->kind);
     if (--until_preempt > 0 && (os_process == NULL || !os_process->machine->is_paused))
         return;
     until_preempt = sim_between(1, 2 * preempt_interval);
@@ -297,6 +298,7 @@ struct thread *os_thread_new(struct process *process, void *(*function)(void *),
     thread->has_begun = thread->is_observing = false;
     thread->time = (struct thread_time){0};
     thread->process = process;
+    thread->kind = process != NULL && process == os_process ? os_kind_of_new_thread() : NULL;
     thread->function = function;
     thread->value = argument;
     if (process != NULL)

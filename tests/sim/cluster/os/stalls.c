@@ -1,103 +1,107 @@
-/* Stalls threads at chosen places of the program, as a page fault or a busy processor can.
+/* Stalls some kinds of threads while the others go on, as a busy processor or a page fault can.
  *
- * Most faults of concurrency need an event between two steps that follow within microseconds, such
- * as a write between the seal of a flush and its publication. Preemption at random seldom makes
- * that gap wide enough, and falls mostly on the code that runs most often. So each seed chooses
- * some places, and threads wait there for up to seconds. The chance of a stall falls with the
- * number of visits, so a step of a split gets as many as a heartbeat. A place is the same on all
- * machines, so all replicas may stand still at the same step.
+ * Most faults of concurrency need an event between two steps that follow within milliseconds, such
+ * as a checkpoint between a split and the opening of its new shard. Preemption at random seldom
+ * makes that gap wide enough, and slowing all threads down widens nothing. So a stall chooses a few
+ * kinds of threads, which stop at their next step or some steps later. A kind is the same on all
+ * machines, so all replicas may stand still in the same work.
  *
- * The models are BUGGIFY in FoundationDB, and the few long delays of Burckhardt and others, "A
- * randomized scheduler with probabilistic guarantees of finding bugs", ASPLOS 2010. */
+ * The model is that of Burckhardt and others, "A randomized scheduler with probabilistic guarantees
+ * of finding bugs", ASPLOS 2010: few threads are delayed, at few points, and for long. */
 #include "../image/image.h"
 #include "os_private.h"
 
-/* A place is known by so many callers, because the innermost one often only wraps a lock. */
-#define CALLERS 3
+#include "tide/base/hash.h"
+
+/* A kind is known by so many callers of pthread_create(), because the innermost ones are those of
+ * all threads or of all workers. */
+#define CALLERS 4
 /* The frames of the simulator come before them. */
 #define FRAMES_MAX (CALLERS + 3)
-/* A power of two, and several times the number of places that a run visits. */
-#define PLACES_MAX 65536u
-/* A slow place stalls its first few visitors, and from then on ever fewer. */
-#define CERTAIN_VISITS 4
-#define STALL_US_MIN (20 * SIM_MS)
+#define KINDS_MAX 256
+/* One kind in so many is stalled. */
+#define KINDS_PER_STALLED 5
+/* A single machine can lag in much more of its background work while the others go on. That is done
+ * by the kinds that have lately taken less than one step in so many. */
+#define BACKGROUND_KINDS_PER_STALLED 2
+#define STEPS_PER_BACKGROUND_STEP 200
 
 struct frame {
     const struct frame *caller;
     const char *return_address;
 };
 
-static struct place {
-    uint64_t key; /* 0: this slot is free. */
-    uint32_t visits;
-    bool is_slow;
-} places[PLACES_MAX];
-static size_t place_count;
-static int64_t slow_rarity, stall_us_max, last_stall_us;
-static struct tide_list stalled_threads, watchers;
-
-void sim_choose_slow_places(int64_t rarity)
-{
-    slow_rarity = rarity;
-}
-
-void sim_set_stalls(int64_t duration_us_max)
-{
-    stall_us_max = duration_us_max;
-    if (duration_us_max == 0)
-        os_wake_all(&stalled_threads);
-}
-
-int64_t sim_await_stall(int64_t deadline_us)
-{
-    return os_wait(&watchers, deadline_us) ? last_stall_us : 0;
-}
+/* Kinds are numbered as they appear, so that no choice depends on an address. */
+static struct thread_kind {
+    uint64_t callers;
+    int64_t recent_steps;   /* Those since the last stall began. */
+    int64_t steps_per_stop; /* A thread stops at one step in so many. 0: it is not stalled. */
+} kinds[KINDS_MAX];
+static size_t kind_count;
+static uint32_t stalled_machines;
+static struct tide_list stalled_threads;
 
 /* Libraries have no frame pointers, so the walk may end early. */
-static uint64_t key_of_place(void)
+static uint64_t hash_of_callers(void)
 {
     const struct sim_image *image = os_process->image;
     const struct frame *frame = __builtin_frame_address(0);
-    uint64_t key = 0;
+    uint64_t hash = 0;
 
     for (int depth = 0, callers = 0;
          depth < FRAMES_MAX && callers < CALLERS && os_is_on_stack(frame, sizeof(*frame));
          depth++, frame = frame->caller) {
         if (frame->return_address < image->code || frame->return_address >= image->code_end)
             continue;
-        /* The factor is that of Fibonacci hashing, which mixes into the upper bits. */
-        key = (key + (uint64_t)(frame->return_address - image->code)) * 0x9e3779b97f4a7c15u;
+        hash = tide_hash64((struct tide_slice){(const uint8_t *)&hash, sizeof(hash)},
+                           (uint64_t)(frame->return_address - image->code));
         callers++;
     }
-    return key | 1;
+    return hash;
 }
 
-static struct place *find_place(uint64_t key)
+struct thread_kind *os_kind_of_new_thread(void)
 {
-    size_t slot = (size_t)(key >> 32) % PLACES_MAX;
+    const uint64_t callers = hash_of_callers();
 
-    while (places[slot].key != key && places[slot].key != 0)
-        slot = (slot + 1) % PLACES_MAX;
-    if (places[slot].key == 0) {
-        TIDE_ASSERT(++place_count < PLACES_MAX);
-        places[slot] = (struct place){.key = key, .is_slow = sim_one_in(slow_rarity)};
+    for (size_t i = 0; i < kind_count; i++)
+        if (kinds[i].callers == callers)
+            return &kinds[i];
+    TIDE_ASSERT(kind_count < KINDS_MAX);
+    kinds[kind_count].callers = callers;
+    return &kinds[kind_count++];
+}
+
+void sim_begin_stall(uint32_t machines)
+{
+    const bool is_one_machine = (machines & (machines - 1)) == 0;
+    int64_t all_steps = 0;
+
+    for (size_t i = 0; i < kind_count; i++)
+        all_steps += kinds[i].recent_steps;
+    for (struct thread_kind *kind = kinds; kind < kinds + kind_count; kind++) {
+        const bool is_background = kind->recent_steps < all_steps / STEPS_PER_BACKGROUND_STEP;
+        const bool is_stalled = sim_one_in(
+            is_one_machine && is_background ? BACKGROUND_KINDS_PER_STALLED : KINDS_PER_STALLED);
+
+        kind->steps_per_stop = is_stalled ? INT64_C(1) << 3 * sim_between(0, 2) : 0;
+        kind->recent_steps = 0;
     }
-    return &places[slot];
+    stalled_machines = machines;
 }
 
-void os_stall_if_slow(void)
+void sim_end_stall(void)
 {
-    struct place *place;
+    stalled_machines = 0;
+    os_wake_all(&stalled_threads);
+}
 
-    if (slow_rarity == 0 || os_process == NULL)
+void os_stall_if_chosen(struct thread_kind *kind)
+{
+    if (kind == NULL)
         return;
-    place = find_place(key_of_place());
-    place->visits++;
-    /* A slower start would only make the run longer. */
-    if (!place->is_slow || stall_us_max == 0 || !os_process->is_listening ||
-        !sim_one_in(1 + place->visits / CERTAIN_VISITS))
-        return;
-    last_stall_us = sim_between(STALL_US_MIN, stall_us_max) >> sim_between(0, 3);
-    os_wake_all(&watchers);
-    os_wait(&stalled_threads, sim_now() + last_stall_us);
+    kind->recent_steps++;
+    if (kind->steps_per_stop != 0 && (stalled_machines >> os_process->index & 1) != 0 &&
+        sim_one_in(kind->steps_per_stop))
+        os_wait(&stalled_threads, SIM_NEVER);
 }
