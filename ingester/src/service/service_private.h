@@ -34,14 +34,17 @@ struct write {
  * bytes can only be freed. Errors: those of tide_reference_ops.expand; TIDE_ERR_NOT_LEADER. */
 TIDE_CHECK_RESULT enum tide_err tide__write_expand(struct tide_ingester *ingester,
                                                    struct write *write);
+/* Proposes or rejects a push, and takes over its bytes. Threads: any. */
+void tide__write_submit(struct tide_ingester *ingester, struct write *write);
+
+/* ---- write_check.c ---- */
+
 /* Checks that every replica will be able to apply a push, and fills its summary. A valid push is
  * decoded only by the first call. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
  * TIDE_ERR_INVALID: only the leader itself may write such an item. TIDE_ERR_NO_MEMORY, without
  * diag. */
 TIDE_CHECK_RESULT enum tide_err tide__write_check(const struct tide_ingester *ingester,
                                                   struct write *write, struct tide_diag *diag);
-/* Proposes or rejects a push, and takes over its bytes. Threads: any. */
-void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 
 /* ---- memory_admission.c ---- */
 
