@@ -17,9 +17,9 @@
 #   extended the system tests that take longest: models, splits, gray failures, users, and queries compared with Prometheus
 #   upgrade  the previous release, built from the git history, in one cluster with this program
 #   sim      more seeds of the simulations
-#   asan     the tests of `unit` and the fastest ones of the API, with the address and undefined-behaviour sanitizers
 # The steps that the full tier adds:
 #   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
+#   asan     the tests of `unit` and the fastest ones of the API, with the address and undefined-behaviour sanitizers
 #   asan_api the other tests of the API, with the same sanitizers
 #   clients  the real Collector, SDKs, other senders, the newest Prometheus and Schemathesis, from Go modules, npm and PyPI
 #   tsan     unit tests and a cluster with the thread sanitizer
@@ -60,8 +60,8 @@ set -eu
 cd "$(dirname "$0")/.."
 
 default_steps="format unit system"
-ci_steps="$default_steps extended upgrade sim asan"
-full_steps="$ci_steps tooling asan_api clients tsan tidy"
+ci_steps="$default_steps extended upgrade sim"
+full_steps="$ci_steps tooling asan asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
 nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods acceptance discovery fleet sources $internet_steps"
 
@@ -306,7 +306,7 @@ step_sim() {
     say "Simulated clusters"
     build release sim_cluster sim_raft
     first=${TEST_SEED:-1}
-    if is_long; then seeds=2000; else seeds=160; fi
+    if is_long; then seeds=2000; else seeds=240; fi
     seeds=${SIM_SEEDS:-$seeds}
     simulate --seeds "$seeds"
     simulate --seeds 8 --scenario checkpoints

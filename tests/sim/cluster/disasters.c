@@ -85,13 +85,16 @@ static const char *next_takeover(void)
 static void lose_disks_and_attach(int64_t archived_us)
 {
     int64_t point_us;
+    bool is_spoiled;
 
     sim_log("disaster: all disks are lost");
     stop_all();
     faults_heal_s3();
     for (int i = 0; i < ingester_count; i++)
         sim_disk_replace(&sim_machines[i]);
-    point_us = stores_recovery_point();
+    is_spoiled = archived_us == 0 && swarm_is_on("a spoiled segment", 30) &&
+                 sim_s3_spoil_segment(stores_have_hot_bucket() ? "hot" : "cold", sim_one_in(2));
+    point_us = stores_recovery_point(is_spoiled ? "check" : "show");
     /* An ingester without writes uploads nothing, so the point of its shards may be older. */
     if (cluster_is_single() && archived_us != 0 && point_us < archived_us)
         sim_fail("the WAL archive lacks writes before %.3f", (double)archived_us / SIM_SECOND);

@@ -3,6 +3,7 @@
 #include "cluster.h"
 #include "faults.h"
 #include "queries.h"
+#include "swarm.h"
 
 #define POLL_US (200 * SIM_MS)
 #define POLLS_MAX (RECOVERY_US_MAX / POLL_US)
@@ -98,10 +99,12 @@ void reader_check(void)
 void reader_check_following(void (*meanwhile)(void))
 {
     reserve();
+    READER->replication_delay_us = swarm_is_on("a reader has a replica", 50) ? FOLLOW_US : 0;
     attach();
     meanwhile();
     faults_fast_forward(SIM_MINUTE); /* It looks for new manifests once a minute. */
     sim_sleep(FOLLOW_US);
+    READER->replication_delay_us = 0;
     compare_and_stop(model_stored_since(), 0);
 }
 

@@ -56,14 +56,14 @@ bool stores_have_bucket(void)
     return has_hot || has_cold;
 }
 
-int64_t stores_recovery_point(void)
+int64_t stores_recovery_point(const char *command)
 {
     struct tide_buf line = {0}, output = {0};
     const char *text;
     char time[32];
     int64_t point_ms, point_us = 0;
 
-    tide_buf_str(&line, "store show");
+    tide_buf_printf(&line, "store %s", command);
     cluster_append_settings("blocks.s", &line);
     cluster_append_settings("tiering.s", &line);
     tide_buf_byte(&line, '\0');

@@ -11,8 +11,9 @@ bool stores_have_bucket(void);
 /* Flushes and compacts, waits until the buckets alone have all that was acknowledged before, and
  * tells the model so. Without a hot bucket the wait may be in vain; the model then expects less. */
 void stores_flush(void);
-/* Returns the time before which `tidemark store show` promises all writes, or 0. */
-int64_t stores_recovery_point(void);
+/* Returns the time before which `tidemark store` promises all writes, or 0. The command is "show",
+ * or "check" if a segment of the WAL archive has a fault. */
+int64_t stores_recovery_point(const char *command);
 /* Makes stores_flush() also wait for a tenant that has no client in the model. */
 void stores_add_tenant(const char *tenant);
 

@@ -57,6 +57,9 @@ struct sim_machine {
     enum sim_disk_fault disk_fault;
     enum sim_s3_fault s3_fault;
     int64_t upload_delay_us; /* The upload of a block to S3 takes up to this much longer. */
+    /* It lists a replica of the buckets, which gets each segment of the WAL archive up to this much
+     * later, and so in another order. */
+    int64_t replication_delay_us;
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
     int64_t link_delay_us;   /* A further delay of each packet to and from other machines. */
@@ -191,6 +194,10 @@ struct sim_object {
 const struct sim_object *sim_s3_find(const char *key);
 /* Returns the Unix time of the newest object whose key has this prefix, or 0. */
 int64_t sim_s3_last_write_us(const char *prefix);
+
+/* Removes a random segment of the WAL archive that is not the last of its period, or changes one of
+ * its bytes. Returns false if there is none. The observer does not see that. */
+bool sim_s3_spoil_segment(const char *bucket, bool removes);
 
 /* Sees each change of the server. The functions do not wait. */
 struct sim_s3_observer {

@@ -64,7 +64,8 @@ static void read_request(const struct tide_http_client_request *http, struct s3_
 {
     static const char start[] = SIM_S3_ENDPOINT "/", range[] = "range: bytes=";
 
-    *out = (struct s3_request){.network = os_process->machine->network};
+    *out = (struct s3_request){.network = os_process->machine->network,
+                               .replication_delay_us = os_process->machine->replication_delay_us};
     snprintf(out->method, sizeof(out->method), "%s", http->method);
     snprintf(out->target, sizeof(out->target), "%s", http->url + strlen(start));
     tide_buf_slice(&out->body, http->body);

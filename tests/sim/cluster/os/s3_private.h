@@ -11,7 +11,8 @@ struct s3_request {
     char target[1024]; /* BUCKET/NAME or BUCKET/?QUERY, percent-encoded. */
     char range[64];    /* FIRST-LAST, or empty. */
     struct tide_buf body;
-    int network; /* That of the sender. */
+    int network;                  /* That of the sender. */
+    int64_t replication_delay_us; /* Likewise. */
 };
 
 struct s3_response {

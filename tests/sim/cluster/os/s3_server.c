@@ -2,6 +2,7 @@
  * DELETE and ListObjectsV2. Each page of a listing shows all finished writes. */
 #include "s3_private.h"
 
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -10,6 +11,7 @@
 #define KEY_BYTES 1024
 /* Pages are shorter than those of Amazon, so that small stores have several. */
 #define PAGE_OBJECTS 100u
+#define SEGMENT_PREFIX "/store/wal/"
 
 static struct sim_object *objects; /* Sorted by key. */
 static size_t object_count, object_capacity;
@@ -84,6 +86,13 @@ static void put(const char *key, const struct s3_request *request)
     tide_buf_deinit(&previous);
 }
 
+static void remove_at(size_t place)
+{
+    free(objects[place].key);
+    tide_buf_deinit(&objects[place].bytes);
+    memmove(&objects[place], &objects[place + 1], (--object_count - place) * sizeof(*objects));
+}
+
 static void remove_object(const char *key, int network)
 {
     const size_t place = place_of(key);
@@ -93,9 +102,7 @@ static void remove_object(const char *key, int network)
     sim_log("S3: delete %s", key);
     if (observer != NULL)
         observer->deleting(&objects[place], network);
-    free(objects[place].key);
-    tide_buf_deinit(&objects[place].bytes);
-    memmove(&objects[place], &objects[place + 1], (--object_count - place) * sizeof(*objects));
+    remove_at(place);
 }
 
 static void get(const char *key, const struct s3_request *request, struct s3_response *out)
@@ -157,9 +164,47 @@ int64_t sim_s3_last_write_us(const char *prefix)
     return last_us;
 }
 
-/* The continuation token is the first name of the next page. */
-static void list(const char *target, struct tide_buf *xml)
+/* The names of the segments of a period differ only after their last hyphen. */
+static bool is_last_of_period(size_t place)
 {
+    const char *key = objects[place].key;
+
+    return place + 1 == object_count ||
+           strncmp(key, objects[place + 1].key, (size_t)(strrchr(key, '-') - key)) != 0;
+}
+
+bool sim_s3_spoil_segment(const char *bucket, bool removes)
+{
+    char prefix[KEY_BYTES];
+    size_t chosen = SIZE_MAX;
+    int64_t candidates = 0;
+
+    snprintf(prefix, sizeof(prefix), "%s" SEGMENT_PREFIX, bucket);
+    for (size_t place = place_of(prefix); has_prefix(place, prefix); place++)
+        if (!is_last_of_period(place) && sim_one_in(++candidates))
+            chosen = place;
+    if (chosen == SIZE_MAX)
+        return false;
+    sim_log("S3: %s is %s", objects[chosen].key, removes ? "lost" : "damaged");
+    if (removes)
+        remove_at(chosen);
+    else
+        objects[chosen].bytes.ptr[sim_between(0, (int64_t)objects[chosen].bytes.len - 1)] ^= 1;
+    return true;
+}
+
+static bool has_arrived(const struct sim_object *object, int64_t delay_us_max)
+{
+    const uint64_t bits = tide_hash64(tide_slice_str(object->key), 0);
+
+    return delay_us_max == 0 || strstr(object->key, SEGMENT_PREFIX) == NULL ||
+           sim_wall() - object->modified_us >= (int64_t)(bits % (uint64_t)delay_us_max);
+}
+
+/* The continuation token is the first name of the next page. */
+static void list(const struct s3_request *request, struct tide_buf *xml)
+{
+    const char *target = request->target;
     char prefix[KEY_BYTES], token[KEY_BYTES];
     size_t place;
 
@@ -167,8 +212,9 @@ static void list(const char *target, struct tide_buf *xml)
     key_in_query(target, "continuation-token=", token);
     place = place_of(strcmp(token, prefix) > 0 ? token : prefix);
     tide_buf_str(xml, "<ListBucketResult>");
-    for (size_t count = 0; count < PAGE_OBJECTS && has_prefix(place, prefix); count++)
-        append_listed(&objects[place++], xml);
+    for (size_t count = 0; count < PAGE_OBJECTS && has_prefix(place, prefix); count++, place++)
+        if (has_arrived(&objects[place], request->replication_delay_us))
+            append_listed(&objects[place], xml);
     if (has_prefix(place, prefix))
         tide_buf_printf(
             xml, "<IsTruncated>true</IsTruncated><NextContinuationToken>%s</NextContinuationToken>",
@@ -186,7 +232,7 @@ void s3_serve(const struct s3_request *request, struct s3_response *out)
     *out = (struct s3_response){.status = 200, .body = out->body};
     append_decoded(key, request->target);
     if (strstr(request->target, "list-type=2") != NULL)
-        list(request->target, &out->body);
+        list(request, &out->body);
     else if (strchr(request->target, '?') != NULL)
         sim_fail("the S3 server does not simulate %s %s", request->method, request->target);
     else if (strcmp(request->method, "PUT") == 0)

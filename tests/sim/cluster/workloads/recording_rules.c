@@ -165,17 +165,37 @@ static void await_new_result(void)
     }
 }
 
+static int64_t first_second_ms(void)
+{
+    return client->items[0].time_ms / 1000 * 1000;
+}
+
+/* Returns whether the backfill has succeeded. */
+static bool backfill(int64_t to_ms)
+{
+    return cluster_run(CONSOLE,
+                       "backfill-rules --url http://%s:9009 --tenant " TENANT " --from %" PRId64
+                       " --to %" PRId64,
+                       cluster_entry()->name, first_second_ms() / 1000, to_ms / 1000) == 0;
+}
+
+/* The pushes of a backfill replace samples, so a replay of the WAL archive must keep their order.
+ * It ends at a result, because the ruler may still be catching up after that. */
+static void verify_and_perhaps_backfill(void)
+{
+    verify();
+    if (seen.len > 0 && sim_one_in(3))
+        (void)backfill(((const struct result *)(const void *)(seen.ptr + seen.len))[-1].time_ms);
+}
+
 static void finish(void)
 {
-    const int64_t from_ms = client->items[0].time_ms / 1000 * 1000;
+    const int64_t from_ms = first_second_ms();
     const int64_t count = (sim_wall() / SIM_MS - from_ms) / interval_ms - 1;
     const int64_t to_ms = from_ms + count * interval_ms;
 
     await_new_result();
-    if (cluster_run(CONSOLE,
-                    "backfill-rules --url http://%s:9009 --tenant " TENANT " --from %" PRId64
-                    " --to %" PRId64,
-                    cluster_entry()->name, from_ms / 1000, to_ms / 1000) != 0)
+    if (!backfill(to_ms))
         sim_fail("the rule cannot be backfilled");
     verify();
     for (int64_t time_ms = from_ms; time_ms < to_ms; time_ms += interval_ms)
@@ -185,4 +205,4 @@ static void finish(void)
 }
 
 const struct workload workload_recording_rules = {
-    "recording_rules", 25, configure, start, verify, finish};
+    "recording_rules", 25, configure, start, verify_and_perhaps_backfill, finish};
