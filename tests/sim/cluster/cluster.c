@@ -1,6 +1,8 @@
 #define _GNU_SOURCE /* fopencookie() */
 #include "cluster.h"
 
+#include "swarm.h"
+
 #include "tide/base/assert.h"
 
 #include <stdarg.h>
@@ -239,11 +241,17 @@ struct sim_machine *cluster_random_ingester(void)
     return &sim_machines[sim_between(0, ingester_count - 1)];
 }
 
+bool cluster_has_load_balancer(void)
+{
+    return has_all_roles && swarm_is_on("load balancer", 75);
+}
+
 struct sim_machine *cluster_random_entry(void)
 {
     struct sim_machine *ingester = cluster_random_ingester();
 
-    return has_all_roles && ingester->is_running && !sim_one_in(4) ? ingester : cluster_entry();
+    return cluster_has_load_balancer() && ingester->is_running && !sim_one_in(4) ? ingester
+                                                                                 : cluster_entry();
 }
 
 int cluster_run(struct sim_machine *machine, const char *format, ...)

@@ -45,7 +45,9 @@ void cluster_create(int ingesters, bool has_zones);
 bool cluster_is_single(void);
 /* Returns the machine to which clients send their requests. */
 struct sim_machine *cluster_entry(void);
-/* Returns a random one of the running processes that have the roles of the entry. */
+/* Returns whether the ingesters have the roles of the entry, and the clients may use them. */
+bool cluster_has_load_balancer(void);
+/* Returns the entry, or with a load balancer mostly a running ingester. */
 struct sim_machine *cluster_random_entry(void);
 struct sim_machine *cluster_random_ingester(void);
 

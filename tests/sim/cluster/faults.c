@@ -212,12 +212,13 @@ static void slow_down_processor(struct sim_machine *machine)
     machine->wake_delay_us = sim_between(150 * SIM_MS, 250 * SIM_MS);
 }
 
-/* A majority of the clocks must be right, so this happens to only one ingester in a run. */
+/* A majority of the clocks must be right, so this happens to only one ingester in a run. It spares
+ * the processes that clients use, because those would refuse their items as too new or too old. */
 static void set_clock(struct sim_machine *machine)
 {
     static const struct sim_machine *chosen;
 
-    if (chosen == NULL && machine != cluster_entry())
+    if (chosen == NULL && machine != cluster_entry() && !cluster_has_load_balancer())
         chosen = machine;
     if (machine == chosen)
         machine->clock_offset_us = sim_between(-30 * SIM_DAY, 30 * SIM_DAY);
