@@ -27,8 +27,8 @@
  * the scrapes of a tenant do not wait behind its imports. */
 #define LARGE_WRITE_LIMIT_PART 2048u
 /* A write waits for its turn for one part in this many of the time allowed for a whole request. By
- * default that is less than the 30 s after which Prometheus gives a request up. */
-#define TURN_WAIT_PART 3
+ * default that is 4 s. Some senders give up after 5 s, and a slow upload may have the turn. */
+#define TURN_WAIT_PART 15
 
 /* ---- The body ---- */
 
@@ -104,7 +104,8 @@ void tide__http_body_add(struct tide_http_exchange *x, struct tide_slice bytes)
  *
  * A sender that is behind opens dozens of requests at once. Together they could fill the memory of
  * a small process, which would then refuse all writes, and get them again. So large writes take
- * turns. One that waits is not read, and its body stays with the sender. */
+ * turns, unless memory is plentiful. One that waits is not read, and its body stays with the
+ * sender. */
 
 static bool needs_turn(const struct tide_http_exchange *x, uint64_t write_limit)
 {
@@ -119,6 +120,7 @@ static bool is_turn(const struct tide_http_exchange *x, const struct tide__http_
     const uint64_t bytes = atomic_load_explicit(&turns->bytes, memory_order_relaxed);
 
     if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0 ||
+        tide_memory_budget_decision().pressure < TIDE_PRESSURE_MODERATE ||
         now_ms - x->started_ms >=
             (int64_t)x->server->options.request_timeout_s * 1000 / TURN_WAIT_PART)
         return true;

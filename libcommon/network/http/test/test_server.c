@@ -15,6 +15,7 @@
 #include "support_server.h"
 
 #define LARGE_WRITE_BYTES 100000
+#define WRITE_LIMIT_BYTES (UINT64_C(4) << 20)
 
 /* ---- Clients that disconnect or are slow ---- */
 
@@ -342,6 +343,23 @@ static void end_write(int fd)
     assert_int_equal(end_half(fd), 204);
 }
 
+static uint64_t resident_bytes;
+
+static uint64_t measure_resident(void)
+{
+    return resident_bytes;
+}
+
+static void purge_nothing(void)
+{
+}
+
+static void fill_memory(uint64_t percent)
+{
+    resident_bytes = WRITE_LIMIT_BYTES * percent / 100;
+    tide_memory_budget_tick(0);
+}
+
 static void test_server__large_writes_of_a_tenant_take_turns(void **state)
 {
     struct tide_http_options options = server_options();
@@ -350,8 +368,22 @@ static void test_server__large_writes_of_a_tenant_take_turns(void **state)
 
     (void)state;
     options.request_timeout_s = 3600;
-    tide_memory_write_limit_set(1 << 20);
+    tide_memory_budget_set(
+        &(struct tide_memory_budget_options){.capacity_bytes = UINT64_C(1) << 30,
+                                             .write_limit_bytes = WRITE_LIMIT_BYTES,
+                                             .measure = measure_resident,
+                                             .purge = purge_nothing});
     server_begin(&options);
+    /* While memory is plentiful, nobody waits. */
+    fill_memory(10);
+    first = announce_write("a");
+    second = announce_write("a");
+    expect_turn(first);
+    expect_turn(second);
+    end_write(first);
+    end_write(second);
+
+    fill_memory(60);
     first = announce_write("a");
     expect_turn(first);
     gone = announce_write("a");
@@ -366,6 +398,7 @@ static void test_server__large_writes_of_a_tenant_take_turns(void **state)
     end_write(first);
     expect_turn(second);
     end_write(second);
+    fill_memory(0);
     tide_memory_write_limit_set(0);
 }
 
