@@ -60,12 +60,19 @@ class Clocks(unittest.TestCase):
             log = "".join(node.whole_log() for node in self.cluster.ingesters)
             return set(re.findall(r"arrived after a deletion.* tenant=(\w+)", log)) - {OWN_TENANT}
 
+        def delete(tenant):
+            reply = answered(
+                lambda: self.cluster.nodes["q1"].request("POST", DELETE, headers={"X-Scope-OrgID": tenant})
+            )
+            self.assertEqual(reply.status, 204, reply)
+
         def is_warned():  # Only the leader of a deletion knows its time, so an election may come between.
             distributor.clock.move(0)
-            reply = answered(lambda: self.cluster.nodes["q1"].request("POST", DELETE))
-            self.assertEqual(reply.status, 204, reply)
+            delete("later")
             write("later")
+            delete("overtaken")
             distributor.clock.move(-DAY)
+            write("bystander")
             write("overtaken")
             return warned_tenants()
 

@@ -174,7 +174,10 @@ static void warn_if_overtaken(struct tide_shard *shard, const struct write *writ
         atomic_load_explicit(&shard->deleted_ms[write->signal->id], memory_order_relaxed);
 
     if (deleted_ms == INT64_MIN || shard->ingester->replicas == NULL ||
-        push->clock_ms >= deleted_ms - OVERTAKEN_MS || !tide__shard_proposes(shard) ||
+        push->clock_ms >= deleted_ms - OVERTAKEN_MS || !tide__shard_proposes(shard))
+        return;
+    if (atomic_load_explicit(&shard->deleted_tenants[write->signal->id], memory_order_relaxed) !=
+            tide_tenant_hash(push->tenant) ||
         !tide_log_is_due_for(&shard->ingester->service->overtaken_pushes, push->tenant,
                              LOG_INTERVAL_MS))
         return;

@@ -294,9 +294,12 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
     if (shard != NULL && tide__shard_proposes(shard))
         err = tombstone->item_ids.len > 0 ? delete_ids_from(shard, *tombstone)
                                           : delete_from(shard, tombstone);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        atomic_store_explicit(&shard->deleted_tenants[tombstone->signal],
+                              tide_tenant_hash(tombstone->tenant), memory_order_relaxed);
         atomic_store_explicit(&shard->deleted_ms[tombstone->signal], tide__clock_now(shard),
                               memory_order_relaxed);
+    }
     if (shard != NULL)
         tide__shard_release(shard);
     if (err == TIDE_ERR_NOT_LEADER)

@@ -226,6 +226,7 @@ struct tide_shard {
     /* When this process has last completed a deletion as the leader, by tide__clock_now().
      * INT64_MIN: it has not, or the time was not known. Relaxed. */
     _Atomic int64_t deleted_ms[TIDE_SIGNALS];
+    _Atomic uint32_t deleted_tenants[TIDE_SIGNALS]; /* The hash of its tenant. Relaxed. */
 
     /* The pushes that this process has applied have this size. Relaxed. */
     _Atomic uint64_t written_bytes;
