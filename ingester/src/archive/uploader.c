@@ -296,12 +296,12 @@ static void find_gaps(const struct uploader *uploader, struct shard_state *state
     }
 }
 
-/* Returns whether a segment may say how complete the store is for a shard. If not, the points of
- * earlier segments go on counting. */
+/* Returns whether a segment may say how complete the store is for a shard. If not, a takeover
+ * uses the point of an earlier period, or has none. */
 static bool has_recovery_point(const struct uploader *uploader, uint32_t shard,
                                struct shard_state *state)
 {
-    if (tide__state_summary(state).replay != 0) /* They say how much the replay can bring back. */
+    if (tide__state_summary(state).replay != 0) /* That says what the replay can bring back. */
         return false;
     if (tide__history_has_split(uploader->ingester, uploader->tier, shard, state))
         return true;
