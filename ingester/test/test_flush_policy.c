@@ -179,7 +179,7 @@ static void test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_
     shard = tide__shard_use(store.ingester, id);
     assert_int_equal(planned(shard).cut_ms, INT64_MIN);
     shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= DAY_MS;
-    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 20 * MINUTE_MS;
+    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 30 * MINUTE_MS;
     used_percent = 74;
     assert_int_equal(planned(shard).cut_ms, INT64_MIN);
     used_percent = 75;
@@ -194,7 +194,7 @@ static void test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_
 
 static void test_flush_policy__no_series_has_ended_while_a_sender_is_behind(void **state)
 {
-    const int64_t now_ms = INT64_C(21000) * DAY_MS, sent_ms = now_ms - 30 * MINUTE_MS;
+    const int64_t now_ms = INT64_C(21000) * DAY_MS, sent_ms = now_ms - 15 * MINUTE_MS;
     struct store store;
     struct request request;
     struct tide_shard *shard;
@@ -214,7 +214,7 @@ static void test_flush_policy__no_series_has_ended_while_a_sender_is_behind(void
     shard = tide__shard_use(store.ingester, id);
     assert_true(planned(shard).active_since_ms <= sent_ms);
     shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= DAY_MS;
-    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 20 * MINUTE_MS;
+    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 10 * MINUTE_MS;
     assert_false(planned(shard).evicts);
     shard->blocks_part->evicted_ms -= 30 * MINUTE_MS;
     assert_true(planned(shard).evicts);
@@ -246,7 +246,7 @@ static void test_flush_policy__the_slowest_sender_sets_the_time(void **state)
     assert_true(tide__progress_behind_ms(&progress, now_ms) >= 10 * MINUTE_MS);
     tide__progress_note(&progress, now_ms, 0);
     assert_true(tide__progress_behind_ms(&progress, now_ms) >= 10 * MINUTE_MS);
-    assert_true(tide__progress_behind_ms(&progress, now_ms + DAY_MS) < DAY_MS);
+    assert_true(tide__progress_behind_ms(&progress, now_ms + DAY_MS) <= 20 * MINUTE_MS);
 }
 
 /* Writes 250,000 samples into one shard, and returns the size of its log. */

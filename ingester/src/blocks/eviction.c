@@ -162,9 +162,10 @@ static bool update_wait(struct tide_ingester *ingester, int64_t now_ms)
     /* This fails if series are being evicted again, which the next call finds. */
     atomic_compare_exchange_strong_explicit(active_ms, &seen_ms, 0, memory_order_relaxed,
                                             memory_order_relaxed);
-    /* Nobody looks at pushes while memory is plentiful, and that must not count as silence. */
+    /* Nobody looks at pushes while memory is plentiful, and that must not count as silence. A
+     * node that gets only results of rules or span metrics has no sender to wait for at all. */
     if (tide__memory(ingester).pressure < TIDE_PRESSURE_HIGH)
-        tide__senders_note(ingester, now_ms, 0);
+        tide__senders_forget(ingester);
     return false;
 }
 

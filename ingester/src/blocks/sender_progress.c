@@ -13,8 +13,8 @@
 
 /* A late push counts for one to two such periods. Senders retry at least once a minute. */
 #define PERIOD_MS 60000
-/* By default, older samples are a backfill, which is never refused for good. */
-#define BEHIND_MS_MAX (INT64_C(3) * 3600 * 1000)
+/* Any tenant can send late samples, and so make the whole node wait. This bounds that wait. */
+#define BEHIND_MS_MAX (INT64_C(20) * 60 * 1000)
 
 void tide__progress_note(struct sender_progress *progress, int64_t now_ms, int64_t late_ms)
 {
@@ -45,6 +45,15 @@ void tide__senders_note(struct tide_ingester *ingester, int64_t now_ms, int64_t 
 
     pthread_mutex_lock(&blocks->progress_lock);
     tide__progress_note(&blocks->progress, now_ms, late_ms);
+    pthread_mutex_unlock(&blocks->progress_lock);
+}
+
+void tide__senders_forget(struct tide_ingester *ingester)
+{
+    struct blocks_state *blocks = ingester->blocks;
+
+    pthread_mutex_lock(&blocks->progress_lock);
+    blocks->progress = (struct sender_progress){.noted_ms = 0};
     pthread_mutex_unlock(&blocks->progress_lock);
 }
 
