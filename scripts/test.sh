@@ -316,7 +316,9 @@ step_sim() {
     simulate --scenario repair-without-memory
     simulate --seeds 2 --scenario hostile-query
     simulate --seeds 2 --scenario lowered-memory
-    simulate --seeds 2 --scenario flood
+    simulate --scenario flood --fix "the sender stalls=1"
+    simulate --scenario flood --fix "the sender stalls=0" --fix "the sender has many queues=1"
+    simulate --scenario flood --fix "the sender stalls=0" --fix "the sender has many queues=0"
     simulate --seeds 4 --scenario rollout
     if is_long; then
         simulate --scenario ninety-days
