@@ -151,18 +151,30 @@ static int64_t count_seen(int64_t from_ms, int64_t to_ms)
     return count;
 }
 
-static void await_new_result(void)
+/* Lets an interval pass, and returns whether there is a result from since_ms on. */
+static bool has_result_after_interval(int64_t since_ms)
 {
-    const int64_t since_ms = sim_wall() / SIM_MS;
-
     if (interval_ms * SIM_MS > RECOVERY_US_MAX)
         faults_fast_forward(interval_ms * SIM_MS);
     for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;
          count_seen(since_ms, INT64_MAX) == 0; verify()) {
         if (sim_now() > deadline_us)
-            sim_fail("the recording rule is not evaluated any more");
+            return false;
         sim_sleep(SIM_SECOND);
     }
+    return true;
+}
+
+/* After a disaster, the group may have no stored state and belong to a ruler that is gone. It then
+ * begins anew when it is reassigned, which is only after the clock has skipped the interval. */
+static void await_new_result(void)
+{
+    const int64_t since_ms = sim_wall() / SIM_MS;
+    const bool may_begin_anew = model_may_have_lost(uploaded_us, sim_now());
+
+    if (!has_result_after_interval(since_ms) &&
+        !(may_begin_anew && has_result_after_interval(since_ms)))
+        sim_fail("the recording rule is not evaluated any more");
 }
 
 static int64_t first_second_ms(void)
