@@ -19,7 +19,7 @@
  * The step to EVICTING frees the series that have ended. The step to LASTING asks for a second
  * eviction, which takes back what the account has got from series that had not ended after all.
  *
- * Beside a flood, the times of other shortages begin anew whenever there is room for them. */
+ * Beside a flood, the timers of other shortages restart whenever there is room for them. */
 #include "series_shares_private.h"
 
 #include "tide/base/assert.h"
@@ -113,7 +113,7 @@ static uint64_t needed_room(const struct shortage *shortage)
 
 /* The requests of a flood fill the memory again and again, also where no reservation shows it. And
  * its growth counts for its metric and its tenant, too. So the shortages of those, and of all who
- * have hardly grown, begin anew whenever there is room for them. */
+ * have hardly grown, restart whenever there is room for them. */
 static void restart_shortages_beside_floods(struct series_shares *shares,
                                             const struct shares_facts *facts)
 {

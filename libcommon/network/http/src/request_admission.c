@@ -104,8 +104,8 @@ void tide__http_body_add(struct tide_http_exchange *x, struct tide_slice bytes)
  *
  * A sender that is behind opens dozens of requests at once. Together they could fill the memory of
  * a small process, which would then refuse all writes, and get them again. So large writes take
- * turns, unless memory is plentiful. One that waits is not read, and its body stays with the
- * sender. */
+ * turns, unless memory is plentiful. One that waits is not read, so its body stays with the
+ * sender and in the socket's buffer. */
 
 static bool needs_turn(const struct tide_http_exchange *x, uint64_t write_limit)
 {

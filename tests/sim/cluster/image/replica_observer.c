@@ -5,11 +5,11 @@
  *
  *   - It reports digests of the state, which replicas.c compares with those that other replicas and
  *     earlier processes had at the same place in the log.
- *   - It reports each catalog that is read, so that manifests can be compared with them
- * (catalogs.h).
+ *   - It reports each catalog that is read, for the comparison with manifests (catalogs.h).
  *   - It writes a checkpoint and reads it back, in states in which the program seldom takes one.
- * The result must have the same digest. A follower may go on with it, as it does with a checkpoint
- *     that it has fetched. What the digest does not cover then shows in later ones, or in reads. */
+ *     The result must have the same digest. A follower may go on with it, as it does with a
+ *     checkpoint that it has fetched. What the digest does not cover then shows in later ones, or
+ *     in reads. */
 #include "../catalogs.h"
 #include "../replicas.h"
 

@@ -166,14 +166,14 @@ static bool has_result_after_interval(int64_t since_ms)
 }
 
 /* After a disaster, the group may have no stored state and belong to a ruler that is gone. It then
- * begins anew when it is reassigned, which is only after the clock has skipped the interval. */
+ * restarts when it is reassigned, which is only after the clock has skipped the interval. */
 static void await_new_result(void)
 {
     const int64_t since_ms = sim_wall() / SIM_MS;
-    const bool may_begin_anew = model_may_have_lost(uploaded_us, sim_now());
+    const bool may_restart = model_may_have_lost(uploaded_us, sim_now());
 
     if (!has_result_after_interval(since_ms) &&
-        !(may_begin_anew && has_result_after_interval(since_ms)))
+        !(may_restart && has_result_after_interval(since_ms)))
         sim_fail("the recording rule is not evaluated any more");
 }
 
