@@ -214,7 +214,13 @@ static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, 
     return !goes_on(scan, replica, side == EARLIER ? LATER : EARLIER);
 }
 
-/* Returns whether the value of a replica has arrived for a time that another one has flushed all
+/* Returns whether a point, which may be NULL, stands for a scrape, even one that has failed. */
+static bool is_scrape(const struct tide__point *point)
+{
+    return point != NULL && point->type != TIDE__POINT_MARKER;
+}
+
+/* Returns whether the scrape of a replica has arrived for a time that another one has flushed all
  * around. It was then stored only because it fills a gap in the blocks. The few flushed points that
  * the head has kept must not overrule that, because they show neither the interval nor that the
  * series goes on before them. */
@@ -222,11 +228,11 @@ static bool fills_flushed_gap(const struct scan *scan, size_t replica, size_t ot
 {
     const struct tide__point *first = before(scan, other), *second = after(scan, other);
 
-    if (!is_value(second) || second->index != TIDE__POINT_FLUSHED)
+    if (!is_scrape(second) || second->index != TIDE__POINT_FLUSHED)
         return false;
     if (first != NULL && first->index != TIDE__POINT_FLUSHED)
         return false;
-    return is_value(before(scan, replica)) && before(scan, replica)->index != TIDE__POINT_FLUSHED;
+    return is_scrape(before(scan, replica)) && before(scan, replica)->index != TIDE__POINT_FLUSHED;
 }
 
 static bool is_value_chosen(const struct scan *scan, size_t replica)
@@ -300,6 +306,8 @@ static bool is_failure_chosen(const struct scan *scan, size_t replica, int64_t *
     *ts_ms = scan->ts_ms;
     for (size_t other = 0; other < scan->choice->replica_count; other++) {
         if (other == replica)
+            continue;
+        if (outranks(scan, other, replica) && fills_flushed_gap(scan, replica, other))
             continue;
         if (overrules(scan, other, replica))
             return false;
