@@ -239,6 +239,14 @@ static char *sim_getenv(const char *name)
 }
 REPLACE(getenv);
 
+/* The API reports it, so the real one would change the hash of a run. */
+static char *sim_getcwd(char *out, size_t size)
+{
+    (void)snprintf(out, size, "/");
+    return out;
+}
+REPLACE(getcwd);
+
 static int sim_gethostname(char *out, size_t size)
 {
     snprintf(out, size, "%s", os_process->machine->name);
