@@ -7,8 +7,8 @@ the last 30 s.
 
     acceptance.py [--minutes N] [--memory-mib N] [--flood-interval SECONDS]
 
-By default the flooding target is scraped as often as the others, which is more than two cores can scrape, send and
-refuse.
+By default the flooding target is scraped once a minute, which makes 8 MB of labels a second. At the interval of the
+other targets, two cores cannot scrape, send and refuse it.
 
 It exits with 77 if SeaweedFS cannot be installed, or without the permission to make a control group."""
 import argparse
@@ -259,7 +259,7 @@ def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--minutes", type=float, default=120)
     parser.add_argument("--memory-mib", type=int, default=256)
-    parser.add_argument("--flood-interval", type=int, default=SCRAPE_S)
+    parser.add_argument("--flood-interval", type=int, default=60)
     options = parser.parse_args()
     try:
         SeaweedFS.program()
