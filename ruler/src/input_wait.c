@@ -1,6 +1,7 @@
-/* A group waits for its input: for the samples of clients by their usual delay, for scraped ones by
- * the progress of the scrapers, and, while it catches up or backfills, for the groups whose results
- * it reads. A result is never corrected afterwards. */
+/* A group waits for its input: for the samples of clients by their usual delay, and beyond that
+ * while all clients are behind; for scraped ones by the progress of the scrapers; and, while it
+ * catches up or backfills, for the groups whose results it reads. A result is never corrected
+ * afterwards. */
 #include "labels_private.h"
 #include "ruler_private.h"
 
@@ -9,9 +10,10 @@
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
-/* The delays of a tenant are requested this often. So if a shard does not respond, only one group
- * waits for the timeout. */
-#define DELAYS_EVERY_MS 10000
+/* The delays of a tenant are requested again if they are this old. */
+#define DELAYS_EVERY_MS 1000
+/* The pause after a request without a response. So only one group waits for the timeout. */
+#define DELAYS_RETRY_MS 10000
 #define DELAYS_TIMEOUT_MS 2000
 /* After the wait for spans, their counts take 2 s to be added up. The rest is for the write. */
 #define SPAN_METRICS_WRITE_MS 5000
@@ -23,15 +25,20 @@
 
 struct tenant_delays {
     struct tide_map_node node;
-    uint64_t delays;      /* See TIDE_DELAY_MS. */
-    int64_t due_ms;       /* Monotonic clock: the next request. */
-    int64_t available_ms; /* Monotonic clock: all requests since then have worked, */
-    bool is_unavailable;  /* unless the last one has failed. */
+    struct tide_ingestion_delays delays; /* Of all shards, */
+    int64_t known_ms;                    /* at this time of the wall clock. */
+    int64_t due_ms;                      /* Monotonic clock: the next request. */
+    int64_t available_ms;                /* Monotonic clock: all requests since then have worked, */
+    bool is_unavailable;                 /* unless the last one has failed. */
 };
 
-static bool take_delays(void *delays, const union tide_source_response *response)
+static bool take_delays(void *context, const union tide_source_response *response)
 {
-    *(uint64_t *)delays |= response->delays;
+    struct tide_ingestion_delays *all = context;
+
+    all->usual |= response->delays.usual;
+    all->arrived_ms = tide_max_i64(all->arrived_ms, response->delays.arrived_ms);
+    all->newest_ms = tide_max_i64(all->newest_ms, response->delays.newest_ms);
     return true;
 }
 
@@ -45,7 +52,7 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_query_limits limits = {.deadline_mono_ms = now_ms + DELAYS_TIMEOUT_MS};
     struct tenant_delays *entry, known = {0};
-    uint64_t delays = 0;
+    struct tide_ingestion_delays delays = {0};
 
     pthread_mutex_lock(&ruler->lock);
     entry = tide_map_get(&ruler->delays, tenant);
@@ -55,15 +62,19 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
             entry->available_ms = now_ms;
     }
     if (entry != NULL && entry->due_ms <= now_ms) {
+        const int64_t wall_ms = tide_clock_wall_ms();
         enum tide_err err;
 
-        entry->due_ms = now_ms + DELAYS_EVERY_MS;
+        entry->due_ms = now_ms + DELAYS_RETRY_MS;
         pthread_mutex_unlock(&ruler->lock);
         err = source->request(source->context, &request, &limits,
                               (struct tide_response_sink){&delays, take_delays}, NULL);
         pthread_mutex_lock(&ruler->lock);
-        if (err == TIDE_OK)
+        if (err == TIDE_OK) {
             entry->delays = delays;
+            entry->known_ms = wall_ms;
+            entry->due_ms = tide_clock_mono_ms() + DELAYS_EVERY_MS;
+        }
         if (entry->is_unavailable)
             entry->available_ms = tide_clock_mono_ms();
         entry->is_unavailable = err != TIDE_OK;
@@ -105,7 +116,7 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
     uint64_t delays = 0;
 
     while (wait_ms != max_ms && tide_tenant_next(&rest, &tenant))
-        delays |= delays_of(ruler, tenant).delays;
+        delays |= delays_of(ruler, tenant).delays.usual;
     *is_incomplete = false;
     for (int64_t delay_ms = TIDE_DELAY_MS; delays != 0; delays >>= 1, delay_ms += TIDE_DELAY_MS) {
         if ((delays & 1) != 0 && delay_ms <= max_ms)
@@ -117,13 +128,13 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
     return wait_ms > group->offset_ms ? wait_ms - group->offset_ms : 0;
 }
 
-/* ---- Scrapers ----
+/* ---- Scrapers and clients that are behind ----
  *
  * The bounds of this wait only count the time in which the tenant's shards can be read. Otherwise
  * they would be used up after a long outage, just when the scrapers begin to write their backlog.
  */
 
-static bool may_read_scrapes(const struct tide__group *group, struct tide_slice tenant)
+static bool may_read_samples(const struct tide__group *group, struct tide_slice tenant)
 {
     if (tide_slice_eq(tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
         return false;
@@ -133,43 +144,66 @@ static bool may_read_scrapes(const struct tide__group *group, struct tide_slice 
     return false;
 }
 
-static enum tide__scrapes check_tenant(struct tide_ruler *ruler, const struct tide__group *group,
+/* Returns whether the clients of a tenant are all behind, as a Prometheus is during a flood of new
+ * series, and will soon send the samples up to until_ms. That delays no alert about the values of
+ * samples, because there are no newer ones. One client that is on time ends the wait, so a late one
+ * cannot hold up the rules of the others. Silence ends it, too, for alerts about missing data. */
+static bool clients_are_behind(const struct tide_ruler_settings *settings,
+                               const struct tenant_delays *shards, int64_t until_ms)
+{
+    const int64_t arrived_ms = shards->delays.arrived_ms, newest_ms = shards->delays.newest_ms;
+    const bool are_sending = arrived_ms >= shards->known_ms - settings->wait_ms;
+    const bool are_late = newest_ms < arrived_ms - settings->wait_ms;
+    /* The queues of a client are not equally far, so the first must be well beyond the time. */
+    const bool lack_samples = newest_ms < until_ms + settings->wait_ms;
+    /* Waiting is of no use during an import of old data. */
+    const bool are_near = newest_ms >= until_ms - settings->scraper_wait_ms;
+
+    TIDE_ASSERT(arrived_ms >= 0);
+    return are_sending && are_late && lack_samples && are_near;
+}
+
+static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct tide__group *group,
                                        struct tide_slice tenant, int64_t eval_time_ns,
                                        int64_t waited_ms)
 {
     const struct tide_ruler_scrapers *scrapers = &ruler->options.scrapers;
     const int64_t max_ms = ruler->settings->wait_ms > 0 ? ruler->settings->scraper_wait_ms : 0;
     const int64_t patience_ms = tide_min_i64(max_ms, SCRAPER_PATIENCE_MS);
+    const int64_t until_ms = tide__data_ms(group, eval_time_ns);
     struct tenant_delays shards;
     int64_t available_ms;
-    bool is_stalled = false;
+    bool is_pending, is_stalled = false;
 
-    if (scrapers->are_pending == NULL || max_ms == 0 || !may_read_scrapes(group, tenant))
-        return TIDE__SCRAPES_WRITTEN;
+    if (max_ms == 0 || !may_read_samples(group, tenant))
+        return TIDE__SAMPLES_WRITTEN;
     shards = delays_of(ruler, tenant);
     available_ms = shards.is_unavailable ? 0 : tide_clock_mono_ms() - shards.available_ms;
-    if (!scrapers->are_pending(scrapers->context, tenant, tide__data_ms(group, eval_time_ns),
-                               available_ms >= patience_ms ? patience_ms : INT64_MAX, &is_stalled))
-        return is_stalled ? TIDE__SCRAPES_LATE : TIDE__SCRAPES_WRITTEN;
+    is_pending =
+        scrapers->are_pending != NULL &&
+        scrapers->are_pending(scrapers->context, tenant, until_ms,
+                              available_ms >= patience_ms ? patience_ms : INT64_MAX, &is_stalled);
+    if (!is_pending && !clients_are_behind(ruler->settings, &shards, until_ms))
+        return is_stalled ? TIDE__SAMPLES_LATE : TIDE__SAMPLES_WRITTEN;
     if (shards.is_unavailable)
-        return group->partial_strategy == TIDE__PARTIAL_WARN ? TIDE__SCRAPES_LATE
-                                                             : TIDE__SCRAPES_UNAVAILABLE;
-    return tide_min_i64(waited_ms, available_ms) < max_ms ? TIDE__SCRAPES_PENDING
-                                                          : TIDE__SCRAPES_LATE;
+        return group->partial_strategy == TIDE__PARTIAL_WARN ? TIDE__SAMPLES_LATE
+                                                             : TIDE__SAMPLES_UNAVAILABLE;
+    return tide_min_i64(waited_ms, available_ms) < max_ms ? TIDE__SAMPLES_PENDING
+                                                          : TIDE__SAMPLES_LATE;
 }
 
-enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct tide__group *group,
+enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct tide__group *group,
                                        int64_t eval_time_ns, int64_t waited_ms)
 {
     struct tide_slice rest = tide__read_tenants(group), tenant;
-    enum tide__scrapes all = TIDE__SCRAPES_WRITTEN;
+    enum tide__samples all = TIDE__SAMPLES_WRITTEN;
 
     while (tide_tenant_next(&rest, &tenant)) {
-        const enum tide__scrapes one = check_tenant(ruler, group, tenant, eval_time_ns, waited_ms);
+        const enum tide__samples one = check_tenant(ruler, group, tenant, eval_time_ns, waited_ms);
 
-        if (one == TIDE__SCRAPES_PENDING || one == TIDE__SCRAPES_UNAVAILABLE)
+        if (one == TIDE__SAMPLES_PENDING || one == TIDE__SAMPLES_UNAVAILABLE)
             return one;
-        if (one == TIDE__SCRAPES_LATE)
+        if (one == TIDE__SAMPLES_LATE)
             all = one;
     }
     return all;

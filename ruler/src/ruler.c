@@ -21,9 +21,9 @@
  * groups whose results it reads. They may be stuck. */
 #define INPUT_WAIT_MS_MAX 30000
 #define INPUT_POLL_NS (100 * NS_MS)
-/* A group that waits for scrapers looks again after a quarter of that time, within these bounds. */
-#define SCRAPER_POLL_NS_MIN (50 * NS_MS)
-#define SCRAPER_POLL_NS_MAX (1000 * NS_MS)
+/* A group that waits for samples looks again after a quarter of that time, within these bounds. */
+#define SAMPLES_POLL_NS_MIN (50 * NS_MS)
+#define SAMPLES_POLL_NS_MAX (1000 * NS_MS)
 /* Scrapers let rules wait this long for a target that hangs. That is no outage. */
 #define SLOW_SCRAPE_NS (11000 * NS_MS)
 /* Delay before a backfill that has failed, or lacks its input, is retried. */
@@ -58,7 +58,7 @@ TIDE_COUNTER(late_evaluations, "tide_ruler_group_evaluations_late_total", "",
 TIDE_COUNTER(partial_evaluations, "tide_ruler_group_evaluations_partial_total", "",
              "Rule group evaluations that ran before all samples could have arrived.");
 TIDE_COUNTER(scraper_waits, "tide_ruler_scraper_wait_milliseconds_total", "",
-             "Time for which rule groups were due, but waited for scrapers.");
+             "Time for which rule groups were due, but waited for scrapers or clients.");
 TIDE_COUNTER(partial_responses, "tide_ruler_partial_responses_total", "",
              "Rule group evaluations that went on without unavailable shards.");
 TIDE_COUNTER(missed_evaluations, "tide_ruler_group_evaluations_missed_total", "",
@@ -444,30 +444,30 @@ static void keep_alerts_firing(const struct tide_ruler *ruler, struct tide__grou
         end_outgoing(ruler, state, true);
 }
 
-/* Returns whether scrapers have yet to write samples that an evaluation reads. If so, sets when to
- * look again. late_ns is how long ago it was due. */
-static bool waits_for_scrapers(struct tide_ruler *ruler, struct tide__run *run,
-                               int64_t eval_time_ns, int64_t late_ns)
+/* Returns whether scrapers or clients have yet to write samples that an evaluation reads. If so,
+ * sets when to look again. late_ns is how long ago it was due. */
+static bool waits_for_samples(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
+                              int64_t late_ns)
 {
-    const enum tide__scrapes scrapes =
-        tide__scrapes_check(ruler, run->state.group, eval_time_ns, late_ns / NS_MS);
+    const enum tide__samples samples =
+        tide__samples_check(ruler, run->state.group, eval_time_ns, late_ns / NS_MS);
     const int64_t now_ns = tide_clock_wall_ms() * NS_MS;
     const int64_t poll_ns =
-        tide_min_i64(tide_max_i64(late_ns / 4, SCRAPER_POLL_NS_MIN), SCRAPER_POLL_NS_MAX);
+        tide_min_i64(tide_max_i64(late_ns / 4, SAMPLES_POLL_NS_MIN), SAMPLES_POLL_NS_MAX);
 
-    if (scrapes == TIDE__SCRAPES_WRITTEN || scrapes == TIDE__SCRAPES_LATE) {
-        run->is_incomplete |= scrapes == TIDE__SCRAPES_LATE;
+    if (samples == TIDE__SAMPLES_WRITTEN || samples == TIDE__SAMPLES_LATE) {
+        run->is_incomplete |= samples == TIDE__SAMPLES_LATE;
         run->scraped_late_ns = tide_min_i64(run->scraped_late_ns, late_ns);
         return false;
     }
     /* While shards are away, alerts expire as they do when evaluations fail. */
-    if (scrapes == TIDE__SCRAPES_PENDING)
+    if (samples == TIDE__SAMPLES_PENDING)
         keep_alerts_firing(ruler, &run->state, now_ns);
     tide_metric_add(&scraper_waits, poll_ns / NS_MS);
     run->due_ns = now_ns + poll_ns;
     run->scraped_late_ns = tide_min_i64(late_ns + poll_ns, SLOW_SCRAPE_NS);
     /* The groups whose results it reads are released at about the same time, and as far behind. */
-    run->inputs_until_ns = run->due_ns + SCRAPER_POLL_NS_MAX +
+    run->inputs_until_ns = run->due_ns + SAMPLES_POLL_NS_MAX +
                            (late_ns > SLOW_SCRAPE_NS ? INPUT_WAIT_MS_MAX * NS_MS : 0);
     return true;
 }
@@ -607,7 +607,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
-        if (waits_for_scrapers(ruler, run, eval_time_ns, late_ns))
+        if (waits_for_samples(ruler, run, eval_time_ns, late_ns))
             return;
         late_ns -= run->scraped_late_ns;
         tide__outage_detect(ruler, run, late_ns, now_ns);

@@ -249,15 +249,15 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
 int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__group *group,
                                 bool *is_incomplete);
 
-enum tide__scrapes {
-    TIDE__SCRAPES_WRITTEN,
-    TIDE__SCRAPES_PENDING,     /* The group has to wait. */
-    TIDE__SCRAPES_UNAVAILABLE, /* The same, while the shards of its tenant cannot be read. */
-    TIDE__SCRAPES_LATE         /* It goes on without some of them. */
+enum tide__samples {
+    TIDE__SAMPLES_WRITTEN,
+    TIDE__SAMPLES_PENDING,     /* The group has to wait. */
+    TIDE__SAMPLES_UNAVAILABLE, /* The same, while the shards of its tenant cannot be read. */
+    TIDE__SAMPLES_LATE         /* It goes on without some of them. */
 };
-/* Returns the state of the scrapes that a group reads at an evaluation time. May block.
+/* Returns the state of the samples that a group reads at an evaluation time. May block.
  * waited_ms  How long ago that evaluation was due. */
-enum tide__scrapes tide__scrapes_check(struct tide_ruler *ruler, const struct tide__group *group,
+enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct tide__group *group,
                                        int64_t eval_time_ns, int64_t waited_ms);
 
 /* How far a group has come, by its stored state. */

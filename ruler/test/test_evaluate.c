@@ -34,7 +34,7 @@ struct world {
     int requests;
     int selections;
     int64_t coming_ms; /* A sample of `m` that comes after the next selection. 0: none. */
-    uint64_t delays;
+    struct tide_ingestion_delays delays;
     struct tide_query_budget budget;
     int64_t left_bytes; /* Each selection charges them, and does not give them back. */
     bool fails;
@@ -178,7 +178,7 @@ static void test_input_wait__groups_wait_for_usual_delays_within_the_limit(void 
     bool *is_incomplete = &w->ruler.environment.is_incomplete;
     struct tide__group *group = w->file.groups;
 
-    w->delays = 1 | 1 << 5 | (uint64_t)1 << 40;
+    w->delays.usual = 1 | 1 << 5 | (uint64_t)1 << 40;
     assert_int_equal(tide__ingestion_wait_ms(&w->ruler, group, is_incomplete), 6 * TIDE_DELAY_MS);
     support_series_append(support_source_series(w->data, "m"), w->eval_time_ns / 1000000, 1);
     evaluate(w, w->eval_time_ns);
@@ -228,9 +228,9 @@ static bool are_pending(void *context, struct tide_slice tenant, int64_t until_m
     return !*is_stalled;
 }
 
-static enum tide__scrapes scrapes_after(struct world *w, int64_t waited_ms)
+static enum tide__samples samples_after(struct world *w, int64_t waited_ms)
 {
-    return tide__scrapes_check(&w->ruler, w->file.groups, w->eval_time_ns, waited_ms);
+    return tide__samples_check(&w->ruler, w->file.groups, w->eval_time_ns, waited_ms);
 }
 
 static void test_input_wait__the_wait_for_scrapers_is_bounded(void **state)
@@ -241,15 +241,15 @@ static void test_input_wait__the_wait_for_scrapers_is_bounded(void **state)
     w->ruler.options.scrapers = (struct tide_ruler_scrapers){&stands_still, are_pending};
     w->settings.scraper_wait_ms = 3600000;
     /* Until now, the ruler has not seen that the shards are available. */
-    assert_int_equal(scrapes_after(w, 7200000), TIDE__SCRAPES_PENDING);
+    assert_int_equal(samples_after(w, 7200000), TIDE__SAMPLES_PENDING);
     w->settings.scraper_wait_ms = 10;
     tide_clock_sleep_ms(20);
-    assert_int_equal(scrapes_after(w, 9), TIDE__SCRAPES_PENDING);
-    assert_int_equal(scrapes_after(w, 10), TIDE__SCRAPES_LATE);
+    assert_int_equal(samples_after(w, 9), TIDE__SAMPLES_PENDING);
+    assert_int_equal(samples_after(w, 10), TIDE__SAMPLES_LATE);
     stands_still = true;
-    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_LATE);
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_LATE);
     w->settings.wait_ms = 0;
-    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_WRITTEN);
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_WRITTEN);
 }
 
 static void test_input_wait__an_outage_does_not_use_up_the_wait_for_scrapers(void **state)
@@ -260,11 +260,45 @@ static void test_input_wait__an_outage_does_not_use_up_the_wait_for_scrapers(voi
     w->ruler.options.scrapers = (struct tide_ruler_scrapers){&stands_still, are_pending};
     w->settings.scraper_wait_ms = 1;
     w->is_away = true;
-    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_UNAVAILABLE);
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_UNAVAILABLE);
     tide_clock_sleep_ms(5);
-    assert_int_equal(scrapes_after(w, 600000), TIDE__SCRAPES_UNAVAILABLE);
+    assert_int_equal(samples_after(w, 600000), TIDE__SAMPLES_UNAVAILABLE);
     w->file.groups->partial_strategy = TIDE__PARTIAL_WARN;
-    assert_int_equal(scrapes_after(w, 0), TIDE__SCRAPES_LATE);
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_LATE);
+}
+
+/* The times are relative to the evaluation, which is due now. */
+static enum tide__samples samples_with(struct world *w, int64_t arrived_ms, int64_t newest_ms)
+{
+    const int64_t now_ms = tide_clock_wall_ms();
+
+    tide_map_clear(&w->ruler.delays, tide_mem_free);
+    w->eval_time_ns = now_ms * 1000000;
+    w->delays = (struct tide_ingestion_delays){0, now_ms + arrived_ms, now_ms + newest_ms};
+    return samples_after(w, 0);
+}
+
+static void test_input_wait__groups_wait_while_all_clients_are_behind(void **state)
+{
+    /* Minutes in the place of seconds make the test independent of the machine's speed. */
+    enum { MINUTE_MS = 60000, WAIT_MS = 10 * MINUTE_MS, MAX_MS = 300 * MINUTE_MS };
+    struct world *w = *state;
+
+    w->settings.wait_ms = WAIT_MS;
+    w->settings.scraper_wait_ms = MAX_MS;
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_WRITTEN); /* Nothing has ever arrived. */
+    assert_int_equal(samples_with(w, 0, -WAIT_MS), TIDE__SAMPLES_WRITTEN);
+    assert_int_equal(samples_with(w, 0, -WAIT_MS - 1), TIDE__SAMPLES_PENDING);
+    /* They have fallen silent. */
+    assert_int_equal(samples_with(w, -WAIT_MS - 1, -3 * WAIT_MS), TIDE__SAMPLES_WRITTEN);
+    /* They are still behind, but pass the time of the evaluation. */
+    assert_int_equal(samples_with(w, 3 * WAIT_MS, WAIT_MS - 1), TIDE__SAMPLES_PENDING);
+    assert_int_equal(samples_with(w, 3 * WAIT_MS, WAIT_MS), TIDE__SAMPLES_WRITTEN);
+    /* They send old data. */
+    assert_int_equal(samples_with(w, 0, -MAX_MS), TIDE__SAMPLES_PENDING);
+    assert_int_equal(samples_with(w, 0, -MAX_MS - 1), TIDE__SAMPLES_WRITTEN);
+    w->file.groups->offset_ms = 4 * WAIT_MS;
+    assert_int_equal(samples_with(w, 0, -2 * WAIT_MS), TIDE__SAMPLES_WRITTEN);
 }
 
 static void test_alerts__a_firing_one_is_prolonged_at_half_of_its_time(void **state)
@@ -632,6 +666,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_input_wait__groups_wait_for_usual_delays_within_the_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_input_wait__groups_wait_while_all_clients_are_behind,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_input_wait__groups_wait_for_the_span_metrics_that_they_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_input_wait__silent_shards_delay_one_group_only, setup,

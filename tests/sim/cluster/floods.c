@@ -32,6 +32,9 @@
 #define QUEUE_BATCH_SERIES 500
 /* With an idle processor, they would all be answered between two measurements of the memory. */
 #define BUSY_SLOWNESS 32
+#define INGESTION_WAIT_S 10
+/* The sender's backoff, and the age of what the ruler knows, delay its wait by so much. */
+#define SLACK_S 6
 
 static int64_t refused_requests, repeated_requests;
 static int64_t stalled_us; /* The sender has lost so much time for reasons of its own. */
@@ -157,6 +160,7 @@ static void create(void)
 
     cluster_configure("storage.memory_limit=%" PRId64, MEMORY_LIMIT_BYTES);
     cluster_configure("shards=%" PRId64, sim_between(1, 4));
+    cluster_add_gateway_role("ruler");
     cluster_create(ingesters, false);
     for (struct sim_machine *machine = sim_machines; machine < sim_machines + ingesters; machine++)
         machine->ballast_bytes =
@@ -174,6 +178,32 @@ static void expect_samples(const char *instance, int64_t expected)
     if (stored != expected)
         sim_fail("the target %s has %" PRId64 " of %" PRId64 " samples", instance, stored,
                  expected);
+}
+
+/* Records how old the last scrape of another job is. */
+static void upload_rule(void)
+{
+    struct post post = {.path = "/config/v1/rules/simulation"};
+    struct request request;
+
+    tide_buf_str(&post.body, "name: ages\ninterval: 5s\nrules:\n- record: age\n"
+                             "  expr: time() - max(timestamp(m{instance=\"other-job\"}))\n");
+    request = post_request(&post, TENANT);
+    json_decref(requests_send(cluster_entry(), &request).json);
+    tide_buf_deinit(&post.body);
+}
+
+/* The rule cannot know of a delay until that is longer than `ruler.max_ingestion_wait`. */
+static void expect_rule_has_waited(void)
+{
+    const int64_t age_s_max = INTERVAL_US / SIM_SECOND + INGESTION_WAIT_S + SLACK_S;
+    struct url url = {"/api/v1/query"};
+    int64_t age_s;
+
+    url_add(&url, "query", "floor(max_over_time(age[1h]))");
+    age_s = json_whole_number(json_at(cluster_get(TENANT, url.text), "result.0.value.1"));
+    if (age_s <= 0 || age_s > age_s_max)
+        sim_fail("the newest scrape that a rule has read was %" PRId64 " s old", age_s);
 }
 
 /* ---- The scenarios ---- */
@@ -244,6 +274,7 @@ static void flood_until_it_ends(void)
     int64_t scraped_us, refused_in_flood;
 
     create();
+    upload_rule();
     scraped_us = sim_wall();
     for (int scrape = 0; scrape < CALM_SCRAPES + FLOOD_SCRAPES; scrape++) {
         scraped_us = next_scrape(scraped_us);
@@ -272,6 +303,7 @@ static void flood_until_it_ends(void)
                    (CALM_SCRAPES + FLOOD_SCRAPES + LATER_SCRAPES) * SMALL_TARGET_SERIES);
     expect_samples("other-job",
                    (CALM_SCRAPES + FLOOD_SCRAPES + LATER_SCRAPES) * SMALL_TARGET_SERIES);
+    expect_rule_has_waited();
 }
 
 void floods_flood(void)

@@ -158,6 +158,7 @@ struct tide_head {
     /* Ingestion delays in the current period and in the two before it. Relaxed: statistics. */
     _Atomic uint64_t delays[3];
     int64_t delays_since_ms; /* The start of the current period. For the writer alone. */
+    _Atomic int64_t arrived_ms, newest_ms; /* See struct tide_ingestion_delays. Relaxed as well. */
 };
 
 /* Does what tide_head_new() does, except for tide__mapping_start(). */

@@ -2,6 +2,8 @@
  * part of the replicated state, so it is neither in checkpoints nor the same on all replicas. */
 #include "head_private.h"
 
+#include "tide/base/integer.h"
+
 /* How often delays are summed up. */
 #define DELAYS_MS 20000
 /* About this many samples of each push are looked at. */
@@ -35,12 +37,26 @@ void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int6
     atomic_fetch_or_explicit(&head->delays[0], delays, memory_order_relaxed);
 }
 
-uint64_t tide_head_usual_delays(const struct tide_head *head)
+void tide_head_observe_arrival(struct tide_head *head, int64_t now_ms, int64_t newest_ms)
+{
+    const int64_t before_ms = atomic_load_explicit(&head->newest_ms, memory_order_relaxed);
+
+    /* Neither a sample nor a clock that was ahead may make later pushes look as if on time. */
+    atomic_store_explicit(&head->newest_ms,
+                          tide_min_i64(tide_max_i64(before_ms, newest_ms), now_ms),
+                          memory_order_relaxed);
+    atomic_store_explicit(&head->arrived_ms, now_ms, memory_order_relaxed);
+}
+
+struct tide_ingestion_delays tide_head_delays(const struct tide_head *head)
 {
     uint64_t delays[3];
 
     for (size_t i = 0; i < 3; i++)
         delays[i] = atomic_load_explicit(&head->delays[i], memory_order_relaxed);
-    /* The delays of a client that was disconnected for a while are in one period only. */
-    return delays[1] & (delays[0] | delays[2]);
+    return (struct tide_ingestion_delays){
+        /* The delays of a client that was disconnected for a while are in one period only. */
+        .usual = delays[1] & (delays[0] | delays[2]),
+        .arrived_ms = atomic_load_explicit(&head->arrived_ms, memory_order_relaxed),
+        .newest_ms = atomic_load_explicit(&head->newest_ms, memory_order_relaxed)};
 }

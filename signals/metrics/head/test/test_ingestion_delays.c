@@ -28,9 +28,9 @@ static void test_ingestion_delays__usual_delays_are_those_that_last(void **state
 
         tide_head_observe_delays(head, now_ms, times_ms, 3);
         if (second == 5)
-            assert_int_equal(tide_head_usual_delays(head), 0);
+            assert_int_equal(tide_head_delays(head).usual, 0);
         if (second > 65)
-            assert_int_equal(tide_head_usual_delays(head), 1 << 2);
+            assert_int_equal(tide_head_delays(head).usual, 1 << 2);
     }
     tide_head_free(head);
 }
@@ -45,7 +45,23 @@ static void test_ingestion_delays__any_time_may_come(void **state)
     for (size_t i = 0; i < 3; i++)
         for (int again = 0; again < 3; again++)
             tide_head_observe_delays(head, times_ms[i] / 2, times_ms, 3);
-    assert_int_equal(tide_head_usual_delays(head), (uint64_t)1 << 63);
+    assert_int_equal(tide_head_delays(head).usual, (uint64_t)1 << 63);
+    tide_head_free(head);
+}
+
+static void test_ingestion_delays__the_newest_timestamp_is_never_ahead(void **state)
+{
+    struct tide_head *head = new_head();
+
+    (void)state;
+    tide_head_observe_arrival(head, 1000, 900);
+    tide_head_observe_arrival(head, 2000, 800);
+    assert_int_equal(tide_head_delays(head).arrived_ms, 2000);
+    assert_int_equal(tide_head_delays(head).newest_ms, 900);
+    tide_head_observe_arrival(head, 3000, 9000);
+    assert_int_equal(tide_head_delays(head).newest_ms, 3000);
+    tide_head_observe_arrival(head, 2500, 0); /* The clock was set back. */
+    assert_int_equal(tide_head_delays(head).newest_ms, 2500);
     tide_head_free(head);
 }
 
@@ -54,6 +70,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ingestion_delays__usual_delays_are_those_that_last),
         cmocka_unit_test(test_ingestion_delays__any_time_may_come),
+        cmocka_unit_test(test_ingestion_delays__the_newest_timestamp_is_never_ahead),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -156,6 +156,9 @@ static enum tide_err describe(void *head, struct tide_admission *admission)
     find_oldest(push->refs, push->times_ms, push->sample_count, oldest_ms);
     find_oldest(push->histogram_refs, push->histogram_times_ms, push->histogram_count, oldest_ms);
     describe_series(admission, refs, oldest_ms);
+    /* Nothing of it may be applied, and yet it tells rules that its sender is held up. */
+    if (tenant != NULL)
+        tide__observe_arrival(tenant->head, push);
     return TIDE_OK;
 }
 

@@ -183,7 +183,7 @@ static enum tide_err tenant_ask(struct tenant *tenant,
         return tide_head_count_pairs(tenant->head, source_request->name, sink);
     case TIDE_REQUEST_DELAYS:
         sink.take(sink.context,
-                  &(union tide_source_response){.delays = tide_head_usual_delays(tenant->head)});
+                  &(union tide_source_response){.delays = tide_head_delays(tenant->head)});
         return TIDE_OK;
     default:
         return TIDE_ERR_UNSUPPORTED;

@@ -328,7 +328,7 @@ static enum tide_err respond_with_delays(void *context, const struct tide_source
     (void)limits;
     (void)diag;
     assert_int_equal(request->kind, TIDE_REQUEST_DELAYS);
-    (void)sink.take(sink.context, &(union tide_source_response){.delays = 1});
+    (void)sink.take(sink.context, &(union tide_source_response){.delays.usual = 1});
     return TIDE_OK;
 }
 

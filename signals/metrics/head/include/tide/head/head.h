@@ -329,11 +329,13 @@ uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t b
 
 /* ---- Ingestion delays ---- */
 
-/* Tracks the ingestion delay of samples. For the writer. */
+/* Tracks the usual ingestion delay of samples. For the writer. */
 void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
                               size_t count);
+/* Notes that a push has arrived at now_ms, and the latest of its timestamps. Threads: any. */
+void tide_head_observe_arrival(struct tide_head *head, int64_t now_ms, int64_t newest_ms);
 /* Returns the response to TIDE_REQUEST_DELAYS. Threads: any. */
-uint64_t tide_head_usual_delays(const struct tide_head *head);
+struct tide_ingestion_delays tide_head_delays(const struct tide_head *head);
 
 /* ---- Readers ---- */
 

@@ -228,7 +228,7 @@ enum tide_request_kind {
      * without pushdown fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if it only
      * declines this request. */
     TIDE_REQUEST_PUSHDOWN,
-    /* Gets the usual ingestion delays of the last minute from each shard that has the tenant. */
+    /* Gets the ingestion delays from each shard that has the tenant. */
     TIDE_REQUEST_DELAYS
 };
 
@@ -278,6 +278,14 @@ struct tide_pair_count {
  * The last bit covers all longer delays. */
 #define TIDE_DELAY_MS 512
 
+/* How late the samples of a tenant arrive. The results of rules and span metrics do not count. */
+struct tide_ingestion_delays {
+    uint64_t usual; /* The set of the delays that were usual in the last minute. */
+    /* When the last push has arrived, or 0. It may have been refused for lack of memory. */
+    int64_t arrived_ms;
+    int64_t newest_ms; /* The latest timestamp in all pushes, but at most arrived_ms. */
+};
+
 /* A response. The kind of the request determines the member. */
 union tide_source_response {
     struct tide_slice text;
@@ -285,7 +293,7 @@ union tide_source_response {
     struct tide_metadata metadata;
     struct tide_source_stats stats;
     struct tide_pair_count pair;
-    uint64_t delays;
+    struct tide_ingestion_delays delays;
 };
 
 /* Receives the responses to a request. */
