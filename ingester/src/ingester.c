@@ -233,12 +233,9 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     atomic_store(&ingester->shard_count, shard_count);
     atomic_store(&ingester->complete_count, shard_count);
     err = tide__shards_open(ingester, diag);
-    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
+    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++)
         if (tide__shard_settings_differ(ingester->shards[i]))
             tide__shard_settings_propose(ingester->shards[i]);
-        if (ingester->is_attached)
-            tide__shard_begin_attaching(ingester->shards[i]);
-    }
     return err;
 }
 

@@ -230,6 +230,22 @@ static void bench_shard_deinit(struct bench_shard *b)
     tide__signals_close(&b->ingester);
 }
 
+/* Without a checkpoint, a restart applies the adoption of the first manifest once more. That tells
+ * the other tier that it is recovering only if the shard is attaching then. */
+static void test_checkpoint__without_one_an_attached_shard_begins_by_attaching(void **state)
+{
+    struct bench_shard b;
+
+    bench_shard_init(&b, *state, 0);
+    assert_false(atomic_load(&b.shard->state->is_attaching));
+    tide__shard_free(b.shard);
+    b.ingester.is_attached = true;
+    assert_int_equal(tide__shard_new(&b.ingester, 0, &b.shard), TIDE_OK);
+    assert_true(atomic_load(&b.shard->state->is_attaching));
+    assert_int_equal(b.shard->state->incarnation, 1);
+    bench_shard_deinit(&b);
+}
+
 static void descriptor_write(struct tide_buf *out, uint64_t bytes, uint32_t crc)
 {
     Store__CheckpointDescriptor descriptor = STORE__CHECKPOINT_DESCRIPTOR__INIT;
@@ -809,6 +825,7 @@ int main(void)
         TEST(files_no_descriptor_names_are_swept),
         TEST(without_its_log_it_keeps_the_store_from_opening),
         TEST(a_damaged_or_missing_file_keeps_the_store_from_opening),
+        TEST(without_one_an_attached_shard_begins_by_attaching),
         TEST(restores_what_was_written),
         TEST(cut_or_altered_bytes_do_no_harm),
         TEST(a_fetched_file_that_the_log_names_counts),

@@ -6,8 +6,8 @@
 
 /* ---- Life ---- */
 
-/* Sets what a shard owns until a checkpoint or a split says otherwise. */
-static void set_first_range(struct tide_shard *shard)
+/* Sets the state before the first item of the log. A replay must begin with the same one. */
+static void set_first_state(struct tide_shard *shard)
 {
     const struct tide_ingester *ingester = shard->ingester;
     struct shard_state *state = shard->state;
@@ -19,6 +19,8 @@ static void set_first_range(struct tide_shard *shard)
 
         state->range = tide_routing_range(&routing, shard->id);
         state->routing_epoch = tide_routing_epoch(&routing, shard->id);
+        state->incarnation = 1; /* The log of the earlier installation is lost. */
+        atomic_store(&state->is_attaching, true);
     } else if (shard->id < ingester->initial_count) {
         state->range = tide_shard_range_initial(shard->id, ingester->initial_count);
     } else { /* It begins with a checkpoint, and owns nothing before it has that. */
@@ -59,7 +61,7 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     shard->repair_part = part_new(ingester->part_sizes.repair, &err);
     shard->service_part = part_new(ingester->part_sizes.service, &err);
     if (err == TIDE_OK)
-        set_first_range(shard);
+        set_first_state(shard);
     for (size_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (ingester->options.signals.of[i] != NULL)
             err = ingester->options.signals.of[i]->lifecycle->applier_new(
@@ -127,19 +129,6 @@ void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state)
     pthread_mutex_unlock(&shard->state_lock);
     tide__state_unref(before);
     tide__catalog_note_change(shard);
-}
-
-void tide__shard_begin_attaching(struct tide_shard *shard)
-{
-    struct shard_state *state = tide__shard_state(shard);
-
-    pthread_rwlock_wrlock(&state->lock);
-    if (state->incarnation == 0) /* The log of the earlier installation is lost. */
-        state->incarnation = 1;
-    if (state->manifests[TIER_HOT].id.number == 0 && state->manifests[TIER_COLD].id.number == 0)
-        atomic_store(&state->is_attaching, true);
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
 }
 
 /* ---- Calls from other threads ---- */

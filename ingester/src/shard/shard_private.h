@@ -628,9 +628,6 @@ struct shard_state *tide__shard_state(struct tide_shard *shard);
 bool tide__shard_is_empty(struct tide_shard *shard);
 /* Replaces the state and takes over the reference to the new one. For the applier. */
 void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state);
-/* Makes a shard of an attached directory wait for its manifest, unless it has adopted one. There is
- * no other replica, so this needs no item in the log. */
-void tide__shard_begin_attaching(struct tide_shard *shard);
 
 /* The context of tide__applier_call(). */
 struct applier_use {
