@@ -189,7 +189,10 @@ static void *supervise(void *context)
     for (;; sim_sleep(POLL_US)) {
         for (int i = 0; i < SIM_MACHINES_MAX; i++) {
             struct sim_machine *machine = &sim_machines[i];
-            const bool has_fault = machine->disk_fault != SIM_DISK_HEALTHY;
+            /* A single process does not start while its bucket denies access. It says so, and
+             * changes nothing, so its supervisor can simply start it again. */
+            const bool has_fault = machine->disk_fault != SIM_DISK_HEALTHY ||
+                                   (is_single && machine->s3_fault == SIM_S3_FLAKY);
 
             had_fault[i] |= has_fault;
             if (!is_supervised[i] || machine->is_running)
