@@ -7,6 +7,7 @@
 #include "faults.h"
 #include "floods.h"
 #include "history.h"
+#include "knobs.h"
 #include "queries.h"
 #include "requests.h"
 #include "resources.h"
@@ -15,6 +16,8 @@
 #include "timing.h"
 #include "workload.h"
 #include "workloads/workloads.h"
+
+#include "tide/base/knobs.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -78,6 +81,12 @@ void scenario_check_all(void)
 
 static void single_faults(void)
 {
+    /* A query stays with the replica that has selected its series. If the link of that one becomes
+     * slow, a round trip for each single series would exceed the time that a request has. */
+    enum { READ_SAMPLES_MIN = 256 };
+
+    if (knobs_drawn()->query_read_samples < READ_SAMPLES_MIN)
+        knobs_drawn()->query_read_samples = READ_SAMPLES_MIN;
     create_random_cluster(sim_one_in(2) ? 3 : (int)sim_between(4, 6), short_plan);
     add_random_clients();
     faults_inject_one();
