@@ -13,6 +13,11 @@ void requests_expect_service(bool is_expected)
     expected_since_us = is_expected ? sim_now() : SIM_NEVER;
 }
 
+bool requests_service_expected_since(int64_t time_us)
+{
+    return expected_since_us <= time_us;
+}
+
 static bool has_succeeded(const struct request *request, const struct response *response)
 {
     if (response->is_incomplete)

@@ -7,6 +7,8 @@
 /* While this is on, each write and query of samples or lines must succeed within ten seconds of
  * retries. It begins as on. */
 void requests_expect_service(bool is_expected);
+/* Returns whether that has been on from this time until now. */
+bool requests_service_expected_since(int64_t time_us);
 
 struct outcome {
     json_t *json;    /* The body of the response that has succeeded. The caller owns it. */
