@@ -335,16 +335,26 @@ static void test_idle__the_first_sample_for_a_gap_in_blocks_is_chosen(void **sta
     assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 80000:2\n");
 }
 
-static void test_idle__a_failed_scrape_fills_a_gap_in_blocks(void **state)
+static void check_failed_scrape_fills_gap(struct flush_store *a, const char *flushed,
+                                          const char *late)
 {
     static const int64_t seconds[] = {40, 50, 60, 70, 100};
-    struct flush_store *a = *state;
 
     for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++)
-        send_value(&a->store, "t", "b", "up", seconds[i] * SECOND_MS, 1);
+        send_value(&a->store, "t", flushed, "up", seconds[i] * SECOND_MS, 1);
     flush_and_restart(a);
-    send_value(&a->store, "t", "a", "up", 83 * SECOND_MS, 0);
+    send_value(&a->store, "t", late, "up", 83 * SECOND_MS, 0);
     assert_string_equal(read_all(&a->store, "t", "up"), "up{n=\"0\"} 83000:0\n");
+}
+
+static void test_idle__a_failed_scrape_fills_a_gap_in_blocks(void **state)
+{
+    check_failed_scrape_fills_gap(*state, "b", "a");
+}
+
+static void test_idle__a_failed_scrape_of_the_preferred_replica_does_so_too(void **state)
+{
+    check_failed_scrape_fills_gap(*state, "a", "b");
 }
 
 /* The gap is before all that the head knows of `b`, which has no other gap and goes on. */
@@ -735,6 +745,7 @@ int main(void)
         FLUSHED(test_idle__a_gap_between_two_flushes_is_filled),
         FLUSHED(test_idle__the_first_sample_for_a_gap_in_blocks_is_chosen),
         FLUSHED(test_idle__a_failed_scrape_fills_a_gap_in_blocks),
+        FLUSHED(test_idle__a_failed_scrape_of_the_preferred_replica_does_so_too),
         FLUSHED(test_idle__a_gap_in_blocks_is_not_the_beginning_of_a_series),
         FLUSHED(test_idle__a_retry_after_a_flush_makes_no_false_reset),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),

@@ -305,9 +305,7 @@ static bool is_failure_chosen(const struct scan *scan, size_t replica, int64_t *
 {
     *ts_ms = scan->ts_ms;
     for (size_t other = 0; other < scan->choice->replica_count; other++) {
-        if (other == replica)
-            continue;
-        if (outranks(scan, other, replica) && fills_flushed_gap(scan, replica, other))
+        if (other == replica || fills_flushed_gap(scan, replica, other))
             continue;
         if (overrules(scan, other, replica))
             return false;
