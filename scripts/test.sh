@@ -320,6 +320,7 @@ step_sim() {
     simulate --scenario flood --fix "the sender stalls=0" --fix "the sender has many queues=1"
     simulate --scenario flood --fix "the sender stalls=0" --fix "the sender has many queues=0"
     simulate --seeds 4 --scenario rollout
+    simulate --scenario late-sender
     if is_long; then
         simulate --scenario ninety-days
         simulate --seeds 200 --scenario busy-heads

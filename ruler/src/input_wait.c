@@ -10,10 +10,13 @@
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
-/* The delays of a tenant are requested again if they are this old. */
-#define DELAYS_EVERY_MS 1000
-/* The pause after a request without a response. So only one group waits for the timeout. */
-#define DELAYS_RETRY_MS 10000
+/* The delays of a tenant are requested this often. So if a shard does not respond, only one group
+ * waits for the timeout. */
+#define DELAYS_EVERY_MS 10000
+/* Right before an evaluation they may be only so old, while the shards respond. */
+#define DELAYS_FRESH_MS 1000
+/* Without a response for so long, nobody waits for clients. */
+#define DELAYS_STALE_MS (3 * DELAYS_EVERY_MS)
 #define DELAYS_TIMEOUT_MS 2000
 /* After the wait for spans, their counts take 2 s to be added up. The rest is for the write. */
 #define SPAN_METRICS_WRITE_MS 5000
@@ -27,7 +30,8 @@ struct tenant_delays {
     struct tide_map_node node;
     struct tide_ingestion_delays delays; /* Of all shards, */
     int64_t known_ms;                    /* at this time of the wall clock. */
-    int64_t due_ms;                      /* Monotonic clock: the next request. */
+    int64_t due_ms;                      /* Monotonic clock: the next request, */
+    int64_t fresh_due_ms;                /* and that for an evaluation. */
     int64_t available_ms;                /* Monotonic clock: all requests since then have worked, */
     bool is_unavailable;                 /* unless the last one has failed. */
 };
@@ -37,6 +41,11 @@ static bool take_delays(void *context, const union tide_source_response *respons
     struct tide_ingestion_delays *all = context;
 
     all->usual |= response->delays.usual;
+    /* As within a shard, only the clients with the newest samples count. */
+    if (response->delays.newest_ms < all->newest_ms - TIDE_PUSH_DISORDER_MS)
+        return true;
+    if (all->newest_ms < tide_max_i64(response->delays.newest_ms, 0) - TIDE_PUSH_DISORDER_MS)
+        all->arrived_ms = 0;
     all->arrived_ms = tide_max_i64(all->arrived_ms, response->delays.arrived_ms);
     all->newest_ms = tide_max_i64(all->newest_ms, response->delays.newest_ms);
     return true;
@@ -44,7 +53,8 @@ static bool take_delays(void *context, const union tide_source_response *respons
 
 /* Returns the last known delays of a tenant. Errors do not stop rules, which may be alerts about
  * their reason. */
-static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slice tenant)
+static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slice tenant,
+                                      bool wants_fresh)
 {
     const struct tide_source *source = ruler->environment.source;
     const struct tide_source_request request = {.kind = TIDE_REQUEST_DELAYS,
@@ -61,11 +71,11 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
         if (entry != NULL)
             entry->available_ms = now_ms;
     }
-    if (entry != NULL && entry->due_ms <= now_ms) {
+    if (entry != NULL && (wants_fresh ? entry->fresh_due_ms : entry->due_ms) <= now_ms) {
         const int64_t wall_ms = tide_clock_wall_ms();
         enum tide_err err;
 
-        entry->due_ms = now_ms + DELAYS_RETRY_MS;
+        entry->due_ms = entry->fresh_due_ms = now_ms + DELAYS_EVERY_MS;
         pthread_mutex_unlock(&ruler->lock);
         err = source->request(source->context, &request, &limits,
                               (struct tide_response_sink){&delays, take_delays}, NULL);
@@ -73,7 +83,7 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
         if (err == TIDE_OK) {
             entry->delays = delays;
             entry->known_ms = wall_ms;
-            entry->due_ms = tide_clock_mono_ms() + DELAYS_EVERY_MS;
+            entry->fresh_due_ms = tide_clock_mono_ms() + DELAYS_FRESH_MS;
         }
         if (entry->is_unavailable)
             entry->available_ms = tide_clock_mono_ms();
@@ -116,7 +126,7 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
     uint64_t delays = 0;
 
     while (wait_ms != max_ms && tide_tenant_next(&rest, &tenant))
-        delays |= delays_of(ruler, tenant).delays.usual;
+        delays |= delays_of(ruler, tenant, false).delays.usual;
     *is_incomplete = false;
     for (int64_t delay_ms = TIDE_DELAY_MS; delays != 0; delays >>= 1, delay_ms += TIDE_DELAY_MS) {
         if ((delays & 1) != 0 && delay_ms <= max_ms)
@@ -130,9 +140,9 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
 
 /* ---- Scrapers and clients that are behind ----
  *
- * The bounds of this wait only count the time in which the tenant's shards can be read. Otherwise
- * they would be used up after a long outage, just when the scrapers begin to write their backlog.
- */
+ * The bounds of the wait for scrapers only count the time in which the tenant's shards can be read.
+ * Otherwise they would be used up after a long outage, just when the scrapers begin to write their
+ * backlog. */
 
 static bool may_read_samples(const struct tide__group *group, struct tide_slice tenant)
 {
@@ -144,23 +154,32 @@ static bool may_read_samples(const struct tide__group *group, struct tide_slice 
     return false;
 }
 
+/* Returns whether all that a group reads comes from the clients of one tenant. Otherwise a wait for
+ * those would hold up alerts about data that is there. */
+static bool reads_only_clients(const struct tide_ruler *ruler, const struct tide__group *group,
+                               struct tide_slice tenant)
+{
+    return tide_slice_eq(tide__read_tenants(group), tenant) && !group->reads_logs &&
+           span_metrics_delay_ms(ruler, group) == 0;
+}
+
 /* Returns whether the clients of a tenant are all behind, as a Prometheus is during a flood of new
- * series, and will soon send the samples up to until_ms. That delays no alert about the values of
- * samples, because there are no newer ones. One client that is on time ends the wait, so a late one
- * cannot hold up the rules of the others. Silence ends it, too, for alerts about missing data. */
+ * series, and will soon send the samples up to until_ms. The next sample that is on time ends the
+ * wait. Silence ends it, too, for the sake of alerts about missing data. */
 static bool clients_are_behind(const struct tide_ruler_settings *settings,
                                const struct tenant_delays *shards, int64_t until_ms)
 {
+    const bool is_known = shards->known_ms >= tide_clock_wall_ms() - DELAYS_STALE_MS;
     const int64_t arrived_ms = shards->delays.arrived_ms, newest_ms = shards->delays.newest_ms;
     const bool are_sending = arrived_ms >= shards->known_ms - settings->wait_ms;
     const bool are_late = newest_ms < arrived_ms - settings->wait_ms;
     /* The queues of a client are not equally far, so the first must be well beyond the time. */
     const bool lack_samples = newest_ms < until_ms + settings->wait_ms;
-    /* Waiting is of no use during an import of old data. */
+    /* Waiting is of no use if a tenant gets nothing but old data. */
     const bool are_near = newest_ms >= until_ms - settings->scraper_wait_ms;
 
     TIDE_ASSERT(arrived_ms >= 0);
-    return are_sending && are_late && lack_samples && are_near;
+    return is_known && are_sending && are_late && lack_samples && are_near;
 }
 
 static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct tide__group *group,
@@ -173,18 +192,21 @@ static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct ti
     const int64_t until_ms = tide__data_ms(group, eval_time_ns);
     struct tenant_delays shards;
     int64_t available_ms;
-    bool is_pending, is_stalled = false;
+    bool is_stalled = false;
 
     if (max_ms == 0 || !may_read_samples(group, tenant))
         return TIDE__SAMPLES_WRITTEN;
-    shards = delays_of(ruler, tenant);
+    shards = delays_of(ruler, tenant, true);
     available_ms = shards.is_unavailable ? 0 : tide_clock_mono_ms() - shards.available_ms;
-    is_pending =
-        scrapers->are_pending != NULL &&
-        scrapers->are_pending(scrapers->context, tenant, until_ms,
-                              available_ms >= patience_ms ? patience_ms : INT64_MAX, &is_stalled);
-    if (!is_pending && !clients_are_behind(ruler->settings, &shards, until_ms))
+    if (scrapers->are_pending == NULL ||
+        !scrapers->are_pending(scrapers->context, tenant, until_ms,
+                               available_ms >= patience_ms ? patience_ms : INT64_MAX,
+                               &is_stalled)) {
+        if (reads_only_clients(ruler, group, tenant) &&
+            clients_are_behind(ruler->settings, &shards, until_ms))
+            return waited_ms < max_ms ? TIDE__SAMPLES_BEHIND : TIDE__SAMPLES_LATE;
         return is_stalled ? TIDE__SAMPLES_LATE : TIDE__SAMPLES_WRITTEN;
+    }
     if (shards.is_unavailable)
         return group->partial_strategy == TIDE__PARTIAL_WARN ? TIDE__SAMPLES_LATE
                                                              : TIDE__SAMPLES_UNAVAILABLE;
@@ -201,10 +223,10 @@ enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct ti
     while (tide_tenant_next(&rest, &tenant)) {
         const enum tide__samples one = check_tenant(ruler, group, tenant, eval_time_ns, waited_ms);
 
-        if (one == TIDE__SAMPLES_PENDING || one == TIDE__SAMPLES_UNAVAILABLE)
-            return one;
         if (one == TIDE__SAMPLES_LATE)
             all = one;
+        else if (one != TIDE__SAMPLES_WRITTEN)
+            return one;
     }
     return all;
 }

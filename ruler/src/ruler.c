@@ -457,15 +457,22 @@ static bool waits_for_samples(struct tide_ruler *ruler, struct tide__run *run, i
 
     if (samples == TIDE__SAMPLES_WRITTEN || samples == TIDE__SAMPLES_LATE) {
         run->is_incomplete |= samples == TIDE__SAMPLES_LATE;
-        run->scraped_late_ns = tide_min_i64(run->scraped_late_ns, late_ns);
+        run->excused_ns = tide_min_i64(run->excused_ns, late_ns);
         return false;
     }
     /* While shards are away, alerts expire as they do when evaluations fail. */
-    if (samples == TIDE__SAMPLES_PENDING)
+    if (samples != TIDE__SAMPLES_UNAVAILABLE)
         keep_alerts_firing(ruler, &run->state, now_ns);
     tide_metric_add(&scraper_waits, poll_ns / NS_MS);
     run->due_ns = now_ns + poll_ns;
-    run->scraped_late_ns = tide_min_i64(late_ns + poll_ns, SLOW_SCRAPE_NS);
+    if (samples == TIDE__SAMPLES_BEHIND) {
+        /* Clients may always be late. If that were an outage, it would never end, and alerts about
+         * missing data would never fire. But the time before this wait may have been one. */
+        tide__outage_detect(ruler, run, late_ns - run->excused_ns, now_ns);
+        run->excused_ns = late_ns + poll_ns;
+    } else {
+        run->excused_ns = tide_min_i64(late_ns + poll_ns, SLOW_SCRAPE_NS);
+    }
     /* The groups whose results it reads are released at about the same time, and as far behind. */
     run->inputs_until_ns = run->due_ns + SAMPLES_POLL_NS_MAX +
                            (late_ns > SLOW_SCRAPE_NS ? INPUT_WAIT_MS_MAX * NS_MS : 0);
@@ -609,7 +616,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
         run->next_ns = 0;
         if (waits_for_samples(ruler, run, eval_time_ns, late_ns))
             return;
-        late_ns -= run->scraped_late_ns;
+        late_ns -= run->excused_ns;
         tide__outage_detect(ruler, run, late_ns, now_ns);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();

@@ -109,8 +109,8 @@ struct tide__run {
     bool lacked_shards;    /* Its last evaluation has gone on without unavailable shards. */
     int64_t inputs_ns;     /* The groups whose results it reads have evaluated all earlier times. */
     bool waits_for_inputs; /* That was not far enough at its last turn. */
-    int64_t inputs_until_ns; /* Wall clock: it has waited for scrapers, and so have those groups. */
-    int64_t scraped_late_ns; /* So much of its lateness is the usual wait for slow scrapes. */
+    int64_t inputs_until_ns; /* Wall clock: it has waited for samples, and so have those groups. */
+    int64_t excused_ns;      /* So much of its lateness is a wait for samples, and no outage. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
@@ -251,8 +251,9 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
 
 enum tide__samples {
     TIDE__SAMPLES_WRITTEN,
-    TIDE__SAMPLES_PENDING,     /* The group has to wait. */
+    TIDE__SAMPLES_PENDING,     /* The group has to wait for scrapers. */
     TIDE__SAMPLES_UNAVAILABLE, /* The same, while the shards of its tenant cannot be read. */
+    TIDE__SAMPLES_BEHIND,      /* It has to wait for clients. */
     TIDE__SAMPLES_LATE         /* It goes on without some of them. */
 };
 /* Returns the state of the samples that a group reads at an evaluation time. May block.

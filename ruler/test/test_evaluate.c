@@ -288,15 +288,21 @@ static void test_input_wait__groups_wait_while_all_clients_are_behind(void **sta
     w->settings.scraper_wait_ms = MAX_MS;
     assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_WRITTEN); /* Nothing has ever arrived. */
     assert_int_equal(samples_with(w, 0, -WAIT_MS), TIDE__SAMPLES_WRITTEN);
-    assert_int_equal(samples_with(w, 0, -WAIT_MS - 1), TIDE__SAMPLES_PENDING);
+    assert_int_equal(samples_with(w, 0, -WAIT_MS - 1), TIDE__SAMPLES_BEHIND);
     /* They have fallen silent. */
     assert_int_equal(samples_with(w, -WAIT_MS - 1, -3 * WAIT_MS), TIDE__SAMPLES_WRITTEN);
     /* They are still behind, but pass the time of the evaluation. */
-    assert_int_equal(samples_with(w, 3 * WAIT_MS, WAIT_MS - 1), TIDE__SAMPLES_PENDING);
+    assert_int_equal(samples_with(w, 3 * WAIT_MS, WAIT_MS - 1), TIDE__SAMPLES_BEHIND);
     assert_int_equal(samples_with(w, 3 * WAIT_MS, WAIT_MS), TIDE__SAMPLES_WRITTEN);
     /* They send old data. */
-    assert_int_equal(samples_with(w, 0, -MAX_MS), TIDE__SAMPLES_PENDING);
+    assert_int_equal(samples_with(w, 0, -MAX_MS), TIDE__SAMPLES_BEHIND);
     assert_int_equal(samples_with(w, 0, -MAX_MS - 1), TIDE__SAMPLES_WRITTEN);
+    /* The wait is bounded, and lines are not held up by samples. */
+    assert_int_equal(samples_with(w, 0, -2 * WAIT_MS), TIDE__SAMPLES_BEHIND);
+    assert_int_equal(samples_after(w, MAX_MS), TIDE__SAMPLES_LATE);
+    w->file.groups->reads_logs = true;
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_WRITTEN);
+    w->file.groups->reads_logs = false;
     w->file.groups->offset_ms = 4 * WAIT_MS;
     assert_int_equal(samples_with(w, 0, -2 * WAIT_MS), TIDE__SAMPLES_WRITTEN);
 }

@@ -180,28 +180,35 @@ static void expect_samples(const char *instance, int64_t expected)
                  expected);
 }
 
-/* Records how old the last scrape of another job is. */
-static void upload_rule(void)
+/* Records how old the last scrape of another job is, and alerts if that job is missing. */
+static void upload_rules(void)
 {
     struct post post = {.path = "/config/v1/rules/simulation"};
     struct request request;
 
     tide_buf_str(&post.body, "name: ages\ninterval: 5s\nrules:\n- record: age\n"
-                             "  expr: time() - max(timestamp(m{instance=\"other-job\"}))\n");
+                             "  expr: time() - max(timestamp(m{instance=\"other-job\"}))\n"
+                             "- alert: Absent\n"
+                             "  expr: absent_over_time(m{instance=\"other-job\"}[90s])\n");
     request = post_request(&post, TENANT);
     json_decref(requests_send(cluster_entry(), &request).json);
     tide_buf_deinit(&post.body);
+}
+
+static int64_t query_number(const char *query)
+{
+    struct url url = {"/api/v1/query"};
+
+    url_add(&url, "query", "%s", query);
+    return json_whole_number(json_at(cluster_get(TENANT, url.text), "result.0.value.1"));
 }
 
 /* The rule cannot know of a delay until that is longer than `ruler.max_ingestion_wait`. */
 static void expect_rule_has_waited(void)
 {
     const int64_t age_s_max = INTERVAL_US / SIM_SECOND + INGESTION_WAIT_S + SLACK_S;
-    struct url url = {"/api/v1/query"};
-    int64_t age_s;
+    const int64_t age_s = query_number("floor(max_over_time(age[1h]))");
 
-    url_add(&url, "query", "floor(max_over_time(age[1h]))");
-    age_s = json_whole_number(json_at(cluster_get(TENANT, url.text), "result.0.value.1"));
     if (age_s <= 0 || age_s > age_s_max)
         sim_fail("the newest scrape that a rule has read was %" PRId64 " s old", age_s);
 }
@@ -274,7 +281,8 @@ static void flood_until_it_ends(void)
     int64_t scraped_us, refused_in_flood;
 
     create();
-    upload_rule();
+    upload_rules();
+    pause_us = PAUSE_US;
     scraped_us = sim_wall();
     for (int scrape = 0; scrape < CALM_SCRAPES + FLOOD_SCRAPES; scrape++) {
         scraped_us = next_scrape(scraped_us);
@@ -338,4 +346,29 @@ void floods_rollout(void)
     if (refused_requests > 0)
         sim_fail("a rollout is refused: %s", last_refusal);
     expect_samples("pods", SCRAPES * series);
+}
+
+/* The sender repeats the same timestamp for a minute, so the rules wait again and again. */
+void floods_late_sender(void)
+{
+    enum { LATE_S = 120, LIVING_MINUTES = 5, MINUTES = 10 };
+    int64_t began_us;
+
+    create();
+    began_us = sim_wall();
+    stalled_us = (LATE_S + 60) * SIM_SECOND;
+    for (int minute = 0; minute < MINUTES; minute++) {
+        const int64_t scraped_us = began_us + minute * SIM_MINUTE - LATE_S * SIM_SECOND;
+
+        if (minute == 1)
+            upload_rules();
+        if (minute < LIVING_MINUTES)
+            send_small("shop", "other-job", scraped_us);
+        for (; sim_wall() < began_us + (minute + 1) * SIM_MINUTE; sim_sleep(2 * SIM_SECOND))
+            send_small("api", "same-job", scraped_us);
+        if (minute == LIVING_MINUTES && query_number("count(count_over_time(ALERTS[1h]))") > 0)
+            sim_fail("a late sender has raised an alert about missing data");
+    }
+    if (query_number("count(count_over_time(ALERTS[1h]))") != 1)
+        sim_fail("the target of a late sender has died without an alert");
 }

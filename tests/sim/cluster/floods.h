@@ -4,5 +4,7 @@
 
 void floods_flood(void);
 void floods_rollout(void);
+/* Its memory suffices, but it is always minutes behind, as it is during a long flood. */
+void floods_late_sender(void);
 
 #endif

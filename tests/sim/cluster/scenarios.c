@@ -375,6 +375,7 @@ const struct scenario scenarios[] = {
     {"lowered-memory", lowered_memory, .has_real_sizes = true},
     {"flood", floods_flood, .has_real_sizes = true},
     {"rollout", floods_rollout, .has_real_sizes = true},
+    {"late-sender", floods_late_sender, .has_real_sizes = true},
     {"ninety-days", ninety_days, .has_real_sizes = true},
     {0},
 };

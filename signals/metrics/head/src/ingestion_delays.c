@@ -39,9 +39,12 @@ void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int6
 
 void tide_head_observe_arrival(struct tide_head *head, int64_t now_ms, int64_t newest_ms)
 {
-    const int64_t before_ms = atomic_load_explicit(&head->newest_ms, memory_order_relaxed);
-
     /* Neither a sample nor a clock that was ahead may make later pushes look as if on time. */
+    const int64_t before_ms =
+        tide_min_i64(atomic_load_explicit(&head->newest_ms, memory_order_relaxed), now_ms);
+
+    if (newest_ms < before_ms && distance(newest_ms, before_ms) > TIDE_PUSH_DISORDER_MS)
+        return;
     atomic_store_explicit(&head->newest_ms,
                           tide_min_i64(tide_max_i64(before_ms, newest_ms), now_ms),
                           memory_order_relaxed);

@@ -65,12 +65,26 @@ static void test_ingestion_delays__the_newest_timestamp_is_never_ahead(void **st
     tide_head_free(head);
 }
 
+static void test_ingestion_delays__an_import_does_not_make_other_clients_late(void **state)
+{
+    struct tide_head *head = new_head();
+
+    (void)state;
+    tide_head_observe_arrival(head, 100000, 100000);
+    tide_head_observe_arrival(head, 120000, 100000 - TIDE_PUSH_DISORDER_MS - 1);
+    assert_int_equal(tide_head_delays(head).arrived_ms, 100000);
+    tide_head_observe_arrival(head, 130000, 100000 - TIDE_PUSH_DISORDER_MS);
+    assert_int_equal(tide_head_delays(head).arrived_ms, 130000);
+    tide_head_free(head);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ingestion_delays__usual_delays_are_those_that_last),
         cmocka_unit_test(test_ingestion_delays__any_time_may_come),
         cmocka_unit_test(test_ingestion_delays__the_newest_timestamp_is_never_ahead),
+        cmocka_unit_test(test_ingestion_delays__an_import_does_not_make_other_clients_late),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -278,10 +278,15 @@ struct tide_pair_count {
  * The last bit covers all longer delays. */
 #define TIDE_DELAY_MS 512
 
+/* The pushes of one client are at most so far out of order, because of its queues and of slow
+ * scrapes. A push that is further behind the newest one is from another client, or an import. */
+#define TIDE_PUSH_DISORDER_MS 60000
+
 /* How late the samples of a tenant arrive. The results of rules and span metrics do not count. */
 struct tide_ingestion_delays {
     uint64_t usual; /* The set of the delays that were usual in the last minute. */
-    /* When the last push has arrived, or 0. It may have been refused for lack of memory. */
+    /* When the last push of the clients with the newest samples has arrived, or 0. It may have
+     * been refused for lack of memory. */
     int64_t arrived_ms;
     int64_t newest_ms; /* The latest timestamp in all pushes, but at most arrived_ms. */
 };
