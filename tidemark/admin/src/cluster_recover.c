@@ -159,6 +159,8 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
         printf(" was not recovered: %s\n", why.text[0] != '\0' ? why.text : tide_err_text(err));
     }
     print_all_missing(view, plan);
+    printf(
+        "Repeat recent deletions: a survivor that has missed one still has its unflushed data.\n");
     left += plan->splitting != 0;
     if (left > 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
