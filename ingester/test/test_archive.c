@@ -297,6 +297,24 @@ static void test_recovery_point__a_new_leader_has_lost_the_backlog_of_the_old_on
 
 #define WITH_STORE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
+/* ---- Deletions ---- */
+
+static void test_deletion__a_replica_whose_backlog_has_overflowed_keeps_the_tombstone(void **unused)
+{
+    static struct tide_ingester ingester = {.archives = true};
+    struct shard_state *state;
+
+    (void)unused;
+    tide_format_set(TIDE_FORMAT_0_4);
+    assert_int_equal(tide__state_new(&ingester, &state), TIDE_OK);
+    tide__archive_note_deletion(state);
+    assert_int_equal(state->marked.archive_floor, 0);
+    state->archive.backlogs[TIDE_SIGNAL_METRICS].gap.log_index = 7;
+    tide__archive_note_deletion(state);
+    assert_int_equal(state->marked.archive_floor, 1);
+    tide__state_unref(state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -312,6 +330,7 @@ int main(void)
         WITH_STORE(test_recovery_point__a_missing_first_segment_leaves_the_period_before),
         WITH_STORE(test_recovery_point__stays_before_the_lost_end_of_a_period),
         WITH_STORE(test_recovery_point__a_new_leader_has_lost_the_backlog_of_the_old_one),
+        cmocka_unit_test(test_deletion__a_replica_whose_backlog_has_overflowed_keeps_the_tombstone),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

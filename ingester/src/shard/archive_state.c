@@ -83,9 +83,25 @@ void tide__archive_note_flush(struct shard_state *state)
         flushed->whole_index = index;
 }
 
+/* Returns whether the archive may get records from before now. A backlog that has overflowed into a
+ * gap counts, too, because that of the leader may still have them. */
+static bool may_upload_earlier(struct shard_state *state)
+{
+    if (tide__backlog_first_index(state) != UINT64_MAX)
+        return true;
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+        struct backlog backlog;
+
+        tide__backlog_copy(state, signal, false, &backlog);
+        if (backlog.gap.log_index != 0 && atomic_load(&state->ingester->archives))
+            return true;
+    }
+    return false;
+}
+
 void tide__archive_note_deletion(struct shard_state *state)
 {
-    if (tide__backlog_first_index(state) == UINT64_MAX)
+    if (!may_upload_earlier(state))
         return;
     /* A process that has just started keeps records at any level. Below that of the archive, no
      * tombstone can be kept for them. */
