@@ -483,6 +483,21 @@ class ColdTier(Case):
         node = self.replace(node)
         self.assertEqual((counts(node), counts(node, NOW_MS)), (ALL, ALL))
 
+    def test_a_flush_that_takes_the_labels_of_a_backlog_leaves_a_gap_even_after_a_crash(self):
+        node = self.start()
+        node.await_idle()
+        away = pathlib.Path(self.store).rename(self.store + ".away")
+        pathlib.Path(self.store).touch()
+        write(node, NOW_MS - 6 * 3600_000)  # A flush removes the series of a backfill.
+        admin(node, "compact?wait=true")
+        node.kill()
+        pathlib.Path(self.store).unlink()
+        away.rename(self.store)
+        node.start().wait_for("/-/ready").await_idle()
+        metrics = node.metrics()
+        self.assertEqual(metrics["tide_ingester_archive_lag_seconds"], 0)
+        self.assertGreater(metrics["tide_ingester_archive_gap_seconds"], 0)
+
 
 class Bucket(Case):
     @classmethod

@@ -57,6 +57,8 @@ struct segment_builder {
     struct extent extent;
     struct tide_buf open_definitions, open_records;
     struct tide_buf of_record; /* The definitions of one record. */
+    /* The index of the first record of the backlog that lacks labels, or UINT64_MAX. */
+    uint64_t unlabeled_index;
 };
 
 /* After a crash, the flusher removes the files with this prefix. */
@@ -202,6 +204,8 @@ static enum tide_err add_record(struct segment_builder *builder, struct shard_st
         err = export_record(builder, state, record, tenant, &exported);
     if (err != TIDE_OK)
         return err;
+    if (exported.lacks_labels)
+        builder->unlabeled_index = tide_min_u64(builder->unlabeled_index, record->index);
     extent->first_index = extent->last_index = record->index;
     extent->times.min_ms = tide_min_i64(extent->times.min_ms, exported.min_ms);
     extent->times.max_ms = tide_max_i64(extent->times.max_ms, exported.max_ms);
@@ -232,6 +236,34 @@ static void reserve(struct segment_builder *builder, struct shard_state *state,
         &builder->memory, BACKLOG_COPIES * backlog.records.len + SECTION_COPIES * growth, 0, NULL);
 }
 
+struct flush_search {
+    enum tide_signal_id signal;
+    uint64_t index;
+    bool may_have_flushed; /* A flush may have followed the record with that index. */
+};
+
+static void search_flush(void *context, const struct shard_state *state)
+{
+    struct flush_search *search = context;
+    const struct archive_state *archive = &state->archive;
+
+    /* The coverage does not have the flushes during a replay. */
+    search->may_have_flushed = archive->coverage.of[search->signal].index > search->index ||
+                               archive->replay != 0 || archive->replayed_index > search->index;
+}
+
+/* Returns whether a flush may have taken labels that the backlog needs. Otherwise their series were
+ * deleted, or belong to the other half of a split. In the hot store, the blocks of that flush take
+ * the place of the records, but in the cold one only much later. */
+static bool has_lost_labels(const struct segment_builder *builder, struct shard_state *state)
+{
+    struct flush_search search = {builder->extent.signal, builder->unlabeled_index, false};
+
+    if (builder->unlabeled_index != UINT64_MAX && builder->uploader->tier == TIER_COLD)
+        tide__state_read(state, search_flush, &search);
+    return search.may_have_flushed;
+}
+
 /* Adds the backlog of one signal. */
 static enum tide_err add_backlog(struct segment_builder *builder, uint32_t shard,
                                  struct shard_state *state, enum tide_signal_id signal)
@@ -248,10 +280,12 @@ static enum tide_err add_backlog(struct segment_builder *builder, uint32_t shard
     err = tide_buf_ok(&backlog.records);
     builder->extent = (struct extent){
         .shard = shard, .signal = signal, .range = state->range, .times = TIDE__TIMES_NONE};
+    builder->unlabeled_index = UINT64_MAX;
     while (err == TIDE_OK && tide__backlog_next(&records, &record))
         err = add_record(builder, state, &record);
     tide_buf_deinit(&backlog.records);
-    if (err == TIDE_ERR_CORRUPT) /* Otherwise this record would stop the uploads for good. */
+    /* The backlog becomes a gap. A corrupt record would otherwise stop the uploads for good. */
+    if (err == TIDE_ERR_CORRUPT || has_lost_labels(builder, state))
         tide__backlog_drop(state, signal);
     return err == TIDE_OK ? close_sections(builder) : err;
 }

@@ -321,25 +321,19 @@ enum tide_err tide__archive_await_replay(struct tide_ingester *ingester, uint32_
 }
 
 /* The flush will remove series from the head, and with them the labels that their records need. In
- * the hot store its blocks take the place of those records, but in the cold one only much later. */
+ * the hot store its blocks take the place of those records, but in the cold one only much later. If
+ * this upload fails, the one that finds labels missing notes a gap. */
 void tide__archive_before_publish(struct tide_shard *shard, const struct tide_signal *signal)
 {
     struct archive *archive = shard->ingester->archive;
-    struct shard_state *state;
-    enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
     if (archive == NULL || signal->references == NULL || upload_tier(shard->ingester) != TIER_COLD)
         return;
-    if (archive->failures == 0) { /* Flushes do not wait for a cold store that is away. */
-        pthread_mutex_lock(&archive->lock);
-        err = upload_locked(archive, TIER_COLD, NULL);
-        pthread_mutex_unlock(&archive->lock);
-    }
-    if (err == TIDE_OK)
+    if (archive->failures > 0) /* Flushes do not wait for a cold store that is away. */
         return;
-    state = tide__shard_state(shard);
-    tide__backlog_drop(state, signal->id);
-    tide__state_unref(state);
+    pthread_mutex_lock(&archive->lock);
+    (void)!upload_locked(archive, TIER_COLD, NULL);
+    pthread_mutex_unlock(&archive->lock);
 }
 
 /* A period goes as a whole, so what comes after the purge must not share one with the rest. */
