@@ -1,6 +1,7 @@
 """The last writer takes its store back after `tidemark store repair`: docs/how-to/lost-blocks.md."""
 import pathlib
 import re
+import shutil
 import tempfile
 import unittest
 
@@ -108,6 +109,24 @@ class RepairedStore(unittest.TestCase):
         self.assertIn(counts(node), [(COUNT, lines, COUNT) for lines in range(1, COUNT)])
         self.assertTrue(of_child)
         self.assertEqual(node_store_command(node, "check")[0], 0, node_store_command(node, "check")[1])
+
+    def test_a_parent_without_manifests_gets_its_half_of_the_blocks_that_its_child_lists(self):
+        with self.cluster(tiers.SETTINGS + self.hot_config, count=1) as old:
+            (node,) = old.nodes.values()
+            write(node, OLD_MS)
+            flush(node)
+            write(node, NOW_MS)
+            node.await_idle()  # A split cuts where the leader's last report says.
+            wait_until(lambda: old.cli("split", "0", "--wait", check=False)[0] == 0)
+            node.await_idle()
+            node.kill()
+        shutil.rmtree(pathlib.Path(self.hot, "store/manifests/0"))
+        new = self.cluster(tiers.SETTINGS + self.hot_config, count=1)
+        (node,) = new.nodes.values()
+        node.args += history.take_over(self.repair(node))
+        with new:
+            node.await_idle()
+            self.assertEqual(counts(node), ALL)
 
     def test_a_new_cluster_repairs_and_takes_over_the_cold_store(self):
         with self.cluster(tiers.config(self.cold), count=1) as old:

@@ -125,7 +125,7 @@ static enum tide_err add_part(struct inventory *inventory, uint32_t id,
 }
 
 /* Returns whether a shard may be missing a block. One that has lost all of its manifests may also
- * have had a part of any block of its ancestors. */
+ * have had a part of any block of its ancestors, and of its own ones that a child lists. */
 static bool may_lack(const struct inventory *inventory, uint32_t id,
                      const struct stored_block *block)
 {
@@ -135,7 +135,7 @@ static bool may_lack(const struct inventory *inventory, uint32_t id,
     if (inventory->is_of_ingester) /* Each shard has its own name for a file there. */
         return id == origin && !block->is_listed;
     return descends_from(&inventory->routing, id, origin) &&
-           (!block->is_listed || (id != origin && !inventory->shards[id].has_base));
+           (!block->is_listed || !inventory->shards[id].has_base);
 }
 
 static bool is_wanted(const struct inventory *inventory, const struct stored_block *block)
