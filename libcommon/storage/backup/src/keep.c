@@ -37,15 +37,24 @@ bool tide_backup_rotation_keeps(const struct tide_backup_rotation *rotation, int
            is_for_month(rotation, taken_ms);
 }
 
+/* Only an earlier period counts. A later one comes from a wrong clock, and the period before it
+ * would then count twice. */
+static void count_period(bool is_first, int64_t period, int64_t *last, uint32_t *left)
+{
+    if (!is_first && period >= *last)
+        return;
+    *last = period;
+    if (*left > 0)
+        (*left)--;
+}
+
 void tide_backup_rotation_count(struct tide_backup_rotation *rotation, int64_t taken_ms)
 {
+    const bool is_first = !rotation->has_counted;
+
     if (rotation->left.last > 0)
         rotation->left.last--;
-    if (is_for_week(rotation, taken_ms))
-        rotation->left.weekly--;
-    if (is_for_month(rotation, taken_ms))
-        rotation->left.monthly--;
+    count_period(is_first, week_of(taken_ms), &rotation->week, &rotation->left.weekly);
+    count_period(is_first, month_of(taken_ms), &rotation->month, &rotation->left.monthly);
     rotation->has_counted = true;
-    rotation->week = week_of(taken_ms);
-    rotation->month = month_of(taken_ms);
 }

@@ -98,10 +98,12 @@ static bool has_same_source(const struct prune *prune, const struct tide_backup_
                                                            tide_proto_slice(newest->tenant));
 }
 
-/* A backup that cannot be read has no time, and stays only as one of the newest. */
+/* A backup that cannot be read has no time, so it stays while any rule could want it. */
 static bool is_wanted(const struct prune *prune, const Backup__Backup *backup)
 {
-    return backup == NULL ? prune->rotation.left.last > 0
+    const struct tide_backup_keep *left = &prune->rotation.left;
+
+    return backup == NULL ? left->last > 0 || left->weekly > 0 || left->monthly > 0
                           : tide_backup_rotation_keeps(&prune->rotation, backup->taken_ms);
 }
 

@@ -42,10 +42,27 @@ static void test_keep__periods_without_a_backup_do_not_count(void **state)
     assert_string_equal(kept((struct tide_backup_keep){1, 3, 0}, 100), " 0 100 200");
 }
 
+static void test_keep__a_backup_with_a_wrong_time_takes_no_earlier_month_away(void **state)
+{
+    static const int wrong_ages[] = {-400, 20000};
+
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        const int ages[] = {0, wrong_ages[i], 2, 11, 39};
+        struct tide_backup_rotation rotation = {.left = {1, 0, 3}};
+
+        for (size_t k = 0; k < 4; k++)
+            if (tide_backup_rotation_keeps(&rotation, TODAY_MS - ages[k] * DAY_MS))
+                tide_backup_rotation_count(&rotation, TODAY_MS - ages[k] * DAY_MS);
+        assert_true(tide_backup_rotation_keeps(&rotation, TODAY_MS - ages[4] * DAY_MS));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_keep__the_newest_of_each_week_and_month_stay),
+        cmocka_unit_test(test_keep__a_backup_with_a_wrong_time_takes_no_earlier_month_away),
         cmocka_unit_test(test_keep__periods_without_a_backup_do_not_count)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 /* Which backups stay. The rules are those of `restic forget`: a backup stays if it is one of the
  * newest, or the newest one of a week or month that is still wanted. Weeks and months without a
- * backup do not count, so neither a pause nor a clock that is ahead deletes more. */
+ * backup do not count, so a pause deletes no more. A wrong clock costs at most one week and one
+ * month. */
 #ifndef TIDE_BACKUP_KEEP_H
 #define TIDE_BACKUP_KEEP_H
 
@@ -17,7 +18,7 @@ struct tide_backup_keep {
 struct tide_backup_rotation {
     struct tide_backup_keep left;
     bool has_counted;
-    int64_t week, month; /* The backup that was counted last was made in these. */
+    int64_t week, month; /* The earliest ones that have been counted. */
 };
 
 /* Returns whether a backup of this time stays. Pure. */
