@@ -118,6 +118,24 @@ static void test_checkpoint__files_no_descriptor_names_are_swept(void **state)
     assert_non_null(strstr(read_all(store, "a", "x"), "x{n=\"8\"} 1000:8\n"));
 }
 
+/* It has a copy of the heads, which a later purge must erase. */
+static void
+test_checkpoint__a_fetched_file_that_was_never_installed_goes_with_the_next(void **state)
+{
+    struct store *store = *state;
+    char path[512];
+
+    store_open(store);
+    fill(store, 1000);
+    touch(store->dir, "fetched-00000000000000000001");
+    touch(store->dir, "fetched-00000000000000099999");
+    assert_int_equal(tide_ingester_checkpoint(store->ingester, NULL), TIDE_OK);
+    shard_file(store, 1, "fetched-00000000000000000001", path, sizeof(path));
+    assert_string_equal(path, "");
+    shard_file(store, 1, "fetched-00000000000000099999", path, sizeof(path));
+    assert_string_not_equal(path, "");
+}
+
 /* A log that was deleted, or is another directory's, must not make checkpoints look like leftovers.
  */
 static void test_checkpoint__without_its_log_it_keeps_the_store_from_opening(void **state)
@@ -826,6 +844,7 @@ int main(void)
         TEST(without_its_log_it_keeps_the_store_from_opening),
         TEST(a_damaged_or_missing_file_keeps_the_store_from_opening),
         TEST(without_one_an_attached_shard_begins_by_attaching),
+        TEST(a_fetched_file_that_was_never_installed_goes_with_the_next),
         TEST(restores_what_was_written),
         TEST(cut_or_altered_bytes_do_no_harm),
         TEST(a_fetched_file_that_the_log_names_counts),

@@ -402,6 +402,17 @@ static void sweep_fragments(struct tide_shard *shard, uint64_t index)
     tide__shard_changed(shard);
 }
 
+/* Returns whether a file is a fetched checkpoint from before an index. Its installation has failed,
+ * and the log will never name it. Indexes in names have a fixed width, so they sort as texts. */
+static bool is_superseded_fetch(struct tide_slice name, const char *last)
+{
+    const struct tide_slice prefix = TIDE_SLICE(TIDE__FETCHED_PREFIX);
+    const char *last_digits = last + strlen(TIDE__CHECKPOINT_PREFIX);
+
+    return tide_slice_starts(name, prefix) && name.len == prefix.len + strlen(last_digits) &&
+           memcmp(name.ptr + prefix.len, last_digits, name.len - prefix.len) < 0;
+}
+
 void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
 {
     char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
@@ -422,8 +433,11 @@ void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
         const struct tide_slice name = tide_slice_str(entry->d_name);
         const bool ours = tide_slice_starts(name, TIDE_SLICE(TIDE__CHECKPOINT_PREFIX)) &&
                           strcmp(entry->d_name, last) != 0;
+        const bool is_unused_fetch = fetched
+                                         ? tide_slice_starts(name, TIDE_SLICE(TIDE__FETCHED_PREFIX))
+                                         : is_superseded_fetch(name, last);
 
-        if (!ours && !(fetched && tide_slice_starts(name, TIDE_SLICE(TIDE__FETCHED_PREFIX))))
+        if (!ours && !is_unused_fetch)
             continue;
         tide__shard_path(shard, entry->d_name, path, sizeof(path));
         if (unlink(path) == 0) {
