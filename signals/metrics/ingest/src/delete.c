@@ -102,25 +102,55 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
                             &d->batch);
 }
 
+/* Returns whether a series of an HA pair has only older samples in the head. It may have flushed
+ * later ones, whose time ranges would make their replacements look like duplicates. Only format
+ * level 9 has named replicas, so an ingester of 0.3.0 applies a deletion alike. */
+static bool is_older_pair(const struct deleting *d, uint32_t ref)
+{
+    uint32_t replicas[TIDE_HEAD_REPLICAS_MAX];
+    struct tide_head_extent extent;
+
+    tide_head_extent(d->head, ref, &extent);
+    return extent.samples > 0 && extent.last_ms < d->t->min_ms &&
+           tide_head_replicas(d->head, ref, replicas) > 0;
+}
+
+/* Deletes in the series that have samples since the start of the deletion or none, or else in the
+ * older ones of pairs. */
+static enum tide_err delete_selected(struct deleting *d, struct tide_key_range keys,
+                                     bool in_older_pairs)
+{
+    struct tide_tombstone selected = *d->t;
+    struct tide_series_set *set;
+    enum tide_err err;
+
+    if (in_older_pairs)
+        selected.min_ms = INT64_MIN;
+    err = tide__delete_select(d->head, &selected, NULL, &set);
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        const uint32_t ref = tide_head_set_ref(set, i);
+
+        if (tide_keys_have(keys, set->ops->order_key(set, i)) &&
+            (!in_older_pairs || is_older_pair(d, ref)))
+            err = delete_in_series(d, ref);
+    }
+    if (err == TIDE_OK)
+        err = remove_series(d);
+    set->ops->free(set);
+    return err;
+}
+
 static enum tide_err delete_in_head(struct tide_head *head, struct tenant *tenant,
                                     const struct tide_tombstone *t, struct tide_key_range keys)
 {
     struct deleting d = {.head = head, .tenant = tenant, .t = t, .batch.arena = tide_arena_new(0)};
-    struct tide_series_set *set = NULL;
-    enum tide_err err = d.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    enum tide_err err =
+        d.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : delete_selected(&d, keys, false);
 
-    if (err == TIDE_OK)
-        err = tide__delete_select(head, t, NULL, &set);
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        const uint32_t key = set->ops->order_key(set, i);
-
-        if (key >= keys.first && key <= keys.last)
-            err = delete_in_series(&d, tide_head_set_ref(set, i));
-    }
-    if (err == TIDE_OK)
-        err = remove_series(&d);
-    if (set != NULL)
-        set->ops->free(set);
+    if (err == TIDE_OK && tenant != NULL && tenant->tables[TABLE_HA].items.count > 0)
+        err = delete_selected(&d, keys, true);
     tide_arena_free(d.batch.arena);
     return err == TIDE_OK ? tide_head_repack(head) : err;
 }

@@ -144,11 +144,14 @@ static enum tide_err delete_series(struct part *part, struct tide_head *head,
 static enum tide_err delete_samples(struct part *part, struct tenant *tenant,
                                     struct tide_query_limits *limits)
 {
+    struct tide_tombstone since_ever = *part->all;
     struct tide_series_set *set;
     enum tide_err err;
 
+    /* An HA pair with only older samples in the head still knows the times that it has flushed. */
+    since_ever.min_ms = INT64_MIN;
     do /* TIDE_ERR_UNAVAILABLE: samples are being moved, which takes some milliseconds. */
-        err = tide__delete_select(tenant->head, part->all, limits, &set);
+        err = tide__delete_select(tenant->head, &since_ever, limits, &set);
     while (err == TIDE_ERR_UNAVAILABLE && sched_yield() == 0 &&
            tide_query_check(limits) == TIDE_OK);
     if (err != TIDE_OK)

@@ -408,6 +408,19 @@ static void test_idle__a_replica_fills_what_was_deleted(void **state)
     assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 12000:2 22000:2\n");
 }
 
+static void test_idle__so_it_does_while_the_head_has_only_older_samples(void **state)
+{
+    struct flush_store *a = *state;
+
+    for (int64_t second = 500; second < 550; second += 10)
+        send_as(&a->store, "a", second * SECOND_MS);
+    flush_and_restart(a);
+    send_as(&a->store, "a", 10 * SECOND_MS);
+    delete_range(&a->store, 400 * SECOND_MS, 600 * SECOND_MS);
+    send_as(&a->store, "b", 512 * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 10000:1 512000:2\n");
+}
+
 /* ---- Backups ---- */
 
 static enum tide_err restore_push(struct store *store, const char *tenant, struct tide_slice push)
@@ -750,6 +763,7 @@ int main(void)
         FLUSHED(test_idle__a_retry_after_a_flush_makes_no_false_reset),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),
+        FLUSHED(test_idle__so_it_does_while_the_head_has_only_older_samples),
         FLUSHED(test_idle__the_newer_sum_goes_on_after_a_restore),
         FLUSHED(test_idle__a_replica_fills_only_what_a_backup_lacks),
         FLUSHED(test_idle__states_are_listed_in_parts),
