@@ -665,7 +665,8 @@ bool tide__history_is_handed_over(struct tide_ingester *ingester, uint32_t shard
     return refuses_writes && role_of(ingester, TIER_HOT, shard) == WRITER_RELEASED;
 }
 
-/* Visits a shard again after the races that a moment settles, such as with a split. */
+/* Visits a shard again after the races that a moment settles, such as with a split or a change of
+ * leaders. These may cancel a step, which a client must not take for the end of its request. */
 static enum tide_err visit_patiently(struct tier_worker *worker, uint32_t id,
                                      struct tide_diag *diag)
 {
@@ -674,13 +675,12 @@ static enum tide_err visit_patiently(struct tier_worker *worker, uint32_t id,
     for (uint32_t tries = 0;; tries++) {
         struct tide_diag cause = {{0}};
         const enum tide_err err = visit(worker, id, NULL, &cause);
+        const bool is_race = err == TIDE_ERR_CONFLICT || err == TIDE_ERR_CANCELED;
 
         if (err == TIDE_OK)
             return TIDE_OK;
-        if (err != TIDE_ERR_CONFLICT || tide_clock_mono_ms() >= until_ms ||
-            worker->ingester->history->stop)
-            return tide_diag_err(diag, err == TIDE_ERR_CONFLICT ? TIDE_ERR_UNAVAILABLE : err, "%s",
-                                 cause.text);
+        if (!is_race || tide_clock_mono_ms() >= until_ms || worker->ingester->history->stop)
+            return tide_diag_err(diag, is_race ? TIDE_ERR_UNAVAILABLE : err, "%s", cause.text);
         tide_clock_sleep_ms(tide_backoff_ms(tries, RETRY_MS_MIN / 5, POLL_MS));
     }
 }
