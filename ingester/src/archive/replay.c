@@ -46,6 +46,7 @@ struct outcome {
     uint32_t shards, unknown_shards; /* The latter have no recovery point. */
     int64_t complete_ms;
     uint64_t lost_segments;
+    bool has_overwrites;
 };
 
 struct replayer {
@@ -510,6 +511,7 @@ static void note_outcome(struct replayer *replayer, const struct target *target)
     else if (outcome->shards == outcome->unknown_shards || complete_ms < outcome->complete_ms)
         outcome->complete_ms = complete_ms;
     outcome->shards++;
+    outcome->has_overwrites = outcome->has_overwrites || target->has_overwrites;
 }
 
 /* Names the periods of which no target can tell whether it needs them. */
@@ -537,6 +539,11 @@ static void log_outcome(struct replayer *replayer)
     char time[TIDE_RFC3339_TEXT_MAX] = "unknown";
 
     log_unusable_periods(replayer);
+    if (outcome->has_overwrites)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "replayed points that have replaced others; if a leader changed in between, or a "
+                 "flush came during the replay, the earlier value may be back",
+                 "shards=%u", outcome->shards);
     if (outcome->shards > outcome->unknown_shards)
         (void)tide_rfc3339_write(outcome->complete_ms, 1000, 0, time);
     tide_log(TIDE_LOG_WARN, "ingester", "replayed the WAL archive; later writes may be lost",

@@ -259,8 +259,9 @@ enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
                               const struct tide_push *push, const uint32_t *refs,
                               const uint32_t *histogram_refs)
 {
+    /* A replayed sample has replaced one before, but a flush may have overtaken the replay. */
     const int64_t begin_ms =
-        push->rule_range != NULL || push->raises
+        push->rule_range != NULL || push->raises || applier->is_replayed
             ? INT64_MIN
             : tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name);
     enum tide_err err = replace_in_head(applier, tenant, push, refs, histogram_refs, begin_ms);
