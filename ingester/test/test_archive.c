@@ -10,6 +10,8 @@
 #include "archive/archive_private.h"
 #include "support_dir.h"
 
+#include "tide/base/format.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>

@@ -188,8 +188,15 @@ class Loss(Case):
         self.assertEqual(self.replace(node).query("count(m)", NOW_MS / 1000, "a")[0]["value"][1], "1800")
 
     def test_a_replay_ends_although_its_labels_alone_exceed_the_memory_limit(self):
+        """Its flushes also come before an older period, in which a point has replaced another."""
         requests, series = 16, 2000
         node = self.start()
+        for value in (1, 2):
+            line = b"point value=%d %d" % (value, (NOW_MS - 5000) * MS)
+            self.assertEqual(node.request("POST", "/write", line, {"X-Scope-OrgID": "b"}).status, 204)
+        node.await_idle()
+        self.assertEqual(node.stop(), 0)
+        node.start().wait_for("/-/ready")
         for request in range(requests):
             ids = (("%d-%d" % (request, n)).ljust(2000, "x") for n in range(series))
             body = b"".join(v1_series({"__name__": "flood", "id": each}, [(NOW_MS, 1.0)]) for each in ids)
@@ -201,6 +208,7 @@ class Loss(Case):
         node = self.replace(node)
         self.assertEqual(counts(node, NOW_MS), ALL)
         self.assertEqual(node.query("count(flood)", NOW_MS / 1000, "b")[0]["value"][1], str(requests * series))
+        self.assertEqual(values(node, '{__name__=~"point.*"}[1m]', NOW_MS, "b"), ["2"])
 
     def test_what_a_limit_has_rejected_stays_out(self):
         self.settings = tiers.SETTINGS + "limits: {max_global_series_per_user: 2}\n"
@@ -497,6 +505,34 @@ class ColdTier(Case):
         metrics = node.metrics()
         self.assertEqual(metrics["tide_ingester_archive_lag_seconds"], 0)
         self.assertGreater(metrics["tide_ingester_archive_gap_seconds"], 0)
+
+    def reload(self, node, config):
+        pathlib.Path(node.config_path).write_text(config)
+        self.assertEqual(node.request("POST", "/-/reload").status, 200)
+        node.await_idle()
+
+    def test_another_store_begins_with_a_gap(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        self.store += "-2"
+        self.reload(node, self.config(RARELY))
+        write(node, NOW_MS + 5000)
+        node.await_idle()
+        self.assertGreater(node.metrics()["tide_ingester_archive_gap_seconds"], 0)
+
+    def test_a_deletion_holds_although_the_store_was_not_set_for_a_while(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        admin(node, "tsdb/delete_series?match[]=m")
+        node.await_idle()
+        self.reload(node, QUIET + tiers.SETTINGS + "blocks: {%s}\n" % RARELY)
+        self.reload(node, self.config(RARELY))
+        write(node, NOW_MS + 5000)
+        node.await_idle()
+        node = self.replace(node)
+        self.assertEqual((counts(node, NOW_MS)[0], counts(node, NOW_MS + 5000)), (0, ALL))
 
 
 class Bucket(Case):

@@ -357,6 +357,32 @@ class Attach(unittest.TestCase):
             wait_until(lambda: any("has used the object store" in node.whole_log() for node in everyone))
             self.assertEqual(len(cluster.status()["shards"]), 2)
 
+    def test_a_shard_that_no_manifest_has_gets_its_half_of_what_a_later_writer_has_flushed(self):
+        store = pathlib.Path(self.folder(), "store")
+        more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % store
+        with cluster_of(1, more, shards=2, replication=1) as cluster:
+            (node,) = nodes(cluster)
+            write(node, tiers.NOW_MS)
+            flush(node)
+            write(node, tiers.NOW_MS + 5000)
+            node.await_idle()  # A split cuts where the leader's last report says.
+            away = store.rename(store.with_name("away"))
+            store.touch()
+            wait_until(lambda: cluster.cli("split", "0", check=False)[0] == 0)
+            cluster.wait_status(lambda status: len(status["shards"]) == 3)
+            node.kill()
+            store.unlink()
+            away.rename(store)
+            with Tidemark(config=more, args=history.take_over(1)) as other:
+                other.await_idle()
+                write(other, OLD_MS)
+                flush(other)
+                other.await_idle()
+            cluster.start().cli("set", "blocks.take_over=2")
+            eventually(lambda: flush(node))
+            node.await_idle()
+            self.assertEqual((counts(node, OLD_MS), counts(node, tiers.NOW_MS)), (ALL, ALL))
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -523,16 +523,33 @@ static enum tide_err check_repaired(struct tide_objects *store,
     return err;
 }
 
-enum tide_err tide__adopt_repaired_ancestor(const struct adoption *adoption, struct tide_diag *diag)
+/* Returns whether another writer has written the last of some manifests since the shard began. */
+static bool is_of_later_epoch(const struct adoption *adoption,
+                              const struct tide_manifest_list *manifests)
+{
+    const struct tide_manifest_object *last = tide_manifests_last(manifests);
+    struct last_manifest known[TIERS];
+
+    (void)tide__state_last_manifests(adoption->state, known);
+    return last != NULL && tide_manifest_epoch(last->id) > known[adoption->tier].epoch;
+}
+
+enum tide_err tide__adopt_ancestor(const struct adoption *adoption, struct tide_diag *diag)
 {
     struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
     struct tide_manifest_list manifests = {0};
     enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
 
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && !is_of_later_epoch(adoption, &manifests))
         err = check_repaired(store, &manifests, diag);
     if (err == TIDE_OK)
         err = tide__adopt(adoption, &manifests, diag);
+    else if (err == TIDE_END && manifests.count > 0)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a shard was split off after the last manifest, and keeps its own blocks; if a "
+                 "copy of these data directories has written to the store since, stop now, and "
+                 "take over with empty ones",
+                 "shard=%u", adoption->shard);
     tide_mem_free(manifests.list);
     return err;
 }

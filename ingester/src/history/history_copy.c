@@ -2,6 +2,7 @@
  * state, and then proposes the difference. */
 #include "history_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/integer.h"
 
 /* A store allows a second for each 128 KiB, and a block is both sent and read back. */
@@ -320,6 +321,17 @@ enum tide_err tide__history_propose(struct tide_ingester *ingester, uint32_t id,
     err = tide__shard_propose_wait(shard, &item, NULL);
     tide__shard_release(shard);
     return err;
+}
+
+enum tide_err tide__history_lose_archive(struct tide_ingester *ingester, uint32_t shard)
+{
+    Archive__Change change = ARCHIVE__CHANGE__INIT;
+
+    if (tide_format() < TIDE_FORMAT_0_4)
+        return TIDE_OK;
+    change.what_case = ARCHIVE__CHANGE__WHAT_IS_LOST;
+    change.is_lost = true;
+    return tide__history_propose(ingester, shard, TIDE__ITEM_ARCHIVE, &change);
 }
 
 enum tide_err tide__history_announce(struct tide_ingester *ingester, uint32_t shard,

@@ -139,6 +139,10 @@ TIDE_CHECK_RESULT enum tide_err tide__history_list_blocks(
 TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *ingester,
                                                       uint32_t shard, uint8_t kind,
                                                       const void *message);
+/* Logs that the WAL archive has nothing of a shard so far. Errors: those of
+ * tide__history_propose(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_lose_archive(struct tide_ingester *ingester,
+                                                           uint32_t shard);
 /* Announces an upload, unless its id is 0. It is published within TIDE__UPLOAD_MS and the time that
  * the slowest store takes for so many bytes, or never. Errors: those of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_announce(struct tide_ingester *ingester,
@@ -370,11 +374,11 @@ struct adoption {
 TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
                                             const struct tide_manifest_list *manifests,
                                             struct tide_diag *diag);
-/* Makes a shard without manifests adopt that of its nearest ancestor, if a repair has written it.
- * The split was then lost with the manifests. Returns TIDE_END otherwise. Errors with diag: those
- * of tide__adopt(). */
-TIDE_CHECK_RESULT enum tide_err tide__adopt_repaired_ancestor(const struct adoption *adoption,
-                                                              struct tide_diag *diag);
+/* Makes a shard without manifests adopt that of its nearest ancestor, if a later writer or a repair
+ * has written it. Neither has known the split then. Returns TIDE_END otherwise. Errors with diag:
+ * those of tide__adopt(). */
+TIDE_CHECK_RESULT enum tide_err tide__adopt_ancestor(const struct adoption *adoption,
+                                                     struct tide_diag *diag);
 /* Makes an attaching shard adopt the first manifest that has its keys: its own or that of an
  * ancestor, in the hot or in the cold store. Without any it begins empty. adoption.tier is ignored.
  * Errors with diag: those of tide__adopt(). */

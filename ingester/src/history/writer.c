@@ -475,7 +475,7 @@ static enum tide_err adopt(struct comparison *comparison)
                                       writer->tier};
     const enum tide_err err = comparison->manifests.count > 0
                                   ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
-                                  : tide__adopt_repaired_ancestor(&adoption, comparison->diag);
+                                  : tide__adopt_ancestor(&adoption, comparison->diag);
 
     read_state(comparison);
     return err;
@@ -687,6 +687,17 @@ static enum tide_err step_on_own_disks(struct comparison *comparison)
     return err == TIDE_OK || err == TIDE_END ? finish(comparison) : err;
 }
 
+/* Returns whether the cold store has the WAL archive, but not the earlier manifests of the shard.
+ * Then it is another store, and lacks the earlier segments, too. A migration of the hot store says
+ * so itself. */
+static bool has_changed_archive_store(const struct comparison *comparison)
+{
+    const struct manifest_writer *writer = comparison->writer;
+
+    return writer->tier == TIER_COLD && tide__archive_tier(writer->ingester) == TIER_COLD &&
+           comparison->manifests.count == 0 && comparison->known.id.number > 0;
+}
+
 /* Carries out a decision other than WRITER_STOP. Returns TIDE_END if there is nothing to do. */
 static enum tide_err act(struct comparison *comparison, const struct writer_step *step,
                          bool *has_written)
@@ -698,7 +709,8 @@ static enum tide_err act(struct comparison *comparison, const struct writer_step
         return declare_takeover(comparison, step);
     if (decision.action == WRITER_ADOPT && step->may_adopt && comparison->manifests.count > 0)
         return adopt(comparison);
-    /* A repair may have given up blocks of a shard that it did not know. */
+    /* Another writer may have had the keys of a shard that it did not know, and a repair may have
+     * given up its blocks. */
     if (decision.is_takeover && step->may_adopt && comparison->manifests.count == 0 &&
         comparison->known.origin == MANIFEST_WRITTEN) {
         const enum tide_err err = adopt(comparison);
@@ -714,6 +726,12 @@ static enum tide_err act(struct comparison *comparison, const struct writer_step
     if (*has_written)
         return TIDE_END;
     *has_written = true;
+    if (has_changed_archive_store(comparison)) {
+        const enum tide_err err = tide__history_lose_archive(writer->ingester, writer->shard);
+
+        if (err != TIDE_OK)
+            return err;
+    }
     return write_manifest(comparison);
 }
 

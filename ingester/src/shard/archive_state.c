@@ -214,8 +214,9 @@ enum tide_err tide__apply_archive(struct tide_shard *shard, const Archive__Chang
     pthread_rwlock_wrlock(&state->lock);
     apply_numbers(state, change);
     pthread_rwlock_unlock(&state->lock);
-    if (change->what_case == ARCHIVE__CHANGE__WHAT_PURGE &&
-        change->purge == ARCHIVE__CHANGE__PURGE__LEAVES_GAP)
+    if (change->what_case == ARCHIVE__CHANGE__WHAT_IS_LOST ||
+        (change->what_case == ARCHIVE__CHANGE__WHAT_PURGE &&
+         change->purge == ARCHIVE__CHANGE__PURGE__LEAVES_GAP))
         tide__backlog_lose_archive(state, state->next_index);
     if (change->what_case == ARCHIVE__CHANGE__WHAT_FLOOR_INDEX ||
         change->what_case == ARCHIVE__CHANGE__WHAT_PURGE)
