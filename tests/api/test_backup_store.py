@@ -157,6 +157,23 @@ class Serving(Case):
         admin(live, "compact?wait=true")
         run("backup", tide, self.place, code=1)
 
+    def test_a_promotion_refuses_a_doubtful_or_partial_backup(self):
+        def promote(*more):
+            before = files(self.place)
+            code, said = history.store_command(self.place, "promote", "--apply", *more)
+            self.assertEqual((code, files(self.place)), (1, before), said)
+            return said
+
+        tide = self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        named = ["--set", "blocks.backup=" + titles(self.place)[0]]
+        run("backup", self.start(), self.place)
+        self.assertIn("1 backups of other installations", promote())
+        for path in glob.glob(self.place + "/store/manifests/1/*"):
+            os.remove(path)
+        self.assertIn("name another one", promote(*named))
+
     def test_a_store_without_its_identity_is_not_used_for_backups(self):
         live, other = self.start("blocks: {store: '%s'}\n" % self.place), self.start()
         write(live, OLD_MS)

@@ -4,6 +4,7 @@
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/rfc3339.h"
+#include "tide/manifest/backups.h"
 
 #include <inttypes.h>
 
@@ -328,6 +329,23 @@ static void print_plan(const struct inventory *inventory)
                 inventory->writer.epoch + 1);
 }
 
+/* A promotion ends all other backups, so it must have the right one, and all of it. */
+static enum tide_err check_promotable(const struct inventory *inventory, struct tide_diag *diag)
+{
+    const struct tide_backup_choice choice = {.title = inventory->options->backup_title,
+                                              .must_be_certain = true};
+    struct tide_manifest_list manifests = {0};
+    enum tide_err err;
+
+    if (has_lost_manifests(inventory))
+        return tide_diag_err(
+            diag, TIDE_ERR_CORRUPT,
+            "a manifest of this backup is missing or damaged: name another one in blocks.backup");
+    err = tide_manifests_list_chosen(inventory->store, choice, 0, &manifests, diag);
+    tide_mem_free(manifests.list);
+    return err;
+}
+
 /* is_forced: it changes the store even if that has no fault. */
 static enum tide_err change_once(struct pass *pass, bool promotes, bool is_forced, bool applies,
                                  struct tide_diag *diag)
@@ -341,6 +359,8 @@ static enum tide_err change_once(struct pass *pass, bool promotes, bool is_force
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             promotes ? "blocks.store holds no backups"
                                      : "the store holds backups, which the next backup repairs");
+    if (err == TIDE_OK && promotes)
+        err = check_promotable(&inventory, diag);
     if (err == TIDE_OK)
         err = tide__plan_make(&inventory, diag);
     has_changes = is_forced || inventory.damage_count > 0;

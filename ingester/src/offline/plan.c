@@ -328,6 +328,7 @@ enum tide_err tide__plan_make(struct inventory *inventory, struct tide_diag *dia
             tide__catalog_deinit(&shard->base.live);
             tide__catalog_deinit(&shard->base.marked);
             shard->base.live = shard->base.marked = (struct catalog){.count = 0};
+            shard->base.coverage = (struct coverage){.purged_index = 0};
         }
         err = check_list(inventory, &shard->base.live, diag);
         if (err == TIDE_OK)

@@ -45,8 +45,10 @@ static bool matches(struct tide_backup_choice choice, struct tide_manifest_id id
             tide_manifest_is_backup_of(id, *choice.identity_seed, TIDE_SLICE("")));
 }
 
-/* Tells a new reader of the reasons why the chosen backup may not be the one that is meant. */
-static void warn_of_others(const struct tide_manifest_list *backups, size_t chosen)
+/* Tells a new reader of the reasons why the chosen backup may not be the one that is meant. If the
+ * choice must be certain, these are an error. */
+static enum tide_err check_others(const struct tide_manifest_list *backups, size_t chosen,
+                                  bool must_be_certain, struct tide_diag *diag)
 {
     const uint64_t chain = backups->list[chosen].id.chain;
     size_t foreign = 0, incomplete = 0;
@@ -61,12 +63,19 @@ static void warn_of_others(const struct tide_manifest_list *backups, size_t chos
         else if (i > chosen)
             incomplete++;
     }
+    if (foreign + incomplete > 0 && must_be_certain)
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "the place also has %zu backups of other installations, and %zu newer but incomplete "
+            "ones: name one in blocks.backup, as `tidemark restore --list` shows it",
+            foreign, incomplete);
     if (foreign + incomplete > 0)
         tide_log(TIDE_LOG_WARN, "manifest",
                  "serving the newest complete backup; blocks.backup chooses another",
                  "title_ends_with=%08" PRIx32
                  " of_other_installations=%zu newer_but_incomplete=%zu",
                  (uint32_t)chain, foreign, incomplete);
+    return TIDE_OK;
 }
 
 /* Gets the id of the newest backup that fits the choice. */
@@ -75,7 +84,7 @@ static enum tide_err choose(struct tide_objects *store, struct tide_backup_choic
 {
     struct tide_manifest_list backups = {0};
     size_t end;
-    const enum tide_err err = tide_manifests_list(store, 0, &backups, diag);
+    enum tide_err err = tide_manifests_list(store, 0, &backups, diag);
 
     end = err == TIDE_OK ? backups.count : 0;
     while (end > 0 && !matches(choice, backups.list[end - 1].id))
@@ -83,7 +92,7 @@ static enum tide_err choose(struct tide_objects *store, struct tide_backup_choic
     if (end > 0)
         *out = backups.list[end - 1].id;
     if (end > 0 && choice.title == NULL && choice.identity_seed == NULL)
-        warn_of_others(&backups, end - 1);
+        err = check_others(&backups, end - 1, choice.must_be_certain, diag);
     tide_mem_free(backups.list);
     if (err != TIDE_OK || end > 0)
         return err;

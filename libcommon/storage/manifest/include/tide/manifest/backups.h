@@ -23,6 +23,8 @@ struct tide_backup_choice {
     const char *title;
     /* The installation of the reader. NULL: it has none yet, and takes that of the backup. */
     const uint64_t *identity_seed;
+    /* Without either, other installations or newer backups in the store are TIDE_ERR_INVALID. */
+    bool must_be_certain;
 };
 
 /* Does what tide_manifests_list() does. But of a read-only store that holds backups, it lists only
