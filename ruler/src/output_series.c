@@ -1,3 +1,4 @@
+#include "group_private.h"
 #include "output_series_private.h"
 
 #include "alerts_private.h"
@@ -146,6 +147,8 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
 
         if (result->rejects[i].why == TIDE_ERR_NOT_FOUND) { /* The reference is lost. */
             output->ref = TIDE_PUSH_NEW;
+            output->written = false;
+        } else if (tide__rule_error_is_transient(result->rejects[i].why)) {
             output->written = false;
         } else {
             (*writing->refused)++;

@@ -42,6 +42,8 @@ struct world {
     enum tide_err old_err;
     int old_selections; /* and their number. */
     bool is_away;       /* Requests get no response. */
+    int short_pushes;   /* So many pushes find no memory for their first sample. */
+    int pushes;
 };
 
 static enum tide_err ask(void *context, const struct tide_source_request *source_request,
@@ -89,9 +91,11 @@ static struct tide_routing routing(void *context)
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
-    const struct tide_push_result result = {.err = TIDE_OK};
+    static const struct tide_push_reject reject = {0, TIDE_ERR_MEMORY_SHORT};
+    struct world *w = context;
+    const struct tide_push_result result = {
+        .err = TIDE_OK, .rejects = &reject, .reject_count = w->pushes++ < w->short_pushes};
 
-    (void)context;
     (void)shard;
     tide_buf_deinit(bytes);
     done(done_context, &result);
@@ -305,6 +309,22 @@ static void test_input_wait__groups_wait_while_all_clients_are_behind(void **sta
     w->file.groups->reads_logs = false;
     w->file.groups->offset_ms = 4 * WAIT_MS;
     assert_int_equal(samples_with(w, 0, -2 * WAIT_MS), TIDE__SAMPLES_WRITTEN);
+}
+
+static void test_outputs__a_result_that_may_be_stored_later_is_sent_again(void **state)
+{
+    struct world *w = *state;
+    int usual_pushes;
+
+    support_series_append(support_source_series(w->data, "m"), w->eval_time_ns / 1000000, 1);
+    support_series_append(support_source_series(w->data, "m"),
+                          w->eval_time_ns / 1000000 + INTERVAL_MS, 1);
+    evaluate(w, w->eval_time_ns);
+    usual_pushes = w->pushes;
+    w->pushes = 0;
+    w->short_pushes = 1;
+    evaluate(w, w->eval_time_ns + INTERVAL_MS * 1000000);
+    assert_int_equal(w->pushes, usual_pushes + 1);
 }
 
 static void test_alerts__a_firing_one_is_prolonged_at_half_of_its_time(void **state)
@@ -672,6 +692,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_input_wait__groups_wait_for_usual_delays_within_the_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_outputs__a_result_that_may_be_stored_later_is_sent_again, setup, teardown),
         cmocka_unit_test_setup_teardown(test_input_wait__groups_wait_while_all_clients_are_behind,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(
