@@ -175,6 +175,18 @@ static void test_series_shares__an_eviction_in_vain_ends_the_wait(void **unused)
     assert_false(node.shares.wants_eviction);
 }
 
+static void test_series_shares__a_rule_that_floods_keeps_its_earlier_results(void **unused)
+{
+    const struct tide_series_candidate result = series_of(TIDE_CANDIDATE_DERIVED, "", "r");
+
+    (void)unused;
+    for (enum tide_err err = TIDE_OK; err != TIDE_ERR_MEMORY_LIMIT; err = offer_to("a", result))
+        node.facts.now_ms += err == TIDE_OK ? 0 : SECOND_MS;
+    evict();
+    assert_int_equal(offer_to("a", result), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED_DERIVED, "", "r")), TIDE_OK);
+}
+
 static void test_series_shares__a_rollout_has_not_grown_after_an_eviction(void **unused)
 {
     (void)unused;
@@ -195,6 +207,7 @@ static void test_series_shares__who_has_not_grown_waits_for_the_whole_minute(voi
     assert_int_equal(seconds_until_final("small"), 58);
     assert_int_equal(node.cause->scope, SCOPE_NODE);
     assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_DERIVED, "", "ALERTS")), TIDE_OK);
+    assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED_DERIVED, "", "r")), TIDE_OK);
     node.pinned_bytes = 94 * PERCENT_BYTES;
     assert_int_equal(offer("small"), TIDE_OK);
 }
@@ -335,6 +348,7 @@ int main(void)
         TEST(ever_new_origins_leave_room_for_others),
         TEST(without_an_eviction_a_sender_waits_for_a_minute),
         TEST(an_eviction_in_vain_ends_the_wait),
+        TEST(a_rule_that_floods_keeps_its_earlier_results),
         TEST(a_rollout_has_not_grown_after_an_eviction),
         TEST(who_has_not_grown_waits_for_the_whole_minute),
         TEST(work_refuses_only_a_flood_for_good),

@@ -103,11 +103,12 @@ void tide__eviction_find(struct tide_ingester *ingester, struct tide_series_cand
 
     pthread_mutex_lock(&eviction->lock);
     for (size_t i = 0; eviction->keys.len > 0 && i < count; i++)
-        if (series[i].kind == TIDE_CANDIDATE_NEW &&
+        if ((series[i].kind == TIDE_CANDIDATE_NEW || series[i].kind == TIDE_CANDIDATE_DERIVED) &&
             bsearch(&series[i].key, eviction->keys.ptr, eviction->keys.len / sizeof(uint32_t),
                     sizeof(uint32_t), tide_compare_u32) != NULL) {
             TIDE_CODE_PROBE("memory: an evicted series comes back");
-            series[i].kind = TIDE_CANDIDATE_EVICTED;
+            series[i].kind = series[i].kind == TIDE_CANDIDATE_NEW ? TIDE_CANDIDATE_EVICTED
+                                                                  : TIDE_CANDIDATE_EVICTED_DERIVED;
         }
     pthread_mutex_unlock(&eviction->lock);
 }

@@ -329,6 +329,10 @@ enum tide_err tide__shares_admit(struct series_shares *shares, const struct shar
         if (memory->series_room_after_work_bytes == 0)
             return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);
         break;
+    case TIDE_CANDIDATE_EVICTED_DERIVED:
+        if (memory->write_room_bytes == 0)
+            return TIDE_ERR_MEMORY_SHORT;
+        break;
     case TIDE_CANDIDATE_NEW:
         return share_room(shares, facts, tenant, series, memory->series_room_bytes,
                           memory->series_room_after_work_bytes, cause);

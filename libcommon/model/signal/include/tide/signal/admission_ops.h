@@ -15,6 +15,8 @@ enum tide_candidate_kind {
     TIDE_CANDIDATE_EVICTED,
     /* Tidemark itself makes it, as the result of a rule or as a span metric. */
     TIDE_CANDIDATE_DERIVED,
+    /* It is both of these. */
+    TIDE_CANDIDATE_EVICTED_DERIVED,
     /* It belongs to a backfill or a restore, and so a flush will remove it again. */
     TIDE_CANDIDATE_BACKFILL,
 };
