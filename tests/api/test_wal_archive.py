@@ -98,6 +98,10 @@ class Case(unittest.TestCase):
         self.addCleanup(node.close)
         return node.start().wait_for("/-/ready")
 
+    def reload(self, node, config):
+        pathlib.Path(node.config_path).write_text(config)
+        self.assertEqual(node.request("POST", "/-/reload").status, 200)
+
     def replace(self, node, more=RARELY):
         """Kills a process, and takes its store over with an empty disk. Returns when the replay has ended."""
         if node.alive():
@@ -506,10 +510,30 @@ class ColdTier(Case):
         self.assertEqual(metrics["tide_ingester_archive_lag_seconds"], 0)
         self.assertGreater(metrics["tide_ingester_archive_gap_seconds"], 0)
 
-    def reload(self, node, config):
-        pathlib.Path(node.config_path).write_text(config)
-        self.assertEqual(node.request("POST", "/-/reload").status, 200)
+    def test_a_reader_follows_an_undelete_of_hot_blocks(self):
+        def seen():
+            node.await_idle()
+            reader.await_idle()
+            return counts(reader, NOW_MS)[0]
+
+        node = self.start()
+        write(node, NOW_MS)
+        flush(node)
         node.await_idle()
+        reader = self.start("read_only: true")
+        self.assertEqual(seen(), COUNT)
+        admin(node, "tsdb/delete_series?match[]=m")
+        self.assertEqual(seen(), 0)
+        admin(node, UNDELETE)
+        self.assertEqual(seen(), COUNT)
+
+    def test_a_takeover_with_a_new_hot_store_is_refused(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        node.kill()
+        with self.assertRaisesRegex(RuntimeError, "start without blocks.store"):
+            self.start("store: '%s-hot'" % self.store, args=history.take_over())
 
     def test_another_store_begins_with_a_gap(self):
         node = self.start()
@@ -517,6 +541,7 @@ class ColdTier(Case):
         node.await_idle()
         self.store += "-2"
         self.reload(node, self.config(RARELY))
+        node.await_idle()
         write(node, NOW_MS + 5000)
         node.await_idle()
         self.assertGreater(node.metrics()["tide_ingester_archive_gap_seconds"], 0)
@@ -528,7 +553,9 @@ class ColdTier(Case):
         admin(node, "tsdb/delete_series?match[]=m")
         node.await_idle()
         self.reload(node, QUIET + tiers.SETTINGS + "blocks: {%s}\n" % RARELY)
+        node.await_idle()
         self.reload(node, self.config(RARELY))
+        node.await_idle()
         write(node, NOW_MS + 5000)
         node.await_idle()
         node = self.replace(node)
@@ -655,6 +682,21 @@ class Bucket(Case):
         node.await_idle()
         self.assertEqual(warnings(NOW_MS + 5000), [])
         self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000, 20000)], [ALL] * 4)
+
+    def test_a_migration_waits_for_a_replay_from_the_previous_store(self):
+        node = self.start()
+        for step in range(3):
+            write(node, NOW_MS + step * 5000)
+            node.await_idle()
+        node.kill()
+        self.proxy.always["GET"] = refuse("/store/wal/.*-0001$")
+        node = self.start(args=history.take_over())
+        node.wait_for_log("failed to replay the WAL archive")
+        config = pathlib.Path(node.config_path).read_text()
+        self.reload(node, config.replace(self.store, self.store + "-2"))
+        self.proxy.always.clear()
+        node.await_idle()
+        self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000)], [ALL] * 3)
 
 
 if __name__ == "__main__":

@@ -83,6 +83,14 @@ static enum tide_err check_permitted(const struct tide_config *config,
         tide_rfc3339_write(writer->active_ms, 1000, 0, active), writer->epoch + 1);
 }
 
+static bool is_shared(const struct tide_config *config, struct tide_objects *hot)
+{
+    char folder[TIDE_OBJECT_PATH_BYTES];
+
+    return hot != NULL && !(tide_objects_folder(hot, folder) &&
+                            tide_ingester_dir_contains(config->data_dir, folder));
+}
+
 static enum tide_err describe(const struct tide_config *config, struct tide_store_description *out,
                               struct tide_diag *diag)
 {
@@ -104,7 +112,8 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     if (err == TIDE_OK)
         (void)!drop_backups(&cold, NULL);
     if (err == TIDE_OK)
-        err = tide_store_describe(hot, cold, config->blocks_backup, out, &writer, &why);
+        err = tide_store_describe(hot, !store.is_of_ingester && is_shared(config, hot), cold,
+                                  config->blocks_backup, out, &writer, &why);
     if (err == TIDE_OK && (err = check_permitted(config, &writer, &why)) != TIDE_OK)
         tide_store_description_deinit(out);
     tide_objects_close(hot);

@@ -106,6 +106,7 @@ struct target {
     struct tide_map periods; /* struct progress */
     bool has_overwrites;     /* It has got items that replace others. */
     struct truncation truncations[TIDE_SIGNALS];
+    struct tide_buf known_tombstones; /* Their indexes at the last turn, as uint64_t. */
 
     /* Appliers set these when they have rejected a push. */
     _Atomic int push_err; /* enum tide_err */
@@ -184,6 +185,7 @@ struct replayed_period {
 struct segment_replay {
     struct tide_ingester *ingester;
     struct tide_objects *store;
+    uint64_t generation; /* That of the stores, when the segment was listed. */
     const struct segment *segment;
     struct replayed_period *period;
     struct target *const *targets;

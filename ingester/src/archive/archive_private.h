@@ -10,7 +10,6 @@
 
 /* ---- segment.c: one object. Threads: any. ---- */
 
-#define TIDE__SEGMENT_PREFIX "store/wal/"
 #define TIDE__SEGMENT_NAME_BYTES 80u
 /* The segments of a period are numbered from 0 up to, but not including, this number. */
 #define TIDE__PERIOD_SEGMENTS_MAX 10000u

@@ -288,30 +288,15 @@ static enum tide_err raise_floor(const struct collection *collection, uint32_t s
     return is_higher ? set_floor(collection->ingester, shard, index) : TIDE_OK;
 }
 
-static bool has_had_cold_store(struct tide_ingester *ingester, uint32_t shard)
-{
-    struct shard_state *state = tide__history_led_state(ingester, shard);
-    struct last_manifest known[TIERS];
-
-    if (state == NULL)
-        return true; /* Only its leader can log anything. */
-    (void)tide__state_last_manifests(state, known);
-    tide__state_unref(state);
-    return known[TIER_COLD].id.number > 0;
-}
-
-/* A cold store may be set again, with its old segments. They must not count without their
- * tombstones, so the floor rises above them. */
+/* A store may be set again, with its old segments. They must not count without their tombstones, so
+ * the floor rises above them. */
 void tide__archive_release_tombstones(struct tide_ingester *ingester)
 {
     for (uint32_t shard = 0; shard < ingester->shard_count; shard++) {
         const uint64_t index = unarchived_index(ingester, TIER_HOT, shard);
 
-        /* After an error, the next call tries again. */
-        if (index != 0 && !has_had_cold_store(ingester, shard))
-            (void)!set_floor(ingester, shard, 0);
-        else if (index != 0 && tide__history_lose_archive(ingester, shard) == TIDE_OK)
-            (void)!set_floor(ingester, shard, index);
+        if (index != 0 && tide__history_lose_archive(ingester, shard) == TIDE_OK)
+            (void)!set_floor(ingester, shard, index); /* The next call tries again. */
     }
 }
 

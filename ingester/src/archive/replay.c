@@ -17,6 +17,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/rfc3339.h"
+#include "tide/object/migration.h"
 
 #define POLL_MS 250
 #define TURN_MS 1000
@@ -58,6 +59,7 @@ struct replayer {
 
     struct archive_listing listing;
     int64_t listing_ms;      /* When the next one is due, by tide_clock_mono_ms(). */
+    uint64_t generation;     /* That of the stores, when it was listed. */
     uint64_t listed_check;   /* The last idle check for which it has listed. */
     struct tide_map periods; /* struct replayed_period */
     uint32_t failures;       /* Consecutive ones. */
@@ -102,14 +104,18 @@ static bool is_target(struct tide_ingester *ingester, uint32_t id, struct shard_
                       enum tier tier)
 {
     const struct state_summary summary = tide__state_summary(state);
+    enum writer_role role;
 
     if (atomic_load(&state->is_attaching) || tide__state_is_retired(state))
         return false;
     if (tide__stores_are_read_only(ingester))
         return true;
-    /* A survivor of a quorum loss first has to adopt the tombstones that it has missed. */
-    return (summary.replay != 0 || summary.awaits_listing) &&
-           tide__history_role(ingester, tier == TIERS ? TIER_HOT : tier, id) != WRITER_UNKNOWN;
+    if (summary.replay == 0 && !summary.awaits_listing)
+        return false;
+    /* A survivor of a quorum loss first has to adopt the tombstones that it has missed. It is
+     * behind while it cannot, as before it has repeated a split. */
+    role = tide__history_role(ingester, tier == TIERS ? TIER_HOT : tier, id);
+    return role != WRITER_UNKNOWN && role != WRITER_BEHIND;
 }
 
 /* Returns the target of a shard, or NULL if there is no memory. */
@@ -165,17 +171,18 @@ static enum tide_err find_targets(struct replayer *replayer, enum tier tier)
 
 /* ---- The listing ---- */
 
-static enum tide_err update_listing(struct replayer *replayer, enum tier tier,
-                                    struct tide_diag *diag)
+static enum tide_err update_listing(struct replayer *replayer, struct tide_diag *diag)
 {
-    struct tide_objects *store = tier == TIERS ? NULL : tide__tier_store(replayer->ingester, tier);
+    const uint64_t generation = tide_objects_generation(replayer->ingester->options.objects);
+    struct tide_objects *store = tide__replay_store(replayer->ingester);
     const bool is_reader = replayer->active[0]->is_reader;
     const int64_t start_ms = tide_clock_mono_ms();
     enum tide_err err;
 
-    if (start_ms < replayer->listing_ms &&
+    if (start_ms < replayer->listing_ms && generation == replayer->generation &&
         (!is_reader || tide_idle_check() <= replayer->listed_check))
         return TIDE_OK;
+    replayer->generation = generation;
     if (store == NULL)
         tide__listing_deinit(&replayer->listing);
     err = store == NULL ? TIDE_OK : tide__listing_update(&replayer->listing, store, diag);
@@ -398,6 +405,7 @@ static enum tide_err replay_next(struct replayer *replayer, const struct period 
 {
     struct segment_replay replay = {.ingester = replayer->ingester,
                                     .store = replayer->listing.store,
+                                    .generation = replayer->generation,
                                     .segment = period->segments,
                                     .period = open_period(replayer, period),
                                     .targets = replayer->active,
@@ -648,7 +656,7 @@ int64_t tide__replayer_turn(struct replayer *replayer)
     enum tide_err err = find_targets(replayer, tier);
 
     if (err == TIDE_OK && replayer->count > 0)
-        err = update_listing(replayer, tier, &diag);
+        err = update_listing(replayer, &diag);
     if (err == TIDE_OK && replayer->count > 0) {
         enum tide_err report_err;
 

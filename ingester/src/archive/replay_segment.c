@@ -12,6 +12,7 @@
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/rfc3339.h"
+#include "tide/object/migration.h"
 #include "tide/tenant/tenant.h"
 
 /* Without room, a segment waits so long for its memory, and then takes what is left. */
@@ -315,6 +316,9 @@ static enum tide_err give_up(struct segment_replay *replay, enum tide_err err,
     const char *cause = why->text[0] != '\0' ? why->text : tide_err_text(err);
 
     (void)tide__segment_name(replay->segment, name);
+    if (err == TIDE_ERR_NOT_FOUND &&
+        replay->generation != tide_objects_generation(replay->ingester->options.objects))
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: the stores have just changed", name);
     if (err == TIDE_OK || err == TIDE_ERR_NOT_FOUND) /* It has been deleted, so it is covered. */
         return TIDE_OK;
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_TOO_LARGE)

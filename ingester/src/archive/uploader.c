@@ -551,7 +551,8 @@ enum tide_err tide__upload(struct uploader *uploader, enum tier tier, struct tid
         err = prepare(uploader, diag);
     else
         TIDE_CODE_PROBE("archive: an upload is repeated");
-    if (err == TIDE_OK && !tide_objects_is_remote(store)) /* The folder may have been unmounted. */
+    /* A folder may have been unmounted at any time, and a period may begin in a wrong bucket. */
+    if (err == TIDE_OK && (!tide_objects_is_remote(store) || uploader->period.next.number == 0))
         err = tide__ownership_check(ingester, tier, diag);
     if (err == TIDE_OK)
         err = tide_objects_put(store, tide__segment_name(&uploader->period.next, name),

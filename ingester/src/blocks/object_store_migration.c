@@ -193,7 +193,9 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
         atomic_store(&shard->blocks_part->migration.blocks_left, pass->pending_count - first);
         atomic_store(&shard->blocks_part->migration.bytes_left, bytes);
         atomic_store(&shard->blocks_part->migration.counted, migration->store_id);
-        if (pass->pending_count == first && migration->closed == migration->store_id)
+        /* A replay of the WAL archive still reads the previous store. */
+        if (pass->pending_count == first && migration->closed == migration->store_id &&
+            tide__state_summary(pinned.pins[0].state).replay == 0)
             atomic_store(&shard->blocks_part->migration.done, migration->store_id);
         tide__shard_changed(shard);
     }

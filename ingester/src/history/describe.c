@@ -192,15 +192,41 @@ static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
     return err;
 }
 
-enum tide_err tide_store_describe(struct tide_objects *hot, struct tide_objects *cold,
-                                  const char *backup_title, struct tide_store_description *out,
+static bool note_object(void *found, const char *name, uint64_t size, int64_t modified_ms)
+{
+    (void)name, (void)size, (void)modified_ms;
+    *(bool *)found = true;
+    return false;
+}
+
+/* A shared hot store would have the WAL archive. That in the cold store would then never be
+ * replayed, and would be deleted as covered. */
+static enum tide_err check_no_archive(struct tide_objects *cold, struct tide_diag *diag)
+{
+    bool has_archive = false;
+    const enum tide_err err =
+        tide_objects_list(cold, TIDE__SEGMENT_PREFIX, note_object, &has_archive, diag);
+
+    if (!has_archive)
+        return err;
+    return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                         "the history and the WAL archive are in tiering.store: start without "
+                         "blocks.store, and migrate to it after the replay");
+}
+
+enum tide_err tide_store_describe(struct tide_objects *hot, bool is_hot_shared,
+                                  struct tide_objects *cold, const char *backup_title,
+                                  struct tide_store_description *out,
                                   struct tide_writer_status *writer, struct tide_diag *diag)
 {
     struct tide_store_description description = {.shard_count = 0};
     enum tide_err err = describe_tier(hot, TIER_HOT, backup_title, &description, writer, diag);
 
-    if (err == TIDE_END)
+    if (err == TIDE_END) {
         err = describe_tier(cold, TIER_COLD, NULL, &description, writer, diag);
+        if (err == TIDE_OK && is_hot_shared)
+            err = check_no_archive(cold, diag);
+    }
     if (err == TIDE_OK)
         *out = description;
     else

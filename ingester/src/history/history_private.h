@@ -45,6 +45,11 @@ TIDE_CHECK_RESULT enum tide_err tide__store_manifests(const struct tide_ingester
 enum tier tide__shared_tier(const struct tide_ingester *ingester);
 /* Returns that tier, which has the WAL archive, or TIERS if all stores are private. */
 enum tier tide__archive_tier(const struct tide_ingester *ingester);
+/* Returns the store from which the WAL archive is replayed, or NULL. Segments are not migrated, so
+ * during a migration it is the one that had the archive before. */
+struct tide_objects *tide__replay_store(const struct tide_ingester *ingester);
+/* The names of its segments begin so. */
+#define TIDE__SEGMENT_PREFIX "store/wal/"
 /* Returns whether the store of a tier is a bucket, and so on no disk of this installation. */
 bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier);
 /* Returns whether the store of a tier is on a local disk that is running out of space. */

@@ -92,15 +92,33 @@ bool tide_ingester_dir_contains(const char *dir, const char *folder)
     return is_below(real_folder, real_dir);
 }
 
-bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier)
+static bool is_private(const struct tide_ingester *ingester, struct tide_objects *store)
 {
-    struct tide_objects *store = tide__tier_store(ingester, tier);
     char folder[TIDE_OBJECT_PATH_BYTES];
 
     if (store == NULL || tide_objects_is_peerstore(store))
         return true;
     return tide_objects_folder(store, folder) &&
            tide_ingester_dir_contains(ingester->data_dir, folder);
+}
+
+bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier)
+{
+    return is_private(ingester, tide__tier_store(ingester, tier));
+}
+
+struct tide_objects *tide__replay_store(const struct tide_ingester *ingester)
+{
+    struct tide_objects *store = NULL;
+    uint64_t store_id;
+
+    if (ingester->options.objects != NULL)
+        store = tide_objects_previous(ingester->options.objects, &store_id);
+    if (store == NULL)
+        store = tide__tier_store(ingester, TIER_HOT);
+    if (is_private(ingester, store))
+        store = tide__tier_store(ingester, TIER_COLD);
+    return is_private(ingester, store) ? NULL : store;
 }
 
 enum tier tide__shared_tier(const struct tide_ingester *ingester)
@@ -120,7 +138,8 @@ enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
                                     struct tide_manifest_list *out, struct tide_diag *diag)
 {
     const uint64_t identity_seed = ingester->identity_seed;
-    const struct tide_backup_choice choice = {ingester->options.backup_title, &identity_seed};
+    const struct tide_backup_choice choice = {.title = ingester->options.backup_title,
+                                              .identity_seed = &identity_seed};
 
     return tide_manifests_list_chosen(store, choice, shard, out, diag);
 }

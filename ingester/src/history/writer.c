@@ -693,9 +693,11 @@ static enum tide_err step_on_own_disks(struct comparison *comparison)
 static bool has_changed_archive_store(const struct comparison *comparison)
 {
     const struct manifest_writer *writer = comparison->writer;
+    /* A manifest is logged before it is stored, so its number alone does not say that. */
+    const bool has_stored = comparison->known.stored_number > 0 || writer->last.number > 0;
 
     return writer->tier == TIER_COLD && tide__archive_tier(writer->ingester) == TIER_COLD &&
-           comparison->manifests.count == 0 && comparison->known.id.number > 0;
+           comparison->manifests.count == 0 && has_stored;
 }
 
 /* Carries out a decision other than WRITER_STOP. Returns TIDE_END if there is nothing to do. */

@@ -192,7 +192,7 @@ static void apply_numbers(struct shard_state *state, const Archive__Change *chan
     if (change->what_case == ARCHIVE__CHANGE__WHAT_UPLOADED) {
         keep_tombstones(state);
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_FLOOR_INDEX) {
-        *floor = change->floor_index == 0 ? 0 : tide_max_u64(*floor, change->floor_index);
+        *floor = tide_max_u64(*floor, change->floor_index);
         tide__tombstones_expire(&state->marked);
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_DELETED_INDEX) {
         state->archive.deleted_index = change->deleted_index;
