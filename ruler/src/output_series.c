@@ -1,7 +1,7 @@
-#include "group_private.h"
 #include "output_series_private.h"
 
 #include "alerts_private.h"
+#include "group_private.h"
 #include "labels_private.h"
 
 #include "tide/base/mem.h"
