@@ -50,6 +50,7 @@ struct writing {
     size_t sample_count, label_bytes; /* In all of the pushes, */
     struct tide_buf label_sets;       /* which have these: struct written *. */
     bool has_stale_refs;
+    bool must_repeat; /* A shard takes some of the samples only later. */
 };
 
 void tide__writer_free(void *entry)
@@ -99,6 +100,8 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
     for (size_t i = 0; i < result->reject_count; i++) {
         if (result->rejects[i].why == TIDE_ERR_NOT_FOUND)
             w->has_stale_refs = true;
+        else if (tide_err_http_status(result->rejects[i].why) == 503)
+            w->must_repeat = true;
         else
             tide_metric_add(&rejected_samples, 1);
     }
@@ -140,7 +143,7 @@ static enum tide_err flush(struct writing *w)
     for (size_t i = 0; list != NULL && i < w->label_sets.len / sizeof(struct written *); i++) {
         if (w->has_stale_refs)
             refs_forget(list[i]);
-        if (err == TIDE_OK && !w->has_stale_refs) {
+        if (err == TIDE_OK && !w->has_stale_refs && !w->must_repeat) {
             list[i]->due_ms = w->writer->newest_ms + 1;
             list[i]->live_count = list[i]->own_count;
         } else {
@@ -153,7 +156,7 @@ static enum tide_err flush(struct writing *w)
     }
     tide_buf_reset(&w->label_sets);
     w->sample_count = w->label_bytes = 0;
-    w->has_stale_refs = false;
+    w->has_stale_refs = w->must_repeat = false;
     return err;
 }
 

@@ -58,6 +58,7 @@ static struct world {
     uint32_t ref_base; /* Lower references are no longer known. */
     uint64_t pushes;
     int failure_percent;
+    bool lacks_memory; /* The shards ask to repeat all samples later. */
     struct delayed delayed[8];
     uint64_t random;
     /* What the next spans have besides, as "key=value key=value". NULL: nothing. */
@@ -168,6 +169,12 @@ static void apply(uint32_t shard, struct tide_buf *bytes, struct tide_arena *are
 {
     struct tide_push_summary summary;
 
+    if (!tide_span_command_is(tide_buf_view(bytes)) && world.lacks_memory) {
+        static const struct tide_push_reject reject = {0, TIDE_ERR_MEMORY_SHORT};
+
+        *result = (struct tide_push_result){.rejects = &reject, .reject_count = 1};
+        return;
+    }
     if (!tide_span_command_is(tide_buf_view(bytes))) {
         apply_samples(shard, tide_buf_view(bytes), arena, result);
         return;
@@ -604,6 +611,21 @@ static void test_spanmetrics__are_written_within_30_seconds_with_an_exemplar(voi
     assert_string_equal(bucket->exemplar + 16, "0000000000000abc 0.03 600001");
 }
 
+static void test_spanmetrics__begin_with_zero_although_memory_was_short(void **state)
+{
+    const int64_t end_ms = world.now_ms + 1;
+
+    (void)state;
+    world.now_ms += 5 * SECOND_MS;
+    world.lacks_memory = true;
+    send(internal(0xabc, "x", end_ms));
+    run_for(40 * SECOND_MS);
+    world.lacks_memory = false;
+    run_for(30 * SECOND_MS);
+    assert_int_equal(value_at(CALLS("x"), end_ms - 1), 0);
+    assert_int_equal(value_at(CALLS("x"), end_ms - 1 + INTERVAL_MS), 1);
+}
+
 static void test_spanmetrics__name_users_and_messaging_systems(void **state)
 {
     (void)state;
@@ -895,6 +917,7 @@ int main(void)
         TEST(test_spanmetrics__equal_the_model_with_retries_failures_and_restarts),
         TEST(test_spanmetrics__equal_the_model_across_splits),
         TEST(test_spanmetrics__are_written_within_30_seconds_with_an_exemplar),
+        TEST(test_spanmetrics__begin_with_zero_although_memory_was_short),
         TEST(test_spanmetrics__name_users_and_messaging_systems),
         TEST(test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle),
         TEST(test_spanmetrics__remember_the_latest_spans_in_bounded_memory),
