@@ -28,6 +28,8 @@
 #define SLOW_SCRAPE_NS (11000 * NS_MS)
 /* Delay before a backfill that has failed, or lacks its input, is retried. */
 #define BACKFILL_RETRY_NS (2000 * NS_MS)
+/* A tenant is warned of gaps in its backfills at most this often. */
+#define GAP_WARNING_MS 60000
 /* How long deferred results wait for the backfills of other groups. */
 #define BACKFILL_WAIT_MS_MAX 600000
 /* A group skips evaluations after this many slow evaluations in a row. A few may have waited for a
@@ -511,6 +513,18 @@ static bool take_stats(void *context, const union tide_source_response *response
     return true;
 }
 
+/* Nobody waits for the response of the ruler's own backfill, so the log says what it lacks. */
+static void warn_of_gaps(const struct tide__group *group, const struct tide__backfill *job)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide_log_is_due_for(&warnings, group->tenant, GAP_WARNING_MS))
+        tide_log(TIDE_LOG_WARN, "ruler", "some results of a rule group could not be backfilled",
+                 "file=%.*s group=%.*s refused=%llu failed=%llu", TIDE_SLICE_ARGS(group->file),
+                 TIDE_SLICE_ARGS(group->name), (unsigned long long)job->refused,
+                 (unsigned long long)job->failed);
+}
+
 /* Backfills a batch, for an objective not before the first sample of its tenant. Rules such
  * as `vector(1)` would have results there. */
 static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
@@ -522,6 +536,7 @@ static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
     struct tide_query_limits limits = {.deadline_mono_ms = tide__rule_deadline(&env)};
     struct tide_source_stats stats = TIDE_SOURCE_STATS_NONE;
     struct tide__backfill *job = &run->state.backfill;
+    const uint64_t lacking = job->refused + job->failed;
     struct tide_diag diag = {{0}};
     enum tide_err err = env.source->request(env.source->context, &request, &limits,
                                             (struct tide_response_sink){&stats, take_stats}, &diag);
@@ -530,6 +545,8 @@ static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
         job->times.from_ms = stats.min_ms;
     if (err == TIDE_OK && tide__backfill_is_pending(job))
         err = tide__backfill_batch(job, &run->state, &env, &diag);
+    if (job->refused + job->failed > lacking)
+        warn_of_gaps(run->state.group, job);
     if (err == TIDE_OK && !tide__backfill_is_pending(job)) /* Another group may wait for this. */
         err = tide__run_save(ruler, run, &diag);
     return err;
