@@ -99,6 +99,14 @@ void tide__replayer_free(struct replayer *replayer)
 
 /* ---- Targets ---- */
 
+static bool awaits_split(struct tide_ingester *ingester, uint32_t id,
+                         const struct shard_state *state)
+{
+    const struct tide_routing routing = tide_ingester_routing(ingester);
+
+    return id < routing.shard_count && tide_routing_range(&routing, id).last < state->range.last;
+}
+
 /* Returns whether a shard that this node leads should replay now. */
 static bool is_target(struct tide_ingester *ingester, uint32_t id, struct shard_state *state,
                       enum tier tier)
@@ -112,10 +120,10 @@ static bool is_target(struct tide_ingester *ingester, uint32_t id, struct shard_
         return true;
     if (summary.replay == 0 && !summary.awaits_listing)
         return false;
-    /* A survivor of a quorum loss first has to adopt the tombstones that it has missed. It is
-     * behind while it cannot, as before it has repeated a split. */
+    /* A survivor of a quorum loss first has to adopt the tombstones that it has missed. It cannot
+     * before it has repeated a split that the cluster has. */
     role = tide__history_role(ingester, tier == TIERS ? TIER_HOT : tier, id);
-    return role != WRITER_UNKNOWN && role != WRITER_BEHIND;
+    return role != WRITER_UNKNOWN && !(role == WRITER_BEHIND && awaits_split(ingester, id, state));
 }
 
 /* Returns the target of a shard, or NULL if there is no memory. */

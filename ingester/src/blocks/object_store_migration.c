@@ -193,9 +193,7 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
         atomic_store(&shard->blocks_part->migration.blocks_left, pass->pending_count - first);
         atomic_store(&shard->blocks_part->migration.bytes_left, bytes);
         atomic_store(&shard->blocks_part->migration.counted, migration->store_id);
-        /* A replay of the WAL archive still reads the previous store. */
-        if (pass->pending_count == first && migration->closed == migration->store_id &&
-            tide__state_summary(pinned.pins[0].state).replay == 0)
+        if (pass->pending_count == first && migration->closed == migration->store_id)
             atomic_store(&shard->blocks_part->migration.done, migration->store_id);
         tide__shard_changed(shard);
     }
@@ -448,6 +446,20 @@ static bool find_previous(struct migration *migration)
     return migration->map != NULL && migration->map->previous_store_id == migration->store_id;
 }
 
+/* A replay of the WAL archive reads the previous store, which must stay set for that long. */
+static bool any_replays(struct tide_ingester *ingester)
+{
+    bool any = false;
+
+    for (uint32_t id = 0; id < atomic_load(&ingester->shard_count) && !any; id++) {
+        struct shard_state *state = tide__history_led_state(ingester, id);
+
+        any = state != NULL && tide__state_summary(state).replay != 0;
+        tide__state_unref(state);
+    }
+    return any;
+}
+
 static int64_t migrate(struct migration *migration)
 {
     const struct tide_ingester_options *options = &migration->ingester->options;
@@ -456,7 +468,8 @@ static int64_t migrate(struct migration *migration)
 
     if (find_previous(migration) && any_open(migration)) {
         tide_idle_note_busy("blocks are being migrated to another object store");
-        if (migration->mover.failures > 0 && tide_mover_delay_ms(&migration->mover) > 0)
+        if ((migration->mover.failures > 0 && tide_mover_delay_ms(&migration->mover) > 0) ||
+            any_replays(migration->ingester))
             return POLL_MS;
         err = run_pass(migration, &again);
         tide_mover_note_result(&migration->mover, err);
