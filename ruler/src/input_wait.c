@@ -28,7 +28,7 @@
 
 struct tenant_delays {
     struct tide_map_node node;
-    struct tide_ingestion_delays delays; /* Of all shards, */
+    struct tide_ingestion_delays delays; /* All shards had these */
     int64_t known_ms;                    /* at this time of the wall clock. */
     int64_t due_ms;                      /* Monotonic clock: the next request, */
     int64_t fresh_due_ms;                /* and that for an evaluation. */
