@@ -344,6 +344,39 @@ static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_sur
     merge_deinit(&merge, &own, &foreign);
 }
 
+/* The garbage collection has deleted an old raw block, but not yet its downsampled block. */
+static void test_merge__a_downsampled_block_comes_back_only_with_its_raw_block(void **state)
+{
+    struct history own = {.live.last = 0}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+
+    (void)state;
+    put(&foreign.live, "gone", 19, live);
+    put(&foreign.marked, "cold-0000000000000000-a-downsampled", 3, compacted);
+    put(&foreign.marked, "cold-0000000000000000-b-downsampled", 5, compacted);
+    foreign.marked.list[0]->entry.level = foreign.marked.list[1]->entry.level = 5u << 16;
+    put(&foreign.marked, "cold-0000000000000000-raw-b", 5, compacted);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_non_null(find(&merge.merged.marked, "cold-0000000000000000-a-downsampled"));
+    assert_non_null(find(&merge.merged.live, "cold-0000000000000000-b-downsampled"));
+    assert_non_null(find(&merge.merged.live, "cold-0000000000000000-raw-b"));
+    merge_deinit(&merge, &own, &foreign);
+}
+
+static void test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired(void **state)
+{
+    struct history own = {.live.last = 0}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+
+    (void)state;
+    put(&foreign.live, "gone-downsampled", 19, live);
+    put(&foreign.marked, "cold-0000000000000000-downsampled", 5, compacted);
+    foreign.live.list[0]->entry.level = foreign.marked.list[0]->entry.level = 5u << 16;
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_non_null(find(&merge.merged.live, "cold-0000000000000000-downsampled"));
+    merge_deinit(&merge, &own, &foreign);
+}
+
 static void test_merge__a_block_that_both_copies_have_moved_is_listed_once(void **state)
 {
     struct history own = {.live.last = 6}, foreign = {.live.last = 20};
@@ -424,6 +457,8 @@ int main(void)
         cmocka_unit_test(test_tombstones__one_that_no_block_needs_is_remembered),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
         cmocka_unit_test(test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives),
+        cmocka_unit_test(test_merge__a_downsampled_block_comes_back_only_with_its_raw_block),
+        cmocka_unit_test(test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired),
         cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),
         cmocka_unit_test(test_merge__what_a_shorter_retention_has_marked_comes_back),

@@ -31,6 +31,11 @@ static bool is_private(const struct merge *merge, const struct tide_block_entry 
     return merge->tier == TIER_COLD && tide__tier_of(entry->name) == TIER_HOT;
 }
 
+static bool is_downsampled(const struct tide_block_entry *entry)
+{
+    return tide_level_resolution_ms(entry->level) > 0;
+}
+
 static bool is_merged(const struct merge *merge, struct tide_slice name)
 {
     return tide__catalog_has(&merge->merged.live, name) ||
@@ -78,14 +83,23 @@ static enum tide_err take_live(struct merge *merge, const struct tide_block_entr
 }
 
 /* Returns whether a marked block may have data that is lost otherwise. A downsampled block whose
- * raw block has survived is no loss, because it is made again. */
-static bool overlaps_lost(const struct merge *merge, const struct tide_block_entry *entry)
+ * raw block has survived is no loss, because it is made again.
+ *
+ * Queries read a downsampled block without its raw block in place of all samples of its time. So
+ * such a block only replaces one of its own kind. */
+static bool replaces_lost(const struct merge *merge, const struct tide_block_entry *entry)
 {
+    const bool lacks_raw =
+        is_downsampled(entry) && tide__catalog_raw_block(&merge->merged.live, entry) == NULL;
+
     for (size_t i = 0; i < merge->lost.count; i++) {
         const struct tide_block_entry *lost = tide__catalog_at(&merge->lost, i);
 
-        if (tide__blocks_overlap(entry, lost) &&
-            tide__catalog_raw_block(&merge->merged.live, lost) == NULL)
+        if (!tide__blocks_overlap(entry, lost) ||
+            tide__catalog_raw_block(&merge->merged.live, lost) != NULL)
+            continue;
+        if (!lacks_raw ||
+            (is_downsampled(lost) && tide__catalog_raw_block(&merge->lost, lost) == NULL))
             return true;
     }
     return false;
@@ -102,7 +116,7 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
         return TIDE_OK;
     if ((reason == MARK_COMPACTED || reason == MARK_ERASED ||
          (reason == MARK_MOVED && merge->checks_all)) &&
-        overlaps_lost(merge, &block->entry)) {
+        replaces_lost(merge, &block->entry)) {
         TIDE_CODE_PROBE("manifest: a marked block may replace a lost one");
         err = merge->exists(merge->context, block->entry.name, &comes_back);
     }
@@ -115,11 +129,6 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
 }
 
 /* ---- The blocks that only this copy has ---- */
-
-static bool is_downsampled(const struct tide_block_entry *entry)
-{
-    return tide_level_resolution_ms(entry->level) > 0;
-}
 
 /* Returns whether the manifest has given the index of an own block to other blocks of the tenant.
  * Downsampled blocks are found by their index, so these would be taken for each other's. */
@@ -235,11 +244,15 @@ static enum tide_err merge_blocks(struct merge *merge)
 
     for (size_t i = 0; err == TIDE_OK && i < foreign->live.count; i++)
         err = take_live(merge, tide__catalog_at(&foreign->live, i));
+    /* Raw blocks come first, here and below, because their downsampled blocks share their fate. */
     for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
-        err = take_marked(merge, foreign->marked.list[i]);
+        if (!is_downsampled(tide__catalog_at(&foreign->marked, i)))
+            err = take_marked(merge, foreign->marked.list[i]);
+    for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
+        if (is_downsampled(tide__catalog_at(&foreign->marked, i)))
+            err = take_marked(merge, foreign->marked.list[i]);
     if (err == TIDE_OK)
         err = find_moved(merge, &moved);
-    /* Raw blocks come first, because their downsampled blocks share their fate. */
     for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
         if (!is_downsampled(tide__catalog_at(&own->live, i)))
             err = keep_live(merge, *tide__catalog_at(&own->live, i), common, &moved);
