@@ -37,6 +37,7 @@ SLACK_S, TOLERANCE = SCRAPE_S + 2 * EVALUATION_S, 0.02
 LASTING = 'job="database"'
 FLOOD_TIMES = 2  # It has so many times the series that fit.
 FAULTS_SHOWN = 200
+REPLAY_S_MAX = 900
 
 REQUESTS = "sum by (job) (rate(latency_seconds_count[5m]))"
 RECORDS = {
@@ -177,8 +178,17 @@ class Testbed:
             process.kill()
         lost_s = time.time()
         self.cluster = self.start_cluster(", take_over: 1")
-        self.cluster.ingesters[0].await_idle()
-        return lost_s
+        # The compactions and splits that the flood has left behind take much longer, and change no answer.
+        for _ in range(REPLAY_S_MAX):
+            if self.is_replayed():
+                print("the replay has ended after %.0f s" % (time.time() - lost_s))
+                return lost_s
+            time.sleep(1)
+        raise AssertionError("the replay has not ended")
+
+    def is_replayed(self):
+        reply = self.cluster.ingesters[0].get("/api/v1/query", query="count(count_over_time(up[1d]))")
+        return reply.status == 200 and reply.json()["data"]["result"] and not reply.json().get("warnings")
 
 
 EVENTS = [
