@@ -69,6 +69,20 @@ bool tide__waiting_helps(enum tide__refusal refusal)
     return rows[refusal].waiting == HELPS;
 }
 
+static int rank_of(enum tide_err err)
+{
+    if (err == TIDE_OK)
+        return 0;
+    if (err == TIDE_ERR_OVERLOADED || err == TIDE_ERR_STALE_ROUTING)
+        return 2;
+    return tide__waiting_helps(tide__request_refusal(err)) ? 3 : 1;
+}
+
+enum tide_err tide__deciding_error(enum tide_err earlier, enum tide_err later)
+{
+    return rank_of(later) > rank_of(earlier) ? later : earlier;
+}
+
 int tide__refusal_status(enum tide__refusal refusal, enum tide__statuses statuses)
 {
     return rows[refusal].statuses[statuses];

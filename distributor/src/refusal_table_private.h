@@ -70,6 +70,10 @@ enum tide__refusal tide__request_refusal(enum tide_err err);
 enum tide__refusal tide__item_refusal(enum tide_err why);
 /* Returns whether the sender is asked to retry. */
 bool tide__waiting_helps(enum tide__refusal refusal);
+/* Returns which of two errors of the pushes of one request decides its response. An error that asks
+ * the sender to retry goes first, because otherwise it would drop what can still be stored. Those
+ * for which the request itself waits go second. Either may be TIDE_OK. */
+enum tide_err tide__deciding_error(enum tide_err earlier, enum tide_err later);
 int tide__refusal_status(enum tide__refusal refusal, enum tide__statuses statuses);
 
 #endif

@@ -675,8 +675,7 @@ static void push_done(void *context, const struct tide_push_result *result)
     request->pushes_left += push->bytes.len > 0;
     if (result->err == TIDE_OK)
         count_refused(request, push, result);
-    else if (request->err == TIDE_OK)
-        request->err = result->err;
+    request->err = tide__deciding_error(request->err, result->err);
     last = --request->pushes_out == 0;
     pthread_mutex_unlock(&request->lock);
     if (last)
@@ -718,8 +717,9 @@ static enum write_state next_state(const struct write_request *request, int64_t 
     const bool is_split = request->err == TIDE_ERR_STALE_ROUTING;
 
     *due_ms = 0;
-    if ((request->err == TIDE_OK || is_split) && request->reference_lost &&
-        !request->body.with_labels)
+    /* Each shard counts its own tenants, so the others go on when one refuses the tenant. */
+    if ((request->err == TIDE_OK || request->err == TIDE_ERR_LIMIT || is_split) &&
+        request->reference_lost && !request->body.with_labels)
         return WRITE_RESTAGE;
     if (is_split && has_newer_routing(request)) {
         TIDE_CODE_PROBE("split: a sender stages its request again");
@@ -751,6 +751,8 @@ static void finish(struct write_request *request)
         request->err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
                                      "the import waits until blocks are written, unless its tenant "
                                      "is new and exceeds limits.max_tenants");
+    if (request->err == TIDE_ERR_LIMIT && is_retried(request->refused_why))
+        request->err = TIDE_ERR_UNAVAILABLE; /* Another shard will store its samples later. */
     /* The limit of series rejects single samples; only the limit of tenants rejects a push. */
     if (request->err == TIDE_ERR_LIMIT) {
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;

@@ -19,6 +19,7 @@
 /* A shard that fails the first pushes, and a sender that waits for its response. */
 struct world {
     enum tide_err why;
+    enum tide_err others;    /* The error of the other shards. */
     uint64_t inflight_bytes; /* For all requests; 0: the default. */
     unsigned failures;       /* How many pushes to the first shard fail. */
     unsigned series;         /* 0: one. */
@@ -60,6 +61,8 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
         result.err = w->why;
         result.rest = w->returns ? bytes : NULL;
     }
+    if (shard != w->first)
+        result.err = w->others;
     done(done_context, &result);
     tide_buf_deinit(bytes);
 }
@@ -153,6 +156,19 @@ static void test_write__answers_other_errors_at_once(void **state)
     assert_int_equal(sum(&w), 1);
 }
 
+/* Each shard counts its own tenants, so only some may refuse a new one. */
+static void test_write__asks_for_a_retry_whichever_shard_responds_first(void **state)
+{
+    struct world one = {
+        .why = TIDE_ERR_LIMIT, .others = TIDE_ERR_UNAVAILABLE, .failures = 1, .series = 26};
+    struct world other = {
+        .why = TIDE_ERR_UNAVAILABLE, .others = TIDE_ERR_LIMIT, .failures = 1, .series = 26};
+
+    (void)state;
+    assert_int_equal(write_one(&one), 503);
+    assert_int_equal(write_one(&other), 503);
+}
+
 /* Otherwise requests that wait for one shard would take the room of all others. */
 static void test_write__waits_only_while_others_find_room(void **state)
 {
@@ -169,6 +185,7 @@ int main(void)
         cmocka_unit_test(test_write__waits_until_a_shard_takes_old_samples),
         cmocka_unit_test(test_write__sends_again_only_what_came_back),
         cmocka_unit_test(test_write__answers_other_errors_at_once),
+        cmocka_unit_test(test_write__asks_for_a_retry_whichever_shard_responds_first),
         cmocka_unit_test(test_write__waits_only_while_others_find_room),
     };
 

@@ -188,11 +188,6 @@ static void respond_stored(struct bulk_request *request)
 
 static enum tide_err reroute(struct bulk_request *request, struct tide_routing routing);
 
-static bool is_transient(enum tide_err err)
-{
-    return err == TIDE_OK || err == TIDE_ERR_OVERLOADED || err == TIDE_ERR_STALE_ROUTING;
-}
-
 /* Responds after a round, or queues the next one. */
 static void end_round(struct bulk_request *request)
 {
@@ -205,8 +200,7 @@ static void end_round(struct bulk_request *request)
 
         is_done = is_done && push->bytes.len == 0;
         request->is_stale |= push->err == TIDE_ERR_STALE_ROUTING;
-        if (push->err != TIDE_OK && is_transient(err))
-            err = push->err;
+        err = tide__deciding_error(err, push->err);
     }
     request->base.due_ms =
         err == TIDE_ERR_OVERLOADED
