@@ -362,6 +362,7 @@ void tide__replica_restart(struct tide_raft_group *group)
 static void abandon_log(struct tide_raft_group *group)
 {
     atomic_store_explicit(&group->lost, true, memory_order_relaxed);
+    group->reopens = false;
     TIDE_CODE_PROBE("raft: a replica with a damaged log is closed");
     tide_log(
         TIDE_LOG_ERROR, "raft",
