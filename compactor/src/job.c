@@ -164,7 +164,8 @@ static enum tide_err output_add(void *context, const struct tide_block_entry *en
     block->entry.tenant = run->job->tenant;
     /* The samples must outlive their retention as before, and are to be downsampled again. */
     for (size_t i = 0; i < run->compaction.input.count; i++)
-        if (source[i].skipped_resolutions > 0 && run->job->kind != TIDE_COMPACTION_DOWNSAMPLE)
+        if ((source[i].skipped_resolutions > 0 || run->job->stays_downsampled) &&
+            run->job->kind != TIDE_COMPACTION_DOWNSAMPLE)
             block->entry.skipped_resolutions = 1;
     return TIDE_OK;
 }

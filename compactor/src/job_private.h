@@ -32,8 +32,9 @@ struct tide__block_history {
     uint32_t failures; /* Consecutive failed merges. */
     uint64_t searched; /* The retention tombstones for which a search of the block found nothing, as
                           a hash. 0: none. */
-    uint32_t share;    /* That of a block at the last listing, */
-    int64_t split_ms;  /* and when it was first seen with it, in monotonic time. */
+    bool was_downsampled; /* By this compactor. */
+    uint32_t share;       /* That of a block at the last listing, */
+    int64_t split_ms;     /* and when it was first seen with it, in monotonic time. */
 };
 
 struct tide__new_block {
@@ -73,6 +74,11 @@ TIDE_CHECK_RESULT enum tide_err tide__planner_refresh(struct tide__planner *plan
                                                       uint32_t shard, int64_t mono_ms, bool all,
                                                       struct tide_diag *diag);
 
+/* Returns a raw block that overlaps a downsampled block whose own raw block is gone, if either was
+ * first seen at since_ms or later; otherwise NULL. Queries then prefer the downsampled data. */
+const struct tide_block_entry *tide__planner_hidden_block(const struct tide__planner *planner,
+                                                          int64_t since_ms);
+
 /* Blocks of one tenant to merge, downsample or clean. It borrows from the planner. */
 struct tide__job {
     size_t *blocks; /* Indices into the planner's blocks. */
@@ -83,6 +89,9 @@ struct tide__job {
     size_t tombstone_count;
     uint64_t bytes;
     enum tide_compaction_kind kind;
+    /* Downsampling is disabled, but the downsampled blocks that go with these must be made again.
+     */
+    bool stays_downsampled;
     /* The last compaction of its tenant and signal had this index; 0: none. */
     uint64_t compacted_index;
 };

@@ -215,6 +215,18 @@ static int tombstone_compare(const struct tide__planner *planner, size_t i,
     return group_compare(t->tenant, t->signal, job->tenant, job->signal);
 }
 
+/* Returns where the blocks end that have the tenant and signal of the block at `first`. */
+static size_t group_end(const struct tide__planner *planner, size_t first)
+{
+    const struct tide_block_entry *entry = &planner->blocks[first].entry;
+    size_t end = first;
+
+    while (end < planner->block_count && planner->blocks[end].entry.signal == entry->signal &&
+           tide_slice_eq(planner->blocks[end].entry.tenant, entry->tenant))
+        end++;
+    return end;
+}
+
 /* Moves on to the tenant and signal whose blocks start at tenant->end. */
 static void tenant_next(const struct tide__planner *planner, struct tide__work *work,
                         struct tenant_plan *tenant)
@@ -224,10 +236,7 @@ static void tenant_next(const struct tide__planner *planner, struct tide__work *
     size_t low = 0, high = planner->tombstone_count;
 
     tenant->first = tenant->end;
-    while (tenant->end < planner->block_count &&
-           planner->blocks[tenant->end].entry.signal == first->signal &&
-           tide_slice_eq(planner->blocks[tenant->end].entry.tenant, first->tenant))
-        tenant->end++;
+    tenant->end = group_end(planner, tenant->first);
     *job = (struct tide__job){
         .blocks = &work->blocks[tenant->first], .tenant = first->tenant, .signal = first->signal};
     TIDE_SEARCH(low, high, mid, tombstone_compare(planner, mid, job) < 0);
@@ -323,27 +332,47 @@ static void single_add(struct tide__work *work, struct tide__job *job,
     job->kind = kind;
 }
 
+/* Returns true if a block with this index has this resolution. A raw block, whose resolution is 0,
+ * shares its index with its downsampled blocks. */
+static bool has_resolution(const struct tide__planner *planner, size_t first, size_t end,
+                           uint64_t index, int64_t resolution_ms)
+{
+    for (size_t i = first; i < end; i++)
+        if (planner->blocks[i].entry.index == index &&
+            tide_level_resolution_ms(planner->blocks[i].entry.level) == resolution_ms)
+            return true;
+    return false;
+}
+
 /* Returns true if the raw block of a downsampled block still exists. Deleted data is then erased
  * there, and it is downsampled again. */
 static bool has_raw_block(const struct tide__planner *planner, size_t first, size_t end,
                           uint64_t index)
 {
-    for (size_t i = first; i < end; i++)
-        if (planner->blocks[i].entry.index == index &&
-            tide_level_resolution_ms(planner->blocks[i].entry.level) == 0)
-            return true;
-    return false;
+    return has_resolution(planner, first, end, index, 0);
+}
+
+/* Returns true if a raw block has its coarsest downsampled block. That one is made whenever any is.
+ */
+static bool has_coarsest(const struct tide__planner *planner, size_t first, size_t end,
+                         uint64_t index)
+{
+    return has_resolution(planner, first, end, index, tide_resolutions_ms[TIDE_RESOLUTIONS - 1]);
 }
 
 /* Returns true if any day of the block is already downsampled, even if the raw block is gone. Two
- * aggregates of the same interval would have the same timestamp, and only one would count. */
+ * aggregates of the same interval would have the same timestamp, and only one would count. Its own
+ * downsampled blocks do not count if the coarsest one was lost, because all are replaced then. */
 static bool has_downsampled(const struct tide__planner *planner, size_t first, size_t end,
                             const struct tide_block_entry *entry)
 {
+    if (has_coarsest(planner, first, end, entry->index))
+        return true;
     for (size_t i = first; i < end; i++) {
         const struct tide_block_entry *downsampled = &planner->blocks[i].entry;
 
         if (tide_level_resolution_ms(downsampled->level) > 0 &&
+            downsampled->index != entry->index &&
             tide_floor_div(downsampled->min_ms, TIDE__DAY_MS) <=
                 tide_floor_div(entry->max_ms, TIDE__DAY_MS) &&
             tide_floor_div(downsampled->max_ms, TIDE__DAY_MS) >=
@@ -368,10 +397,25 @@ static bool is_deleted_in(const struct tide__job *job, const struct tide_block_e
     return false;
 }
 
+/* Returns true if a raw block is to get downsampled blocks when it has none. Unless downsampling
+ * `is_enabled`, only those are made that a rewrite of their raw block has dropped. */
+static bool wants_downsampling(const struct tide__planner_block *block, bool is_enabled)
+{
+    const uint32_t skipped = block->entry.skipped_resolutions;
+
+    /* A shared block would lose its downsampled blocks when it is rewritten. */
+    if (block->entry.share > 0 || skipped == TIDE_RESOLUTIONS)
+        return false;
+    /* A block that stays in place of 5-minute data can outlive its hourly data. That would expire
+     * again as soon as it was made. */
+    return skipped > 0 ? !block->history.was_downsampled : is_enabled;
+}
+
 /* Plans which downsampled blocks of one tenant to create and to erase. */
 static void downsampling_plan(const struct tide__planner *planner, struct tenant_plan *tenant,
                               bool (*can_downsample)(int64_t min_ms, int64_t max_ms),
-                              const struct tide__plan_options *options, struct tide__work *work)
+                              bool is_enabled, const struct tide__plan_options *options,
+                              struct tide__work *work)
 {
     for (size_t i = 0; i < tenant->downsampled_count; i++) {
         const struct tide__plan_block *downsampled = &tenant->downsampled[i];
@@ -383,15 +427,51 @@ static void downsampling_plan(const struct tide__planner *planner, struct tenant
     for (size_t i = 0; can_downsample != NULL && i < tenant->block_count; i++) {
         const struct tide__plan_block *b = &tenant->blocks[i];
 
-        /* A shared block would lose its downsampled blocks when it is rewritten. */
-        if (planner->blocks[b->id].entry.share == 0 &&
-            planner->blocks[b->id].entry.skipped_resolutions < TIDE_RESOLUTIONS &&
+        if (wants_downsampling(&planner->blocks[b->id], is_enabled) &&
             can_downsample(b->min_ms, b->max_ms) &&
             tide__downsample_is_due(tenant->blocks, tenant->block_count, i, options) &&
             !has_downsampled(planner, tenant->first, tenant->end, &planner->blocks[b->id].entry) &&
             !is_deleted_in(&tenant->job, &planner->blocks[b->id].entry))
             single_add(work, &tenant->job, b, TIDE_COMPACTION_DOWNSAMPLE);
     }
+}
+
+/* Returns true if the job of a tenant replaces a raw block that has downsampled blocks. */
+static bool drops_downsampled(const struct tide__planner *planner, const struct tenant_plan *tenant)
+{
+    for (size_t i = 0; i < tenant->job.count; i++) {
+        const struct tide_block_entry *source = &planner->blocks[tenant->job.blocks[i]].entry;
+
+        if (tide_level_resolution_ms(source->level) == 0 &&
+            has_coarsest(planner, tenant->first, tenant->end, source->index))
+            return true;
+    }
+    return false;
+}
+
+const struct tide_block_entry *tide__planner_hidden_block(const struct tide__planner *planner,
+                                                          int64_t since_ms)
+{
+    for (size_t first = 0, end = 0; first < planner->block_count; first = end) {
+        end = group_end(planner, first);
+        for (size_t i = first; i < end; i++) {
+            const struct tide__planner_block *downsampled = &planner->blocks[i];
+
+            if (tide_level_resolution_ms(downsampled->entry.level) == 0 ||
+                has_raw_block(planner, first, end, downsampled->entry.index))
+                continue;
+            for (size_t k = first; k < end; k++) {
+                const struct tide__planner_block *raw = &planner->blocks[k];
+
+                if (tide_level_resolution_ms(raw->entry.level) == 0 &&
+                    tide_max_i64(raw->history.seen_ms, downsampled->history.seen_ms) >= since_ms &&
+                    raw->entry.min_ms <= downsampled->entry.max_ms &&
+                    raw->entry.max_ms >= downsampled->entry.min_ms)
+                    return &raw->entry;
+            }
+        }
+    }
+    return NULL;
 }
 
 /* ---- Retention by selector ---- */
@@ -542,8 +622,7 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
         own.size_tiered = ops->is_size_tiered;
         tenant_fill(planner, options, until, &tenant, work);
         merges_plan(&tenant, &own, work);
-        downsampling_plan(planner, &tenant, downsamples ? ops->can_downsample : NULL, options,
-                          work);
+        downsampling_plan(planner, &tenant, ops->can_downsample, downsamples, options, work);
         for (size_t i = 0; i < tenant.block_count; i++)
             if (options->all || ops->neighbour_ms == 0 ||
                 options->mono_ms - tenant.blocks[i].seen_ms >= ops->neighbour_ms)
@@ -552,6 +631,7 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
             if (!has_raw_block(planner, tenant.first, tenant.end, tenant.downsampled[i].index))
                 retention_plan(planner, &tenant.job, &tenant.downsampled[i], work);
         shared_plan(planner, &tenant, options, work);
+        tenant.job.stays_downsampled = !downsamples && drops_downsampled(planner, &tenant);
         if (tenant.job.count > 0)
             err = job_add(work, &tenant.job);
     }
@@ -568,6 +648,8 @@ void tide__planner_merged(struct tide__planner *planner, const struct tide__job 
 {
     int64_t seen_ms = INT64_MAX;
 
+    if (job->kind == TIDE_COMPACTION_DOWNSAMPLE)
+        planner->blocks[job->blocks[0]].history.was_downsampled = true;
     for (size_t i = 0; i < job->count; i++) {
         const int64_t block_ms = planner->blocks[job->blocks[i]].history.seen_ms;
 

@@ -20,9 +20,10 @@ static const struct tide_signal any_signal = {.blocks = &ops};
 /* A shard with one merged block of a day, and a retention tombstone. */
 struct shard {
     int64_t hidden_until_ms;
-    uint64_t setting; /* The lower part of the tombstone's index. */
-    bool is_others;   /* The tombstone is for another tenant. */
-    uint32_t share;   /* The block has this share. */
+    uint64_t setting;           /* The lower part of the tombstone's index. */
+    bool is_others;             /* The tombstone is for another tenant. */
+    uint32_t share;             /* The block has this share. */
+    uint64_t downsampled_index; /* A downsampled block of the same time has it. 0: there is none. */
     struct tide__planner planner;
     struct tide__work work;
 };
@@ -44,6 +45,14 @@ static enum tide_err list(void *context, uint32_t number, const struct tide_cata
                                                           .series = 5,
                                                           .samples = 50,
                                                           .share = shard->share});
+    if (shard->downsampled_index != 0)
+        sink->block(sink->context,
+                    &(struct tide_block_entry){.level = tide_resolution_level(HOUR_MS),
+                                               .index = shard->downsampled_index,
+                                               .tenant = TIDE_SLICE("t"),
+                                               .name = TIDE_SLICE("t/0/b"),
+                                               .min_ms = BEGIN_MS,
+                                               .max_ms = BEGIN_MS + TIDE__DAY_MS - 1});
     sink->tombstone(sink->context,
                     &(struct tide_tombstone){.index = TIDE_TOMBSTONE_RETENTION | shard->setting,
                                              .tenant = shard->is_others ? TIDE_SLICE("others")
@@ -118,6 +127,23 @@ static void test_planner__a_request_to_merge_everything_does_not_wait(void **sta
     assert_true(is_due(&shard, HOUR_MS, true));
     tide__planner_deinit(&shard.planner);
     tide__work_deinit(&shard.work);
+}
+
+static void test_planner__finds_raw_samples_behind_downsampled_data_once(void **state)
+{
+    struct shard paired = {.downsampled_index = 7}, hidden = {.downsampled_index = 5};
+
+    (void)state;
+    assert_false(is_due(&paired, HOUR_MS, false));
+    assert_null(tide__planner_hidden_block(&paired.planner, HOUR_MS));
+    assert_false(is_due(&hidden, HOUR_MS, false));
+    assert_int_equal(tide__planner_hidden_block(&hidden.planner, HOUR_MS)->index, 7);
+    assert_false(is_due(&hidden, 2 * HOUR_MS, false));
+    assert_null(tide__planner_hidden_block(&hidden.planner, 2 * HOUR_MS));
+    tide__planner_deinit(&paired.planner);
+    tide__planner_deinit(&hidden.planner);
+    tide__work_deinit(&paired.work);
+    tide__work_deinit(&hidden.work);
 }
 
 static void test_planner__waits_for_neighbours_that_may_be_in_heads(void **state)
@@ -204,6 +230,7 @@ int main(void)
         cmocka_unit_test(test_planner__the_signals_of_a_tenant_take_turns),
         cmocka_unit_test(test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention),
         cmocka_unit_test(test_planner__a_request_to_merge_everything_does_not_wait),
+        cmocka_unit_test(test_planner__finds_raw_samples_behind_downsampled_data_once),
         cmocka_unit_test(test_planner__waits_for_neighbours_that_may_be_in_heads),
         cmocka_unit_test(test_planner__rewrites_a_shared_block_some_time_after_its_last_split),
     };

@@ -137,6 +137,47 @@ static void test_compactor__downsamples_a_time_range_once(void **state)
     world_free(w);
 }
 
+/* Otherwise the samples would expire with the raw block, and not with the downsampled ones. */
+static void test_compactor__keeps_downsampled_blocks_when_downsampling_is_disabled(void **state)
+{
+    struct world *w = world_new(15);
+
+    (void)state;
+    w->downsamples = true;
+    for (int i = 0; i < 3; i++)
+        assert_true(world_bring(w, 0, 0, 0, 200));
+    world_merge_all(w);
+    w->downsamples = false;
+    assert_true(world_bring(w, 0, 0, 50, 90));
+    world_merge_all(w);
+    assert_int_equal(w->shared->entry_count, 3);
+    world_check_rows(w);
+    assert_true(world_bring(w, 1, 0, 0, 200)); /* New data is not downsampled. */
+    world_merge_all(w);
+    assert_int_equal(w->shared->entry_count, 4);
+    world_free(w);
+}
+
+static void test_compactor__makes_a_lost_hourly_block_again(void **state)
+{
+    struct world *w = world_new(15);
+    struct fake_catalog *catalog = w->shared;
+
+    (void)state;
+    w->downsamples = true;
+    for (int i = 0; i < 3; i++)
+        assert_true(world_bring(w, 0, 0, 0, 200));
+    world_merge_all(w);
+    for (size_t i = 0; i < catalog->entry_count; i++)
+        if (tide_level_resolution_ms(catalog->entries[i].entry.level) == tide_resolutions_ms[1])
+            catalog->entries[i] = catalog->entries[--catalog->entry_count];
+    assert_int_equal(catalog->entry_count, 2);
+    world_merge_all(w);
+    assert_int_equal(catalog->entry_count, 3);
+    world_check_rows(w);
+    world_free(w);
+}
+
 /* If only downsampled blocks are left for the time of replaced results, these blocks are kept. They
  * count as newer than the tombstone, which is then removed. */
 static void test_compactor__keeps_downsampled_blocks_of_replaced_samples(void **state)
@@ -850,6 +891,8 @@ int main(void)
         cmocka_unit_test(test_compactor__rewrites_shared_blocks),
         cmocka_unit_test(test_compactor__rewrites_shared_downsampled_blocks_without_a_raw_one),
         cmocka_unit_test(test_compactor__downsamples_a_time_range_once),
+        cmocka_unit_test(test_compactor__keeps_downsampled_blocks_when_downsampling_is_disabled),
+        cmocka_unit_test(test_compactor__makes_a_lost_hourly_block_again),
         cmocka_unit_test(test_compactor__keeps_downsampled_blocks_of_replaced_samples),
         cmocka_unit_test(test_compactor__stops_in_the_middle),
         cmocka_unit_test(test_compactor__shares_its_folder_with_none),
