@@ -312,6 +312,29 @@ static void test_tombstones__one_that_no_block_needs_is_remembered(void **state)
     tide__catalog_deinit(&marked);
 }
 
+static void test_undelete__leaves_no_downsampled_block_that_hides_its_raw_block(void **state)
+{
+    struct history before = {.live.last = 10}, after = {.live.last = 10};
+    struct catalog restored = {.count = 0};
+
+    (void)state;
+    put(&before.marked, "raw", 5, (struct mark){MARK_RESTORABLE, MARK_RETENTION, 0});
+    put(&restored, "raw", 5, live);
+    put(&after.live, "a-attached", 5, live);
+    put(&after.live, "b-detached", 9, live);
+    put(&after.live, "c-of-another-time", 7, live);
+    for (size_t i = 0; i < after.live.count; i++)
+        after.live.list[i]->entry.level = 5u << 16;
+    after.live.list[2]->entry.max_ms++;
+    put(&after.live, "raw", 5, live);
+    assert_int_equal(tide__undelete_drop_detached(&before, &restored, &after), TIDE_OK);
+    assert_non_null(find(&after.marked, "b-detached"));
+    assert_int_equal(after.live.count, 3);
+    tide__catalog_deinit(&restored);
+    tide__history_deinit(&before);
+    tide__history_deinit(&after);
+}
+
 static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
@@ -455,6 +478,7 @@ int main(void)
         cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
         cmocka_unit_test(test_merge__an_older_copy_does_not_repeat_a_deletion),
         cmocka_unit_test(test_tombstones__one_that_no_block_needs_is_remembered),
+        cmocka_unit_test(test_undelete__leaves_no_downsampled_block_that_hides_its_raw_block),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
         cmocka_unit_test(test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives),
         cmocka_unit_test(test_merge__a_downsampled_block_comes_back_only_with_its_raw_block),

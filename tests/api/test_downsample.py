@@ -11,6 +11,7 @@ import unittest
 from backups import run
 from clocks import PASSED_TIME, Clock
 from cluster import Cluster
+from history import command
 from noise import write_noise
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
 from waiting import answered, wait_until
@@ -249,6 +250,25 @@ class Downsample(unittest.TestCase):
         wait_until(lambda: self.status(tide)["samples"] == 2700)
         self.assertEqual(self.instant(tide, "sum(count_over_time(g[30d]))", self.end), (2 * 2700, []))
 
+    def test_samples_in_place_of_5_minute_data_are_not_downsampled_again_and_again(self):
+        """Their hourly data expires long before them."""
+        tide, rng = self.start("shards: 1\n"), random.Random(3)
+        for i in range(10):
+            samples = [(self.first + 7 + n * STEP, rng.random()) for n in range(300)]
+            self.assertEqual(tide.write(v1_series({"__name__": "g", "i": str(i)}, samples)).status, 204)
+        self.compact(tide)
+        config = "shards: 1\nretention: 30d\nblocks: {downsample: true, retention_5m: 1y}\nlimits: {max_tenants: %d}\n"
+        self.again(tide, config % 100)
+        self.compact(tide)
+        for tenants in range(101, 104):  # New settings make the retention run now.
+            with open(tide.config_path, "w") as file:
+                file.write(config % tenants)
+            self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+            tide.await_idle()
+            self.compact(tide)
+        self.assertEqual(tide.log().count("downsampled a block"), 1)
+        self.assertEqual((self.status(tide)["blocks"], self.status(tide)["samples"]), (1, 3000))
+
     def test_hourly_data_can_be_kept_alone(self):
         """Without the key, the dense block range would get 5-minute data. The sparse one has a sample every hour."""
         config = (
@@ -357,6 +377,25 @@ class Downsample(unittest.TestCase):
         self.assertEqual(self.status(tide)["blocks"], 2)
         for query in ("count_over_time(h[1h])", "last_over_time(h[1h])", "histogram_avg(avg_over_time(h[3h]))"):
             self.assert_same(before[query], self.range(tide, query, **inside)[0], query, True)
+
+    def test_undeleted_samples_are_not_hidden_by_their_rows(self):
+        on = "shards: 1\nretention: %s\nblocks: {downsample: true, retention_5m: 0s, retention_1h: 0s}\n"
+        tide = self.start(on % "0s")
+        write_all(tide, self.first, self.end)
+        self.compact(tide)
+        query, at = "sum(count_over_time(c[1d:1m]) + stddev_over_time(c[1d]))", self.end - DAY
+        exact = self.instant(tide, query, at)
+        self.again(tide, on % "30d")
+        wait_until(lambda: self.status(tide)["samples"] == 0)
+        self.post(tide, "tsdb/delete_series?match[]=g")  # It gives the downsampled blocks another index.
+        self.compact(tide)
+        self.assertNotEqual(self.instant(tide, query, at), exact)
+        self.again(tide, on % "0s")
+        self.assertEqual(command(tide, "undelete")[0], 0)
+        self.assertEqual(self.instant(tide, query, at), exact)
+        self.compact(tide)
+        self.assertEqual(self.instant(tide, query, at, max_source_resolution="1h"), exact)
+        self.assertEqual(self.instant(tide, "count(count_over_time(g[1d]))", at)[0], None)
 
     def write_minutes(self, tide, name, first, hours, shift=7000):
         """Writes 1 every minute, in the series 0 to 7."""

@@ -137,3 +137,37 @@ enum tide_err tide__undelete_apply(const struct history *before, const struct un
         TIDE_ASSERT(tide__deletion_is_in_force(before, after->live.tombstones[i]));
     return err;
 }
+
+/* Returns whether a downsampled block has the data of a raw block, but no longer its index. */
+static bool is_detached_from(const struct catalog *live, const struct tide_block_entry *entry,
+                             const struct tide_block_entry *raw)
+{
+    return tide_level_resolution_ms(raw->level) == 0 &&
+           tide_level_resolution_ms(entry->level) > 0 && entry->min_ms == raw->min_ms &&
+           entry->max_ms == raw->max_ms && tide__blocks_overlap(entry, raw) &&
+           tide__catalog_raw_block(live, entry) == NULL;
+}
+
+enum tide_err tide__undelete_drop_detached(const struct history *before,
+                                           const struct catalog *restored, struct history *after)
+{
+    const struct mark mark = {MARK_FINAL, MARK_COMPACTED, after->live.uptime_ms};
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < restored->count; i++) {
+        const struct tide_block_entry *raw = tide__catalog_at(restored, i);
+
+        if (tide__catalog_block(&before->marked, raw->name)->mark.reason != MARK_RETENTION)
+            continue;
+        for (size_t k = after->live.count; err == TIDE_OK && k-- > 0;) {
+            const struct tide_block_entry *entry = tide__catalog_at(&after->live, k);
+
+            if (!is_detached_from(&after->live, entry, raw))
+                continue;
+            err = tide__catalog_put(&after->marked, entry, mark);
+            if (err == TIDE_OK)
+                (void)tide__catalog_remove(&after->live, entry->name);
+        }
+    }
+    return err;
+}

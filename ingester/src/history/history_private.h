@@ -216,6 +216,12 @@ TIDE_CHECK_RESULT enum tide_err tide__undelete_apply(const struct history *befor
                                                      const struct undelete *request,
                                                      const struct catalog *restored,
                                                      struct history *after, uint64_t *reverted);
+/* Marks the downsampled blocks in `after` that would hide a `restored` raw block. While that was
+ * expired, a deletion or a split has given them another index, so queries no longer know that they
+ * belong to it. The compactor makes them again. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__undelete_drop_detached(const struct history *before,
+                                                             const struct catalog *restored,
+                                                             struct history *after);
 
 /* ---- merge.c ---- */
 

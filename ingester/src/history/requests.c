@@ -61,17 +61,26 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
     return err;
 }
 
+static void get_downsamples(void *out, const struct shard_state *state)
+{
+    *(bool *)out = state->settings.downsamples;
+}
+
 static enum tide_err undelete(struct attempt *attempt)
 {
     struct history *after = attempt->after;
     struct catalog restored = {.count = 0};
     enum tide_err err = find_restorable(attempt, &restored);
+    bool downsamples;
 
     if (err == TIDE_OK && after->live.count + restored.count > TIDE__BLOCKS_MAX)
         err = tide_diag_err(attempt->diag, TIDE_ERR_LIMIT, "the shard would have too many blocks");
     if (err == TIDE_OK)
         err = tide__undelete_apply(attempt->before, attempt->request, &restored, after,
                                    &attempt->result.tombstones);
+    tide__state_read(attempt->state, get_downsamples, &downsamples);
+    if (err == TIDE_OK && downsamples) /* Otherwise nothing would make them again. */
+        err = tide__undelete_drop_detached(attempt->before, &restored, after);
     attempt->result.blocks = restored.count;
     attempt->result.bytes = restored.bytes;
     tide__catalog_deinit(&restored);
