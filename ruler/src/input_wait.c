@@ -12,7 +12,7 @@
 
 /* The delays of a tenant are requested this often. So if a shard does not respond, only one group
  * waits for the timeout. */
-#define DELAYS_EVERY_MS 10000
+#define DELAYS_EVERY_MS INT64_C(10000)
 /* Right before an evaluation they may be only so old, while the shards respond. */
 #define DELAYS_FRESH_MS 1000
 /* Without a response for so long, nobody waits for clients. */

@@ -416,6 +416,7 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
     struct tide_block_name name;
     enum tide_err err;
 
+    TIDE_ASSERT(block->mark.state != MARK_DELETED || run->listing != NULL);
     if (block->mark.state == MARK_DELETED && !tide__listing_has(run->listing, block->entry.name)) {
         if (leaves_peerstore)
             tide__changes_put_block(changes, &block->entry, deleted_mark);

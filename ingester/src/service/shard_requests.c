@@ -343,7 +343,7 @@ enum tide_err tide__request_execute(struct tide_ingester *ingester, const struct
                                     struct tide_diag *diag)
 {
 #define HANDLER(name, handler, scope, role, transport, waiting, audit)                             \
-    [SHARD__REQUEST__METHOD__##name] = handler,
+    [SHARD__REQUEST__METHOD__##name] = (handler),
     static enum tide_err (*const handlers[])(struct request_call *) = {
         TIDE_SHARD_REQUESTS(HANDLER)};
 #undef HANDLER

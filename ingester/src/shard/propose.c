@@ -32,7 +32,7 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
 #define TYPE(name, byte, message, uses_reserve)                                                    \
     case byte:                                                                                     \
         return &message##__descriptor;
-        TIDE__COMMANDS(TYPE)
+        TIDE__COMMANDS(TYPE) /* NOLINT(bugprone-branch-clone): some kinds share a message. */
 #undef TYPE
     case TIDE__ITEM_NEXT:
         return &store__clock__descriptor;

@@ -417,7 +417,7 @@ enum tide_err tide_manifests_check_complete(struct tide_objects *store,
 {
     const struct tide_manifest_list own = tide_manifests_of_shard(manifests, shard);
     const struct tide_manifest_object *newest = tide_manifests_last(&own);
-    struct tide_manifest_object named;
+    struct tide_manifest_object named = {.shard = shard};
     struct tide_diag why = {{0}};
     struct tide_blob blob;
     char name[TIDE_MANIFEST_NAME_BYTES];

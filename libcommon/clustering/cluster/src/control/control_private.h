@@ -143,7 +143,7 @@ struct tide__reporter {
     uint64_t peers_version; /* The version of the map from which the Raft node has its peers. */
 };
 
-struct tide_control {
+struct tide_control { /* NOLINT(clang-analyzer-optin.performance.Padding): there is only one. */
     struct tide_cluster_view *view;
     struct tide_rpc_env *env;
     char *data_dir;

@@ -67,7 +67,7 @@ struct tide_config_tenant {
 };
 
 /* A validated configuration. keys.c says what each member means; an unset string is NULL. */
-struct tide_config {
+struct tide_config { /* NOLINT(clang-analyzer-optin.performance.Padding): there are few. */
     struct tide_config_tenant defaults; /* Must be first: a row has one offset for both structs. */
     const struct tide_config_value *tenant_overrides;
 

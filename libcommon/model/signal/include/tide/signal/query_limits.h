@@ -80,11 +80,11 @@ struct tide_query_limits {
     /* Set if the query fails because a shard will not be available soon. The query is then not
      * retried. */
     _Atomic bool shard_lost;
+    /* A shard has not replayed the WAL archive for some of the time that the query reads. */
+    _Atomic bool is_incomplete;
     /* When a block was first missing, as a time of tide_clock_mono_ms(), or 0. It is kept when the
      * query is retried. If blocks stay missing, the query fails with TIDE_ERR_IO. */
     _Atomic int64_t block_missed_ms;
-    /* A shard has not replayed the WAL archive for some of the time that the query reads. */
-    _Atomic bool is_incomplete;
     struct tide_trace_context trace; /* The span of the query. */
 };
 

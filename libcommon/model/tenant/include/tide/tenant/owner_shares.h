@@ -9,7 +9,7 @@
 
 #include "tide/tenant/usage.h"
 
-#define TIDE_MINUTE_MS 60000
+#define TIDE_MINUTE_MS INT64_C(60000)
 
 /* Appends the label that names the owners of a tenant, if it has one. limits may be NULL. */
 void tide_limits_owner_label(struct tide_limits *limits, struct tide_slice tenant,
