@@ -16,7 +16,8 @@ static const struct {
     [SIM_HEAP_BYTES] = {"bytes of memory", 128 * MIB, MIB},
     /* With all roles at work, a process has about 135, and more while a query fetches pages. */
     [SIM_THREADS] = {"threads", 160 + TIDE_THREAD_IO_LOOP_MAX, 4},
-    [SIM_DESCRIPTORS] = {"file descriptors", 256, 8},
+    /* Open blocks may take a quarter of the limit of 1,024, and further ones take none. */
+    [SIM_DESCRIPTORS] = {"file descriptors", 1024 / 4 + 128, 8},
     [SIM_STREAMS] = {"RPC streams", 128, 8},
     [SIM_DISK_BYTES] = {"bytes on disk", 128 * MIB, 16 * MIB}, /* A segment of the WAL. */
     [SIM_INODES] = {"files", 1024, 16},
