@@ -58,8 +58,8 @@ TABLES = {
         "CPU ms$",
     ),
     "logs": Table(
-        "10 GB of generated lines",
-        "log_search --mb 10000 --store tidemark,victorialogs",
+        "2 GB of generated lines",
+        "log_search --mb 2000 --store tidemark,victorialogs",
         "^(CPU s|disk|peak memory,)|CPU ms$",
     ),
     "fields": Table(
