@@ -9,6 +9,7 @@ from tidemark import v1_series
 from waiting import answered, wait_until
 
 TENANTS = [f"team{n}" for n in range(4)]
+DASHBOARDS = "/api/v1/dashboards"
 GROUP = {"name": "g", "interval": "1s", "rules": [{"alert": "A", "expr": "fire"}]}
 
 
@@ -46,6 +47,13 @@ class CopysetOutage(unittest.TestCase):
 
         return first, wait_until(lambda: len(found := elsewhere()) in (1, 2) and found)[0]
 
+    def expect_stale_dashboards(self, querier):
+        for path in DASHBOARDS, DASHBOARDS + "/a":
+            self.assertIn("may have newer changes", "".join(querier.get(path).json().get("warnings", [])), path)
+        # The last replica cannot know that nobody has uploaded this one.
+        for method in "GET", "DELETE":
+            self.assertEqual(querier.request(method, DASHBOARDS + "/b").status, 503, method)
+
     def test_other_tenants_are_served(self):
         self.manager = Alertmanager()
         self.addCleanup(self.manager.close)
@@ -58,12 +66,15 @@ class CopysetOutage(unittest.TestCase):
             reply = answered(lambda: ruler.request("POST", "/config/v1/rules/f", json.dumps(GROUP), headers))
             self.assertEqual(reply.status, 202, reply)
         self.fire(tenant, "before")
+        self.assertEqual(querier.request("POST", DASHBOARDS, json.dumps({"uid": "a", "title": "A"})).status, 200)
+        self.assertEqual(querier.get(DASHBOARDS).json()["warnings"], [])
 
         for node in first[:2]:
             node.kill()
         self.fire(tenant, "without a quorum")
         wait_until(lambda: b"is ready, but 1 of 2" in self.cluster.distributors[0].get("/-/ready").body)
         wait_until(lambda: b"without a quorum" in querier.get("/api/v1/alerts", tenant).body)
+        self.expect_stale_dashboards(querier)
 
         ruler.stop()
         ruler = self.cluster.add("r2", "ruler").start()

@@ -395,8 +395,8 @@ static enum tide_err make_querier(struct process *process)
         .identity_seed = process->identity_seed,
         .others = process_peers(process)};
 
-    process->dashboards =
-        (struct tide_dashboards){&process->stale_kv, c->dashboards_directory, c->dashboards_tenant};
+    process->dashboards = (struct tide_dashboards){&process->kv, &process->stale_kv,
+                                                   c->dashboards_directory, c->dashboards_tenant};
     return tide_querier_new(&options, &process->querier);
 }
 

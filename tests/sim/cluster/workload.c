@@ -212,9 +212,7 @@ struct client *workload_add(struct client client, int64_t history_us, int histor
                               (sim_wall() - history_us / history_batches * left) / SIM_MS);
     }
     sim_spawn(write_forever, writer);
-    /* While a shard has no leader, the list of dashboards may be stale. */
-    if (client.kind != CLIENT_DASHBOARDS)
-        sim_spawn(query_forever, writer->client);
+    sim_spawn(query_forever, writer->client);
     return writer->client;
 }
 

@@ -13,7 +13,9 @@
 
 /* All members are borrowed. */
 struct tide_dashboards {
-    const struct tide_kv *kv;     /* Has the uploaded dashboards. */
+    const struct tide_kv *kv; /* Has the uploaded dashboards. */
+    /* The same store for reading. If it succeeds with a text in diag, the result may be stale. */
+    const struct tide_kv *stale_kv;
     const char *directory;        /* Has a dashboard in each *.json file. NULL: there is none. */
     const char *directory_tenant; /* The tenant that sees the dashboards of the directory. */
 };

@@ -120,6 +120,9 @@ enum tide_err tide__kv_scan(struct tide__kv_target target, struct tide_slice key
             err = tide_buf_ok(&after);
     } while (err == TIDE_OK && count > 0 && is_prefix);
     tide_buf_deinit(&after);
+    if (err == TIDE_OK && target.is_stale && target.client->allows_stale)
+        tide_diag_set(diag, "shard %u has no available leader, and may have newer changes",
+                      target.shard);
     return err;
 }
 

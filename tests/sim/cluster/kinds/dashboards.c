@@ -6,12 +6,16 @@ static bool list(struct query *query)
 {
     json_t *response = query_get(query, &(struct url){"/api/v1/dashboards"});
 
-    if (response == NULL)
+    /* There are no files, so a warning can only say that the list may be stale. */
+    if (response == NULL || json_array_size(json_at(response, "warnings")) > 0) {
+        json_decref(response);
         return false;
+    }
     EACH_ELEMENT (dashboard, json_at(response, "data")) {
         const struct item item = {.series = json_whole_number(json_at(dashboard, "uid"))};
 
-        query_note(query, json_whole_number(json_at(dashboard, "title")), &item);
+        if (query->series < 0 || item.series == query->series)
+            query_note(query, json_whole_number(json_at(dashboard, "title")), &item);
     }
     json_decref(response);
     return true;

@@ -42,7 +42,9 @@ struct tide_shard_client {
     /* Executes a request, and appends the encoded response. */
     enum tide_err (*handle)(void *context, const struct Shard__Request *request,
                             struct tide_buf *response, struct tide_diag *diag);
-    bool allows_stale; /* In a cluster, KV reads go to any replica if the leader is unavailable. */
+    /* In a cluster, KV reads go to any replica if the leader is unavailable. Such a read leaves a
+     * warning in its diag, although it succeeds. */
+    bool allows_stale;
 };
 
 /* Returns the newest routing. It has no shards if the cluster map is not known yet. */
