@@ -172,9 +172,9 @@ static void usage(void *head, struct tide_head_usage *out)
     out->bytes = out->items * RECORD_BYTES;
 }
 
-static bool is_empty(void *head, bool keeps_metadata)
+static bool is_empty(void *head, bool keeps_metadata, bool keeps_exemplars)
 {
-    (void)keeps_metadata;
+    (void)keeps_metadata, (void)keeps_exemplars;
     return ((struct toy_head *)head)->records.len == 0;
 }
 

@@ -205,6 +205,9 @@ void tide__state_head_remove(struct shard_state *state, struct head *head)
 
 void tide__state_prune(struct shard_state *state)
 {
+    /* Replicas with different limits have different exemplars, but must remove the same heads. Up
+     * to format level 8, exemplars without series and blocks have kept a head alive. */
+    const bool keeps_exemplars = !state->has_vacuums;
     bool keeps_metadata[TIDE_SIGNALS];
 
     /* One shard stores the metadata of a metric, although all its samples may be in others. So
@@ -216,8 +219,8 @@ void tide__state_prune(struct shard_state *state)
         uint32_t refs;
 
         next = tide__state_head_next(state, head);
-        if (head->has_blocks ||
-            !head->signal->heads->is_empty(head->data, keeps_metadata[head->signal->id]))
+        if (head->has_blocks || !head->signal->heads->is_empty(
+                                    head->data, keeps_metadata[head->signal->id], keeps_exemplars))
             continue;
         refs = tide__state_head_usage(head).refs;
         if (refs > TIDE__REF_BASE_MAX - head->ref_base)

@@ -130,9 +130,9 @@ void tide_push_head_usage(void *context, struct tide_head_usage *out)
     pthread_mutex_unlock(&head->lock);
 }
 
-bool tide_push_head_is_empty(void *head, bool keeps_metadata)
+bool tide_push_head_is_empty(void *head, bool keeps_metadata, bool keeps_exemplars)
 {
-    (void)keeps_metadata;
+    (void)keeps_metadata, (void)keeps_exemplars;
     return ((struct tide_push_head *)head)->count == 0;
 }
 

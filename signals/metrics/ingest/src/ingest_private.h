@@ -292,12 +292,10 @@ TIDE_CHECK_RESULT enum tide_err tide__exemplars_append(const struct applier *app
                                                        uint32_t *rejected);
 /* Hides the exemplars of a series before the cut of a flush whose HA replica is not chosen. Call it
  * before the series is truncated, and tide_exemplars_sweep() after all. arena is scratch memory.
- * *count is set to the number of exemplars looked at. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT.
- */
+ * Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__exemplars_drop_unchosen(struct tenant *tenant, uint32_t ref,
                                                               int64_t cut_ms,
-                                                              struct tide_arena *arena,
-                                                              size_t *count);
+                                                              struct tide_arena *arena);
 /* Does what tide_exemplars_collect() does for the matchers and times of a selection, but finds only
  * the exemplars of the chosen HA replicas. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err

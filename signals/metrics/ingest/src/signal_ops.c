@@ -71,13 +71,13 @@ static void set_ref_base(void *head, uint32_t ref_base)
     ((struct tenant *)head)->ref_base = ref_base;
 }
 
-static bool is_empty(void *head, bool keeps_metadata)
+static bool is_empty(void *head, bool keeps_metadata, bool keeps_exemplars)
 {
     struct tenant *tenant = head;
 
     return tenant->deferred == NULL && tenant->vacuum == NULL && tenant->evicted.count == 0 &&
            tide_head_series_count(tenant->head) == 0 &&
-           tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0 &&
+           (!keeps_exemplars || tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0) &&
            (!keeps_metadata || tide_metadata_table_count(atomic_load(&tenant->metadata)) == 0);
 }
 

@@ -132,11 +132,9 @@ enum tide_err tide__exemplars_append(const struct applier *applier, struct tenan
 
 /* ---- The end of a flush ---- */
 
-/* Hides the exemplars of one replica before the cut that are not chosen. Adds their number, chosen
- * or not, to *count. */
+/* Hides the exemplars of one replica before the cut that are not chosen. */
 static enum tide_err drop_of_replica(struct tenant *tenant, struct tide_labels series,
-                                     uint32_t replica, int64_t cut_ms, struct tide_arena *arena,
-                                     size_t *count)
+                                     uint32_t replica, int64_t cut_ms, struct tide_arena *arena)
 {
     struct tide_exemplars *store = atomic_load(&tenant->exemplars);
     struct tide_labels labels = series;
@@ -161,26 +159,24 @@ static enum tide_err drop_of_replica(struct tenant *tenant, struct tide_labels s
             keeps[i] = keeps[i] || times_ms[i] >= cut_ms;
         if (err == TIDE_OK)
             tide_exemplars_drop(store, labels, keeps);
-        *count += own;
     }
     tide_buf_deinit(&times);
     return err;
 }
 
 enum tide_err tide__exemplars_drop_unchosen(struct tenant *tenant, uint32_t ref, int64_t cut_ms,
-                                            struct tide_arena *arena, size_t *count)
+                                            struct tide_arena *arena)
 {
     uint32_t replicas[TIDE_HEAD_REPLICAS_MAX];
     const size_t replica_count = tide_head_replicas(tenant->head, ref, replicas);
     struct tide_labels series;
     enum tide_err err;
 
-    *count = 0;
     if (tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0)
         return TIDE_OK;
     err = tide_head_labels(tenant->head, ref, arena, &series);
     for (size_t i = 0; err == TIDE_OK && i < replica_count; i++)
-        err = drop_of_replica(tenant, series, replicas[i], cut_ms, arena, count);
+        err = drop_of_replica(tenant, series, replicas[i], cut_ms, arena);
     return err;
 }
 

@@ -7,8 +7,9 @@
  * deletion that changes a series has it truncated first, so that nothing is dropped that came after
  * the blocks.
  *
- * Everything here depends only on the content of the head, not on its chunks, so all replicas take
- * the same steps. */
+ * Everything here depends only on the samples of the head, so all replicas take the same steps. It
+ * must depend neither on their chunks, nor on exemplars, of which each ingester keeps as many as
+ * its own configuration allows. */
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
@@ -24,8 +25,6 @@
 /* Choosing among so many samples of HA replicas costs 1 of a step's budget. All ingesters must
  * count alike, so this belongs to the format of the log. */
 #define REPLICA_SAMPLES_PER_COST 16u
-/* With exemplars, the choice is repeated for each replica, and the samples count so many times. */
-#define EXEMPLARS_COST_FACTOR 8u
 
 /* ---- Truncating groups of series ---- */
 
@@ -199,19 +198,15 @@ static enum tide_err prepare_replicas(struct group *group, struct tide_head_trun
     struct flushed flushed = {&group->tenant->tables[TABLE_HA], series->ref};
     const struct tide_head_run_sink sink = {&flushed, add_run, is_flushed};
     uint64_t samples = 0;
-    size_t exemplars = 0;
     enum tide_err err = tide_head_prepare_truncation(
         group->tenant->head, &sink, &group->replica_batch, group->remains, series, &samples);
 
     if (err != TIDE_OK || series->remains == NULL)
         return err;
-    err = tide__exemplars_drop_unchosen(group->tenant, series->ref,
-                                        group->tenant->vacuum->rules.cut_ms,
-                                        group->replica_batch.arena, &exemplars);
-    if (exemplars > 0)
-        samples *= EXEMPLARS_COST_FACTOR;
     *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)(samples / REPLICA_SAMPLES_PER_COST);
-    return err;
+    return tide__exemplars_drop_unchosen(group->tenant, series->ref,
+                                         group->tenant->vacuum->rules.cut_ms,
+                                         group->replica_batch.arena);
 }
 
 /* Adds a series that awaits the truncation, and is not in the group yet. */

@@ -414,6 +414,57 @@ static void test_vacuum__the_first_step_ends_an_earlier_seal(void **state)
                      TIDE_ERR_CONFLICT);
 }
 
+/* Flushes series of an HA pair with exemplars, and returns how many steps the vacuum has taken. */
+static int steps_with_exemplars(uint32_t exemplars_max)
+{
+    struct store store;
+    struct request request;
+    uint64_t seals[STORE_SHARDS];
+    int steps = 0;
+
+    store_init(&store);
+    store.options.exemplars_max = exemplars_max;
+    open_without_autovacuum(&store);
+    step(&store, 0);
+    for (int n = 0, written = 0; written < 20; n++) {
+        uint32_t shard, ref;
+
+        request_init(&request, &store, "t");
+        ref = request_series(&request, "pair", n, &shard);
+        if (shard != 0) { /* Each store has its own seed, but must get as many series there. */
+            request_deinit(&request);
+            continue;
+        }
+        written++;
+        tide_push_ha_replica(&request.builders[shard], TIDE_SLICE("eu"), TIDE_SLICE("a"));
+        for (int64_t i = 0; i < 400; i++)
+            tide_push_add_sample(&request.builders[shard], ref, FIRST_MS + i * 15000, 0);
+        tide_push_add_exemplar(&request.builders[shard], ref,
+                               &(struct tide_exemplar){.ts_ms = FIRST_MS});
+        send_request(&request);
+    }
+    seal(&store, INT64_MAX, seals);
+    publish(&store, seals, false);
+    for (; is_vacuuming(&store); steps++)
+        step(&store, 200);
+    store_deinit(&store);
+    return steps;
+}
+
+/* Otherwise replicas would remove a series at different places in the log, and diverge. */
+static void test_vacuum__the_steps_do_not_depend_on_the_limit_of_exemplars(void **state)
+{
+    const uint32_t before = tide_knobs.vacuum_step_cost;
+    int steps;
+
+    (void)state;
+    tide_knobs.vacuum_step_cost = 200;
+    steps = steps_with_exemplars(1);
+    assert_true(steps > 1);
+    assert_int_equal(steps_with_exemplars(1000), steps);
+    tide_knobs.vacuum_step_cost = before;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(test_vacuum__##name, store_setup, store_teardown)
 
 int main(void)
@@ -424,6 +475,7 @@ int main(void)
         TEST(a_large_index_is_compacted_in_the_background),
         TEST(idle_series_expire_in_steps),
         TEST(the_first_step_ends_an_earlier_seal),
+        cmocka_unit_test(test_vacuum__the_steps_do_not_depend_on_the_limit_of_exemplars),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

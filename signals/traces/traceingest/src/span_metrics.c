@@ -112,11 +112,11 @@ enum tide_err tide__trace_apply(void *context, void *to, struct tide_apply *appl
 
 /* ---- Heads ---- */
 
-bool tide__trace_head_is_empty(void *context, bool keeps_metadata)
+bool tide__trace_head_is_empty(void *context, bool keeps_metadata, bool keeps_exemplars)
 {
     struct trace_head *head = context;
 
-    return tide_push_head_is_empty(head, keeps_metadata) &&
+    return tide_push_head_is_empty(head, keeps_metadata, keeps_exemplars) &&
            tide_span_metrics_is_empty(head->span_metrics);
 }
 

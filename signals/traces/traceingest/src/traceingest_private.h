@@ -98,7 +98,7 @@ enum tide_err tide__trace_applier_new(void *context, struct tide_shard *shard, v
 void tide__trace_applier_free(void *applier);
 enum tide_err tide__trace_decode(void *applier, struct tide_apply *apply);
 enum tide_err tide__trace_apply(void *applier, void *head, struct tide_apply *apply);
-bool tide__trace_head_is_empty(void *head, bool keeps_metadata);
+bool tide__trace_head_is_empty(void *head, bool keeps_metadata, bool keeps_exemplars);
 enum tide_err tide__trace_head_expire(void *head, int64_t now_ms, bool *removed);
 enum tide_err tide__trace_head_digest(void *head, struct tide_hash128 *out);
 enum tide_err tide__trace_head_freeze(void *head, void **frozen);

@@ -209,9 +209,9 @@ struct tide_head_ops {
     enum tide_err (*head_new)(const struct tide_head_spec *spec, void **head);
     void (*head_free)(void *head);
     void (*usage)(void *head, struct tide_head_usage *out);
-    /* Returns whether nothing is left, so that the head may be removed. Metadata counts only if
-     * keeps_metadata is set. On the applier. */
-    bool (*is_empty)(void *head, bool keeps_metadata);
+    /* Returns whether nothing is left, so that the head may be removed. Metadata and exemplars
+     * count only if they are kept. On the applier. */
+    bool (*is_empty)(void *head, bool keeps_metadata, bool keeps_exemplars);
     /* Returns whether the head has items before before_ms, and estimates their number. exact: the
      * number is an upper bound that is equal on all replicas, which may take longer to compute. */
     bool (*count_before)(void *head, int64_t before_ms, bool exact, uint64_t *items);

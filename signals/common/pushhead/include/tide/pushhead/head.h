@@ -59,7 +59,7 @@ bool tide_push_head_is_retry(const void *applier, const struct tide_push_head *h
 /* ---- Size, retention and deletion ---- */
 
 void tide_push_head_usage(void *head, struct tide_head_usage *out);
-bool tide_push_head_is_empty(void *head, bool keeps_metadata);
+bool tide_push_head_is_empty(void *head, bool keeps_metadata, bool keeps_exemplars);
 /* Counts all items of the pushes that have an earlier one. */
 bool tide_push_head_count_before(void *head, int64_t before_ms, bool exact, uint64_t *items);
 void tide_push_head_invalidate(void *head, int64_t min_ms, int64_t max_ms);
