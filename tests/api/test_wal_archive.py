@@ -678,10 +678,42 @@ class Bucket(Case):
         write(node, NOW_MS + 20000)
         self.assertEqual((counts(node), warnings(OLD_MS)), (ALL, []))
         self.assertIn(WARNING, warnings(NOW_MS + 5000)[0])
+        self.expect_partial_traces(node, known_id=NOW_MS + 20000)
         self.proxy.always.clear()
         node.await_idle()
         self.assertEqual(warnings(NOW_MS + 5000), [])
         self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000, 20000)], [ALL] * 4)
+
+    def expect_partial_traces(self, node, known_id):
+        headers = {"X-Scope-OrgID": "a", "Accept": "application/protobuf"}
+        for path, trace_id, status in ("v2/traces", known_id, 200), ("v2/traces", 1, 200), ("traces", known_id, 503):
+            reply = node.request("GET", "/tempo/api/%s/%032x" % (path, trace_id), headers=headers)
+            self.assertEqual((reply.status, WARNING.encode() in reply.body), (status, True), reply)
+        search = {"query.service_name": "none", "query.start_time_min": "2020-01-01T00:00:00Z"}
+        reply = node.get("/jaeger/api/v3/traces", "a", **search, **{"query.start_time_max": "2200-01-01T00:00:00Z"})
+        self.assertIn(WARNING.encode(), reply.body)
+
+    def test_deltas_and_exemplars_that_overtake_a_replay(self):
+        def send(ms, delta):
+            send_delta(node, ms, delta)
+            series = {"__name__": "c_total"}, [(ms, 1.0)], [({"trace_id": "abc"}, float(delta), ms)], None
+            self.assertEqual(node.write(v2_request([series]), V2, tenant="a").status, 204)
+
+        self.settings = tiers.SETTINGS + "shards: 1\notlp: {delta: cumulative}\n"
+        node = self.start()
+        for step, delta in enumerate((1000, 500, 200)):
+            send(NOW_MS + step * 5000, delta)
+            node.await_idle()
+        node.kill()
+        self.proxy.always["GET"] = refuse("/store/wal/.*-0001$")
+        node = self.start(args=history.take_over())
+        wait_until(lambda: values(node, "sales_total[1m]", NOW_MS + 20000) == ["1000"])
+        send(NOW_MS + 20000, 5)
+        self.proxy.always.clear()
+        node.await_idle()
+        self.assertEqual(values(node, "sales_total[1m]", NOW_MS + 20000), ["1000", "1500", "1700", "5"])
+        (found,) = node.get("/api/v1/query_exemplars", "a", query="c_total").json()["data"]
+        self.assertEqual([exemplar["value"] for exemplar in found["exemplars"]], ["1000", "500", "200", "5"])
 
     def test_a_migration_waits_for_a_replay_from_the_previous_store(self):
         node = self.start()

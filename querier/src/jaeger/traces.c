@@ -80,7 +80,7 @@ static enum tide_err respond_otlp(struct call *call, struct tide_traces_result *
 {
     struct response response;
 
-    if (result->trace_count == 0) {
+    if (result->trace_count == 0 && !tide__missing_any(call)) { /* An error has no warnings. */
         tide_traces_result_free(result);
         return tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND, "No traces found");
     }

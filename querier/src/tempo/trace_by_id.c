@@ -8,18 +8,26 @@
 /* The fields of TraceByIDResponse, and its PartialStatus. */
 enum { FIELD_TRACE = 1, FIELD_STATUS = 3, FIELD_MESSAGE = 4, STATUS_PARTIAL = 1 };
 
-/* The trace may be NULL. */
+/* Returns why the response may lack spans, or NULL. The trace may be NULL, here and below. */
+static const char *why_partial(const struct call *call, const struct tide_trace *trace)
+{
+    if (trace != NULL && trace->is_truncated)
+        return TIDE__TRACE_TRUNCATED;
+    return atomic_load(&call->limits.is_incomplete) ? TIDE__STILL_REPLAYING : NULL;
+}
+
 static void respond_protobuf(struct call *call, const struct tide_trace *trace, bool is_v2)
 {
     struct response response = {.call = call, .content_type = PROTOBUF_TYPE};
+    const char *why = why_partial(call, trace);
 
     if (trace != NULL)
         tide__otlp_write(&response, is_v2 ? TIDE__OTLP_PROTOBUF_V2 : TIDE__OTLP_PROTOBUF, trace);
     else
         tide_protobuf_bytes(&response.buf, FIELD_TRACE, TIDE_SLICE(""));
-    if (is_v2 && trace != NULL && trace->is_truncated) {
+    if (is_v2 && why != NULL) {
         tide_protobuf_uvarint(&response.buf, FIELD_STATUS, STATUS_PARTIAL);
-        tide_protobuf_bytes(&response.buf, FIELD_MESSAGE, TIDE_SLICE(TIDE__TRACE_TRUNCATED));
+        tide_protobuf_bytes(&response.buf, FIELD_MESSAGE, tide_slice_str(why));
     }
     tide__response_finish(&response);
 }
@@ -28,6 +36,7 @@ static void respond_json(struct call *call, const struct tide_trace *trace, bool
 {
     struct response response;
     struct tide_json *json = &response.json;
+    const char *why = why_partial(call, trace);
 
     tide__response_begin_bare(&response, call);
     if (is_v2)
@@ -38,22 +47,27 @@ static void respond_json(struct call *call, const struct tide_trace *trace, bool
     tide_json_array_end(json);
     if (is_v2)
         tide_json_object_end(json);
-    if (is_v2 && trace != NULL && trace->is_truncated)
-        tide__tempo_write_partial(json, TIDE__TRACE_TRUNCATED);
+    if (is_v2 && why != NULL)
+        tide__tempo_write_partial(json, why);
     tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
 static enum tide_err respond(struct call *call, struct tide_traces_result *result, bool is_v2)
 {
     const struct tide_trace *trace = result->trace_count > 0 ? result->traces : NULL;
+    const bool is_protobuf =
+        tide_slice_find(tide_http_header(call->x, "Accept"), TIDE_SLICE(PROTOBUF_TYPE)) != SIZE_MAX;
+    const char *why = why_partial(call, trace);
     enum tide_err err = TIDE_OK;
 
     if (!is_v2 && trace != NULL && trace->is_truncated) /* The response could not say so. */
         err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
                             "the trace exceeds " TIDE__TRACE_LIMITS
                             ": /api/v2/traces returns a part of it");
-    else if (tide_slice_find(tide_http_header(call->x, "Accept"), TIDE_SLICE(PROTOBUF_TYPE)) !=
-             SIZE_MAX)
+    else if (!is_v2 && is_protobuf && why != NULL)
+        err = tide_diag_err(&call->diag, TIDE_ERR_UNAVAILABLE,
+                            "%s: /api/v2/traces returns a part of the trace", why);
+    else if (is_protobuf)
         respond_protobuf(call, trace, is_v2);
     else
         respond_json(call, trace, is_v2);

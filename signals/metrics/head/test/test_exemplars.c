@@ -46,8 +46,8 @@ static struct tide_exemplar exemplar(struct tide_label *pair, const char *trace,
 }
 
 /* Adds an exemplar of the series {job="j",n="N"}. */
-static enum tide_err add(struct tide_exemplars *store, uint32_t n, const char *trace, int64_t ts_ms,
-                         uint64_t bits)
+static enum tide_err add_in(enum tide_exemplar_order order, struct tide_exemplars *store,
+                            uint32_t n, const char *trace, int64_t ts_ms, uint64_t bits)
 {
     struct tide_label pair,
         series[] = {{TIDE_SLICE("job"), TIDE_SLICE("j")}, {TIDE_SLICE("n"), {NULL, 0}}};
@@ -56,7 +56,13 @@ static enum tide_err add(struct tide_exemplars *store, uint32_t n, const char *t
 
     snprintf(number, sizeof(number), "%u", n);
     series[1].value = tide_slice_str(number);
-    return tide_exemplars_add(store, (struct tide_labels){series, 2}, &e, false);
+    return tide_exemplars_add(store, (struct tide_labels){series, 2}, &e, order);
+}
+
+static enum tide_err add(struct tide_exemplars *store, uint32_t n, const char *trace, int64_t ts_ms,
+                         uint64_t bits)
+{
+    return add_in(TIDE_EXEMPLARS_STRICTLY_ASCENDING, store, n, trace, ts_ms, bits);
 }
 
 static struct tide_slice number_of(const struct tide_series_exemplars *item)
@@ -112,6 +118,26 @@ static void test_exemplars__refuse_what_is_not_newer(void **state)
     assert_int_equal(add(f->store, 1, "a", 9, 1), TIDE_ERR_TOO_OLD);
     assert_int_equal(add(f->store, 2, "a", 9, 1), TIDE_OK);
     assert_string_equal(kept(f, INT64_MIN, INT64_MAX), "1@10=1/a 2@9=1/a ");
+}
+
+static void test_exemplars__are_sorted_if_any_order_is_allowed(void **state)
+{
+    static const int64_t times_ms[] = {30, 40, 10, 20, 30, 10};
+    struct fixture *f = *state;
+
+    tide_exemplars_free(f->store);
+    assert_int_equal(tide_exemplars_new(5, &f->store), TIDE_OK);
+    for (size_t i = 0; i < sizeof(times_ms) / sizeof(*times_ms); i++) {
+        assert_int_equal(add_in(TIDE_EXEMPLARS_ANY_ORDER, f->store, 1, "a", times_ms[i], 1),
+                         TIDE_OK);
+        assert_int_equal(add(f->store, 2, "b", 5, 2), TIDE_OK);
+    }
+    assert_string_equal(kept(f, INT64_MIN, INT64_MAX),
+                        "1@10=1/a 1@20=1/a 1@30=1/a 1@40=1/a 2@5=2/b ");
+    /* The ring is full, and its first position has the oldest exemplar by now. */
+    assert_int_equal(add_in(TIDE_EXEMPLARS_ANY_ORDER, f->store, 1, "c", 15, 3), TIDE_OK);
+    assert_string_equal(kept(f, INT64_MIN, INT64_MAX),
+                        "1@15=3/c 1@20=1/a 1@30=1/a 1@40=1/a 2@5=2/b ");
 }
 
 static void test_exemplars__refuse_long_labels(void **state)
@@ -431,6 +457,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_exemplars__are_found_by_series_and_time),
         TEST(test_exemplars__refuse_what_is_not_newer),
+        TEST(test_exemplars__are_sorted_if_any_order_is_allowed),
         TEST(test_exemplars__refuse_long_labels),
         TEST(test_exemplars__are_deleted_by_series_and_time),
         TEST(test_exemplars__a_smaller_copy_has_the_newest_of_its_series),

@@ -85,6 +85,15 @@ static bool is_flushed(const struct applier *applier, const struct tenant *tenan
     return tide__ha_is_flushed(&tenant->tables[TABLE_HA], ref, replica, exemplar->exemplar.ts_ms);
 }
 
+/* A replay brings its newest period first, and clients write meanwhile. */
+static enum tide_exemplar_order order_of(const struct applier *applier,
+                                         const struct tide_push *push)
+{
+    if (applier->is_replayed)
+        return TIDE_EXEMPLARS_ANY_ORDER;
+    return push->has_rules_0_2 ? TIDE_EXEMPLARS_ASCENDING : TIDE_EXEMPLARS_STRICTLY_ASCENDING;
+}
+
 enum tide_err tide__exemplars_append(const struct applier *applier, struct tenant *tenant,
                                      const struct tide_push *push,
                                      struct tide_head_time_range range, uint32_t *rejected)
@@ -120,7 +129,7 @@ enum tide_err tide__exemplars_append(const struct applier *applier, struct tenan
             err = known;
         if (err == TIDE_OK &&
             (replica == 0 || !is_flushed(applier, tenant, replica, &push->exemplars[i])))
-            err = tide_exemplars_add(store, series, exemplar, push->has_rules_0_2);
+            err = tide_exemplars_add(store, series, exemplar, order_of(applier, push));
         if (err == TIDE_ERR_NO_MEMORY)
             known = err;
         else if (err != TIDE_OK)

@@ -11,6 +11,8 @@
 
 #define RING_MIN 64u
 #define NONE UINT32_MAX
+/* An exemplar that arrives out of order costs a step for each newer one of its series. */
+#define NEWER_MAX 4096u
 
 struct entry {
     struct tide__exemplar_series *series;
@@ -142,29 +144,60 @@ static enum tide_err insert(struct tide_exemplars *store, struct tide__exemplar_
     return TIDE_OK;
 }
 
+/* Moves the last exemplar of a series before the newer ones, as insertion sort does. The series
+ * keeps its positions in the ring, so these have its exemplars in ascending order again. */
+static void sort_last(struct tide_exemplars *store, const struct tide__exemplar_series *series)
+{
+    struct entry *entry = &store->ring[series->newest];
+
+    for (uint32_t left = series->exemplar_count - 1; left > 0; left--) {
+        struct entry *before = &store->ring[entry->older];
+        const struct entry moved = *entry, passed = *before;
+
+        TIDE_ASSERT(before->series == series);
+        if (passed.ts_ms <= moved.ts_ms)
+            break;
+        *entry = passed;
+        entry->older = moved.older;
+        *before = moved;
+        before->older = passed.older;
+        entry = before;
+    }
+}
+
 static enum tide_err add_locked(struct tide_exemplars *store, struct tide_labels labels,
                                 int64_t ts_ms, uint64_t bits, struct tide_slice packed,
-                                bool shares_time)
+                                enum tide_exemplar_order order)
 {
     struct tide__exemplar_series *series = tide__exemplar_series_find(&store->table, labels);
     const struct entry *last = series == NULL ? NULL : &store->ring[series->newest];
+    uint32_t newer = 0;
+    enum tide_err err;
 
-    if (last != NULL && ts_ms < last->ts_ms)
-        return TIDE_ERR_TOO_OLD;
+    while (last != NULL && ts_ms < last->ts_ms) {
+        if (order != TIDE_EXEMPLARS_ANY_ORDER || newer == NEWER_MAX)
+            return TIDE_ERR_TOO_OLD;
+        last = ++newer == series->exemplar_count ? NULL : &store->ring[last->older];
+    }
     if (last != NULL && ts_ms == last->ts_ms) {
         const struct tide_slice exists = {last->labels, last->labels_bytes};
 
         if (bits == last->bits && tide_slice_eq(exists, packed))
             return TIDE_OK;
-        if (!shares_time || !(bits == last->bits ? tide_slice_cmp(packed, exists) > 0
-                                                 : tide_value(bits) > tide_value(last->bits)))
+        if (order == TIDE_EXEMPLARS_STRICTLY_ASCENDING ||
+            !(bits == last->bits ? tide_slice_cmp(packed, exists) > 0
+                                 : tide_value(bits) > tide_value(last->bits)))
             return TIDE_ERR_DUPLICATE_TIMESTAMP;
     }
-    return insert(store, series, labels, ts_ms, bits, packed);
+    err = insert(store, series, labels, ts_ms, bits, packed);
+    if (err == TIDE_OK && newer > 0)
+        sort_last(store, series);
+    return err;
 }
 
 enum tide_err tide_exemplars_add(struct tide_exemplars *store, struct tide_labels series,
-                                 const struct tide_exemplar *exemplar, bool shares_time)
+                                 const struct tide_exemplar *exemplar,
+                                 enum tide_exemplar_order order)
 {
     struct tide_buf packed = {0};
     size_t bytes = 0;
@@ -179,7 +212,7 @@ enum tide_err tide_exemplars_add(struct tide_exemplars *store, struct tide_label
     if (err == TIDE_OK) {
         pthread_mutex_lock(&store->lock);
         err = add_locked(store, series, exemplar->ts_ms, exemplar->bits, tide_buf_view(&packed),
-                         shares_time);
+                         order);
         pthread_mutex_unlock(&store->lock);
     }
     tide_buf_deinit(&packed);
@@ -201,7 +234,8 @@ enum tide_err tide_exemplars_copy(const struct tide_exemplars *from,
         err = tide__exemplar_series_labels(entry->series, arena, &series);
         if (err == TIDE_OK && keeps(context, series))
             err = add_locked(to, series, entry->ts_ms, entry->bits,
-                             (struct tide_slice){entry->labels, entry->labels_bytes}, true);
+                             (struct tide_slice){entry->labels, entry->labels_bytes},
+                             TIDE_EXEMPLARS_ASCENDING);
     }
     tide_arena_free(arena);
     return err;
@@ -593,7 +627,8 @@ static enum tide_err restore_one(struct tide_exemplars *store, struct tide_reade
     if (err == TIDE_OK && pairs.rest.len > 0)
         err = TIDE_ERR_CORRUPT;
     if (err == TIDE_OK)
-        err = add_locked(store, series[number], (int64_t)ts, bits, packed, true);
+        err =
+            add_locked(store, series[number], (int64_t)ts, bits, packed, TIDE_EXEMPLARS_ASCENDING);
     return err == TIDE_OK || err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_CORRUPT;
 }
 

@@ -21,16 +21,24 @@ struct tide_exemplars;
 TIDE_CHECK_RESULT enum tide_err tide_exemplars_new(uint32_t count_max, struct tide_exemplars **out);
 void tide_exemplars_free(struct tide_exemplars *store); /* NULL is allowed. */
 
-/* Adds an exemplar to the series with these labels. Repeating the newest exemplar of the series has
- * no effect. With shares_time, exemplars may have one timestamp if they come in the order of their
- * values and then of their labels. The order keeps a retry from adding them again.
- * Errors: TIDE_ERR_TOO_OLD, the series has a newer exemplar; TIDE_ERR_DUPLICATE_TIMESTAMP, the
- * series has another exemplar with this timestamp; TIDE_ERR_TOO_LARGE, the labels are too long;
- * TIDE_ERR_NO_MEMORY. */
+/* In which order the timestamps of a series may arrive. */
+enum tide_exemplar_order {
+    TIDE_EXEMPLARS_STRICTLY_ASCENDING,
+    /* Exemplars may have one timestamp if they come in the order of their values and then of their
+     * labels. The order keeps a retry from adding them again. */
+    TIDE_EXEMPLARS_ASCENDING,
+    /* The same, and an exemplar is also inserted before up to 4,096 newer ones of its series. */
+    TIDE_EXEMPLARS_ANY_ORDER
+};
+
+/* Adds an exemplar to the series with these labels. Repeating the one before it has no effect.
+ * Errors: TIDE_ERR_TOO_OLD, the series has more newer exemplars than the order allows;
+ * TIDE_ERR_DUPLICATE_TIMESTAMP, the series has another exemplar with this timestamp;
+ * TIDE_ERR_TOO_LARGE, the labels are too long; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_exemplars_add(struct tide_exemplars *store,
                                                    struct tide_labels series,
                                                    const struct tide_exemplar *exemplar,
-                                                   bool shares_time);
+                                                   enum tide_exemplar_order order);
 /* Returns the time of the last exemplar that had to make room for a new one, or INT64_MIN.
  * Checkpoints and copies do not have it, so replicas may differ in it. */
 int64_t tide_exemplars_overwritten_ms(struct tide_exemplars *store);
