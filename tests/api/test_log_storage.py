@@ -2,6 +2,7 @@
 tests/cluster/test_log_storage.py has the same for a cluster."""
 import json
 import subprocess
+import tempfile
 import unittest
 
 import backups
@@ -130,6 +131,25 @@ limits:
         self.assertEqual(samples(tide), 1)
         admin(tide, "compact?wait=true")
         self.assertEqual(tide.get("/api/v1/status/blocks").json()["data"]["logLines"], 8)
+
+    def test_a_longer_retention_renews_the_cached_results_of_a_tenant_without_a_head(self):
+        def count():
+            query = {"query": 'sum(count_over_time({app="a"}[1m]))', "start": hour - 3600, "end": hour + 7200}
+            (series,) = logs.get(tide, "query_range", step=60, **query)["result"]
+            return sum(int(value) for _, value in series["values"])
+
+        hour = (NOW - 5 * DAY) // DAY * DAY  # Both lines are in one block.
+        source = self.start("shards: 1\n")
+        tide = self.start("shards: 1\nlogs: {retention: %ds}\n" % (NOW - hour - 3000))
+        send(source, {"a": [((hour + seconds) * logs.S, "line") for seconds in (30, 3570)]})
+        with tempfile.TemporaryDirectory() as place:
+            backups.run("backup", source, place)
+            backups.run("restore", tide, place, "--skip-expired")
+        tide.await_idle()
+        self.assertEqual([count() for _ in range(3)], [1] * 3)
+        self.configure(tide, "shards: 1\nlogs: {retention: 7d}\n")
+        tide.await_idle()
+        self.assertEqual(count(), 2)
 
     def test_logs_leave_the_disk_to_samples(self):
         tide = self.start("logs: {min_free_disk_space: 1000TiB}\n")

@@ -167,11 +167,8 @@ static enum tide_err settings_replace(struct tide_shard *shard,
     grace->reported = false;
     pthread_rwlock_wrlock(&state->lock);
     state->settings = *settings;
-    if (tide__selectors_hash(&before.selectors) != tide__selectors_hash(&settings->selectors))
-        atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
-    TIDE__EACH_HEAD (head, state) /* Their readers apply the retention exactly. */
-        if (tide__is_bulk(head->signal))
-            tide__state_head_invalidate(head, INT64_MIN, INT64_MAX);
+    /* Readers may now hide other items, also of tenants that have only blocks. */
+    atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     if (begins) {
         grace->previous = before;
         grace->active = true;
