@@ -200,6 +200,7 @@ class Settings(WithPrevious):
         with cluster:
             cluster.wait_settled()
             cluster.cli("set", "retention=2y")
+            self.assertIn("the value in the files is not known", cluster.cli("set", "retention=", check=False)[1])
             self.restart([node], True)
             status = cluster.wait_status(lambda status: status["overrides"])
             self.assertEqual([(one["key"], one["value"]) for one in status["overrides"]], [("retention", "2y")])

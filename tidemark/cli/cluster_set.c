@@ -104,20 +104,41 @@ static void print_changes(const struct tide_cluster_map *before,
     tide_buf_deinit(&new_settings);
 }
 
+/* An operator may expect such a value to outlast the rollout of other files. */
+static void print_declared(struct tide_slice changes, struct tide_slice declared)
+{
+    struct tide_setting setting;
+
+    while (tide_settings_next(&changes, &setting))
+        if (setting.value.len > 0 &&
+            tide_setting_values_equal(setting.value, tide_settings_get(declared, setting.key)))
+            printf("%.*s: this is no override, because the files have this value; it changes with "
+                   "them\n",
+                   TIDE_SLICE_ARGS(setting.key));
+}
+
 static enum tide_err change(struct tide_cluster_view *view, const struct tide_cluster_map *before,
                             const struct tide_cluster_command *command, int64_t timeout_ms,
                             struct tide_diag *diag)
 {
     struct tide_cluster_status after;
-    enum tide_err err = tide_cluster_command(view, command, timeout_ms, diag);
+    struct tide_buf declared = {0};
+    enum tide_err err = tide_cluster_map_declared(before, &declared);
 
+    /* The leader checks this, too, unless it runs 0.3.0. */
+    if (err == TIDE_OK || err == TIDE_ERR_NOT_FOUND)
+        err = tide_declaration_check_changes(tide_buf_view(&declared), command->settings, diag);
+    if (err == TIDE_OK)
+        err = tide_cluster_command(view, command, timeout_ms, diag);
     if (err == TIDE_OK)
         err = tide_cluster_status(view, timeout_ms, &after, diag);
-    if (err != TIDE_OK)
-        return err;
-    print_changes(before, after.map, command);
-    tide_cluster_status_deinit(&after);
-    return TIDE_OK;
+    if (err == TIDE_OK) {
+        print_changes(before, after.map, command);
+        print_declared(command->settings, tide_buf_view(&declared));
+        tide_cluster_status_deinit(&after);
+    }
+    tide_buf_deinit(&declared);
+    return err;
 }
 
 enum tide_err cluster_set(struct tide_cluster_view *view, char **args, int arg_count, bool force,

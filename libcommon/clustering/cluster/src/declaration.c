@@ -22,6 +22,21 @@ uint64_t tide_declaration_hash(struct tide_slice declaration)
     return hash == 0 ? 1 : hash;
 }
 
+enum tide_err tide_declaration_check_changes(struct tide_slice declared, struct tide_slice changes,
+                                             struct tide_diag *diag)
+{
+    struct tide_setting setting;
+
+    while (declared.len == 0 && tide_settings_next(&changes, &setting))
+        if (setting.value.len == 0)
+            return tide_diag_err(
+                diag, TIDE_ERR_INVALID,
+                "%.*s: the value in the files is not known until all ingesters are "
+                "upgraded and have the same file; wait for that, or give a value",
+                TIDE_SLICE_ARGS(setting.key));
+    return TIDE_OK;
+}
+
 void tide_cluster_map_effective(const struct tide_cluster_map *map, struct tide_buf *out)
 {
     tide_declaration_write(tide_buf_view(&map->settings), map->replication, out);

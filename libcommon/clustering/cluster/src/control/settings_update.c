@@ -67,29 +67,13 @@ static void write_patch(struct tide_slice changes, struct tide_slice declared, s
             tide_settings_patch_add(pair.key, pair.left.len > 0 ? pair.left : pair.right, out);
 }
 
-/* Refuses to drop an override while the declared value is unknown. The key would get its default,
- * which may be a shorter retention than the files have. */
-static enum tide_err check_drops_nothing(struct tide_slice changes, struct tide_diag *diag)
-{
-    struct tide_setting setting;
-
-    while (tide_settings_next(&changes, &setting))
-        if (setting.value.len == 0)
-            return tide_diag_err(
-                diag, TIDE_ERR_INVALID,
-                "%.*s: the value in the files is not known until all ingesters are "
-                "upgraded and have the same file; wait for that, or give a value",
-                TIDE_SLICE_ARGS(setting.key));
-    return TIDE_OK;
-}
-
 /* Applies a command to the effective settings of next. declared is empty if it is not known. */
 static enum tide_err apply_command(const struct tide_cluster_command *command,
                                    struct tide_slice declared, struct tide_cluster_map *next,
                                    struct tide_diag *diag)
 {
     struct tide_buf before = {0}, patch = {0}, after = {0};
-    enum tide_err err = declared.len == 0 ? check_drops_nothing(command->settings, diag) : TIDE_OK;
+    enum tide_err err = tide_declaration_check_changes(declared, command->settings, diag);
 
     if (err != TIDE_OK)
         return err;

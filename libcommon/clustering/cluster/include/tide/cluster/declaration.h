@@ -15,6 +15,12 @@
 void tide_declaration_write(struct tide_slice settings, uint32_t replication, struct tide_buf *out);
 /* Returns the hash by which ingesters compare their declarations. It is never 0. */
 uint64_t tide_declaration_hash(struct tide_slice declaration);
+/* Checks that the changes of a command drop no override while `declared` is empty, which means
+ * unknown. The key would get its default, which may be a shorter retention than the files have.
+ * Errors with diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err tide_declaration_check_changes(struct tide_slice declared,
+                                                               struct tide_slice changes,
+                                                               struct tide_diag *diag);
 
 /* Appends the effective settings of a map. */
 void tide_cluster_map_effective(const struct tide_cluster_map *map, struct tide_buf *out);
