@@ -205,9 +205,7 @@ void tide__state_head_remove(struct shard_state *state, struct head *head)
 
 void tide__state_prune(struct shard_state *state)
 {
-    /* Replicas with different limits have different exemplars, but must remove the same heads. Up
-     * to format level 8, exemplars without series and blocks have kept a head alive. */
-    const bool keeps_exemplars = !state->has_vacuums;
+    const bool keeps_exemplars = !state->settings.prunes_exemplars;
     bool keeps_metadata[TIDE_SIGNALS];
 
     /* One shard stores the metadata of a metric, although all its samples may be in others. So

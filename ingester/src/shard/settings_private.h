@@ -66,7 +66,9 @@ uint64_t tide__selectors_hash(const struct selector_table *table);
     X(bool, has_grace_for_parts, true, ZERO, 6)                                                    \
     /* A size times this number is the limit for all shards of a tenant together. It is 0 in */    \
     /* settings of format level 6, with which each shard enforces the part for its keys. */        \
-    X(uint32_t, size_factor, ingester->initial_count, ZERO, 7)
+    X(uint32_t, size_factor, ingester->initial_count, ZERO, 7)                                     \
+    /* Exemplars alone keep no head alive. Replicas with different limits have different ones. */  \
+    X(bool, prunes_exemplars, true, ZERO, 9)
 
 struct shard_settings {
 #define FIELD(type, name, desired, merged, level) type name;

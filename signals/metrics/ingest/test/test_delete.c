@@ -10,6 +10,7 @@
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/memory_budget.h"
 
 #include <stdio.h>
@@ -330,6 +331,42 @@ static void test_delete__a_tenant_that_comes_again_has_other_references(void **s
     request_deinit(&request);
 }
 
+/* Deletes the only sample of a tenant, but not its exemplar. Returns whether the head stays. */
+static bool exemplar_keeps_head(uint32_t format_level)
+{
+    struct store store;
+    struct request request;
+    struct outcome out;
+    uint32_t shard, ref;
+    bool stays;
+
+    store_init(&store);
+    store_open(&store);
+    tide_format_set(format_level);
+    store_reload(&store);
+    for (shard = 0; shard < STORE_SHARDS; shard++) /* As after a flush, at either level. */
+        assert_int_equal(tide__vacuum_propose(store.ingester->shards[shard]), TIDE_OK);
+    request_init(&request, &store, "a");
+    ref = request_series(&request, "x", 1, &shard);
+    tide_push_add_sample(&request.builders[shard], ref, 2000, 0);
+    tide_push_add_exemplar(&request.builders[shard], ref, &(struct tide_exemplar){.ts_ms = 1000});
+    request_send(&request, 2000, &out);
+    request_deinit(&request);
+    delete_matching(&store, "a", "1", 1500, INT64_MAX);
+    stays = tide__state_head_find(store.ingester->shards[shard]->state, TIDE_SIGNAL_METRICS,
+                                  TIDE_SLICE("a")) != NULL;
+    store_deinit(&store);
+    return stays;
+}
+
+/* Whether a replica still has an exemplar depends on its own limit. But 0.3.0 keeps such a head. */
+static void test_delete__an_exemplar_keeps_a_head_only_up_to_level_8(void **state)
+{
+    (void)state;
+    assert_true(exemplar_keeps_head(TIDE_FORMAT_0_4 - 1));
+    assert_false(exemplar_keeps_head(TIDE_FORMAT_0_4));
+}
+
 /* ---- The memory of deleted series ---- */
 
 #define CAPACITY_BYTES ((uint64_t)1 << 30)
@@ -409,6 +446,7 @@ int main(void)
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_delete__a_tenant_that_comes_again_has_other_references,
                                         store_setup, store_teardown),
+        cmocka_unit_test(test_delete__an_exemplar_keeps_a_head_only_up_to_level_8),
         cmocka_unit_test_setup_teardown(test_delete__a_large_index_is_compacted_once_there_is_room,
                                         store_setup, store_teardown),
     };
