@@ -17,6 +17,7 @@ import tiers
 import traces
 from clocks import PASSED_TIME, Clock
 from object_store import KEYS, Proxy, Server, change_answer, say
+from tail import Tail
 from tidemark import V2, Tidemark, histogram, v1_series, v2_request
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
 from traces import MS, Span
@@ -574,9 +575,9 @@ class Bucket(Case):
         self.addCleanup(self.proxy.close)
         self.store = "s3://blocks/" + self.id().rpartition(".")[2]
 
-    def start(self, more=RARELY, **options):
+    def start(self, more=RARELY, env=(), **options):
         s3 = "s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}" % self.proxy.port
-        return super().start(more + ", " + s3, env=dict(KEYS, no_proxy="*"), **options)
+        return super().start(more + ", " + s3, env=dict(env, **KEYS, no_proxy="*"), **options)
 
     def test_writes_go_on_while_it_is_away(self):
         node = self.start("archive_interval: 1s")
@@ -679,6 +680,7 @@ class Bucket(Case):
         self.assertEqual((counts(node), warnings(OLD_MS)), (ALL, []))
         self.assertIn(WARNING, warnings(NOW_MS + 5000)[0])
         self.expect_partial_traces(node, known_id=NOW_MS + 20000)
+        self.assertIn(WARNING.encode(), node.get("/api/v1/metadata", "a").body)
         self.proxy.always.clear()
         node.await_idle()
         self.assertEqual(warnings(NOW_MS + 5000), [])
@@ -689,9 +691,27 @@ class Bucket(Case):
         for path, trace_id, status in ("v2/traces", known_id, 200), ("v2/traces", 1, 200), ("traces", known_id, 503):
             reply = node.request("GET", "/tempo/api/%s/%032x" % (path, trace_id), headers=headers)
             self.assertEqual((reply.status, WARNING.encode() in reply.body), (status, True), reply)
+        (trace,) = node.get("/jaeger/api/traces/%032x" % known_id, "a").json()["data"]
+        self.assertEqual([WARNING in "".join(part["warnings"]) for part in (trace, trace["spans"][0])], [True] * 2)
         search = {"query.service_name": "none", "query.start_time_min": "2020-01-01T00:00:00Z"}
         reply = node.get("/jaeger/api/v3/traces", "a", **search, **{"query.start_time_max": "2200-01-01T00:00:00Z"})
         self.assertIn(WARNING.encode(), reply.body)
+
+    def test_a_tail_gets_lines_that_are_replayed_long_after_their_push(self):
+        clock = self.enterContext(contextlib.closing(Clock()))
+        self.settings = tiers.SETTINGS + "shards: 1\n"
+        node, now_ns = self.start(), time.time_ns()
+        for line in "early", "late", "last":
+            self.assertEqual(logs.push(node, [({"app": "a"}, [(now_ns, line)])], "a").status, 204)
+            node.await_idle()
+        node.kill()
+        self.proxy.always["GET"] = refuse("/store/wal/.*-0001$")
+        clock.move(300)
+        node = self.start(args=history.take_over(), env=clock.env)
+        with Tail(node, '{app="a"}', {"X-Scope-OrgID": "a"}) as tail:
+            tail.lines_until("early")
+            self.proxy.always.clear()
+            tail.lines_until("late")
 
     def test_deltas_and_exemplars_that_overtake_a_replay(self):
         def send(ms, delta):

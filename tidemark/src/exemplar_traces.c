@@ -66,6 +66,8 @@ enum tide_err exemplar_traces_list(void *context, struct tide_slice tenant, int6
         err = source.request(source.context, &request, &own,
                              (struct tide_response_sink){&listing, take}, diag);
     }
+    if (err == TIDE_OK && atomic_load(&own.is_incomplete))
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the WAL archive is still being replayed");
     tide_storage_free(storage);
     tide_cluster_source_free(cluster);
     return err;

@@ -558,7 +558,7 @@ static void log_outcome(struct replayer *replayer)
     if (outcome->has_overwrites)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "replayed points that have replaced others; if a leader changed in between, or a "
-                 "flush came during the replay, the earlier value may be back",
+                 "flush or a new value came during the replay, the earlier value may be back",
                  "shards=%u", outcome->shards);
     if (outcome->shards > outcome->unknown_shards)
         (void)tide_rfc3339_write(outcome->complete_ms, 1000, 0, time);

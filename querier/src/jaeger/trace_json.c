@@ -133,13 +133,15 @@ static void write_logs(struct response *response, const struct tide_span *span)
     tide_json_array_end(json);
 }
 
-static void write_warnings(struct tide_json *json, bool is_truncated)
+static void write_warnings(struct response *response, const struct tide_trace *trace)
 {
-    if (!is_truncated)
+    const char *why = tide__trace_why_partial(response->call, trace);
+
+    if (why == NULL)
         return;
-    tide_json_field_array(json, "warnings");
-    tide_json_str(json, TIDE__TRACE_TRUNCATED);
-    tide_json_array_end(json);
+    tide_json_field_array(&response->json, "warnings");
+    tide_json_str(&response->json, why);
+    tide_json_array_end(&response->json);
 }
 
 /* Jaeger's page needs distinct ids, so a server that shares that of its client gets another. */
@@ -174,7 +176,8 @@ static void write_span(struct response *response, const struct tide_trace *trace
     write_logs(response, span);
     tide_json_field_str(json, "processID", process);
     /* Jaeger's page shows the warnings of spans, and not those of the trace. */
-    write_warnings(json, trace->is_truncated && span == trace->spans);
+    if (span == trace->spans)
+        write_warnings(response, trace);
     tide_json_object_end(json);
     tide__response_flush(response);
 }
@@ -226,7 +229,7 @@ static void write_trace(struct response *response, const struct tide_trace *trac
         tide_json_object_end(json);
     }
     tide_json_object_end(json);
-    write_warnings(json, trace->is_truncated);
+    write_warnings(response, trace);
     tide_json_object_end(json);
     tide_mem_free(spans);
 }

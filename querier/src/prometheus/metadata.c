@@ -61,7 +61,8 @@ void tide__handle_metadata(void *context, struct tide_http_exchange *x)
 {
     struct call call;
     struct list list = {.call = &call, .item_bytes = sizeof(struct tide_metadata)};
-    struct tide_source_request source_request = {.kind = TIDE_REQUEST_METADATA};
+    struct tide_source_request source_request = {
+        .kind = TIDE_REQUEST_METADATA, .select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
     uint64_t limit, per_metric;
     enum tide_err err;
 

@@ -8,18 +8,11 @@
 /* The fields of TraceByIDResponse, and its PartialStatus. */
 enum { FIELD_TRACE = 1, FIELD_STATUS = 3, FIELD_MESSAGE = 4, STATUS_PARTIAL = 1 };
 
-/* Returns why the response may lack spans, or NULL. The trace may be NULL, here and below. */
-static const char *why_partial(const struct call *call, const struct tide_trace *trace)
-{
-    if (trace != NULL && trace->is_truncated)
-        return TIDE__TRACE_TRUNCATED;
-    return atomic_load(&call->limits.is_incomplete) ? TIDE__STILL_REPLAYING : NULL;
-}
-
+/* The trace may be NULL. */
 static void respond_protobuf(struct call *call, const struct tide_trace *trace, bool is_v2)
 {
     struct response response = {.call = call, .content_type = PROTOBUF_TYPE};
-    const char *why = why_partial(call, trace);
+    const char *why = tide__trace_why_partial(call, trace);
 
     if (trace != NULL)
         tide__otlp_write(&response, is_v2 ? TIDE__OTLP_PROTOBUF_V2 : TIDE__OTLP_PROTOBUF, trace);
@@ -36,7 +29,7 @@ static void respond_json(struct call *call, const struct tide_trace *trace, bool
 {
     struct response response;
     struct tide_json *json = &response.json;
-    const char *why = why_partial(call, trace);
+    const char *why = tide__trace_why_partial(call, trace);
 
     tide__response_begin_bare(&response, call);
     if (is_v2)
@@ -57,7 +50,7 @@ static enum tide_err respond(struct call *call, struct tide_traces_result *resul
     const struct tide_trace *trace = result->trace_count > 0 ? result->traces : NULL;
     const bool is_protobuf =
         tide_slice_find(tide_http_header(call->x, "Accept"), TIDE_SLICE(PROTOBUF_TYPE)) != SIZE_MAX;
-    const char *why = why_partial(call, trace);
+    const char *why = tide__trace_why_partial(call, trace);
     enum tide_err err = TIDE_OK;
 
     if (!is_v2 && trace != NULL && trace->is_truncated) /* The response could not say so. */

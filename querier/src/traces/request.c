@@ -175,6 +175,13 @@ enum tide_err tide__traces_get(struct call *call, struct tide_traces_result **ou
     return err != TIDE_OK ? err : tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND, "trace not found");
 }
 
+const char *tide__trace_why_partial(const struct call *call, const struct tide_trace *trace)
+{
+    if (trace != NULL && trace->is_truncated)
+        return TIDE__TRACE_TRUNCATED;
+    return atomic_load(&call->limits.is_incomplete) ? TIDE__STILL_REPLAYING : NULL;
+}
+
 void tide__traces_response_end(struct response *response, const struct tide_traces_result *result)
 {
     /* A truncated trace may also be missing from a search, for the spans that it has lost. */

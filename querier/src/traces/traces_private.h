@@ -55,6 +55,8 @@ TIDE_CHECK_RESULT enum tide_err tide__traces_limit(struct call *call, const char
 TIDE_CHECK_RESULT enum tide_err tide__traces_durations(struct call *call, const char *min_name,
                                                        const char *max_name, int64_t *min_ns,
                                                        int64_t *max_ns);
+/* Returns why a trace may lack spans, or NULL. trace is NULL if none was found. */
+const char *tide__trace_why_partial(const struct call *call, const struct tide_trace *trace);
 /* Ends a JSON response, with a warning if traces were truncated. */
 void tide__traces_response_end(struct response *response, const struct tide_traces_result *result);
 /* Appends a regular expression that matches just this text. */

@@ -115,7 +115,9 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     if (is_retry(applier, apply->push))
         apply->result.duplicate_count = (uint32_t)push->items;
     record->sequence = by_clock > head->last_sequence ? by_clock : head->last_sequence + 1;
-    record->received_ms = now_ms < clock_ms + REPLAY_MS ? now_ms : clock_ms + REPLAY_MS;
+    /* What comes from the WAL archive is new to a tail, however late it is. */
+    record->received_ms =
+        apply->is_replayed || now_ms < clock_ms + REPLAY_MS ? now_ms : clock_ms + REPLAY_MS;
     return tide__push_head_append(head, record, bounds.sealed_ms != INT64_MIN);
 }
 
