@@ -294,6 +294,15 @@ static enum tide_err handle_kv_list(struct request_call *call)
 {
     const Shard__Request *request = call->request;
 
+    if (request->confirms_leader && !request->allows_stale) {
+        struct shard_state *state;
+        const enum tide_err err =
+            tide__confirmed_state(call->ingester, request->shard, &state, call->diag);
+
+        if (err != TIDE_OK)
+            return err;
+        tide__state_unref(state);
+    }
     return tide_ingester_kv_list(call->ingester, request->shard, tide_proto_slice(request->prefix),
                                  tide_proto_slice(request->after), request->allows_stale,
                                  call->arena, &call->response->kv_entries,

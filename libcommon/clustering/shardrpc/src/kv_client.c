@@ -98,6 +98,8 @@ enum tide_err tide__kv_scan(struct tide__kv_target target, struct tide_slice key
     shard__request__init(&request);
     request.ask = SHARD__REQUEST__METHOD__KV_LIST;
     request.prefix = tide_proto_bytes(key);
+    /* Otherwise a deposed leader would return stale entries without the warning. */
+    request.confirms_leader = target.client->allows_stale;
     do { /* Some megabytes at a time. A key comes before all others that begin with it. */
         struct tide_arena *arena = tide_arena_new(0);
         Shard__Response *response = NULL;
