@@ -277,7 +277,7 @@ class FilesAreTheSource(unittest.TestCase):
         self.until("limits.max_tenants", "77", "file")
         self.assertIn("override: retention=3y (the files have 2y)", self.cluster.cli("status", check=False)[1])
         self.assertEqual(self.cluster.cli("set", "retention=")[1], "retention: 3y -> 2y\n")
-        self.assertIn("this is no override", self.cluster.cli("set", "retention=2y")[1])
+        self.assertIn("this is no override", self.cluster.cli("set", "retention=730d")[1])
         self.assertEqual(self.cluster.status()["overrides"], [])
 
     def test_4_another_store_waits_for_a_confirmation(self):

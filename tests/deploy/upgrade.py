@@ -200,7 +200,6 @@ class Settings(WithPrevious):
         with cluster:
             cluster.wait_settled()
             cluster.cli("set", "retention=2y")
-            self.assertIn("the value in the files is not known", cluster.cli("set", "retention=", check=False)[1])
             self.restart([node], True)
             status = cluster.wait_status(lambda status: status["overrides"])
             self.assertEqual([(one["key"], one["value"]) for one in status["overrides"]], [("retention", "2y")])
@@ -209,6 +208,8 @@ class Settings(WithPrevious):
             self.assertEqual(node.request("POST", "/-/reload").status, 200)
             wait_until(lambda: "limits.max_tenants=77\n" in cluster.cli("set")[1])
             self.assertIn("\nretention=2y\n", cluster.cli("set")[1])
+            self.restart([node], False)  # That version would give the key its default.
+            self.assertIn("the value in the files is not known", cluster.cli("set", "retention=", check=False)[1])
 
 
 class Manifests(WithPrevious):

@@ -1,11 +1,14 @@
 #include "cluster_set.h"
 
 #include "tide/admin/cluster_status.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/cluster/declaration.h"
 #include "tide/codec/json.h"
 #include "tide/config/config.h"
+
+#include "cluster.pb-c.h"
 
 #include <stdio.h>
 
@@ -105,36 +108,56 @@ static void print_changes(const struct tide_cluster_map *before,
 }
 
 /* An operator may expect such a value to outlast the rollout of other files. */
-static void print_declared(struct tide_slice changes, struct tide_slice declared)
+static void print_declared(struct tide_slice changes, const struct tide_cluster_map *after,
+                           struct tide_slice declared)
 {
     struct tide_setting setting;
 
     while (tide_settings_next(&changes, &setting))
         if (setting.value.len > 0 &&
-            tide_setting_values_equal(setting.value, tide_settings_get(declared, setting.key)))
+            tide_setting_values_equal(
+                tide_settings_get(tide_buf_view(&after->settings), setting.key),
+                tide_settings_get(declared, setting.key)))
             printf("%.*s: this is no override, because the files have this value; it changes with "
                    "them\n",
                    TIDE_SLICE_ARGS(setting.key));
 }
 
-static enum tide_err change(struct tide_cluster_view *view, const struct tide_cluster_map *before,
+/* Appends the declared settings, unless a leader may not know them: 0.3.0 would give a key its
+ * default in place of the declared value. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err declared_for_all(const struct tide_cluster_status *status,
+                                      struct tide_buf *out)
+{
+    enum tide_err err;
+
+    for (size_t i = 0; i < status->known->n_processes; i++) {
+        const Cluster__Process *process = status->known->processes[i];
+
+        if (process->level < TIDE_FORMAT_0_4 && strstr(process->roles, "ingester") != NULL)
+            return TIDE_OK;
+    }
+    err = tide_cluster_map_declared(status->map, out);
+    return err == TIDE_ERR_NOT_FOUND ? TIDE_OK : err;
+}
+
+static enum tide_err change(struct tide_cluster_view *view,
+                            const struct tide_cluster_status *before,
                             const struct tide_cluster_command *command, int64_t timeout_ms,
                             struct tide_diag *diag)
 {
     struct tide_cluster_status after;
     struct tide_buf declared = {0};
-    enum tide_err err = tide_cluster_map_declared(before, &declared);
+    enum tide_err err = declared_for_all(before, &declared);
 
-    /* The leader checks this, too, unless it runs 0.3.0. */
-    if (err == TIDE_OK || err == TIDE_ERR_NOT_FOUND)
+    if (err == TIDE_OK)
         err = tide_declaration_check_changes(tide_buf_view(&declared), command->settings, diag);
     if (err == TIDE_OK)
         err = tide_cluster_command(view, command, timeout_ms, diag);
     if (err == TIDE_OK)
         err = tide_cluster_status(view, timeout_ms, &after, diag);
     if (err == TIDE_OK) {
-        print_changes(before, after.map, command);
-        print_declared(command->settings, tide_buf_view(&declared));
+        print_changes(before->map, after.map, command);
+        print_declared(command->settings, after.map, tide_buf_view(&declared));
         tide_cluster_status_deinit(&after);
     }
     tide_buf_deinit(&declared);
@@ -160,7 +183,7 @@ enum tide_err cluster_set(struct tide_cluster_view *view, char **args, int arg_c
     else
         err = take_arguments(args, arg_count, &command, lines, &changes, diag);
     if (err == TIDE_OK && arg_count > 0)
-        err = change(view, before.map, &command, timeout_ms, diag);
+        err = change(view, &before, &command, timeout_ms, diag);
     tide_mem_free(lines);
     tide_buf_deinit(&changes);
     tide_cluster_status_deinit(&before);
