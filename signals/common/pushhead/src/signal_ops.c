@@ -18,6 +18,9 @@
 #define RECENT_RECORDS 256u
 /* A push that is applied later than this after it was sent is being replayed. */
 #define REPLAY_MS 60000
+/* The same for a push from the WAL archive, behind which a reader always lags. With more, a tail
+ * would repeat more lines when a new leader begins the replay again. */
+#define ARCHIVE_REPLAY_MS 600000
 /* Most deletions that wait in a head for its flush. Each query reads them. */
 #define TOMBSTONES_MAX 2500u
 
@@ -99,6 +102,7 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
                                                              : push->clock_ms;
     const uint64_t by_clock = (uint64_t)clock_ms << SEQUENCE_SHIFT;
     const int64_t now_ms = tide_clock_wall_ms();
+    const int64_t late_ms = apply->is_replayed ? ARCHIVE_REPLAY_MS : REPLAY_MS;
     const struct tide_push_bounds bounds =
         tide_shard_bounds(applier->shard, applier->format->signal, push->tenant, clock_ms);
     struct tide_push_head *head = to;
@@ -115,9 +119,7 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     if (is_retry(applier, apply->push))
         apply->result.duplicate_count = (uint32_t)push->items;
     record->sequence = by_clock > head->last_sequence ? by_clock : head->last_sequence + 1;
-    /* What comes from the WAL archive is new to a tail, however late it is. */
-    record->received_ms =
-        apply->is_replayed || now_ms < clock_ms + REPLAY_MS ? now_ms : clock_ms + REPLAY_MS;
+    record->received_ms = now_ms < clock_ms + late_ms ? now_ms : clock_ms + late_ms;
     return tide__push_head_append(head, record, bounds.sealed_ms != INT64_MIN);
 }
 
