@@ -27,6 +27,7 @@ NONE = (0, 0, 0)
 QUIET = "self_scrape: {interval: 0s}\n"
 # With this interval, only await_idle() makes a segment, so a test knows what each one has.
 RARELY = "archive_interval: 1h"
+EARLIER_MS = NOW_MS - 800000  # This is before the periods that a replay brings first.
 BACKLOG_BYTES_MAX, METRICS, TEXT_BYTES = 64 * 2**20, 1000, 1000
 UNDELETE = "blocks/undelete?cause=deletion&within=1h"
 WARNING = "still being replayed from the WAL archive"
@@ -48,12 +49,22 @@ def values(node, query, ms, tenant="a"):
     return [value for series in node.query(query, ms / 1000, tenant) for _, value in series["values"]]
 
 
-def send_delta(node, ms, value):
+def post_delta(node, ms, value):
     point = {"timeUnixNano": str(ms * MS), "asInt": value}
     metric = {"name": "sales", "sum": {"aggregationTemporality": 1, "isMonotonic": True, "dataPoints": [point]}}
     body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]}).encode()
-    reply = answered(lambda: logs.post(node, "/v1/metrics", body, "application/json", tenant="a"))
+    return logs.post(node, "/v1/metrics", body, "application/json", tenant="a")
+
+
+def send_delta(node, ms, value):
+    reply = answered(lambda: post_delta(node, ms, value))
     assert reply.status == 200, reply
+
+
+def send_exemplar(node, ms, value):
+    series = {"__name__": "c_total"}, [(ms, 1.0)], [({"trace_id": "abc"}, float(value), ms)], None
+    reply = node.write(v2_request([series]), V2, tenant="a")
+    assert reply.status == 204, reply
 
 
 def delete_lines_twice(node, before_undelete=lambda: None):
@@ -713,27 +724,48 @@ class Bucket(Case):
             self.proxy.always.clear()
             tail.lines_until("late")
 
-    def test_deltas_and_exemplars_that_overtake_a_replay(self):
-        def send(ms, delta):
-            send_delta(node, ms, delta)
-            series = {"__name__": "c_total"}, [(ms, 1.0)], [({"trace_id": "abc"}, float(delta), ms)], None
-            self.assertEqual(node.write(v2_request([series]), V2, tenant="a").status, 204)
-
+    def overtake_a_replay(self, silent_s):
+        """Writes three deltas and exemplars. Returns the successor of that process, whose replay is stuck after the first.
+        The archive goes on for silent_s after these."""
+        clock = self.enterContext(contextlib.closing(Clock()))
         self.settings = tiers.SETTINGS + "shards: 1\notlp: {delta: cumulative}\n"
-        node = self.start()
+        clock.move(-silent_s)  # The bucket allows a skew of 15 minutes.
+        node = self.start(env=clock.env)
         for step, delta in enumerate((1000, 500, 200)):
-            send(NOW_MS + step * 5000, delta)
+            send_delta(node, EARLIER_MS + step * 5000, delta)
+            send_exemplar(node, EARLIER_MS + step * 5000, delta)
             node.await_idle()
         node.kill()
-        self.proxy.always["GET"] = refuse("/store/wal/.*-0001$")
+        (stuck,) = {put.path for put in self.proxy.seen("PUT") if re.search("/store/wal/.*-0001$", put.path)}
+        if silent_s:
+            node = self.start(data_dir=node.data_dir)
+            write(node, NOW_MS)
+            node.await_idle()
+            node.kill()
+        self.proxy.always["GET"] = refuse(stuck + "$")
         node = self.start(args=history.take_over())
-        wait_until(lambda: values(node, "sales_total[1m]", NOW_MS + 20000) == ["1000"])
-        send(NOW_MS + 20000, 5)
+        wait_until(lambda: values(node, "sales_total[1m]", EARLIER_MS + 20000) == ["1000"])
+        return node
+
+    def finish_replay(self, node):
         self.proxy.always.clear()
         node.await_idle()
-        self.assertEqual(values(node, "sales_total[1m]", NOW_MS + 20000), ["1000", "1500", "1700", "5"])
+
+    def test_a_delta_waits_for_the_newest_sums_and_an_exemplar_hides_no_older_ones(self):
+        node = self.overtake_a_replay(silent_s=0)
+        self.assertEqual(post_delta(node, EARLIER_MS + 20000, 5).status, 503)
+        send_exemplar(node, EARLIER_MS + 20000, 5)
+        self.finish_replay(node)
+        send_delta(node, EARLIER_MS + 20000, 5)
+        self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "1500", "1700", "1705"])
         (found,) = node.get("/api/v1/query_exemplars", "a", query="c_total").json()["data"]
         self.assertEqual([exemplar["value"] for exemplar in found["exemplars"]], ["1000", "500", "200", "5"])
+
+    def test_a_delta_does_not_go_on_from_a_sum_that_may_be_outdated(self):
+        node = self.overtake_a_replay(silent_s=800)
+        send_delta(node, EARLIER_MS + 20000, 5)
+        self.finish_replay(node)
+        self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "1500", "1700", "5"])
 
     def test_a_migration_waits_for_a_replay_from_the_previous_store(self):
         node = self.start()

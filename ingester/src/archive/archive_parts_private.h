@@ -118,6 +118,7 @@ struct target {
     struct coverage coverage;
     uint64_t floor_index, deleted_index;
     struct time_range incomplete[TIDE_SIGNALS];
+    bool has_recent;
     struct tide_arena *arena; /* Holds the tombstones. */
     struct tide_tombstone *tombstones;
     size_t tombstone_count;
@@ -153,7 +154,7 @@ void tide__target_forget_unlisted(struct target *target, const struct archive_li
 /* Logs a message archive.Progress in its shard. Errors: those of the log. */
 TIDE_CHECK_RESULT enum tide_err
 tide__target_report(struct tide_ingester *ingester, const struct target *target,
-                    const struct time_range incomplete[TIDE_SIGNALS], bool is_done,
+                    const struct time_range incomplete[TIDE_SIGNALS], bool has_recent, bool is_done,
                     uint64_t index_end);
 
 /* ---- reader.c ---- */

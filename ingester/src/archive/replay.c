@@ -278,17 +278,22 @@ static bool is_pending(const struct replayer *replayer, const struct period *per
     return false;
 }
 
+static bool is_recent(const struct archive_listing *listing, const struct period *period)
+{
+    return period->summary != NULL &&
+           period->summary->taken_ms >=
+               tide_max_i64(tide__listing_newest_ms(listing), 0) - RECENT_MS;
+}
+
 /* Returns the period that is replayed next, or NULL. */
 static const struct period *choose_period(const struct replayer *replayer, uint8_t signals)
 {
     const struct archive_listing *listing = &replayer->listing;
-    const int64_t newest_ms = tide_max_i64(tide__listing_newest_ms(listing), 0);
 
     for (size_t i = listing->count; i-- > 0;) {
         const struct period *period = &listing->periods[i];
 
-        if (period->summary != NULL && period->summary->taken_ms >= newest_ms - RECENT_MS &&
-            is_pending(replayer, period, signals, true))
+        if (is_recent(listing, period) && is_pending(replayer, period, signals, true))
             return period;
     }
     for (size_t i = 0; i < listing->count; i++)
@@ -484,6 +489,16 @@ static bool find_incomplete(const struct replayer *replayer, const struct target
     return lacks_some;
 }
 
+/* Returns whether a target has all samples of the periods that come first. */
+static bool has_recent_samples(const struct archive_listing *listing, const struct target *target)
+{
+    for (size_t i = 0; i < listing->count; i++)
+        if (is_recent(listing, &listing->periods[i]) &&
+            lacking(target, &listing->periods[i], 1u << TIDE_SIGNAL_METRICS) != 0)
+            return false;
+    return true;
+}
+
 /* Begins the periods again that were replayed ahead of others, if their order matters. */
 static void restore_order(struct target *target)
 {
@@ -573,18 +588,20 @@ static void log_outcome(struct replayer *replayer)
 static enum tide_err report(struct replayer *replayer, struct target *target, bool *lacks_some)
 {
     struct time_range incomplete[TIDE_SIGNALS];
-    bool is_done;
+    bool has_recent, is_done;
     enum tide_err err;
 
     if (!find_incomplete(replayer, target, incomplete))
         restore_order(target);
     *lacks_some = find_incomplete(replayer, target, incomplete);
     is_done = !*lacks_some && !target->is_reader;
-    if (!is_done && memcmp(incomplete, target->incomplete, sizeof(incomplete)) == 0)
+    has_recent = has_recent_samples(&replayer->listing, target);
+    if (!is_done && has_recent == target->has_recent &&
+        memcmp(incomplete, target->incomplete, sizeof(incomplete)) == 0)
         return TIDE_OK;
     err = is_done ? tide__listing_find_losses(&replayer->listing, NULL) : TIDE_OK;
     if (err == TIDE_OK)
-        err = tide__target_report(replayer->ingester, target, incomplete, is_done,
+        err = tide__target_report(replayer->ingester, target, incomplete, has_recent, is_done,
                                   is_done ? index_end(&replayer->listing, target) : 0);
     if (err == TIDE_OK && is_done)
         note_outcome(replayer, target);

@@ -42,6 +42,7 @@ static void copy_state(void *context, const struct shard_state *state)
     target->floor_index = state->marked.archive_floor;
     target->deleted_index = state->archive.deleted_index;
     memcpy(target->incomplete, state->archive.incomplete, sizeof(target->incomplete));
+    target->has_recent = state->archive.has_recent;
     target->tombstones = tide_arena_new_array(
         target->arena, state->blocks.tombstone_count + state->marked.tombstone_count + 1,
         sizeof(*target->tombstones));
@@ -207,8 +208,8 @@ void tide__target_forget_unlisted(struct target *target, const struct archive_li
 }
 
 enum tide_err tide__target_report(struct tide_ingester *ingester, const struct target *target,
-                                  const struct time_range incomplete[TIDE_SIGNALS], bool is_done,
-                                  uint64_t index_end)
+                                  const struct time_range incomplete[TIDE_SIGNALS], bool has_recent,
+                                  bool is_done, uint64_t index_end)
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
     Archive__Progress progress = ARCHIVE__PROGRESS__INIT;
@@ -217,6 +218,7 @@ enum tide_err tide__target_report(struct tide_ingester *ingester, const struct t
     progress.replay = target->replay;
     progress.n_incomplete = TIDE_SIGNALS;
     progress.incomplete = tide__time_ranges_to_messages(incomplete, &room);
+    progress.has_recent = has_recent;
     progress.is_done = is_done;
     progress.index_end = index_end;
     change.what_case = ARCHIVE__CHANGE__WHAT_PROGRESS;

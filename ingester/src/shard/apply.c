@@ -32,6 +32,13 @@ int64_t tide__backfill_before(const struct tide_ingester *ingester,
     return clock_ms < INT64_MIN + age_ms ? INT64_MIN : clock_ms - age_ms;
 }
 
+static int64_t unreplayed_ms(const struct archive_state *archive, enum tide_signal_id signal)
+{
+    const int64_t max_ms = archive->incomplete[signal].max_ms;
+
+    return max_ms == INT64_MIN || archive->has_recent ? max_ms : INT64_MAX;
+}
+
 struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
                                           enum tide_signal_id signal, struct tide_slice tenant,
                                           int64_t clock_ms)
@@ -46,7 +53,7 @@ struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
             tide__backfill_before(shard->ingester, tide__signal(shard->ingester, signal), clock_ms),
         .sealed_ms = tide__sealed_before(state, signal),
         .defer_is_full = tide__defer_is_full(state),
-        .unreplayed_ms = state->archive.incomplete[signal].max_ms,
+        .unreplayed_ms = unreplayed_ms(&state->archive, signal),
         .vacuums = state->has_vacuums};
 }
 

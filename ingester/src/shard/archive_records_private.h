@@ -98,6 +98,7 @@ struct archive_state {
     uint64_t replay;
     uint64_t replayed_index;                    /* Nor do those that began before this index. */
     struct time_range incomplete[TIDE_SIGNALS]; /* The heads may lack items of these times. */
+    bool has_recent; /* A replay has brought the newest periods already. */
     /* The heads have replayed items, and lack those that the tombstones up to this index delete. 0:
      * the shard is no reader's, and has not been one since its last replay. */
     uint64_t deleted_index;

@@ -131,6 +131,7 @@ void tide__archive_begin_replay(struct shard_state *state, bool is_reader)
     /* What is left was accepted during an attach, and so after all that the manifest has. */
     tide__backlog_renumber(state, 0, state->blocks.last);
     incomplete_set_all(&state->archive, TIDE__TIMES_ALL);
+    state->archive.has_recent = false;
     if (!is_reader)
         state->archive.replay = state->next_index;
 }
@@ -148,6 +149,7 @@ static enum tide_err apply_progress(struct tide_shard *shard, const Archive__Pro
         return TIDE_OK;
     pthread_rwlock_wrlock(&state->lock);
     incomplete_set_from_messages(archive, progress->incomplete, progress->n_incomplete);
+    archive->has_recent = progress->has_recent;
     if (progress->is_done) {
         /* The lost installation may have been ahead of its last manifest. Later flushes and
          * deletions must come after all of its records. */
@@ -247,6 +249,7 @@ void tide__archive_state_write(struct shard_state *state, struct tide_buf *out)
     message.n_backlogs = message.n_incomplete = TIDE_SIGNALS;
     message.backlogs = backlog_list;
     message.incomplete = tide__time_ranges_to_messages(archive->incomplete, &incomplete);
+    message.has_recent = archive->has_recent;
     message.replay = archive->replay;
     message.replayed_index = archive->replayed_index;
     message.deleted_index = archive->deleted_index;
@@ -274,6 +277,7 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
     }
     archive->coverage = tide__coverage_from_message(message->coverage);
     state->marked.archive_floor = message->coverage->floor_index;
+    archive->has_recent = message->has_recent;
     archive->replay = message->replay;
     archive->replayed_index = message->replayed_index;
     archive->deleted_index = message->deleted_index;

@@ -42,7 +42,7 @@ struct tide_push_bounds {
     int64_t sealed_ms;
     bool defer_is_full; /* Reject a push with such items with TIDE_ERR_OVERLOADED. */
     /* The WAL archive may have items up to this time that the head lacks. INT64_MIN: it has none.
-     */
+     * INT64_MAX: its newest items are among them, so no series is known to be current. */
     int64_t unreplayed_ms;
     bool vacuums; /* The value that tide_flush_commit.vacuums will have. */
 };

@@ -392,8 +392,9 @@ static enum tide_err add(struct adding *a, const struct group *group, enum tide_
         if (*why == TIDE_OK || !a->has_groups || !can_follow(deltas, group, last.ts_ms))
             return TIDE_OK;
     }
-    /* A replay may still bring a newer and larger sum. After that one, a small delta is a harmless
-     * reset, but a sum that has gone on from an older one would count as a whole again. */
+    /* The series was silent in the newest periods of a replay, whose older ones may still bring a
+     * larger sum. After that one, a small delta is a harmless reset, but a sum that has gone on
+     * from an earlier one would count as a whole again. */
     if (last.is_there && last.ts_ms < a->applier->bounds.unreplayed_ms)
         last.has_value = false;
     err = make_group_sum(last, group, &a->sum);
