@@ -343,7 +343,8 @@ struct response cluster_request(struct sim_machine *machine, const struct reques
             tide_buf_add(request->into, text, in.len - 1 - (size_t)(text - (const char *)in.ptr));
         }
         response.status = atoi((const char *)in.ptr + strlen("HTTP/1.0 "));
-        response.is_incomplete = strstr((const char *)in.ptr, "still being replayed") != NULL;
+        response.is_incomplete =
+            tide_slice_find(tide_buf_view(&in), TIDE_SLICE("still being replayed")) != SIZE_MAX;
         response.json = json_loads(text, JSON_DECODE_INT_AS_REAL, NULL);
         snprintf(response.text, sizeof(response.text), "%.*s", (int)strcspn(text, "\n"), text);
     }
