@@ -492,10 +492,14 @@ static bool find_incomplete(const struct replayer *replayer, const struct target
 /* Returns whether a target has all samples of the periods that come first. */
 static bool has_recent_samples(const struct archive_listing *listing, const struct target *target)
 {
-    for (size_t i = 0; i < listing->count; i++)
-        if (is_recent(listing, &listing->periods[i]) &&
-            lacking(target, &listing->periods[i], 1u << TIDE_SIGNAL_METRICS) != 0)
+    for (size_t i = 0; i < listing->count; i++) {
+        const struct period *period = &listing->periods[i];
+        const uint8_t signals =
+            tide__target_signals(target, period, NULL) & 1u << TIDE_SIGNAL_METRICS;
+
+        if (is_recent(listing, period) && tide__target_lacks_period(target, period, signals) != 0)
             return false;
+    }
     return true;
 }
 
