@@ -704,9 +704,9 @@ static void split_all_away(void *context, void *head)
 {
     (void)context;
     assert_int_equal(tide_metrics_signal.heads->split(head, 0, true), TIDE_OK);
-    assert_false(tide_metrics_signal.heads->is_empty(head, false));
+    assert_false(tide_metrics_signal.heads->is_empty(head, false, true));
     assert_int_equal(tide_metrics_signal.heads->split(head, 0, false), TIDE_OK);
-    assert_true(tide_metrics_signal.heads->is_empty(head, false));
+    assert_true(tide_metrics_signal.heads->is_empty(head, false, true));
 }
 
 static void test_idle__evicted_sums_follow_a_split(void **state)
