@@ -156,6 +156,8 @@ static enum tide_err settings_replace(struct tide_shard *shard,
                          (lowers_a_size(state, previous, settings) ||
                           find_at_risk(shard, previous, settings, false) > 0);
     const bool begins = deletes && !grace->active, ends = !deletes && grace->active;
+    /* Each reload proposes the settings, also if they are the same. */
+    const bool changes = !tide__shard_settings_equal(&before, settings);
     enum tide_err err;
 
     /* Each further shortening gets its whole hour. Other changes, such as of limits, do not prolong
@@ -167,8 +169,8 @@ static enum tide_err settings_replace(struct tide_shard *shard,
     grace->reported = false;
     pthread_rwlock_wrlock(&state->lock);
     state->settings = *settings;
-    /* Readers may now hide other items, also of tenants that have only blocks. */
-    atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
+    if (changes) /* Readers may now hide other items, also of tenants that have only blocks. */
+        atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     if (begins) {
         grace->previous = before;
         grace->active = true;

@@ -400,6 +400,20 @@ void tide__shard_settings_write_for(const struct shard_settings *settings, uint3
     tide_arena_free(arena);
 }
 
+bool tide__shard_settings_equal(const struct shard_settings *a, const struct shard_settings *b)
+{
+    struct tide_buf of_a = {0}, of_b = {0};
+    bool equal;
+
+    tide__shard_settings_write(a, 1, &of_a);
+    tide__shard_settings_write(b, 1, &of_b);
+    equal =
+        !of_a.failed && !of_b.failed && tide_slice_eq(tide_buf_view(&of_a), tide_buf_view(&of_b));
+    tide_buf_deinit(&of_a);
+    tide_buf_deinit(&of_b);
+    return equal;
+}
+
 static enum tide_err retention_from_message(const Store__Retention *message,
                                             struct tide_retention *out)
 {

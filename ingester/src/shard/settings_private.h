@@ -147,6 +147,8 @@ void tide__shard_settings_write(const struct shard_settings *settings, uint32_t 
 /* Does the same, but leaves out the settings and limits that are newer than a format level. */
 void tide__shard_settings_write_for(const struct shard_settings *settings, uint32_t shards,
                                     uint32_t format_level, struct tide_buf *out);
+/* Returns whether both have the same encoding. Without the memory to find out, returns false. */
+bool tide__shard_settings_equal(const struct shard_settings *a, const struct shard_settings *b);
 /* Copies the settings, to be freed by tide__shard_settings_deinit(). Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
