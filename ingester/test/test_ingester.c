@@ -851,6 +851,8 @@ static void test_ingester__exemplars_and_metadata_come_back_after_a_restart(void
     store_open(store);
     request_init(&request, store, "a");
     ref = request_series(&request, "x", 1, &shard);
+    /* Exemplars alone would keep no head alive. */
+    tide_push_add_sample(&request.builders[shard], ref, 1000, tide_value_bits(1));
     for (size_t i = 0; i < 3; i++)
         tide_push_add_exemplar(&request.builders[shard], ref, &exemplars[i]);
     request_metadata(&request, &metadata);
