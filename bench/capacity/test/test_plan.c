@@ -75,7 +75,7 @@ static void test_plan__beyond_the_measurements_the_wal_follows_the_checkpoints(v
                 2000 * 1e5 + 2 * (700 + 300 / 4) * 9e5);
 }
 
-/* The factors are the extremes of measured / predicted in bench/README.md. */
+/* The factors are the extremes of measured / predicted in docs/design/capacity.md. */
 static void test_plan__the_range_has_the_recorded_misses_and_is_not_much_wider(void **state)
 {
     const struct capacity_use use = plan_on(load_of(1e6, 3), machine).normal;

@@ -1,6 +1,6 @@
 /* Puts a range around the estimates of a plan. Each part of an estimate adds two errors: the
  * largest residual of its fit, and what earlier predictions have missed. The misses are those of
- * bench/README.md, "Capacity predictions", rounded up. */
+ * docs/design/capacity.md, "The range", rounded up. */
 #include "plan_private.h"
 
 #include <math.h>
