@@ -263,3 +263,12 @@ test("a panel says that its result is an estimate, and keeps other warnings for 
   await panel(page, "Load").getByText("resolution of 1h").waitFor();
   assert.equal(await panel(page, "Load").getByText("quantile value").count(), 0);
 });
+
+test("a dashboard shows the warnings with which the server has sent it", async (t) => {
+  const body = JSON.stringify({ uid: "stale", title: "Stale", panels: [] });
+  assert.ok((await fetch(SERVER + "/api/v1/dashboards", { method: "POST", body })).ok);
+  const page = await open(t, SERVER + "/#dashboards");
+  await addWarnings(t, page, /\/api\/v1\/dashboards\/stale/);
+  await page.getByRole("link", { name: "Stale" }).click();
+  await page.getByText("resolution of 1h").waitFor();
+});

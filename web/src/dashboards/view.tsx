@@ -4,7 +4,7 @@ import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } fr
 import { useRestricted } from "../access";
 import { download } from "../export";
 import { parseDuration, plural } from "../format";
-import { Empty, later, Problem, useLoaded } from "../parts";
+import { Empty, later, Notes, Problem, useLoaded } from "../parts";
 import { change, go, type Place } from "../place";
 import { changedHref, rangeIn, rangeParams, type Period } from "../range";
 import { useSettings } from "../settings";
@@ -203,6 +203,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
       </div>
       <Problem what="Cannot show this dashboard." error={error} />
       <Problem what="Cannot change this dashboard." error={failure} />
+      <Notes texts={stored.warnings} />
       {count === 0 && (
         <Empty title="This dashboard has no panels.">
           <p>

@@ -20,6 +20,8 @@ export interface Stored {
   original?: Json;
   /** The tenant that its queries read, if it is not that of the settings. */
   tenant?: string;
+  /** Why it may lack recent changes. */
+  warnings?: string[];
 }
 
 const builtIn = async () => (await import("./built-in")).BUILT_IN;
@@ -39,9 +41,9 @@ export async function listDashboards(signal: AbortSignal): Promise<{ summaries: 
 /** A dashboard of the server comes before a built-in one with the same uid. */
 export async function getDashboard(uid: string, signal?: AbortSignal): Promise<Stored> {
   try {
-    const { data } = await get<Stored>(pathOf(uid), {}, signal);
+    const { data, warnings } = await get<Stored>(pathOf(uid), {}, signal);
     const dashboard = classicOf(data.dashboard);
-    return dashboard === data.dashboard ? data : { ...data, dashboard, original: data.dashboard };
+    return { ...data, warnings, dashboard, original: dashboard === data.dashboard ? undefined : data.dashboard };
   } catch (error) {
     const dashboard = (await builtIn()).find((one) => one.uid === uid);
     if (!dashboard) throw error;
