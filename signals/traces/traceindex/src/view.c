@@ -197,6 +197,25 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* Two copies of a shard may each move one block to the cold store, under names of their own, and an
+ * adoption or an undelete can then make both live. They have one number, so their traces are not
+ * marked as split, and would count twice. This keeps the one that fewer tombstones apply to. */
+static void drop_copies(struct tide_traces_index_view *view)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < view->block_count; i++) {
+        const struct tide_indexed_block block = view->blocks[i];
+
+        if (kept == 0 || block.number == 0 || block.number != view->blocks[kept - 1].number)
+            view->blocks[kept++] = block;
+        else if (block.entry.index > view->blocks[kept - 1].entry.index)
+            view->blocks[kept - 1] = block;
+    }
+    view->indexed_count -= view->block_count - kept;
+    view->block_count = kept;
+}
+
 enum tide_err tide_traces_index_view_open(struct tide_traces_index *index,
                                           const struct tide_traces_catalog *catalog,
                                           struct tide_slice tenant,
@@ -216,6 +235,7 @@ enum tide_err tide_traces_index_view_open(struct tide_traces_index *index,
     resolve_locked(view, tide__set_locked(index, catalog->shard, tenant, false));
     pthread_mutex_unlock(&index->lock);
     qsort(view->blocks, view->block_count, sizeof(*view->blocks), by_number);
+    drop_copies(view);
     return err;
 }
 

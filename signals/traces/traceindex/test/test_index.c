@@ -20,6 +20,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -30,7 +31,7 @@
 /* Each has one chunk. Its name is its position. */
 struct block {
     struct tide_block_entry entry;
-    char name[8];
+    char name[16];
     uint64_t traces; /* A bit for each of the ids {1, 0} to {1, 63}. */
     bool is_listed;
 };
@@ -81,7 +82,7 @@ static void write_block(struct block *block)
             span_model_add(&model, (struct tide_trace_id){1, n}, &span);
     span_model_push(&model, 0, model.count, &bytes);
     assert_int_equal(tide_traces_push_read(tide_buf_view(&bytes), &push, NULL), TIDE_OK);
-    snprintf(path, sizeof(path), "%s/flush-%s", world.dir, block->name);
+    snprintf(path, sizeof(path), "%s/flush-%td", world.dir, block - world.blocks);
     assert_int_equal(
         tide_traces_flush(
             TENANT, &push.chunk, 1,
@@ -306,6 +307,41 @@ static void test_index__marks_no_trace_that_is_in_one_block(void **state)
     tide_traces_index_view_close(&view);
 }
 
+static void list_with_cold_copy(void *context, struct tide_slice tenant,
+                                const struct tide_catalog_sink *sink)
+{
+    struct tide_block_entry copy = world.blocks[0].entry;
+
+    list(NULL, tenant, sink);
+    copy.index = *(const uint64_t *)context;
+    copy.name = TIDE_SLICE("team/0/cold-0123456789abcdef-0");
+    sink->block(sink->context, &copy);
+}
+
+/* Both have the same entries in the index, so no trace would be marked as split between them. */
+static void test_index__shows_only_the_later_of_two_copies_of_a_block(void **state)
+{
+    struct block *block = &world.blocks[0];
+
+    (void)state;
+    strcpy(block->name, "team/0/0");
+    write_block(block);
+    block->entry.index = 4;
+    block->is_listed = world.blocks[1].is_listed = true;
+    assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL), TIDE_OK);
+    for (uint64_t index = 2; index <= 6; index += 2) {
+        const struct tide_traces_catalog both = {.context = &index, .list = list_with_cold_copy};
+        struct tide_traces_index_view view;
+
+        assert_int_equal(tide_traces_index_view_open(world.index, &both, TENANT, &view), TIDE_OK);
+        assert_int_equal(view.block_count, 2);
+        assert_int_equal(view.indexed_count, 2);
+        assert_int_equal(view.blocks[0].entry.index + view.blocks[1].entry.index,
+                         world.blocks[1].entry.index + (index > 4 ? index : 4));
+        tide_traces_index_view_close(&view);
+    }
+}
+
 static enum tide_err count_key(void *count, struct tide_slice key, struct tide_slice value)
 {
     (void)key;
@@ -466,6 +502,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(agrees_with_the_catalog_and_keeps_what_a_view_reads),
         TEST(marks_no_trace_that_is_in_one_block),
+        TEST(shows_only_the_later_of_two_copies_of_a_block),
         TEST(exists_only_with_blocks_and_expires_with_them),
         TEST(has_separate_keys_for_each_tenant),
         TEST(is_rebuilt_if_it_is_damaged),

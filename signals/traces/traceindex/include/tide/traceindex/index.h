@@ -41,7 +41,8 @@ struct tide_indexed_block {
 };
 
 /* The blocks and tombstones of a tenant in a shard at one moment. The index keeps what it has of
- * these blocks while the view is open. It must not be moved. All zeros is a closed one. */
+ * these blocks while the view is open. Of indexed copies of one file it has the one with the
+ * highest catalog index. It must not be moved. All zeros is a closed one. */
 struct tide_traces_index_view {
     struct tide_indexed_block *blocks; /* By rising number, and then those without one. */
     size_t block_count, indexed_count;
