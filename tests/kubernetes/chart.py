@@ -304,7 +304,9 @@ class PreviousRelease(Installed):
             self.assertEqual(self.assert_runs(load, newer=True), 0)
 
             self.assertEqual(self.level(), old_level)
+            release.follow("kubectl annotate configmap")
             release.follow("helm rollback metrics --wait")
+            release.kubectl("get", "configmap", NAME + "-installation")  # New pods need it until they are replaced.
             self.assert_runs(load, newer=False)
             self.assert_passes_helm_test()
 
