@@ -94,7 +94,8 @@ static void evict(void)
     assert_true(node.shares.wants_eviction);
     node.shares.wants_eviction = false;
     node.pinned_bytes = 0;
-    node.facts.eviction = (struct eviction_times){node.facts.now_ms, node.facts.now_ms + SETTLE_MS};
+    node.facts.eviction = (struct eviction_times){.ended_ms = node.facts.now_ms,
+                                                  .settled_ms = node.facts.now_ms + SETTLE_MS};
     node.facts.awaits_evicted = true;
 }
 
@@ -157,6 +158,19 @@ static void test_series_shares__without_an_eviction_a_sender_waits_for_a_minute(
 {
     (void)unused;
     assert_int_equal(seconds_until_final("flood"), 60);
+}
+
+static void test_series_shares__a_partial_eviction_is_repeated_once(void **unused)
+{
+    (void)unused;
+    flood_until_evicted("flood");
+    node.facts.eviction.is_partial = true;
+    node.facts.now_ms += SETTLE_MS;
+    for (int i = 0; i < 2; i++, node.facts.now_ms += SECOND_MS)
+        assert_int_equal(flood("flood"), TIDE_ERR_MEMORY_SHORT);
+    evict();
+    node.facts.eviction.is_partial = true;
+    assert_int_equal(seconds_until_final("flood"), SETTLE_MS / SECOND_MS);
 }
 
 static void test_series_shares__an_eviction_in_vain_ends_the_wait(void **unused)
@@ -347,6 +361,7 @@ int main(void)
         TEST(growth_before_the_pressure_does_not_count),
         TEST(ever_new_origins_leave_room_for_others),
         TEST(without_an_eviction_a_sender_waits_for_a_minute),
+        TEST(a_partial_eviction_is_repeated_once),
         TEST(an_eviction_in_vain_ends_the_wait),
         TEST(a_rule_that_floods_keeps_its_earlier_results),
         TEST(a_rollout_has_not_grown_after_an_eviction),

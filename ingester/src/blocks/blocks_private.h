@@ -48,6 +48,7 @@ struct eviction_times {
     int64_t ended_ms;
     /* By then the memory is free and measured, also that of the shards of other leaders. */
     int64_t settled_ms;
+    bool is_partial; /* It has left series that waited for an HA replica, and may have ended. */
 };
 struct eviction_times tide__eviction_times(const struct tide_ingester *ingester);
 /* Returns whether any leader has evicted active series from a replica of this node so lately, by

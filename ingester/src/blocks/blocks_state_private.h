@@ -17,9 +17,11 @@ struct eviction {
     _Atomic bool is_requested;
     _Atomic bool is_suggested; /* Another leader has evicted while this node was under pressure. */
     _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
+    _Atomic bool is_partial;              /* The same. */
     _Atomic int64_t active_ms; /* When a replica last lost active series; 0: none are awaited. */
 
-    /* Only the flusher uses these two. */
+    /* Only the flusher uses these three. */
+    int64_t full_since_ms; /* The series alone have filled the memory since then; 0: they do not. */
     int64_t began_ms;      /* When the running eviction has begun; 0: none is running. */
     int64_t keys_taken_ms; /* 0: there are no keys. */
 
@@ -65,6 +67,7 @@ struct log_growth {
 struct flush_timing {
     int64_t first_seen_ms; /* When the policy first looked at it, monotonic; 0: it has not. */
     struct flush_wait wait;
+    uint64_t open_samples; /* About so many have stayed at the last flush, for an HA replica. */
 };
 
 /* What this folder keeps for each replica. */
@@ -103,20 +106,27 @@ int64_t tide__progress_behind_ms(const struct sender_progress *progress, int64_t
 void tide__eviction_applied(struct tide_shard *shard);
 /* Notes that a replica of this node is losing its active series. Threads: any. */
 void tide__eviction_note_active(struct tide_ingester *ingester);
+/* Returns whether the series keep all writes out, although there was time for an eviction. */
+bool tide__eviction_is_stuck(const struct tide_ingester *ingester);
 /* Takes or drops the keys of the series. Returns since when the flusher is to evict all series, or
- * 0 if it is not. Only the flusher calls this function and the next. */
+ * 0 if it is not. Only the flusher calls this function, the one before and the next. */
 int64_t tide__eviction_update(struct tide_ingester *ingester);
 /* Reports that the flusher has been through all shards. If it has failed in some, the eviction may
- * go on running for them. */
-void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed);
+ * go on running for them. For is_partial, see struct eviction_times. */
+void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed, bool is_partial);
 
 /* ---- flush_policy.c ---- */
 
 /* Returns the time from which items are still in the heads, unless a flush is requested. */
 int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_state *state,
                                  const struct tide_signal *signal);
+/* Returns awaits_since_ms for a flush that need not put all samples into the store. */
+int64_t tide__flush_awaits_since(const struct tide_shard *shard, struct shard_state *state);
 struct flush_job;
-/* Sets cut_ms, evicts and active_since_ms of a job that has its shard and signal. With a cut of
+/* Notes that a job has ended well. Returns whether it has left samples for an HA replica. The
+ * caller holds flusher.lock. */
+bool tide__flush_note_open(const struct flush_job *job);
+/* Sets the times and `evicts` of a job that has its shard and signal. With a cut of
  * INT64_MIN, no flush is due. Returns whether one is due, or may become due before the shard
  * changes. The caller holds flusher.lock. */
 bool tide__flush_plan(struct flush_job *job);
@@ -157,6 +167,7 @@ struct flush_job {
     uint64_t head_bytes_min;   /* Smaller heads are left out. Only for bulk signals. */
     bool evicts;               /* See struct tide_flush_commit. */
     int64_t active_since_ms;   /* The same. */
+    int64_t awaits_since_ms;   /* See store.Seal. */
     const char *dir;           /* The folder for blocks that are being written. */
     const _Atomic bool *stop;  /* Set to end early, with TIDE_ERR_CANCELED. */
     struct tide_upload upload; /* Its seal has announced it. */

@@ -27,6 +27,8 @@
 /* Full memory causes an eviction at most this often, which is more than the usual scrape interval.
  */
 #define FULL_PAUSE_MS 20000
+/* If the memory stays full for so long, an eviction has not helped. */
+#define STUCK_MS (FULL_PAUSE_MS + SETTLE_MS_MIN)
 /* An eviction that fails in a shard is given up after this time, so that the other shards can get
  * their next one. */
 #define RETRY_MS 60000
@@ -184,13 +186,32 @@ struct eviction_times tide__eviction_times(const struct tide_ingester *ingester)
     const int64_t ended_ms = atomic_load_explicit(&eviction->ended_ms, memory_order_acquire);
 
     return (struct eviction_times){
-        ended_ms, atomic_load_explicit(&eviction->settled_ms, memory_order_relaxed)};
+        ended_ms, atomic_load_explicit(&eviction->settled_ms, memory_order_relaxed),
+        atomic_load_explicit(&eviction->is_partial, memory_order_relaxed)};
+}
+
+static void note_fullness(struct tide_ingester *ingester, int64_t now_ms)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+    const struct tide_memory_decision memory = tide__memory(ingester);
+
+    /* An eviction would not help against requests that fill the memory for a moment. */
+    if (memory.pressure != TIDE_PRESSURE_FULL || memory.series_room_after_work_bytes > 0)
+        eviction->full_since_ms = 0;
+    else if (eviction->full_since_ms == 0)
+        eviction->full_since_ms = now_ms;
+}
+
+bool tide__eviction_is_stuck(const struct tide_ingester *ingester)
+{
+    const int64_t since_ms = ingester->blocks->eviction.full_since_ms;
+
+    return since_ms != 0 && tide_clock_mono_ms() - since_ms >= STUCK_MS;
 }
 
 static bool is_due(struct tide_ingester *ingester, int64_t now_ms)
 {
     struct eviction *eviction = &ingester->blocks->eviction;
-    const struct tide_memory_decision memory = tide__memory(ingester);
     const struct eviction_times last = tide__eviction_times(ingester);
     const int64_t since_ms = last.ended_ms == 0 ? INT64_MAX : now_ms - last.ended_ms;
 
@@ -204,10 +225,8 @@ static bool is_due(struct tide_ingester *ingester, int64_t now_ms)
         return false;
     if (atomic_exchange_explicit(&eviction->is_requested, false, memory_order_relaxed))
         return true;
-    /* While all writes are rejected, no push gets far enough to ask for an eviction. But it would
-     * not help against requests that fill the memory for a moment. */
-    return memory.pressure == TIDE_PRESSURE_FULL && memory.series_room_after_work_bytes == 0 &&
-           since_ms >= FULL_PAUSE_MS;
+    /* While all writes are rejected, no push gets far enough to ask for an eviction. */
+    return eviction->full_since_ms != 0 && since_ms >= FULL_PAUSE_MS;
 }
 
 int64_t tide__eviction_update(struct tide_ingester *ingester)
@@ -216,6 +235,7 @@ int64_t tide__eviction_update(struct tide_ingester *ingester)
     const int64_t now_ms = tide_clock_mono_ms();
     const bool awaits_series = update_wait(ingester, now_ms);
 
+    note_fullness(ingester, now_ms);
     if (eviction->began_ms == 0 && is_due(ingester, now_ms)) {
         const int64_t ended_ms = tide__eviction_times(ingester).ended_ms;
         const int64_t sent_ms = now_ms - tide__senders_behind_ms(ingester, now_ms);
@@ -238,7 +258,7 @@ int64_t tide__eviction_update(struct tide_ingester *ingester)
     return eviction->began_ms;
 }
 
-void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed)
+void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed, bool is_partial)
 {
     struct eviction *eviction = &ingester->blocks->eviction;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -251,6 +271,7 @@ void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed)
         return;
     atomic_store_explicit(&eviction->settled_ms, now_ms + tide_max_i64(took_ms, SETTLE_MS_MIN),
                           memory_order_relaxed);
+    atomic_store_explicit(&eviction->is_partial, is_partial, memory_order_relaxed);
     atomic_store_explicit(&eviction->ended_ms, now_ms, memory_order_release);
     tide_metric_add(&evictions, 1);
 }

@@ -58,23 +58,24 @@ struct flusher {
     uint32_t next, next_bulk[TIDE_SIGNALS]; /* The shard that is looked at next. */
     uint32_t next_evicted;                  /* The same, for a running eviction. */
     bool has_eviction_failed;               /* It has failed in a shard before that one. */
+    bool is_eviction_partial; /* It has left series there that wait for an HA replica. */
     struct dirty_tracker dirty;
     struct retry retry, eviction_retry, bulk_retry[TIDE_SIGNALS];
 };
 
 /* ---- One shard ---- */
 
-static enum tide_err propose_seal(struct tide_shard *shard, enum tide_signal_id signal,
-                                  int64_t cut_ms, uint64_t upload, uint64_t *index)
+static enum tide_err propose_seal(const struct flush_job *m, uint64_t *index)
 {
     Store__Seal seal = STORE__SEAL__INIT;
     struct tide_buf item = {0};
 
-    seal.signal = signal;
-    seal.cut_ms = cut_ms;
-    seal.upload = upload;
+    seal.signal = m->signal != NULL ? m->signal->id : TIDE_SIGNAL_METRICS;
+    seal.cut_ms = m->cut_ms;
+    seal.upload = m->upload.id;
+    seal.awaits_since_ms = m->awaits_since_ms;
     tide__item_write(TIDE__ITEM_SEAL, &seal, &item);
-    return tide__shard_propose_wait(shard, &item, index);
+    return tide__shard_propose_wait(m->shard, &item, index);
 }
 
 static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
@@ -98,7 +99,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 /* Ends a seal without blocks, so that late samples are no longer kept apart. */
 static void end_seal(struct tide_shard *shard)
 {
-    if (propose_seal(shard, TIDE_SIGNAL_METRICS, INT64_MIN, 0, NULL) != TIDE_OK)
+    if (propose_seal(&(struct flush_job){.shard = shard, .cut_ms = INT64_MIN}, NULL) != TIDE_OK)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to abort a flush", "shard=%u", shard->id);
 }
 
@@ -147,7 +148,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     if (err == TIDE_OK)
         err = tide_upload_init(&m.upload, diag);
     if (err == TIDE_OK)
-        err = propose_seal(shard, signal->id, m.cut_ms, m.upload.id, &seal);
+        err = propose_seal(&m, &seal);
     if (err != TIDE_OK)
         return err;
     TIDE_ASSERT(m.cut_ms != INT64_MIN); /* That would have ended the seal. */
@@ -224,6 +225,8 @@ static bool run_job(void *context, size_t i)
     struct tide_diag cause = {{0}};
 
     round->results[i] = flush_shard(round->flusher, round->jobs[i], &cause);
+    if (round->results[i] == TIDE_OK)
+        (void)tide__flush_note_open(&round->jobs[i]);
     round->results[i] = report_flush(round->jobs[i].shard->id, round->results[i], &cause);
     tide__shard_release(round->jobs[i].shard);
     return true;
@@ -313,9 +316,12 @@ static enum tide_err flush_due(struct flusher *flusher, bool *more)
 static enum tide_err evict_signal(struct flusher *flusher, struct tide_shard *shard,
                                   const struct tide_signal *signal, struct tide_diag *diag)
 {
-    const struct flush_job job = {
-        .shard = shard, .signal = signal, .cut_ms = INT64_MAX, .evicts = true};
     struct shard_state *state = tide__shard_state(shard);
+    const struct flush_job job = {.shard = shard,
+                                  .signal = signal,
+                                  .cut_ms = INT64_MAX,
+                                  .evicts = true,
+                                  .awaits_since_ms = tide__flush_awaits_since(shard, state)};
     const bool has_heads = tide__state_head_count(state, signal->id) > 0;
     enum tide_err err;
 
@@ -326,7 +332,10 @@ static enum tide_err evict_signal(struct flusher *flusher, struct tide_shard *sh
     if (err != TIDE_OK)
         return err;
     tide__eviction_note_active(flusher->ingester);
-    return flush_shard(flusher, job, diag);
+    err = flush_shard(flusher, job, diag);
+    if (err == TIDE_OK && tide__flush_note_open(&job))
+        flusher->is_eviction_partial = true;
+    return err;
 }
 
 /* Does the part of a shard in the eviction that began at began_ms, unless it is done. */
@@ -371,9 +380,9 @@ static enum tide_err evict_due(struct flusher *flusher, bool *more)
     }
     flusher->has_eviction_failed |= err != TIDE_OK;
     if (flusher->next_evicted >= ingester->shard_count) {
-        tide__eviction_passed(ingester, flusher->has_eviction_failed);
+        tide__eviction_passed(ingester, flusher->has_eviction_failed, flusher->is_eviction_partial);
         flusher->next_evicted = 0;
-        flusher->has_eviction_failed = false;
+        flusher->has_eviction_failed = flusher->is_eviction_partial = false;
     }
     return err;
 }

@@ -4,6 +4,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/signal/block_name.h"
@@ -24,6 +25,9 @@
 /* Under high memory pressure, samples of any age go into blocks once the series have so many on
  * average. Fewer would free little, because the active series stay. */
 #define SERIES_SAMPLES_SHORT 10u
+/* An HA replica that is silent for longer is taken to be away. Until then a flush under pressure
+ * waits for it, so this bounds the samples and the ended series that stay in memory. */
+#define AWAITED_MS_MAX (INT64_C(10) * 60 * 1000)
 /* An abandoned seal is ended after this time, by the time of the Raft log. */
 #define LEFT_MS 30000
 
@@ -66,6 +70,26 @@ int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_st
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
 
     return old_before(shard, signal, now_ms == INT64_MIN ? tide_clock_wall_ms() : now_ms);
+}
+
+int64_t tide__flush_awaits_since(const struct tide_shard *shard, struct shard_state *state)
+{
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+
+    if (tide__eviction_is_stuck(shard->ingester)) /* The replica could never catch up. */
+        return 0;
+    return tide_format() < TIDE_FORMAT_0_4 || now_ms == INT64_MIN ? 0 : now_ms - AWAITED_MS_MAX;
+}
+
+bool tide__flush_note_open(const struct flush_job *job)
+{
+    struct shard_state *state = tide__shard_state(job->shard);
+    const bool is_open = tide__state_summary(state).has_open_choices;
+
+    job->shard->blocks_part->flushes[job->signal->id].open_samples =
+        is_open ? held_before(state, job->signal, job->cut_ms).samples : 0;
+    tide__state_unref(state);
+    return is_open;
 }
 
 /* Returns whether old samples should be flushed now. since_ms: time since that was done last. */
@@ -156,15 +180,20 @@ static void plan_under_pressure(struct flush_job *job, struct shard_state *state
     const struct tide_signal *signal = job->signal;
     const struct held held = held_before(state, signal, INT64_MAX);
     const int64_t partition_ms = partition_begin(signal, now_ms);
+    /* Another flush would leave them again, so they must not cause one. */
+    const uint64_t open_samples = job->shard->blocks_part->flushes[signal->id].open_samples;
+    const uint64_t samples = held.samples - tide_min_u64(held.samples, open_samples);
 
+    job->awaits_since_ms = tide__flush_awaits_since(job->shard, state);
     /* A head without series may still have the state of evicted ones. */
     if (held.bytes > 0 && may_evict(job, state)) {
         TIDE_CODE_PROBE("memory: ended series are evicted");
         job->evicts = true;
         job->cut_ms = INT64_MAX;
-    } else if (held.samples >= tide_knobs.flush_pressure_samples_min &&
-               held.samples / SERIES_SAMPLES_SHORT >= held.series) {
+    } else if (samples >= tide_knobs.flush_pressure_samples_min &&
+               samples / SERIES_SAMPLES_SHORT >= held.series) {
         const bool is_mostly_older =
+            open_samples == 0 &&
             held_before(state, signal, partition_ms).samples >= held.samples / 2;
 
         job->cut_ms = is_mostly_older ? partition_ms : INT64_MAX;

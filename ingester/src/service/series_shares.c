@@ -16,8 +16,10 @@
  *   any       NONE      it has not been refused for a minute, or if it was LASTING, for
  *                       150 s of the slowest sender
  *
- * The step to EVICTING frees the series that have ended. The step to LASTING asks for a second
- * eviction, which takes back what the account has got from series that had not ended after all.
+ * The step to EVICTING frees the series that have ended. If that has left some which waited for an
+ * HA replica, it is repeated once, because the replica has gone on since. The step to LASTING asks
+ * for another eviction, which takes back what the account has got from series that had not ended
+ * after all.
  *
  * Beside a flood, the timers of other shortages restart whenever there is room for them. */
 #include "series_shares_private.h"
@@ -213,15 +215,19 @@ static struct shortage *begin_shortage(struct series_shares *shares, int64_t now
     return node_shortage(shares, now_ms);
 }
 
+/* Returns whether the account of a shortage is refused although an eviction was made for it. All
+ * series that this has taken, and that are in memory now, have been written since. */
+static bool has_evicted_in_vain(const struct shortage *shortage, const struct shares_facts *facts)
+{
+    return facts->eviction.ended_ms > tide_max_i64(shortage->first_ms, shortage->repeated_ms) &&
+           facts->now_ms >= facts->eviction.settled_ms;
+}
+
 /* Returns whether further waiting cannot help the account of a shortage that is refused now. */
 static bool is_lasting(const struct shortage *shortage, const struct shares_facts *facts)
 {
-    /* All series that are in memory now have been written since, so none of them has ended. */
-    const bool has_evicted_in_vain = facts->eviction.ended_ms > shortage->first_ms &&
-                                     facts->now_ms >= facts->eviction.settled_ms;
-
     return facts->now_ms - shortage->first_ms >= TIDE__SHORTAGE_MS ||
-           (is_flood(shortage->grown_bytes, facts) && has_evicted_in_vain);
+           (is_flood(shortage->grown_bytes, facts) && has_evicted_in_vain(shortage, facts));
 }
 
 /* Notes a refusal, and returns its error. */
@@ -234,6 +240,10 @@ static enum tide_err refuse(struct series_shares *shares, const struct shares_fa
     if (shortage->state == SHORTAGE_BEGUN && facts->now_ms - shortage->first_ms >= BEGUN_MS) {
         TIDE_CODE_PROBE("memory: a shortage asks for an eviction");
         shortage->state = SHORTAGE_EVICTING;
+        shares->wants_eviction = true;
+    } else if (shortage->state == SHORTAGE_EVICTING && shortage->repeated_ms == 0 &&
+               facts->eviction.is_partial && has_evicted_in_vain(shortage, facts)) {
+        shortage->repeated_ms = facts->now_ms;
         shares->wants_eviction = true;
     } else if (shortage->state == SHORTAGE_EVICTING && is_lasting(shortage, facts)) {
         TIDE_CODE_PROBE("memory: a shortage is lasting");

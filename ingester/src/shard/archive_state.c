@@ -78,8 +78,8 @@ void tide__archive_note_flush(struct shard_state *state)
     if (archive->replay != 0 || index < archive->replayed_index)
         return; /* The heads have lacked some of the earlier records. */
     flushed->index = index;
-    flushed->cut_ms = state->seal.cut_ms;
-    if (state->seal.cut_ms == INT64_MAX)
+    flushed->cut_ms = state->seal.open_ms != 0 ? state->seal.open_ms : state->seal.cut_ms;
+    if (flushed->cut_ms == INT64_MAX)
         flushed->whole_index = index;
 }
 

@@ -87,7 +87,8 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
     state->seal = (struct seal){.index = message->seal,
                                 .signal = (enum tide_signal_id)message->seal_signal,
                                 .cut_ms = message->seal_cut_ms,
-                                .deferred_samples = message->seal_deferred};
+                                .deferred_samples = message->seal_deferred,
+                                .open_ms = message->seal_open_ms};
     state->has_vacuums = message->has_vacuums;
     state->blocks.reserved_index = message->seal_blocks;
     state->blocks.last = message->blocks_last;

@@ -108,6 +108,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     message.seal = state->seal.index;
     message.seal_cut_ms = state->seal.cut_ms;
     message.seal_deferred = state->seal.deferred_samples;
+    message.seal_open_ms = state->seal.open_ms;
     message.seal_blocks = state->blocks.reserved_index;
     message.blocks_last = state->blocks.last;
     range.first = state->range.first;

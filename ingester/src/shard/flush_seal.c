@@ -2,7 +2,8 @@
  *
  *   SEAL     has a signal and a time, the cut. From now on the signal remembers the items before
  *            the cut that still arrive, which are called deferred. So blocks can be built from the
- *            live heads, however long that takes.
+ *            live heads, however long that takes. Under memory pressure, the samples whose choice
+ *            among HA replicas is open are deferred from the start.
  *   PUBLISH  has the new blocks. They join the catalog, and the heads drop all items before the cut
  *            except the deferred ones, at once or in a vacuum (vacuum.c). An item that is in
  *            a block too counts once.
@@ -70,6 +71,28 @@ static void unseal(struct shard_state *state)
     state->seal.deferred_samples = 0;
 }
 
+/* Has the heads defer the items whose choice is open, and gets seal.open_ms. */
+static enum tide_err defer_open(struct shard_state *state, const Store__Seal *seal,
+                                int64_t *open_ms)
+{
+    int64_t deferred_ms = INT64_MAX;
+    enum tide_err err = TIDE_OK;
+
+    *open_ms = 0;
+    if (seal->awaits_since_ms <= 0 || seal->cut_ms <= seal->awaits_since_ms || !state->has_vacuums)
+        return TIDE_OK;
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_vacuum_ops *vacuums = head->signal->vacuums;
+
+        if (err == TIDE_OK && head->signal->id == seal->signal && vacuums != NULL)
+            err =
+                vacuums->defer_open(head->data, seal->cut_ms, seal->awaits_since_ms, &deferred_ms);
+    }
+    if (deferred_ms != INT64_MAX)
+        *open_ms = deferred_ms;
+    return err;
+}
+
 /* ---- Commands ---- */
 
 enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const Store__Seal *seal)
@@ -77,6 +100,7 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     struct shard_state *state = shard->state;
     const struct tide_signal *signal = tide__signal(shard->ingester, seal->signal);
     const bool ends = seal->cut_ms == INT64_MIN;
+    int64_t open_ms;
     enum tide_err err;
 
     if (seal->signal >= TIDE_SIGNALS)
@@ -94,7 +118,11 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     state->seal.signal = (enum tide_signal_id)seal->signal;
     state->seal.index = ends ? 0 : index;
     state->seal.cut_ms = seal->cut_ms;
+    err = defer_open(state, seal, &open_ms);
+    if (err != TIDE_OK)
+        return err;
     pthread_rwlock_wrlock(&state->lock);
+    state->seal.open_ms = open_ms;
     state->blocks.reserved_index = 0;
     if (ends)
         tide__tombstones_expire(&state->blocks);

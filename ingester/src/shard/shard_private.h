@@ -53,6 +53,9 @@ struct seal {
     enum tide_signal_id signal; /* One signal is flushed at a time. */
     int64_t cut_ms;             /* Items before this time are flushed. */
     uint64_t deferred_samples;
+    /* From this time on, items stay in the heads because their choice among HA replicas is open;
+     * 0: none do. It is written under state->lock, and lasts until the next seal. */
+    int64_t open_ms;
 };
 
 /* The hour in which a change of the retention deletes nothing; see retention_grace.c. */

@@ -65,11 +65,12 @@ int64_t tide__state_ended_before(struct shard_state *state, enum tide_signal_id 
 /* ---- Single values ---- */
 
 struct state_summary {
-    size_t block_count;  /* The live blocks of all signals. */
-    uint64_t hot_bytes;  /* The size of those that are in the hot store. */
-    bool is_sealed;      /* A flush has begun, and not ended. */
-    bool awaits_listing; /* It does not know yet which times it has to replay. */
-    bool has_settings;   /* The log has had settings. */
+    size_t block_count;    /* The live blocks of all signals. */
+    uint64_t hot_bytes;    /* The size of those that are in the hot store. */
+    bool is_sealed;        /* A flush has begun, and not ended. */
+    bool has_open_choices; /* The last flush leaves samples in the heads for an HA replica. */
+    bool awaits_listing;   /* It does not know yet which times it has to replay. */
+    bool has_settings;     /* The log has had settings. */
     int64_t future_skew_ms_max;
     uint64_t incarnation;
     uint64_t catalog_index; /* The last change of the catalog has this index. */

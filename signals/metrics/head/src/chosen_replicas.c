@@ -10,6 +10,7 @@
 /* All that a series has up to some time, and the choice among it. */
 struct series {
     struct tide_head *head;
+    uint32_t ref;
     uint32_t refs[TIDE__REPLICAS_MAX];
     struct tide_series_samples samples[TIDE__REPLICAS_MAX];
     struct tide__replica_samples replicas; /* Points to the two arrays. */
@@ -31,6 +32,7 @@ static void series_init(struct series *s, struct tide_head *head, int64_t cut_ms
 /* Reads the records of a series with replicas. The caller holds the lock. */
 static enum tide_err series_read(struct series *s, uint32_t ref, struct tide_batch *batch)
 {
+    s->ref = ref;
     s->replicas.traits = tide__replica_set(s->head->replicas, ref)->traits;
     s->replicas.count = tide__list_records(s->head, ref, s->refs);
     return tide__head_read_locked(s->head, s->refs, s->replicas.count,
@@ -100,8 +102,8 @@ static int64_t run_interval(const struct series *s, size_t first, size_t end)
     /* The estimate is also that long if it has fewer than two distances. */
     if (interval_ms < TIDE__INTERVAL_MS_MAX)
         return interval_ms;
-    if (end - first < 2)
-        return 0;
+    if (end - first < 2) /* The deferred samples may show it, and must not count as too near. */
+        return tide__shortest_distance(s->head->replicas, s->ref);
     return tide_min_i64(tide__distance(chosen[end - 2].ts_ms, chosen[end - 1].ts_ms), interval_ms);
 }
 

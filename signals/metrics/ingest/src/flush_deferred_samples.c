@@ -422,6 +422,30 @@ enum tide_err tide__deferred_put_back(struct tenant *tenant)
     return err;
 }
 
+static bool last_flushed(void *table, uint32_t ref, struct tide_head_last_flushed *out)
+{
+    const struct tide__ha_series *series = tide__series_table_find(table, ref);
+
+    if (series == NULL || series->newest.last == 0)
+        return false;
+    *out = (struct tide_head_last_flushed){series->newest.last, series->newest.to_ms};
+    return true;
+}
+
+enum tide_err tide__defer_open(void *head, int64_t cut_ms, int64_t since_ms, int64_t *deferred_ms)
+{
+    struct tenant *tenant = head;
+    struct tide_head_open_choices open = {.cut_ms = cut_ms,
+                                          .since_ms = since_ms,
+                                          .context = &tenant->tables[TABLE_HA],
+                                          .last_flushed = last_flushed,
+                                          .deferred_ms = *deferred_ms};
+    const enum tide_err err = tide_head_defer_open_choices(tenant->head, &open);
+
+    *deferred_ms = open.deferred_ms;
+    return err;
+}
+
 void tide__unseal(void *head)
 {
     struct tenant *tenant = head;

@@ -417,6 +417,7 @@ TIDE_CHECK_RESULT enum tide_err tide__evicted_restore(struct tenant *tenant,
 /* ---- flush.c, backfill_progress.c, flush_deferred_samples.c ---- */
 
 enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag);
+enum tide_err tide__defer_open(void *head, int64_t cut_ms, int64_t since_ms, int64_t *deferred_ms);
 void tide__unseal(void *head);
 uint64_t tide__count_full(void *head, int64_t before_ms, int64_t *last_ms);
 int64_t tide__ended_before(void *context, int64_t old_ms, uint64_t bytes_min);

@@ -315,6 +315,7 @@ static const struct tide_backfill_ops backfill_ops = {
 static const struct tide_vacuum_ops vacuum_ops = {
     .is_vacuuming = tide__is_vacuuming,
     .vacuum = tide__vacuum_step,
+    .defer_open = tide__defer_open,
 };
 
 static const struct tide_split_copy_ops split_copy_ops = {

@@ -72,17 +72,23 @@ void store_reload(struct store *store)
     pthread_mutex_unlock(&store->ingester->lock);
 }
 
-uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms)
+uint64_t store_propose(struct store *store, uint32_t shard, uint8_t kind, const void *message)
 {
-    Store__Seal message = STORE__SEAL__INIT;
     struct tide_buf item = {0};
     uint64_t index = 0;
 
-    message.cut_ms = cut_ms;
-    tide__item_write(TIDE__ITEM_SEAL, &message, &item);
+    tide__item_write(kind, message, &item);
     assert_int_equal(tide__shard_propose_wait(store->ingester->shards[shard], &item, &index),
                      TIDE_OK);
     return index;
+}
+
+uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms)
+{
+    Store__Seal message = STORE__SEAL__INIT;
+
+    message.cut_ms = cut_ms;
+    return store_propose(store, shard, TIDE__ITEM_SEAL, &message);
 }
 
 void store_init_at(struct store *store, const char *dir)
@@ -159,7 +165,7 @@ enum tide_err store_open_err(struct store *store, struct tide_diag *diag)
 
 void request_init(struct request *request, struct store *store, const char *tenant)
 {
-    *request = (struct request){.store = store, .tenant = tenant};
+    *request = (struct request){.store = store, .tenant = tenant, .label = "n"};
 }
 
 void request_deinit(struct request *request)
@@ -172,7 +178,7 @@ uint32_t request_series(struct request *request, const char *name, int n, uint32
 {
     char number[16];
     struct tide_label pairs[] = {{TIDE_SLICE(TIDE_LABEL_METRIC), tide_slice_str(name)},
-                                 {TIDE_SLICE("n"), {NULL, 0}}};
+                                 {tide_slice_str(request->label), {NULL, 0}}};
     struct tide_labels labels = {pairs, 2};
     struct tide_hash128 identity;
 
@@ -349,6 +355,22 @@ static char *series_line(struct tide_series_set *set, size_t i, const struct tid
     assert_non_null(line);
     tide_buf_deinit(&text);
     return line;
+}
+
+uint32_t series_in_heads(struct store *store, const char *tenant_name)
+{
+    uint32_t count = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        struct shard_state *state = tide__shard_state(store->ingester->shards[id]);
+        struct head *head =
+            tide__state_head_use(state, TIDE_SIGNAL_METRICS, tide_slice_str(tenant_name));
+
+        count += head == NULL ? 0 : tide__state_head_usage(head).series;
+        tide__state_head_unref(head);
+        tide__state_unref(state);
+    }
+    return count;
 }
 
 const char *read_all(struct store *store, const char *tenant, const char *name)

@@ -39,6 +39,8 @@ void store_pass(struct store *store, int64_t ms);
 /* Applies store->options as a reload does, and waits until all logs have them. */
 void store_reload(struct store *store);
 
+/* Writes a command into the log of a shard, and returns its index. kind is one of TIDE__ITEM_*. */
+uint64_t store_propose(struct store *store, uint32_t shard, uint8_t kind, const void *message);
 /* Begins a flush of the samples before cut_ms, or ends it for INT64_MIN. Returns the index of the
  * seal in the log. */
 uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms);
@@ -49,6 +51,7 @@ uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms);
 struct request {
     struct store *store;
     const char *tenant;
+    const char *label; /* The label with the number of a series; "n" unless it is changed. */
     struct tide_push_builder builders[STORE_SHARDS];
     /* If set, the pushes get this range, as those that rulers of 0.1.0 have left in logs. */
     const struct tide_push_rule_range *rule_range;
@@ -94,6 +97,8 @@ void write_one(struct store *store, const char *tenant, const char *name, int n,
 const char *read_all(struct store *store, const char *tenant, const char *name);
 /* The same from a source over the store. */
 const char *read_source(const struct tide_source *source, const char *tenant, const char *name);
+/* Counts the series of a tenant, also the idle ones. */
+uint32_t series_in_heads(struct store *store, const char *tenant_name);
 /* Bytes of all logs after their checkpoints. */
 uint64_t log_bytes(struct store *store);
 /* The path of a file of the shard whose name starts with prefix; "" when there is none. */

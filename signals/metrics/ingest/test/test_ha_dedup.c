@@ -9,17 +9,20 @@
 #include "support_ingester.h"
 
 #include "tide/base/format.h"
+#include "tide/base/integer.h"
 
 /* In this cluster, `a` has the higher priority. */
 #define CLUSTER TIDE_SLICE("us")
 
 /* Sends a sample as a replica does. */
-static void send(struct store *store, const char *replica, int n, int64_t ts_ms, double value)
+static void send_labeled(struct store *store, const char *replica, const char *label, int n,
+                         int64_t ts_ms, double value)
 {
     struct request request;
     struct outcome out;
 
     request_init(&request, store, "t");
+    request.label = label;
     for (size_t i = 0; i < STORE_SHARDS; i++)
         tide_push_ha_replica(&request.builders[i], CLUSTER, tide_slice_str(replica));
     request_sample(&request, "x", n, ts_ms, value);
@@ -27,6 +30,11 @@ static void send(struct store *store, const char *replica, int n, int64_t ts_ms,
     assert_int_equal(out.err, TIDE_OK);
     assert_int_equal(out.reject_count, 0);
     request_deinit(&request);
+}
+
+static void send(struct store *store, const char *replica, int n, int64_t ts_ms, double value)
+{
+    send_labeled(store, replica, "n", n, ts_ms, value);
 }
 
 static void restart(struct store *store, bool from_checkpoint)
@@ -172,6 +180,104 @@ static void test_ha_dedup__rejects_name_the_place_in_the_push(void **state)
     request_deinit(&request);
 }
 
+/* ---- Flushes under memory pressure ---- */
+
+/* Flushes all shards as an eviction does, with a restart between the seal and the publication. It
+ * publishes no blocks, so the heads show what they have kept. */
+static void flush_awaiting(struct store *store, int64_t since_ms)
+{
+    Store__Publish publishes[STORE_SHARDS];
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        Store__Vacuum vacuum = STORE__VACUUM__INIT;
+        Store__Seal seal = STORE__SEAL__INIT;
+
+        seal.cut_ms = INT64_MAX;
+        seal.awaits_since_ms = since_ms;
+        store__publish__init(&publishes[id]);
+        publishes[id].evicts = true;
+        (void)store_propose(store, id, TIDE__ITEM_VACUUM, &vacuum);
+        publishes[id].seal = store_propose(store, id, TIDE__ITEM_SEAL, &seal);
+    }
+    restart(store, true);
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        (void)store_propose(store, id, TIDE__ITEM_PUBLISH, &publishes[id]);
+}
+
+/* Sends the scrapes of a replica from first_s to last_s, with its number as their value.
+ * Without a job, the series would count as the result of a rule. */
+static void send_scrapes(struct store *store, const char *replica, int n, int first_s, int last_s)
+{
+    for (int64_t s = first_s; s <= last_s; s += 10)
+        send_labeled(store, replica, "job", n, s * 1000, replica[0] == 'a' ? 1 : 2);
+}
+
+/* Returns the time before which the WAL archive needs no sample from before the last flushes. */
+static int64_t covered_before(struct store *store)
+{
+    int64_t before_ms = INT64_MAX;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        const struct signal_coverage *flushed =
+            &store->ingester->shards[id]->state->archive.coverage.of[TIDE_SIGNAL_METRICS];
+
+        before_ms = tide_min_i64(before_ms, tide__covered_before(flushed, flushed->index - 1));
+    }
+    return before_ms;
+}
+
+static void test_ha_dedup__an_eviction_waits_for_a_replica_that_is_behind(void **state)
+{
+    enum { LEVEL, BEHIND, ENDED, FAILED, AWAY };
+    struct store *store = *state;
+
+    store_open(store);
+    for (int n = LEVEL; n <= AWAY; n++) {
+        send_scrapes(store, "a", n, 10, n == LEVEL ? 60 : n == AWAY ? 20 : 40);
+        send_scrapes(store, "b", n, 12, 62);
+    }
+    send_labeled(store, "b", "job", ENDED, 72000, tide_value(TIDE_STALE_BITS));
+    send_labeled(store, "a", "job", FAILED, 50000, tide_value(TIDE_STALE_BITS));
+    for (int i = 0; i < 2; i++) {
+        flush_awaiting(store, 25000);
+        assert_string_equal(read_all(store, "t", "x"), "x{job=\"1\"} 52000:2 62000:2\n");
+        assert_int_equal(covered_before(store), 40001);
+    }
+    send_scrapes(store, "a", BEHIND, 50, 60);
+    assert_string_equal(read_all(store, "t", "x"), "x{job=\"1\"} 50000:1 60000:1\n");
+    flush_awaiting(store, 25000);
+    assert_string_equal(read_all(store, "t", "x"), "");
+    assert_int_equal(covered_before(store), INT64_MAX);
+}
+
+static void test_ha_dedup__one_flushed_sample_displaces_none_that_wait(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    send_scrapes(store, "a", 0, 10, 10);
+    send_scrapes(store, "b", 0, 17, 37);
+    flush_awaiting(store, 1);
+    assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 17000:2 27000:2 37000:2\n");
+}
+
+static void test_ha_dedup__an_evicted_series_waits_for_the_replica_in_its_blocks(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    send_scrapes(store, "a", 0, 10, 40);
+    send_scrapes(store, "b", 0, 18, 38);
+    for (int i = 0; i < 16; i++) /* A few series with such a state are evicted late. */
+        flush_awaiting(store, 1);
+    assert_int_equal(series_in_heads(store, "t"), 0);
+    send_scrapes(store, "b", 0, 48, 48);
+    flush_awaiting(store, 1);
+    assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 48000:2\n");
+    flush_awaiting(store, 40001); /* The wait has an end. */
+    assert_string_equal(read_all(store, "t", "x"), "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +290,14 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_ha_dedup__go_on_after_times_far_away, store_setup,
                                         store_teardown),
         cmocka_unit_test_setup_teardown(test_ha_dedup__rejects_name_the_place_in_the_push,
+                                        store_setup, store_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_ha_dedup__an_eviction_waits_for_a_replica_that_is_behind, store_setup,
+            store_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_ha_dedup__an_evicted_series_waits_for_the_replica_in_its_blocks, store_setup,
+            store_teardown),
+        cmocka_unit_test_setup_teardown(test_ha_dedup__one_flushed_sample_displaces_none_that_wait,
                                         store_setup, store_teardown),
     };
 

@@ -30,22 +30,6 @@ static void flush_and_restart(struct flush_store *a)
     store_open(&a->store);
 }
 
-static uint32_t series_in_heads(struct store *store, const char *tenant_name)
-{
-    uint32_t count = 0;
-
-    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
-        struct shard_state *state = tide__shard_state(store->ingester->shards[id]);
-        struct head *head =
-            tide__state_head_use(state, TIDE_SIGNAL_METRICS, tide_slice_str(tenant_name));
-
-        count += head == NULL ? 0 : tide__state_head_usage(head).series;
-        tide__state_head_unref(head);
-        tide__state_unref(state);
-    }
-    return count;
-}
-
 static void delete_range(struct store *store, int64_t min_ms, int64_t max_ms)
 {
     const struct tide_tombstone t = {.tenant = TIDE_SLICE("t"), .min_ms = min_ms, .max_ms = max_ms};

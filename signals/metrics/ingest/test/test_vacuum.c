@@ -35,22 +35,13 @@ static void open_without_autovacuum(struct store *store)
         assert_int_equal(tide_ingester_digest_request(store->ingester, shard, &index), TIDE_OK);
 }
 
-static void propose(struct store *store, uint32_t shard, uint8_t kind, const void *message)
-{
-    struct tide_buf item = {0};
-
-    tide__item_write(kind, message, &item);
-    assert_int_equal(tide__shard_propose_wait(store->ingester->shards[shard], &item, NULL),
-                     TIDE_OK);
-}
-
 static void step(struct store *store, uint32_t budget)
 {
     Store__Vacuum vacuum = STORE__VACUUM__INIT;
 
     vacuum.budget = budget;
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
-        propose(store, shard, TIDE__ITEM_VACUUM, &vacuum);
+        store_propose(store, shard, TIDE__ITEM_VACUUM, &vacuum);
 }
 
 static bool is_vacuuming(struct store *store)
@@ -74,7 +65,7 @@ static void publish(struct store *store, const uint64_t seals[STORE_SHARDS], boo
     message.evicts = evicts;
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++) {
         message.seal = seals[shard];
-        propose(store, shard, TIDE__ITEM_PUBLISH, &message);
+        store_propose(store, shard, TIDE__ITEM_PUBLISH, &message);
     }
 }
 

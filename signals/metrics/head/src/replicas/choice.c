@@ -492,6 +492,24 @@ bool tide__choose(struct tide__choice *choice, struct tide__chosen *out, size_t 
     return pass.is_certain;
 }
 
+/* ---- Open choices ---- */
+
+size_t tide__find_awaited(const struct tide__last_point *lasts, size_t count, int64_t since_ms,
+                          int64_t interval_ms)
+{
+    const int64_t edge_ms = edge_distance(&(struct tide__choice){0}, interval_ms, EARLIER);
+    size_t first = 0;
+
+    while (first < count && lasts[first].ts_ms < since_ms)
+        first++;
+    for (size_t i = first + 1; i < count && lasts[first].type == TIDE__POINT_VALUE; i++)
+        if (lasts[i].type != TIDE__POINT_MARKER && lasts[i].ts_ms > lasts[first].ts_ms &&
+            (lasts[first].is_forgotten ||
+             tide__distance(lasts[first].ts_ms, lasts[i].ts_ms) >= edge_ms))
+            return first;
+    return count;
+}
+
 /* ---- Series without gaps ---- */
 
 void tide__spacing_add(struct tide__spacing *spacing, const int64_t *times_ms, size_t count)

@@ -91,6 +91,25 @@ static inline int64_t tide__distance(int64_t from_ms, int64_t to_ms)
     return distance_ms < UINT64_C(1) << 40 ? (int64_t)distance_ms : INT64_C(1) << 40;
 }
 
+/* ---- Open choices ---- */
+
+/* The newest point of a replica. */
+struct tide__last_point {
+    int64_t ts_ms;     /* INT64_MIN: it has none. */
+    uint8_t type;      /* enum tide__point_type */
+    bool is_forgotten; /* Only blocks have it, so it would cover no value in a choice. */
+};
+
+/* Returns the replica that a series waits for, or `count` if there is none. It is the first one
+ * with a point from since_ms on, if a value of a later one would be chosen only because it is
+ * behind. A series does not wait if that later one has ended it, because it must be evicted then.
+ * Nor does it wait after a failure, which only the samples that follow it can overrule.
+ *
+ * lasts        By falling priority.
+ * interval_ms  A lower bound of the scrape interval. */
+size_t tide__find_awaited(const struct tide__last_point *lasts, size_t count, int64_t since_ms,
+                          int64_t interval_ms);
+
 /* ---- Series without gaps ---- */
 
 /* A summary of the timestamps of one replica. */

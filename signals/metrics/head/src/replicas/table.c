@@ -2,6 +2,7 @@
 #include "table_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/head/head.h"
@@ -16,6 +17,20 @@ uint32_t tide__replicas_count(const struct tide__replica_table *table, uint32_t 
          ref = tide__next_replica(table, ref))
         count++;
     return count;
+}
+
+int64_t tide__shortest_distance(const struct tide__replica_table *table, uint32_t series)
+{
+    int64_t shortest_ms = INT64_MAX;
+
+    for (uint32_t ref = tide__first_replica(table, series); ref != 0;
+         ref = tide__next_replica(table, ref)) {
+        const uint16_t *distances_s = tide__replica(table, ref)->distances_s;
+
+        for (size_t i = 0; i < 2 && distances_s[i] > 0; i++)
+            shortest_ms = tide_min_i64(shortest_ms, INT64_C(1000) * distances_s[i]);
+    }
+    return shortest_ms == INT64_MAX ? 0 : tide_min_i64(shortest_ms, TIDE__INTERVAL_MS_MAX);
 }
 
 /* Returns the link of a series' list that points to the first replica whose id is not below id. */

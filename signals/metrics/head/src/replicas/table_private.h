@@ -52,7 +52,7 @@ _Static_assert(TIDE__CONTEXT_MS_MAX < 1 << 24, "the distances of a tail are too 
 
 /* The samples of a replica record that have arrived since the seal of a flush, and are before its
  * cut. The flush must not choose among them: its vacuum could not tell which of them it has seen.
- */
+ * Those whose choice was open at the seal count as such, too (defer.c). */
 struct tide__deferred_times {
     int64_t from_ms;  /* All from this time on have. */
     int64_t *late_ms; /* The earlier ones that have, sorted. */
@@ -137,6 +137,10 @@ TIDE_CHECK_RESULT enum tide_err tide__replicas_add(struct tide__replica_table **
 void tide__replicas_remove(struct tide__replica_table *table, uint32_t ref);
 /* Returns the number of replica records of a series. */
 uint32_t tide__replicas_count(const struct tide__replica_table *table, uint32_t series);
+
+/* Returns the shortest recent distance between two samples of any one replica of a series. It is in
+ * ms, but rounded up to seconds, and at most TIDE__INTERVAL_MS_MAX. 0: none is known. */
+int64_t tide__shortest_distance(const struct tide__replica_table *table, uint32_t series);
 
 /* Replaces the tail of a record. One that is not used removes it. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__tail_set(struct tide__replica_table *table, uint32_t ref,

@@ -356,6 +356,10 @@ struct tide_vacuum_ops {
     /* Continues the vacuum. How far it gets may depend only on the head's content and the
      * budget. */
     enum tide_err (*vacuum)(void *head, struct tide_vacuum_step *step);
+    /* Is called at a seal, and makes the flush and its vacuum leave the items that an HA replica
+     * may yet replace, if it has written from since_ms on. Lowers *deferred_ms to a time before
+     * which there are none of those. Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*defer_open)(void *head, int64_t cut_ms, int64_t since_ms, int64_t *deferred_ms);
 };
 
 /* Makes the split of a large head short. Copies of its halves are made ahead of the split, and

@@ -148,6 +148,25 @@ struct tide_head_replica_samples {
 TIDE_CHECK_RESULT enum tide_err
 tide_head_append_replica(struct tide_head *head, struct tide_head_replica_samples *samples,
                          const struct tide_head_time_range *time_range);
+
+/* The newest sample of a series in blocks. */
+struct tide_head_last_flushed {
+    uint32_t replica;
+    int64_t ts_ms;
+};
+struct tide_head_open_choices {
+    int64_t cut_ms;   /* That of the flush. */
+    int64_t since_ms; /* A replica without a sample from this time on is away, and not behind. */
+    void *context;
+    /* Returns false if that sample is not known. It must not call the head. */
+    bool (*last_flushed)(void *context, uint32_t ref, struct tide_head_last_flushed *out);
+    int64_t deferred_ms; /* Is lowered to the time from which samples are deferred, if any are. */
+};
+/* Defers the samples that a flush would choose only because a replica of a higher priority is
+ * behind. Call it at the seal. It takes about 0.1 us for each series with replicas.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_defer_open_choices(struct tide_head *head,
+                                                             struct tide_head_open_choices *open);
 /* Forgets which samples of replicas are deferred. */
 void tide_head_unseal(struct tide_head *head);
 
