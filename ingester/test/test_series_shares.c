@@ -160,6 +160,23 @@ static void test_series_shares__without_an_eviction_a_sender_waits_for_a_minute(
     assert_int_equal(seconds_until_final("flood"), 60);
 }
 
+static void test_series_shares__a_flood_that_outgrows_the_reserve_loses_series(void **unused)
+{
+    const struct tide_series_candidate evicted =
+        series_of(TIDE_CANDIDATE_EVICTED, "flood", "flood");
+
+    (void)unused;
+    flood_until_evicted("flood");
+    (void)seconds_until_final("flood");
+    node.pinned_bytes = 97 * PERCENT_BYTES;
+    assert_int_equal(offer("flood"), TIDE_ERR_MEMORY_LIMIT);
+    evict();
+    while (offer_to("a", evicted) == TIDE_OK)
+        assert_true(percent() <= 75);
+    assert_int_equal(offer_to("a", evicted), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED, "other", "other")), TIDE_OK);
+}
+
 static void test_series_shares__a_partial_eviction_is_repeated_once(void **unused)
 {
     (void)unused;
@@ -361,6 +378,7 @@ int main(void)
         TEST(growth_before_the_pressure_does_not_count),
         TEST(ever_new_origins_leave_room_for_others),
         TEST(without_an_eviction_a_sender_waits_for_a_minute),
+        TEST(a_flood_that_outgrows_the_reserve_loses_series),
         TEST(a_partial_eviction_is_repeated_once),
         TEST(an_eviction_in_vain_ends_the_wait),
         TEST(a_rule_that_floods_keeps_its_earlier_results),

@@ -150,6 +150,8 @@ void tide__shares_update(struct series_shares *shares, const struct shares_facts
 
         if (!tide__shortage_is_current(shortage, facts->now_ms - behind_ms))
             shortage->state = SHORTAGE_NONE;
+        else if (facts->memory.series_room_after_work_bytes == 0 && shortage->scope <= SCOPE_METRIC)
+            shortage->has_overflowed |= is_flood(needed_room(shortage), facts);
     }
     restart_shortages_beside_floods(shares, facts);
     /* The series that an account has replaced in a rollout are gone now, so it has not grown. */
@@ -318,6 +320,28 @@ static enum tide_err share_room(struct series_shares *shares, const struct share
     return TIDE_OK;
 }
 
+/* Decides about a series that comes back after an eviction. Series grow after their admission, for
+ * example when the other replica of an HA pair arrives. So those of a flood may not fit any more,
+ * and would cause one eviction after the other. Then they get nothing of the reserve. */
+static enum tide_err readmit(struct series_shares *shares, const struct shares_facts *facts,
+                             struct tide_slice tenant, const struct tide_series_candidate *series,
+                             const struct shortage **cause)
+{
+    struct account accounts[ACCOUNTS_MAX];
+    const size_t count =
+        facts->memory.pressure >= TIDE_PRESSURE_HIGH ? accounts_of(tenant, series, accounts) : 0;
+
+    for (size_t i = 0; i < count; i++) {
+        struct shortage *shortage = find_shortage(shares, accounts[i].hash);
+
+        if (shortage != NULL && shortage->state == SHORTAGE_LASTING && shortage->has_overflowed)
+            return refuse(shares, facts, shortage, cause);
+    }
+    if (facts->memory.series_room_after_work_bytes == 0)
+        return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);
+    return TIDE_OK;
+}
+
 enum tide_err tide__shares_admit(struct series_shares *shares, const struct shares_facts *facts,
                                  struct tide_slice tenant,
                                  const struct tide_series_candidate *series,
@@ -336,9 +360,7 @@ enum tide_err tide__shares_admit(struct series_shares *shares, const struct shar
             return TIDE_ERR_MEMORY_SHORT;
         break;
     case TIDE_CANDIDATE_EVICTED:
-        if (memory->series_room_after_work_bytes == 0)
-            return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);
-        break;
+        return readmit(shares, facts, tenant, series, cause);
     case TIDE_CANDIDATE_EVICTED_DERIVED:
         if (memory->write_room_bytes == 0)
             return TIDE_ERR_MEMORY_SHORT;
