@@ -201,7 +201,11 @@ void model_forget_restorable(void)
 void model_undelete_expired(struct client *client)
 {
     for (struct item *item = client->items; item < client->items + client->item_count; item++) {
-        if (!model_is_expired(client, item) || item->presence == ITEM_ABSENT)
+        /* An earlier undelete may have been lost with the disks, so that queries have found its
+         * items absent. Nobody has deleted those, and this one rightly brings them back. */
+        const bool stays_absent = item->was_deleted || loss_count == 0;
+
+        if (!model_is_expired(client, item) || (item->presence == ITEM_ABSENT && stays_absent))
             continue;
         if (item->stored_us == SIM_NEVER)
             forget(item);

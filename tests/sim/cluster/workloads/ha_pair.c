@@ -25,6 +25,7 @@
 #define FIRST_SCRAPES 4
 #define INTERVAL_MS 1000
 #define OFFSET_MS 300
+#define VACUUM_S_MAX 10
 
 /* A sample has the number of its replica as its value. */
 enum replica { PREFERRED = 1, OTHER };
@@ -193,16 +194,50 @@ static const json_t *points_of(const json_t *response, int id)
     return NULL;
 }
 
-static void verify(void)
+/* Returns whether a series has a scrape twice. */
+static bool has_doubled_scrape(const json_t *response)
+{
+    EACH_ELEMENT (result, json_at(response, "data.result")) {
+        const int id = (int)json_whole_number(json_at(result, "metric.id"));
+        int64_t last_ms = 0;
+
+        if (id >= round_count * SERIES || may_be_doubled(&rounds[id / SERIES]))
+            continue;
+        EACH_ELEMENT (point, json_at(result, "values")) {
+            if (json_time_ms(json_at(point, "0")) - last_ms < INTERVAL_MS / 2)
+                return true;
+            last_ms = json_time_ms(json_at(point, "0"));
+        }
+    }
+    return false;
+}
+
+/* A backlog that arrives during a flush counts twice until the vacuum reaches its series
+ * (docs/reference/known-limits.md). That must pass, and leave nothing in the stored data. */
+static struct outcome query_after_vacuums(void)
 {
     struct url url = {"/api/v1/query"};
+
+    url_add(&url, "query", "pair[2d]");
+    for (int waited_s = 0;; waited_s++) {
+        const struct outcome outcome =
+            requests_send(cluster_entry(), &(struct request){TENANT, .path = url.text});
+
+        if (waited_s == VACUUM_S_MAX || !has_doubled_scrape(outcome.json))
+            return outcome;
+        json_decref(outcome.json);
+        sim_sleep(SIM_SECOND);
+    }
+}
+
+static void verify(void)
+{
     struct outcome outcome;
     int checked = 0, unflushed = 0;
 
     if (begins_with_tracker)
         return;
-    url_add(&url, "query", "pair[2d]");
-    outcome = requests_send(cluster_entry(), &(struct request){TENANT, .path = url.text});
+    outcome = query_after_vacuums();
     for (int id = 0; id < round_count * SERIES && queries_were_expected_since(outcome.sent_us);
          id++) {
         const struct round *round = &rounds[id / SERIES];
