@@ -1,7 +1,7 @@
 /* A group waits for its input: for the samples of clients by their usual delay, and beyond that
- * while all clients are behind; for scraped ones by the progress of the scrapers; and, while it
- * catches up or backfills, for the groups whose results it reads. A result is never corrected
- * afterwards. */
+ * while all clients are behind, or a lack of memory holds up any; for scraped ones by the progress
+ * of the scrapers; and, while it catches up or backfills, for the groups whose results it reads. A
+ * result is never corrected afterwards. */
 #include "labels_private.h"
 #include "ruler_private.h"
 
@@ -41,6 +41,7 @@ static bool take_delays(void *context, const union tide_source_response *respons
     struct tide_ingestion_delays *all = context;
 
     all->usual |= response->delays.usual;
+    all->watermark_ms = tide_watermark_min(all->watermark_ms, response->delays.watermark_ms);
     /* As within a shard, only the clients with the newest samples count. */
     if (response->delays.newest_ms < all->newest_ms - TIDE_PUSH_DISORDER_MS)
         return true;
@@ -165,7 +166,10 @@ static bool reads_only_clients(const struct tide_ruler *ruler, const struct tide
 
 /* Returns whether the clients of a tenant are all behind, as a Prometheus is during a flood of new
  * series, and will soon send the samples up to until_ms. The next sample that is on time ends the
- * wait. Silence ends it, too, for the sake of alerts about missing data. */
+ * wait. Silence ends it, too, for the sake of alerts about missing data.
+ *
+ * While memory is short, one queue that is behind is enough. The store itself is holding it up
+ * then, and a query would see a part of a scrape, or parts of the scrapes of two HA replicas. */
 static bool clients_are_behind(const struct tide_ruler_settings *settings,
                                const struct tenant_delays *shards, int64_t until_ms)
 {
@@ -177,9 +181,11 @@ static bool clients_are_behind(const struct tide_ruler_settings *settings,
     const bool lack_samples = newest_ms < until_ms + settings->wait_ms;
     /* Waiting is of no use if a tenant gets nothing but old data. */
     const bool are_near = newest_ms >= until_ms - settings->scraper_wait_ms;
+    const bool is_held_up =
+        shards->delays.watermark_ms != 0 && shards->delays.watermark_ms < until_ms;
 
     TIDE_ASSERT(arrived_ms >= 0);
-    return is_known && are_sending && are_late && lack_samples && are_near;
+    return is_known && (is_held_up || (are_sending && are_late && lack_samples && are_near));
 }
 
 static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct tide__group *group,

@@ -278,7 +278,8 @@ static enum tide__samples samples_with(struct world *w, int64_t arrived_ms, int6
 
     tide_map_clear(&w->ruler.delays, tide_mem_free);
     w->eval_time_ns = now_ms * 1000000;
-    w->delays = (struct tide_ingestion_delays){0, now_ms + arrived_ms, now_ms + newest_ms};
+    w->delays.arrived_ms = now_ms + arrived_ms;
+    w->delays.newest_ms = now_ms + newest_ms;
     return samples_after(w, 0);
 }
 
@@ -301,6 +302,11 @@ static void test_input_wait__groups_wait_while_all_clients_are_behind(void **sta
     /* They send old data. */
     assert_int_equal(samples_with(w, 0, -MAX_MS), TIDE__SAMPLES_BEHIND);
     assert_int_equal(samples_with(w, 0, -MAX_MS - 1), TIDE__SAMPLES_WRITTEN);
+    /* One is on time, and a lack of memory holds up another. */
+    w->delays.watermark_ms = tide_clock_wall_ms() - MINUTE_MS;
+    assert_int_equal(samples_with(w, 0, 0), TIDE__SAMPLES_BEHIND);
+    w->delays.watermark_ms += WAIT_MS;
+    assert_int_equal(samples_with(w, 0, 0), TIDE__SAMPLES_WRITTEN);
     /* The wait is bounded, and lines are not held up by samples. */
     assert_int_equal(samples_with(w, 0, -2 * WAIT_MS), TIDE__SAMPLES_BEHIND);
     assert_int_equal(samples_after(w, MAX_MS), TIDE__SAMPLES_LATE);

@@ -28,9 +28,9 @@ static void test_ingestion_delays__usual_delays_are_those_that_last(void **state
 
         tide_head_observe_delays(head, now_ms, times_ms, 3);
         if (second == 5)
-            assert_int_equal(tide_head_delays(head).usual, 0);
+            assert_int_equal(tide_head_delays(head, 0).usual, 0);
         if (second > 65)
-            assert_int_equal(tide_head_delays(head).usual, 1 << 2);
+            assert_int_equal(tide_head_delays(head, 0).usual, 1 << 2);
     }
     tide_head_free(head);
 }
@@ -45,7 +45,7 @@ static void test_ingestion_delays__any_time_may_come(void **state)
     for (size_t i = 0; i < 3; i++)
         for (int again = 0; again < 3; again++)
             tide_head_observe_delays(head, times_ms[i] / 2, times_ms, 3);
-    assert_int_equal(tide_head_delays(head).usual, (uint64_t)1 << 63);
+    assert_int_equal(tide_head_delays(head, 0).usual, (uint64_t)1 << 63);
     tide_head_free(head);
 }
 
@@ -56,12 +56,12 @@ static void test_ingestion_delays__the_newest_timestamp_is_never_ahead(void **st
     (void)state;
     tide_head_observe_arrival(head, 1000, 900);
     tide_head_observe_arrival(head, 2000, 800);
-    assert_int_equal(tide_head_delays(head).arrived_ms, 2000);
-    assert_int_equal(tide_head_delays(head).newest_ms, 900);
+    assert_int_equal(tide_head_delays(head, 0).arrived_ms, 2000);
+    assert_int_equal(tide_head_delays(head, 0).newest_ms, 900);
     tide_head_observe_arrival(head, 3000, 9000);
-    assert_int_equal(tide_head_delays(head).newest_ms, 3000);
+    assert_int_equal(tide_head_delays(head, 0).newest_ms, 3000);
     tide_head_observe_arrival(head, 2500, 0); /* The clock was set back. */
-    assert_int_equal(tide_head_delays(head).newest_ms, 2500);
+    assert_int_equal(tide_head_delays(head, 0).newest_ms, 2500);
     tide_head_free(head);
 }
 
@@ -72,9 +72,27 @@ static void test_ingestion_delays__an_import_does_not_make_other_clients_late(vo
     (void)state;
     tide_head_observe_arrival(head, 100000, 100000);
     tide_head_observe_arrival(head, 120000, 100000 - TIDE_PUSH_DISORDER_MS - 1);
-    assert_int_equal(tide_head_delays(head).arrived_ms, 100000);
+    assert_int_equal(tide_head_delays(head, 0).arrived_ms, 100000);
     tide_head_observe_arrival(head, 130000, 100000 - TIDE_PUSH_DISORDER_MS);
-    assert_int_equal(tide_head_delays(head).arrived_ms, 130000);
+    assert_int_equal(tide_head_delays(head, 0).arrived_ms, 130000);
+    tide_head_free(head);
+}
+
+static void test_ingestion_delays__the_slowest_queue_sets_the_watermark(void **state)
+{
+    struct tide_head *head = new_head();
+
+    (void)state;
+    assert_int_equal(tide_head_delays(head, 0).watermark_ms, 0);
+    for (int64_t mono_ms = 0; mono_ms < 60000; mono_ms += 1000) {
+        if (mono_ms % 10000 == 0)
+            tide_head_observe_progress(head, mono_ms, 500);
+        tide_head_observe_progress(head, mono_ms, 1000 + mono_ms);
+        assert_int_equal(tide_head_delays(head, mono_ms + 1000).watermark_ms, 500);
+    }
+    tide_head_observe_progress(head, 60000, 61000);
+    assert_int_equal(tide_head_delays(head, 70000).watermark_ms, 61000);
+    assert_int_equal(tide_head_delays(head, 80000).watermark_ms, 0);
     tide_head_free(head);
 }
 
@@ -85,6 +103,7 @@ int main(void)
         cmocka_unit_test(test_ingestion_delays__any_time_may_come),
         cmocka_unit_test(test_ingestion_delays__the_newest_timestamp_is_never_ahead),
         cmocka_unit_test(test_ingestion_delays__an_import_does_not_make_other_clients_late),
+        cmocka_unit_test(test_ingestion_delays__the_slowest_queue_sets_the_watermark),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

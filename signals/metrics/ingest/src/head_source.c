@@ -1,6 +1,7 @@
 /* Implements tide_source for the heads of all shards on this node. */
 #include "ingest_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/model/label_collector.h"
 #include "tide/model/presence.h"
@@ -183,7 +184,8 @@ static enum tide_err tenant_ask(struct tenant *tenant,
         return tide_head_count_pairs(tenant->head, source_request->name, sink);
     case TIDE_REQUEST_DELAYS:
         sink.take(sink.context,
-                  &(union tide_source_response){.delays = tide_head_delays(tenant->head)});
+                  &(union tide_source_response){
+                      .delays = tide_head_delays(tenant->head, tide_clock_mono_ms())});
         return TIDE_OK;
     default:
         return TIDE_ERR_UNSUPPORTED;

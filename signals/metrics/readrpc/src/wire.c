@@ -146,6 +146,7 @@ enum tide_err tide__read_response_write(enum tide_request_kind ask,
         delays.bits = response->delays.usual;
         delays.arrived_ms = response->delays.arrived_ms;
         delays.newest_ms = response->delays.newest_ms;
+        delays.watermark_ms = response->delays.watermark_ms;
         break;
     default:
         result.value_case = SERIES__RESULT__VALUE_PAIR;
@@ -199,8 +200,9 @@ enum tide_err tide__read_response_of(enum tide_request_kind ask, const Series__R
             result->pair->series};
         return ask == TIDE_REQUEST_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
     case SERIES__RESULT__VALUE_DELAYS:
-        out->delays = (struct tide_ingestion_delays){
-            result->delays->bits, result->delays->arrived_ms, result->delays->newest_ms};
+        out->delays =
+            (struct tide_ingestion_delays){result->delays->bits, result->delays->arrived_ms,
+                                           result->delays->newest_ms, result->delays->watermark_ms};
         return ask == TIDE_REQUEST_DELAYS ? TIDE_OK : TIDE_ERR_CORRUPT;
     default:
         return TIDE_ERR_CORRUPT;

@@ -353,8 +353,11 @@ void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int6
                               size_t count);
 /* Notes that a push has arrived at now_ms, and the latest of its timestamps. Threads: any. */
 void tide_head_observe_arrival(struct tide_head *head, int64_t now_ms, int64_t newest_ms);
+/* Notes the latest timestamp of a push that may be held up, because memory is short. mono_ms is
+ * not negative. Threads: any. */
+void tide_head_observe_progress(struct tide_head *head, int64_t mono_ms, int64_t newest_ms);
 /* Returns the response to TIDE_REQUEST_DELAYS. Threads: any. */
-struct tide_ingestion_delays tide_head_delays(const struct tide_head *head);
+struct tide_ingestion_delays tide_head_delays(const struct tide_head *head, int64_t mono_ms);
 
 /* ---- Readers ---- */
 
