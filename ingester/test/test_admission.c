@@ -211,6 +211,32 @@ static void test_admission__under_critical_pressure_a_busy_tenant_waits(void **s
 
 #define TEST(name) cmocka_unit_test_setup_teardown(test_admission__##name, setup, teardown)
 
+static int64_t watermark_of(struct store *store, const char *name)
+{
+    const struct head *head = tide__state_head_find(store->ingester->shards[0]->state,
+                                                    TIDE_SIGNAL_METRICS, tide_slice_str(name));
+    const struct tenant *tenant = head->data;
+
+    /* With this time, no period counts as over, however slow the machine is. */
+    return tide_head_delays(tenant->head, 0).watermark_ms;
+}
+
+static void test_admission__rules_wait_for_senders_once_something_is_refused(void **state)
+{
+    struct store *store = *state;
+    const int old = series_in(store, "t", 0, 0);
+
+    store_clock_set(store, now_ms);
+    assert_int_equal(write_at(store, "t", old, now_ms - 30000), TIDE_OK);
+    atomic_store(&percent, 96);
+    assert_int_equal(write_at(store, "t", old, now_ms - 20000), TIDE_OK);
+    assert_int_equal(watermark_of(store, "t"), 0);
+    assert_int_equal(write_at(store, "t", old + 1, now_ms), TIDE_ERR_MEMORY_SHORT);
+    assert_int_equal(write_at(store, "t", old, now_ms - 600000), TIDE_OK);
+    assert_int_equal(write_at(store, "t", old, now_ms - 10000), TIDE_OK);
+    assert_int_equal(watermark_of(store, "t"), now_ms - 10000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +246,8 @@ int main(void)
         TEST(without_a_job_the_metric_is_the_origin),
         TEST(an_owner_is_the_origin_of_all_its_metrics),
         TEST(under_critical_pressure_a_busy_tenant_waits),
+        cmocka_unit_test_setup_teardown(
+            test_admission__rules_wait_for_senders_once_something_is_refused, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -170,11 +170,20 @@ static void test_series_shares__a_flood_that_outgrows_the_reserve_loses_series(v
     (void)seconds_until_final("flood");
     node.pinned_bytes = 97 * PERCENT_BYTES;
     assert_int_equal(offer("flood"), TIDE_ERR_MEMORY_LIMIT);
+    node.facts.now_ms += SECOND_MS;
     evict();
     while (offer_to("a", evicted) == TIDE_OK)
         assert_true(percent() <= 75);
     assert_int_equal(offer_to("a", evicted), TIDE_ERR_MEMORY_LIMIT);
-    assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED, "other", "other")), TIDE_OK);
+    assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED, "other", "flood")), TIDE_OK);
+
+    /* What it has lost may be older than the flood, and is not locked out for good. */
+    node.pinned_bytes = 87 * PERCENT_BYTES;
+    for (int seconds = 0; seconds < 150; seconds += 10, node.facts.now_ms += 10 * SECOND_MS)
+        assert_int_equal(offer("flood"), TIDE_ERR_MEMORY_LIMIT);
+    node.facts.awaits_evicted = false;
+    assert_int_equal(flood("flood"), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(percent(), 91);
 }
 
 static void test_series_shares__a_partial_eviction_is_repeated_once(void **unused)

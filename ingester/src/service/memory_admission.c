@@ -24,6 +24,8 @@
 #define TENANT_RATE_MS 5000
 #define TENANT_RATE_PART 16u
 #define TENANT_RATE_COUNTERS 256u
+/* Rules do not wait for a sender that is further behind, because its clock is probably wrong. */
+#define HELD_UP_MS_MAX (INT64_C(5) * 60 * 1000)
 /* A shortage is exported once its senders have waited so long. A rollout needs less. */
 #define EXPORTED_AFTER_MS 10000
 
@@ -37,6 +39,7 @@ struct admission {
     /* These two are relaxed, because they are only an estimate. */
     _Atomic uint32_t replicas_per_leader;
     _Atomic int64_t counted_ms;
+    _Atomic int64_t refused_ms; /* When it last refused anything; 0: never. Relaxed: a hint. */
 
     pthread_mutex_t lock; /* Guards the other fields. No lock is taken while it is held. */
     struct series_shares shares;
@@ -280,8 +283,10 @@ static enum tide_err admit_series(struct tide_shard *shard, struct shares_facts 
 
     facts->replicas_per_leader = replicas_per_leader(admission, facts->now_ms);
     facts->behind_ms = tide__senders_behind_ms(shard->ingester, facts->now_ms);
-    if (err == TIDE_OK && decide(admission, facts, tenant, &push, &refusal))
+    if (err == TIDE_OK && decide(admission, facts, tenant, &push, &refusal)) {
+        atomic_store_explicit(&admission->refused_ms, facts->now_ms, memory_order_relaxed);
         err = omit_refused(write, &push, tide_buf_view(&refusal), out);
+    }
     tide_buf_deinit(&refusal);
     tide_arena_free(push.arena);
     return err;
@@ -307,9 +312,30 @@ static bool count_pushed(struct admission *admission, const struct shares_facts 
     return is_within;
 }
 
+/* Makes the rules of a tenant wait for the sender of a push, if this node may be holding it up. */
+static void hold_rules(struct tide_shard *shard, const struct write *write,
+                       struct tide_slice tenant, const struct shares_facts *facts)
+{
+    const int64_t refused_ms = atomic_load_explicit(
+        &shard->ingester->service->admission->refused_ms, memory_order_relaxed);
+    struct shard_state *state;
+    struct head *head;
+
+    if (!facts->awaits_evicted &&
+        (refused_ms == 0 || facts->now_ms - refused_ms >= TIDE__ACTIVE_MS))
+        return;
+    state = tide__shard_state(shard);
+    head = tide__state_head_use(state, write->signal->id, tenant);
+    if (head != NULL)
+        write->signal->admission->note_progress(head->data, facts->now_ms, write->summary.max_ms);
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+}
+
 /* Notes how far the sender of a push has got. An import counts as on time, because its samples say
  * nothing about live series, and it needs the room of those that it has finished. */
-static void note_progress(struct tide_shard *shard, struct write *write, int64_t now_ms)
+static void note_progress(struct tide_shard *shard, struct write *write, struct tide_slice tenant,
+                          const struct shares_facts *facts)
 {
     const struct tide_push_summary *push = &write->summary;
     const int64_t clock_ms = tide__clock_now(shard);
@@ -321,8 +347,10 @@ static void note_progress(struct tide_shard *shard, struct write *write, int64_t
         return;
     is_import = push->min_ms < tide__backfill_before(shard->ingester, write->signal, clock_ms) ||
                 push->min_ms < push->max_ms - TIDE__ACTIVE_MS;
-    tide__senders_note(shard->ingester, now_ms,
+    tide__senders_note(shard->ingester, facts->now_ms,
                        is_import || push->max_ms > clock_ms ? 0 : clock_ms - push->max_ms);
+    if (!is_import && push->max_ms >= clock_ms - HELD_UP_MS_MAX)
+        hold_rules(shard, write, tenant, facts);
 }
 
 bool tide__is_own_push(const struct tide_ingester *ingester, struct tide_slice push)
@@ -356,11 +384,12 @@ enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct 
         tide__is_own_push(shard->ingester, tide_buf_view(&write->bytes)) ||
         !signal->pushes->peek(tide_buf_view(&write->bytes), &tenant, &has_series))
         return TIDE_OK;
-    note_progress(shard, write, facts.now_ms);
+    note_progress(shard, write, tenant, &facts);
     tenant_hash = tide_hash_keyed(tenant); /* The name goes with the bytes of the write. */
     if (is_critical && !count_pushed(admission, &facts, tenant_hash, 0)) {
         TIDE_CODE_PROBE("memory: a push of a busy tenant is refused");
         tide_metric_add(&refused, 1);
+        atomic_store_explicit(&admission->refused_ms, facts.now_ms, memory_order_relaxed);
         return TIDE_ERR_NO_MEMORY;
     }
     if (has_series && signal->admission != NULL)

@@ -139,6 +139,23 @@ static void restart_shortages_beside_floods(struct series_shares *shares,
     }
 }
 
+/* An overflow lasts until the evicted series have come back. Those of the origin that were refused
+ * may be older than its flood, and count as new from then on. So its growth begins again. */
+static void update_overflow(struct series_shares *shares, const struct shares_facts *facts,
+                            struct shortage *shortage)
+{
+    if (facts->memory.series_room_after_work_bytes == 0 && is_flood(shortage->grown_bytes, facts))
+        shortage->overflowed_ms = facts->now_ms;
+    if (shortage->overflowed_ms == 0 || facts->awaits_evicted ||
+        facts->now_ms - shortage->overflowed_ms < TIDE__ACTIVE_MS)
+        return;
+    if (facts->eviction.ended_ms > shortage->overflowed_ms) {
+        shortage->grown_bytes = 0;
+        forget_growth(shares, INT64_MAX, SHORTAGE_BEGUN);
+    }
+    shortage->overflowed_ms = 0;
+}
+
 void tide__shares_update(struct series_shares *shares, const struct shares_facts *facts)
 {
     const int64_t periods = (facts->now_ms - shares->aged_ms) / TIDE__ACTIVE_MS;
@@ -150,8 +167,8 @@ void tide__shares_update(struct series_shares *shares, const struct shares_facts
 
         if (!tide__shortage_is_current(shortage, facts->now_ms - behind_ms))
             shortage->state = SHORTAGE_NONE;
-        else if (facts->memory.series_room_after_work_bytes == 0 && shortage->scope <= SCOPE_METRIC)
-            shortage->has_overflowed |= is_flood(needed_room(shortage), facts);
+        else if (shortage->scope == SCOPE_ORIGIN)
+            update_overflow(shares, facts, shortage);
     }
     restart_shortages_beside_floods(shares, facts);
     /* The series that an account has replaced in a rollout are gone now, so it has not grown. */
@@ -328,15 +345,12 @@ static enum tide_err readmit(struct series_shares *shares, const struct shares_f
                              const struct shortage **cause)
 {
     struct account accounts[ACCOUNTS_MAX];
-    const size_t count =
-        facts->memory.pressure >= TIDE_PRESSURE_HIGH ? accounts_of(tenant, series, accounts) : 0;
+    struct shortage *shortage = NULL;
 
-    for (size_t i = 0; i < count; i++) {
-        struct shortage *shortage = find_shortage(shares, accounts[i].hash);
-
-        if (shortage != NULL && shortage->state == SHORTAGE_LASTING && shortage->has_overflowed)
-            return refuse(shares, facts, shortage, cause);
-    }
+    if (facts->memory.pressure >= TIDE_PRESSURE_HIGH && accounts_of(tenant, series, accounts) > 0)
+        shortage = find_shortage(shares, accounts[0].hash);
+    if (shortage != NULL && shortage->state == SHORTAGE_LASTING && shortage->overflowed_ms != 0)
+        return refuse(shares, facts, shortage, cause);
     if (facts->memory.series_room_after_work_bytes == 0)
         return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);
     return TIDE_OK;

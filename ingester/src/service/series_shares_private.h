@@ -52,7 +52,8 @@ struct shortage {
     uint64_t account;
     int64_t first_ms, last_ms; /* These are the times of its first and its last refusal. */
     int64_t repeated_ms;       /* When it asked to repeat a partial eviction; 0: it has not. */
-    bool has_overflowed;  /* It is a flood, and the series have used up the reserve meanwhile. */
+    /* When the series last used up the reserve during its flood; 0: not lately. */
+    int64_t overflowed_ms;
     uint64_t grown_bytes; /* The most that the account had at a refusal. */
     /* These are taken from the first series that was refused. */
     struct shortage_name tenant, origin_label, origin, metric;

@@ -856,7 +856,7 @@ static const struct config_key keys[] = {
              "these are written, unless this is 0.",
      .also_known_as = "wait_max"},
     {"ruler.max_scraper_wait", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
-     .help = "How long an evaluation may wait for scrapers that are behind, or for clients if all of its tenant's are, while the shards are available. A scraper that is gone or stands still gets a minute at most."},
+     .help = "How long an evaluation may wait for scrapers that are behind, or for clients if all of its tenant's are or memory is short, while the shards are available. A scraper that is gone or stands still gets a minute at most."},
     {"ruler.backfill_window", CONFIG_DURATION, NO_MEMBER, "1d", RULER,
      .help = "How far back a new objective is backfilled.",
 .also_known_as = "repair_past"},

@@ -158,7 +158,7 @@ static enum tide_err describe(void *head, struct tide_admission *admission)
     describe_series(admission, refs, oldest_ms);
     /* Nothing of it may be applied, and yet it tells rules that its sender is held up. */
     if (tenant != NULL)
-        tide__observe_arrival(tenant->head, push, true);
+        tide__observe_arrival(tenant->head, push);
     return TIDE_OK;
 }
 
@@ -214,8 +214,16 @@ static void append_keys(void *head, struct tide_buf *keys)
     tide_head_append_keys(tenant->head, keys);
 }
 
+static void note_progress(void *head, int64_t mono_ms, int64_t newest_ms)
+{
+    const struct tenant *tenant = head;
+
+    tide_head_observe_progress(tenant->head, mono_ms, newest_ms);
+}
+
 const struct tide_admission_ops tide__admission_ops = {
     .is_from_sender = is_from_sender,
+    .note_progress = note_progress,
     .describe = describe,
     .omit = omit,
     .append_keys = append_keys,

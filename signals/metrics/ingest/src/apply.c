@@ -2,14 +2,10 @@
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/clock.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/model/push_compression.h"
-
-/* Rules do not wait for a sender that is further behind. It is more likely an import. */
-#define HELD_UP_MS_MAX (INT64_C(5) * 60 * 1000)
 
 TIDE_COUNTER(applied_samples, "tide_ingester_samples_applied_total", "",
              "Samples applied from the Raft log, including duplicate and rejected ones.");
@@ -222,8 +218,7 @@ static enum tide_err append_all(struct applier *applier, struct tenant *tenant,
     return err;
 }
 
-void tide__observe_arrival(struct tide_head *head, const struct tide_push *push,
-                           bool is_memory_short)
+void tide__observe_arrival(struct tide_head *head, const struct tide_push *push)
 {
     int64_t newest_ms = INT64_MIN;
 
@@ -234,9 +229,6 @@ void tide__observe_arrival(struct tide_head *head, const struct tide_push *push,
     for (uint32_t i = 0; i < push->histogram_count; i++)
         newest_ms = tide_max_i64(newest_ms, push->histogram_times_ms[i]);
     tide_head_observe_arrival(head, push->now_ms, newest_ms);
-    if (is_memory_short && push->now_ms > HELD_UP_MS_MAX &&
-        newest_ms >= push->now_ms - HELD_UP_MS_MAX)
-        tide_head_observe_progress(head, tide_clock_mono_ms(), newest_ms);
 }
 
 enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
@@ -261,7 +253,7 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     if (!push->results && !push->scraped && !apply->is_replayed)
         tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
     if (!apply->is_replayed)
-        tide__observe_arrival(tenant->head, push, false);
+        tide__observe_arrival(tenant->head, push);
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)
         err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);

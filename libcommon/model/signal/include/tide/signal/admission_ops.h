@@ -57,6 +57,8 @@ struct tide_admission_ops {
     /* Returns whether a push comes from a client or a scraper. Rules, for example, go on while
      * those are held up. */
     bool (*is_from_sender)(struct tide_slice push);
+    /* Notes the latest timestamp in a push of a sender that may be held up. Rules wait for it. */
+    void (*note_progress)(void *head, int64_t mono_ms, int64_t newest_ms);
     /* head may be NULL. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*describe)(void *head, struct tide_admission *admission);
     /* Fills an empty buffer with the push, but without the refused series and their items. Errors:
