@@ -211,14 +211,14 @@ static void test_admission__under_critical_pressure_a_busy_tenant_waits(void **s
 
 #define TEST(name) cmocka_unit_test_setup_teardown(test_admission__##name, setup, teardown)
 
-static int64_t watermark_of(struct store *store, const char *name)
+static int64_t slowest_of(struct store *store, const char *name)
 {
     const struct head *head = tide__state_head_find(store->ingester->shards[0]->state,
                                                     TIDE_SIGNAL_METRICS, tide_slice_str(name));
     const struct tenant *tenant = head->data;
 
     /* With this time, no period counts as over, however slow the machine is. */
-    return tide_head_delays(tenant->head, 0).watermark_ms;
+    return tide_head_delays(tenant->head, 0).slowest_ms;
 }
 
 static void test_admission__rules_wait_for_senders_once_something_is_refused(void **state)
@@ -230,11 +230,11 @@ static void test_admission__rules_wait_for_senders_once_something_is_refused(voi
     assert_int_equal(write_at(store, "t", old, now_ms - 30000), TIDE_OK);
     atomic_store(&percent, 96);
     assert_int_equal(write_at(store, "t", old, now_ms - 20000), TIDE_OK);
-    assert_int_equal(watermark_of(store, "t"), 0);
+    assert_int_equal(slowest_of(store, "t"), 0);
     assert_int_equal(write_at(store, "t", old + 1, now_ms), TIDE_ERR_MEMORY_SHORT);
     assert_int_equal(write_at(store, "t", old, now_ms - 600000), TIDE_OK);
     assert_int_equal(write_at(store, "t", old, now_ms - 10000), TIDE_OK);
-    assert_int_equal(watermark_of(store, "t"), now_ms - 10000);
+    assert_int_equal(slowest_of(store, "t"), now_ms - 10000);
 }
 
 int main(void)

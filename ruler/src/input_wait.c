@@ -41,7 +41,7 @@ static bool take_delays(void *context, const union tide_source_response *respons
     struct tide_ingestion_delays *all = context;
 
     all->usual |= response->delays.usual;
-    all->watermark_ms = tide_watermark_min(all->watermark_ms, response->delays.watermark_ms);
+    all->slowest_ms = tide_slowest_min(all->slowest_ms, response->delays.slowest_ms);
     /* As within a shard, only the clients with the newest samples count. */
     if (response->delays.newest_ms < all->newest_ms - TIDE_PUSH_DISORDER_MS)
         return true;
@@ -181,8 +181,7 @@ static bool clients_are_behind(const struct tide_ruler_settings *settings,
     const bool lack_samples = newest_ms < until_ms + settings->wait_ms;
     /* Waiting is of no use if a tenant gets nothing but old data. */
     const bool are_near = newest_ms >= until_ms - settings->scraper_wait_ms;
-    const bool is_held_up =
-        shards->delays.watermark_ms != 0 && shards->delays.watermark_ms < until_ms;
+    const bool is_held_up = shards->delays.slowest_ms != 0 && shards->delays.slowest_ms < until_ms;
 
     TIDE_ASSERT(arrived_ms >= 0);
     return is_known && (is_held_up || (are_sending && are_late && lack_samples && are_near));

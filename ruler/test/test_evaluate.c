@@ -303,9 +303,9 @@ static void test_input_wait__groups_wait_while_all_clients_are_behind(void **sta
     assert_int_equal(samples_with(w, 0, -MAX_MS), TIDE__SAMPLES_BEHIND);
     assert_int_equal(samples_with(w, 0, -MAX_MS - 1), TIDE__SAMPLES_WRITTEN);
     /* One is on time, and a lack of memory holds up another. */
-    w->delays.watermark_ms = tide_clock_wall_ms() - MINUTE_MS;
+    w->delays.slowest_ms = tide_clock_wall_ms() - MINUTE_MS;
     assert_int_equal(samples_with(w, 0, 0), TIDE__SAMPLES_BEHIND);
-    w->delays.watermark_ms += WAIT_MS;
+    w->delays.slowest_ms += WAIT_MS;
     assert_int_equal(samples_with(w, 0, 0), TIDE__SAMPLES_WRITTEN);
     /* The wait is bounded, and lines are not held up by samples. */
     assert_int_equal(samples_with(w, 0, -2 * WAIT_MS), TIDE__SAMPLES_BEHIND);

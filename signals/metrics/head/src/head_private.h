@@ -159,10 +159,10 @@ struct tide_head {
     _Atomic uint64_t delays[3];
     int64_t delays_since_ms; /* The start of the current period. For the writer alone. */
     _Atomic int64_t arrived_ms, newest_ms; /* See struct tide_ingestion_delays. Relaxed as well. */
-    /* The low watermarks of the last two periods, by their parity. Relaxed as well. */
+    /* The slowest pushes of the last two periods, by their parity. Relaxed as well. */
     struct {
         _Atomic int64_t period, ts_ms;
-    } watermarks[2];
+    } progress[2];
 };
 
 /* Does what tide_head_new() does, except for tide__mapping_start(). */

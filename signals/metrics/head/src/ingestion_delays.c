@@ -8,8 +8,8 @@
 #define DELAYS_MS 20000
 /* About this many samples of each push are looked at. */
 #define DELAY_SAMPLES 16
-/* A push holds the watermark back for one to two such periods. Prometheus retries every 5 s. */
-#define WATERMARK_PERIOD_MS 10000
+/* The slowest push counts for one to two such periods. Prometheus retries every 5 s. */
+#define PROGRESS_PERIOD_MS 10000
 
 /* Returns by how much to_ms is later than from_ms, if it is. Any times may come from outside. */
 static uint64_t distance(int64_t from_ms, int64_t to_ms)
@@ -56,35 +56,34 @@ void tide_head_observe_arrival(struct tide_head *head, int64_t now_ms, int64_t n
 /* No period has the number 0, which a new head has. */
 static int64_t period_of(int64_t mono_ms)
 {
-    return mono_ms / WATERMARK_PERIOD_MS + 1;
+    return mono_ms / PROGRESS_PERIOD_MS + 1;
 }
 
 /* Of two concurrent pushes one may be overlooked, and its queue is then seen with the next. */
 void tide_head_observe_progress(struct tide_head *head, int64_t mono_ms, int64_t newest_ms)
 {
     const int64_t period = period_of(mono_ms);
-    _Atomic int64_t *noted_period = &head->watermarks[period % 2].period;
-    _Atomic int64_t *noted_ms = &head->watermarks[period % 2].ts_ms;
+    _Atomic int64_t *noted_period = &head->progress[period % 2].period;
+    _Atomic int64_t *noted_ms = &head->progress[period % 2].ts_ms;
 
     if (atomic_exchange_explicit(noted_period, period, memory_order_relaxed) != period ||
         newest_ms < atomic_load_explicit(noted_ms, memory_order_relaxed))
         atomic_store_explicit(noted_ms, newest_ms, memory_order_relaxed);
 }
 
-static int64_t watermark_at(const struct tide_head *head, int64_t mono_ms)
+static int64_t slowest_at(const struct tide_head *head, int64_t mono_ms)
 {
-    int64_t watermark_ms = 0;
+    int64_t slowest_ms = 0;
 
     for (size_t i = 0; i < 2; i++) {
         const int64_t period =
-            atomic_load_explicit(&head->watermarks[i].period, memory_order_relaxed);
-        const int64_t ts_ms =
-            atomic_load_explicit(&head->watermarks[i].ts_ms, memory_order_relaxed);
+            atomic_load_explicit(&head->progress[i].period, memory_order_relaxed);
+        const int64_t ts_ms = atomic_load_explicit(&head->progress[i].ts_ms, memory_order_relaxed);
 
         if (period + 1 >= period_of(mono_ms))
-            watermark_ms = tide_watermark_min(watermark_ms, ts_ms);
+            slowest_ms = tide_slowest_min(slowest_ms, ts_ms);
     }
-    return watermark_ms;
+    return slowest_ms;
 }
 
 struct tide_ingestion_delays tide_head_delays(const struct tide_head *head, int64_t mono_ms)
@@ -98,5 +97,5 @@ struct tide_ingestion_delays tide_head_delays(const struct tide_head *head, int6
         .usual = delays[1] & (delays[0] | delays[2]),
         .arrived_ms = atomic_load_explicit(&head->arrived_ms, memory_order_relaxed),
         .newest_ms = atomic_load_explicit(&head->newest_ms, memory_order_relaxed),
-        .watermark_ms = watermark_at(head, mono_ms)};
+        .slowest_ms = slowest_at(head, mono_ms)};
 }

@@ -78,21 +78,21 @@ static void test_ingestion_delays__an_import_does_not_make_other_clients_late(vo
     tide_head_free(head);
 }
 
-static void test_ingestion_delays__the_slowest_queue_sets_the_watermark(void **state)
+static void test_ingestion_delays__the_slowest_queue_counts(void **state)
 {
     struct tide_head *head = new_head();
 
     (void)state;
-    assert_int_equal(tide_head_delays(head, 0).watermark_ms, 0);
+    assert_int_equal(tide_head_delays(head, 0).slowest_ms, 0);
     for (int64_t mono_ms = 0; mono_ms < 60000; mono_ms += 1000) {
         if (mono_ms % 10000 == 0)
             tide_head_observe_progress(head, mono_ms, 500);
         tide_head_observe_progress(head, mono_ms, 1000 + mono_ms);
-        assert_int_equal(tide_head_delays(head, mono_ms + 1000).watermark_ms, 500);
+        assert_int_equal(tide_head_delays(head, mono_ms + 1000).slowest_ms, 500);
     }
     tide_head_observe_progress(head, 60000, 61000);
-    assert_int_equal(tide_head_delays(head, 70000).watermark_ms, 61000);
-    assert_int_equal(tide_head_delays(head, 80000).watermark_ms, 0);
+    assert_int_equal(tide_head_delays(head, 70000).slowest_ms, 61000);
+    assert_int_equal(tide_head_delays(head, 80000).slowest_ms, 0);
     tide_head_free(head);
 }
 
@@ -103,7 +103,7 @@ int main(void)
         cmocka_unit_test(test_ingestion_delays__any_time_may_come),
         cmocka_unit_test(test_ingestion_delays__the_newest_timestamp_is_never_ahead),
         cmocka_unit_test(test_ingestion_delays__an_import_does_not_make_other_clients_late),
-        cmocka_unit_test(test_ingestion_delays__the_slowest_queue_sets_the_watermark),
+        cmocka_unit_test(test_ingestion_delays__the_slowest_queue_counts),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -146,7 +146,7 @@ enum tide_err tide__read_response_write(enum tide_request_kind ask,
         delays.bits = response->delays.usual;
         delays.arrived_ms = response->delays.arrived_ms;
         delays.newest_ms = response->delays.newest_ms;
-        delays.watermark_ms = response->delays.watermark_ms;
+        delays.slowest_ms = response->delays.slowest_ms;
         break;
     default:
         result.value_case = SERIES__RESULT__VALUE_PAIR;
@@ -202,7 +202,7 @@ enum tide_err tide__read_response_of(enum tide_request_kind ask, const Series__R
     case SERIES__RESULT__VALUE_DELAYS:
         out->delays =
             (struct tide_ingestion_delays){result->delays->bits, result->delays->arrived_ms,
-                                           result->delays->newest_ms, result->delays->watermark_ms};
+                                           result->delays->newest_ms, result->delays->slowest_ms};
         return ask == TIDE_REQUEST_DELAYS ? TIDE_OK : TIDE_ERR_CORRUPT;
     default:
         return TIDE_ERR_CORRUPT;

@@ -289,13 +289,13 @@ struct tide_ingestion_delays {
      * been refused for lack of memory. */
     int64_t arrived_ms;
     int64_t newest_ms; /* The latest timestamp in all pushes, but at most arrived_ms. */
-    /* While memory is short, the slowest queue of any client has only got to this timestamp: the
-     * low watermark. Otherwise it is 0. */
-    int64_t watermark_ms;
+    /* While series are refused for lack of memory, the slowest queue of any client has only got to
+     * this timestamp. Otherwise it is 0. */
+    int64_t slowest_ms;
 };
 
-/* Returns the lower of two watermarks, each of which may be 0. */
-static inline int64_t tide_watermark_min(int64_t a_ms, int64_t b_ms)
+/* Returns the earlier of two values of slowest_ms, each of which may be 0. */
+static inline int64_t tide_slowest_min(int64_t a_ms, int64_t b_ms)
 {
     return a_ms == 0 || (b_ms != 0 && b_ms < a_ms) ? b_ms : a_ms;
 }
