@@ -59,7 +59,7 @@ static int64_t period_of(int64_t mono_ms)
     return mono_ms / PROGRESS_PERIOD_MS + 1;
 }
 
-/* Of two concurrent pushes one may be overlooked, and its queue is then seen with the next. */
+/* One of two concurrent pushes may be overlooked, and its queue is then seen with the next. */
 void tide_head_observe_progress(struct tide_head *head, int64_t mono_ms, int64_t newest_ms)
 {
     const int64_t period = period_of(mono_ms);

@@ -52,7 +52,7 @@ _Static_assert(TIDE__CONTEXT_MS_MAX < 1 << 24, "the distances of a tail are too 
 
 /* The samples of a replica record that have arrived since the seal of a flush, and are before its
  * cut. The flush must not choose among them: its vacuum could not tell which of them it has seen.
- * Those whose choice was open at the seal count as such, too (defer.c). */
+ * Those whose choice was open at the seal count as such, too (open_choices.c). */
 struct tide__deferred_times {
     int64_t from_ms;  /* All from this time on have. */
     int64_t *late_ms; /* The earlier ones that have, sorted. */
