@@ -25,10 +25,11 @@ int64_t tide__shortest_distance(const struct tide__replica_table *table, uint32_
 
     for (uint32_t ref = tide__first_replica(table, series); ref != 0;
          ref = tide__next_replica(table, ref)) {
-        const uint16_t *distances_s = tide__replica(table, ref)->distances_s;
+        const struct tide__replica *replica = tide__replica(table, ref);
 
-        for (size_t i = 0; i < 2 && distances_s[i] > 0; i++)
-            shortest_ms = tide_min_i64(shortest_ms, INT64_C(1000) * distances_s[i]);
+        TIDE_ASSERT(replica != NULL);
+        for (size_t i = 0; i < 2 && replica->distances_s[i] > 0; i++)
+            shortest_ms = tide_min_i64(shortest_ms, INT64_C(1000) * replica->distances_s[i]);
     }
     return shortest_ms == INT64_MAX ? 0 : tide_min_i64(shortest_ms, TIDE__INTERVAL_MS_MAX);
 }
