@@ -177,6 +177,8 @@ static void test_series_shares__a_flood_that_outgrows_the_reserve_loses_series(v
     assert_int_equal(offer_to("a", evicted), TIDE_ERR_MEMORY_LIMIT);
     assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED, "other", "flood")), TIDE_OK);
 
+    assert_int_equal(offer_to("a", series_of(TIDE_CANDIDATE_EVICTED, "flood", "up")), TIDE_OK);
+
     /* What it has lost may be older than the flood, and is not locked out for good. */
     node.pinned_bytes = 87 * PERCENT_BYTES;
     for (int seconds = 0; seconds < 150; seconds += 10, node.facts.now_ms += 10 * SECOND_MS)

@@ -305,7 +305,7 @@ static enum tide_err share_room(struct series_shares *shares, const struct share
     const uint64_t bytes = facts->memory.pressure >= TIDE_PRESSURE_HIGH
                                ? series->bytes
                                : (uint64_t)series->evicted_bytes * EVICTED_BYTES_FACTOR;
-    struct account accounts[ACCOUNTS_MAX];
+    struct account accounts[ACCOUNTS_MAX] = {{0}};
     const size_t count = accounts_of(tenant, series, accounts);
 
     for (size_t i = 0; i < count; i++) {
@@ -329,6 +329,8 @@ static enum tide_err share_room(struct series_shares *shares, const struct share
             shortage = begin_shortage(shares, facts->now_ms, accounts[i], tenant, series);
         if (shortage->scope != SCOPE_NODE)
             shortage->grown_bytes = tide_max_u64(shortage->grown_bytes, grown);
+        if (shortage->scope == SCOPE_ORIGIN && is_flood(growth_of(shares, accounts[1].hash), facts))
+            shortage->flood_metric = accounts[1].hash;
         return refuse(shares, facts, shortage, cause);
     }
     for (size_t i = 0; i < count; i++)
@@ -339,17 +341,19 @@ static enum tide_err share_room(struct series_shares *shares, const struct share
 
 /* Decides about a series that comes back after an eviction. Series grow after their admission, for
  * example when the other replica of an HA pair arrives. So those of a flood may not fit any more,
- * and would cause one eviction after the other. Then they get nothing of the reserve. */
+ * and would cause one eviction after the other. Then they get nothing of the reserve. The other
+ * metrics of its origin keep their place. */
 static enum tide_err readmit(struct series_shares *shares, const struct shares_facts *facts,
                              struct tide_slice tenant, const struct tide_series_candidate *series,
                              const struct shortage **cause)
 {
-    struct account accounts[ACCOUNTS_MAX];
+    struct account accounts[ACCOUNTS_MAX] = {{0}};
     struct shortage *shortage = NULL;
 
     if (facts->memory.pressure >= TIDE_PRESSURE_HIGH && accounts_of(tenant, series, accounts) > 0)
         shortage = find_shortage(shares, accounts[0].hash);
-    if (shortage != NULL && shortage->state == SHORTAGE_LASTING && shortage->overflowed_ms != 0)
+    if (shortage != NULL && shortage->state == SHORTAGE_LASTING && shortage->overflowed_ms != 0 &&
+        shortage->flood_metric == accounts[1].hash)
         return refuse(shares, facts, shortage, cause);
     if (facts->memory.series_room_after_work_bytes == 0)
         return refuse(shares, facts, node_shortage(shares, facts->now_ms), cause);

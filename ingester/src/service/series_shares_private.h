@@ -54,7 +54,8 @@ struct shortage {
     int64_t repeated_ms;       /* When it asked to repeat a partial eviction; 0: it has not. */
     /* When the series last used up the reserve during its flood; 0: not lately. */
     int64_t overflowed_ms;
-    uint64_t grown_bytes; /* The most that the account had at a refusal. */
+    uint64_t flood_metric; /* The account of a metric that has grown like a flood; 0: none has. */
+    uint64_t grown_bytes;  /* The most that the account had at a refusal. */
     /* These are taken from the first series that was refused. */
     struct shortage_name tenant, origin_label, origin, metric;
 };
