@@ -205,11 +205,12 @@ def values(tide, query, tenant=None):
 
 
 def watch(tide, targets, seconds):
-    """Floods for so long. Returns the seconds until each alert has fired, and those by which the steady targets have
+    """Floods for so long, and for up to twice as long until the dead target has an alert, because rules wait for a
+    sender that is behind. Returns the seconds until each alert has fired, and those by which the steady targets have
     fallen behind their scrapes."""
     began, fired, behind_s = time.monotonic(), {}, 0
     targets.is_up[FLOOD], targets.is_up[DYING] = True, False
-    while (passed_s := time.monotonic() - began) < seconds:
+    while (passed_s := time.monotonic() - began) < (seconds if "TargetDown" in fired else 2 * seconds):
         targets.is_up[NEW_POD] = passed_s > seconds / 2
         ages = values(tide, 'time() - timestamp(scrapes{id="0",instance=~"(api|shop)-[0-9]"})')
         behind_s = max([behind_s, *(age - INTERVAL_S for age in ages.values())])
