@@ -101,10 +101,10 @@ struct truncation {
 /* A shard into which this node replays. */
 struct target {
     uint32_t shard;
-    uint64_t incarnation, replay; /* With others, it is another target. */
     bool is_reader;
-    struct tide_map periods; /* struct progress */
-    bool has_overwrites;     /* It has got items that replace others. */
+    bool has_overwrites;          /* It has got items that replace others. */
+    uint64_t incarnation, replay; /* With others, it is another target. */
+    struct tide_map periods;      /* struct progress */
     struct truncation truncations[TIDE_SIGNALS];
     struct tide_buf known_tombstones; /* Their indexes at the last turn, as uint64_t. */
 

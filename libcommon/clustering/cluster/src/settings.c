@@ -82,7 +82,7 @@ bool tide_settings_next_pair(struct tide_slice *left, struct tide_slice *right,
 
 bool tide_setting_values_equal(struct tide_slice a, struct tide_slice b)
 {
-    return (a.ptr == NULL) == (b.ptr == NULL) && tide_slice_eq(a, b);
+    return a.ptr == NULL || b.ptr == NULL ? a.ptr == b.ptr : tide_slice_eq(a, b);
 }
 
 bool tide_settings_next_difference(struct tide_slice *left, struct tide_slice *right,

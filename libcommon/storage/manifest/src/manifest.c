@@ -388,7 +388,7 @@ static enum tide_err check_without_pointer(struct tide_objects *store,
                                            struct tide_diag *diag)
 {
     struct tide_manifest_object named;
-    const History__Manifest *manifest;
+    const History__Manifest *manifest = NULL;
     struct tide_arena *arena;
     char name[TIDE_MANIFEST_NAME_BYTES];
     enum tide_err err;
@@ -399,6 +399,7 @@ static enum tide_err check_without_pointer(struct tide_objects *store,
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide_manifest_get(store, newest, arena, &manifest, diag);
+    TIDE_ASSERT(err != TIDE_OK || manifest != NULL);
     /* Only writers of pointers set `logged`. One may have been replacing the pointer just now. A
      * store has this format level only some time after its writers have begun to store them. */
     if (err == TIDE_OK && manifest->logged != NULL &&

@@ -240,7 +240,7 @@ static bool put_histogram(struct printer *p, struct tide_slice message)
 
     if (p->natives == NULL && tide__family_histogram_is_only_native(message))
         p->dropped_count++;
-    if (err == TIDE_END)
+    if (p->natives == NULL || err == TIDE_END)
         return put_distribution(p, message, true);
     put_series(p, "");
     tide_buf_byte(p->out, '}');
