@@ -163,7 +163,7 @@ struct tide_head_open_choices {
     int64_t deferred_ms; /* Is lowered to the time from which samples are deferred, if any are. */
 };
 /* Defers the samples that a flush would choose only because a replica of a higher priority is
- * behind. Call it at the seal. It takes about 0.1 us for each series with replicas.
+ * behind. Call it at the seal. It looks at each series with replicas.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_defer_open_choices(struct tide_head *head,
                                                              struct tide_head_open_choices *open);
