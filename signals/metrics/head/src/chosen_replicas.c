@@ -7,6 +7,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
+/* A longer distance beside a lone sample may be a gap, which the other replica must get to fill. */
+#define LONE_DISTANCE_MS_MAX 60000
+
 /* All that a series has up to some time, and the choice among it. */
 struct series {
     struct tide_head *head;
@@ -102,8 +105,11 @@ static int64_t run_interval(const struct series *s, size_t first, size_t end)
     /* The estimate is also that long if it has fewer than two distances. */
     if (interval_ms < TIDE__INTERVAL_MS_MAX)
         return interval_ms;
-    if (end - first < 2) /* The deferred samples may show it, and must not count as too near. */
-        return tide__shortest_distance(s->head->replicas, s->ref);
+    if (end - first < 2) { /* The deferred samples may show it, and must not count as too near. */
+        const int64_t distance_ms = tide__shortest_distance(s->head->replicas, s->ref);
+
+        return distance_ms <= LONE_DISTANCE_MS_MAX ? distance_ms : 0;
+    }
     return tide_min_i64(tide__distance(chosen[end - 2].ts_ms, chosen[end - 1].ts_ms), interval_ms);
 }
 

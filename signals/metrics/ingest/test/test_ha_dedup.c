@@ -261,6 +261,18 @@ static void test_ha_dedup__one_flushed_sample_displaces_none_that_wait(void **st
     assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 17000:2 27000:2 37000:2\n");
 }
 
+static void test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    send_scrapes(store, "a", 0, 10, 10);
+    send_scrapes(store, "a", 0, 610, 610);
+    flush_awaiting(store, 1);
+    send_scrapes(store, "b", 0, 102, 102);
+    assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 102000:2\n");
+}
+
 static void test_ha_dedup__an_evicted_series_waits_for_the_replica_in_its_blocks(void **state)
 {
     struct store *store = *state;
@@ -299,6 +311,9 @@ int main(void)
             store_teardown),
         cmocka_unit_test_setup_teardown(test_ha_dedup__one_flushed_sample_displaces_none_that_wait,
                                         store_setup, store_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval, store_setup,
+            store_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
