@@ -132,6 +132,9 @@ struct shard_state {
     uint32_t split_shard;
     uint64_t split_position;
     bool split_links;
+    /* The position of a split that this leader has proposed, and not applied yet. 0: there is none.
+     */
+    _Atomic uint64_t proposed_split_position;
     _Atomic bool is_copied_ahead; /* The splitter has begun to copy heads. Relaxed: for reports. */
 
     /* Level 3 in docs/design/locks.md. The applier writes, readers read. Other folders do not take
