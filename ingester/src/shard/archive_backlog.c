@@ -66,7 +66,7 @@ static void extend_gap(struct backlog *backlog, uint64_t log_index, uint64_t ind
 
     gap->log_index = tide_max_u64(gap->log_index, log_index);
     gap->index = tide_max_u64(gap->index, index);
-    gap->until_ms = tide_clock_wall_ms();
+    gap->until_ms = tide_max_i64(tide_clock_wall_ms(), backlog->newest_ms);
 }
 
 static void drop_locked(struct shard_state *state, enum tide_signal_id signal)
@@ -92,15 +92,17 @@ void tide__backlog_drop(struct shard_state *state, enum tide_signal_id signal)
 
 void tide__backlog_lose_archive(struct shard_state *state, uint64_t log_index)
 {
-    const struct gap all = {.log_index = log_index,
-                            .index = tide__state_summary(state).catalog_index,
-                            .since_ms = 0,
-                            .until_ms = tide_clock_wall_ms()};
+    const uint64_t index = tide__state_summary(state).catalog_index;
 
     pthread_mutex_lock(&state->archive.backlog_lock);
-    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
-        if (atomic_load_explicit(&state->published_ms[signal], memory_order_relaxed) != INT64_MIN)
-            state->archive.backlogs[signal].gap = all; /* The signal has had a head. */
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+        struct backlog *backlog = &state->archive.backlogs[signal];
+
+        if (atomic_load_explicit(&state->published_ms[signal], memory_order_relaxed) == INT64_MIN)
+            continue; /* The signal has never had a head. */
+        backlog->gap = (struct gap){.since_ms = 0};
+        extend_gap(backlog, log_index, index);
+    }
     pthread_mutex_unlock(&state->archive.backlog_lock);
 }
 
@@ -166,6 +168,10 @@ void tide__backlog_add(struct tide_shard *shard, const struct tide_signal *signa
     needs_record =
         !apply->is_replayed && (!is_kept || record.bytes.len > 0 || shard->record.failed);
     pthread_mutex_lock(&state->archive.backlog_lock);
+    /* A flush of everything since the last push has taken the earlier items. */
+    if (backlog->pushed_index <= state->archive.coverage.of[signal->id].whole_index)
+        backlog->newest_ms = 0;
+    backlog->newest_ms = tide_max_i64(backlog->newest_ms, apply->newest_ms);
     backlog->pushed_index = record.index + 1;
     if (!apply->is_replayed && !apply->is_derived &&
         !tide_slice_eq(apply->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
@@ -304,6 +310,7 @@ void tide__backlog_to_message(const struct backlog *copy, Archive__Gap *gap, Arc
     out->records = tide_proto_bytes(tide_buf_view(&copy->records));
     out->since_ms = copy->since_ms;
     out->gap = gap;
+    out->newest_ms = copy->newest_ms;
     out->pushed_index = copy->pushed_index;
     out->has_client_writes = copy->has_client_writes;
 }
@@ -317,6 +324,7 @@ enum tide_err tide__backlog_restore(struct shard_state *state, enum tide_signal_
 
     backlog->since_ms = message->since_ms;
     backlog->gap = gap_from_message(message->gap);
+    backlog->newest_ms = message->newest_ms;
     backlog->pushed_index = message->pushed_index;
     backlog->has_client_writes = message->has_client_writes;
     while (tide__backlog_next(&records, &record))

@@ -68,6 +68,9 @@ struct backlog {
      * none have. */
     int64_t since_ms;
     struct gap gap;
+    /* The latest tide_apply.newest_ms. A gap lasts until then, because a flush that cuts at the
+     * time of the clock leaves the samples of a sender whose clock is ahead. */
+    int64_t newest_ms;
     uint64_t pushed_index; /* One more than the index of the last push. 0: there was none. */
     /* The heads may have what a client has written here, so a reader drops nothing from them. */
     bool has_client_writes;

@@ -6,8 +6,10 @@
 
 #include <cmocka.h>
 
+#include "archive/archive_parts_private.h"
 #include "support_ingester.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/format.h"
 #include "tide/base/integer.h"
 
@@ -290,6 +292,33 @@ static void test_ha_dedup__an_evicted_series_waits_for_the_replica_in_its_blocks
     assert_string_equal(read_all(store, "t", "x"), "");
 }
 
+/* This store has no archive, so all its pushes are in a gap. */
+static void
+test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open(void **state)
+{
+    const int64_t ahead_ms = tide_clock_wall_ms() + 3600000;
+    struct store *store = *state;
+    size_t open_count = 0;
+
+    store_open(store);
+    for (int64_t i = 0; i < 6; i++) {
+        if (i < 4)
+            send_labeled(store, "a", "job", 1, ahead_ms + i * 10000, 1);
+        send_labeled(store, "b", "job", 1, ahead_ms + i * 10000 + 2000, 2);
+    }
+    restart(store, true);
+    send_labeled(store, "a", "job", 1, ahead_ms, 1); /* A retry must not shorten the gap. */
+    flush_awaiting(store, ahead_ms);
+    assert_int_equal(covered_before(store), ahead_ms + 30001);
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        struct shard_state *shard = store->ingester->shards[id]->state;
+
+        tide__backlog_drop(shard, TIDE_SIGNAL_METRICS);
+        open_count += tide__exposure(shard, TIER_HOT).gaps[TIDE_SIGNAL_METRICS].log_index != 0;
+    }
+    assert_int_equal(open_count, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -314,6 +343,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval, store_setup,
             store_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open,
+            store_setup, store_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
