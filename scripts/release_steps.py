@@ -10,6 +10,19 @@ DOCUMENTS = ("*.md", "docs/images/*")
 NOT_PROGRAM = (*DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py", ".github/*")
 # Tests in C use none of these either.
 NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/programs/*", "helm/*", "compose/*")
+# A mend of one test should not void the hours of another. These are built into programs of their own.
+UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
+# What a program in one of these folders needs of them is in `reads`.
+SYSTEM_TESTS = tuple(
+    f"tests/{folder}/*" for folder in ("api", "cluster", "deploy", "golden", "kernel", "kubernetes", "scripts")
+)
+
+
+def deployment(*modules):
+    """Returns a step that runs only `tidemark` and these modules of tests/deploy."""
+    ignores = (*NOT_PROGRAM, *UNIT_TESTS, *SYSTEM_TESTS, "tests/sim/*", "helm/*", "compose/*")
+    return Step(ignores, reads=tuple(f"tests/deploy/{module}.py" for module in modules))
+
 
 STEPS = {
     "documents": Step(parts=3),
@@ -17,7 +30,7 @@ STEPS = {
     "system": Step(NOT_PROGRAM, parts=6),
     "extended": Step(NOT_PROGRAM, parts=4),
     "upgrade": Step(NOT_PROGRAM),
-    "sim": Step(NOT_C, search=Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000)),
+    "sim": Step((*NOT_C, *UNIT_TESTS), search=Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000)),
     "asan": Step(NOT_PROGRAM, parts=4),
     "tooling": Step(NOT_PROGRAM, parts=3),
     "asan_api": Step(NOT_PROGRAM, parts=4),
@@ -39,11 +52,11 @@ STEPS = {
     "arm64": Step(NOT_PROGRAM, parts=3),
     "seaweedfs": Step(NOT_PROGRAM),
     "clouds": Step(NOT_PROGRAM),
-    "migration": Step(NOT_PROGRAM),
-    "pairs": Step(NOT_PROGRAM),
-    "floods": Step(NOT_PROGRAM),
-    "acceptance": Step(NOT_PROGRAM),  # It takes two hours, and cannot be divided.
-    "discovery": Step(NOT_PROGRAM),
+    "migration": deployment("migration"),
+    "pairs": deployment("pairs"),
+    "floods": deployment("floods"),
+    "acceptance": deployment("acceptance", "floods", "pairs"),  # It takes two hours, and cannot be divided.
+    "discovery": deployment("discovery"),
     "fleet": Step(NOT_PROGRAM, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
     "sources": Step(NOT_PROGRAM, parts=7),
     "mixins": Step(NOT_PROGRAM),

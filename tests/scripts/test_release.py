@@ -55,6 +55,21 @@ class Inputs(unittest.TestCase):
             self.assertIn("system", readers_of(path))
             self.assertNotIn("sim", readers_of(path))
 
+    def test_a_mend_of_another_test_voids_neither_seeds_nor_the_two_hours(self):
+        for path in "ingester/test/test_gc.c", "tests/cluster/test_crash.py", "tests/deploy/fleet.py":
+            self.assertEqual(readers_of(path) & {"sim", "acceptance"}, set(), path)
+        self.assertIn("sim", readers_of("tests/sim/cluster/model.c"))
+
+    def test_all_that_the_program_of_a_step_imports_is_its_input(self):
+        programs = [file for file in ROOT.glob("tests/deploy/*.py") if file.stem in STEPS]
+        self.assertGreater(len(programs), 5)
+        for program in programs:
+            files = [program]
+            for file in files:
+                self.assertIn(program.stem, readers_of(str(file.relative_to(ROOT))), file)
+                for module in re.findall(r"^(?:import|from) (\w+)", file.read_text("utf-8"), re.M):
+                    files += set(ROOT.glob(f"tests/*/{module}.py")) - set(files)
+
     def test_each_row_is_a_step(self):
         names = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "release"], text=True).split()
         self.assertEqual(set(STEPS) - set(names), set())
