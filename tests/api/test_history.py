@@ -151,12 +151,13 @@ class History(unittest.TestCase):
         write(old, OLD_MS, "b")
         for _ in range(2):
             self.assertEqual(command(old, "handover"), (0, SUCCESSOR % 2))
+        old.wait_for_log("span metrics will lack")
         self.assertEqual(self.restart(old).write(v1_series({"__name__": "late"}, [(OLD_MS, 1.0)])).status, 503)
         self.assertIn("it was handed over", store_command(self.store, "show")[1])
         new = self.start(args=take_over(2))
         history.check(new)
         self.assertEqual(counts(new, tenant="b"), ALL)
-        self.assertNotIn("active lately", new.whole_log())
+        self.assertNotRegex(new.whole_log(), "active lately|samples of its own")
 
         write(new, OLD_MS, "c")
         self.assertEqual(command(new, "handover"), (0, SUCCESSOR % 4))
@@ -351,6 +352,7 @@ class History(unittest.TestCase):
         flush(self.restart(original, take_over()))
         history.check(original)
         self.assertEqual(counts(original, tenant="b"), ALL)
+        original.wait_for_log("samples of its own")
         self.pass_time_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
 
     def test_an_undelete_does_not_repeat_a_deletion_that_was_undone(self):

@@ -2,7 +2,9 @@
 import re
 import time
 import unittest
+import urllib.parse
 
+import logs
 from tidemark import Tidemark, v1_series
 
 CONFIG = "shards: 1\nha: {replica_label: __replica__}\n"
@@ -16,14 +18,17 @@ class Warnings(unittest.TestCase):
 
     def scrape(self, tenant, minutes, replicas="ab", name="up"):
         for minute in minutes:
-            for number, replica in enumerate(replicas):
-                ms = NOW_MS + (minute - 60) * MINUTE_MS + number * 20000
+            for replica in replicas:
+                ms = NOW_MS + (minute - 60) * MINUTE_MS + ["a", "b", ""].index(replica) * 20000
                 body = v1_series({"__name__": name, "job": "j", "instance": "i", "__replica__": replica}, [(ms, 1)])
                 self.assertEqual(self.tide.write(body, tenant=tenant).status, 204)
 
     def post(self, path, tenant):
         reply = self.tide.request("POST", path, headers={"X-Scope-OrgID": tenant})
         self.assertIn(reply.status, (200, 204), reply)
+
+    def flush(self):
+        self.post("/api/v1/admin/compact?wait=true", "any")
 
     def warned_tenants(self, text):
         self.tide.stop()  # It writes the rest of its log.
@@ -51,6 +56,56 @@ class Warnings(unittest.TestCase):
             self.post("/api/v1/admin/tsdb/delete_series?match[]=up&start=%d&end=%d" % (start, end), tenant)
         self.assertEqual(set(self.warned_tenants("samples of an HA pair")), {"part"})
 
+    def test_a_preferred_replica_that_is_behind_during_a_flush(self):
+        self.start()
+        for tenant, on_time in ("level", "ab"), ("a_behind", "b"), ("b_behind", "a"):
+            self.scrape(tenant, range(6))
+            self.scrape(tenant, range(6, 9), on_time)
+        self.flush()
+        for tenant in "level", "a_behind", "b_behind":
+            self.scrape(tenant, range(5, 12))
+        self.flush()
+        (chosen,) = self.tide.query("timestamp(up)", NOW_MS / 1000 - 55 * 60 + 30, "level")
+        preferred = "a" if float(chosen["value"][1]) == NOW_MS / 1000 - 55 * 60 else "b"
+        self.assertEqual(set(self.warned_tenants("was behind during a flush")), {preferred + "_behind"})
+
+    def test_flushed_times_of_a_pair_without_the_replica_label(self):
+        self.start()
+        for tenant in "again", "later":
+            self.scrape(tenant, range(6))
+        self.flush()
+        self.scrape("again", range(6), [""])
+        self.scrape("later", range(7, 9), [""])
+        self.assertEqual(set(self.warned_tenants("without a replica label")), {"again"})
+
+    def test_flushed_times_of_a_series_that_has_left_the_memory(self):
+        self.start()
+        old = range(-600, -594)
+        self.scrape("gone", old, [""])  # A flush removes such a series at once, and that of a pair hours later.
+        self.scrape("idle", old, "a")
+        self.scrape("new", range(6), name="other")
+        self.flush()
+        for tenant, minutes in ("gone", old), ("idle", old), ("first", old), ("new", range(6)):
+            self.scrape(tenant, minutes, "b")
+        self.assertEqual(set(self.warned_tenants("series that is not in memory")), {"gone"})
+
+    def test_exemplars_without_samples(self):
+        self.start()
+        for tenant, samples in ("alone", []), ("deleted", [(NOW_MS, 1)]), ("usual", [(NOW_MS, 1)]):
+            body = v1_series({"__name__": "x"}, samples, [({"id": "1"}, 1, NOW_MS - 5000)])
+            self.assertEqual(self.tide.write(body, tenant=tenant).status, 204)
+        self.post("/api/v1/admin/tsdb/delete_series?match[]=x&start=%d" % (NOW_MS // 1000), "deleted")
+        self.flush()
+        self.assertEqual(set(self.warned_tenants("have come without samples")), {"alone"})
+
+    def test_a_deletion_of_many_lines_by_a_regular_expression(self):
+        self.start()
+        for tenant, count in ("few", 10), ("many", 100001):
+            entries = [(NOW_MS * 10**6 - n, "x") for n in range(count)]
+            self.assertEqual(logs.push(self.tide, [({"app": "shop"}, entries)], tenant).status, 204)
+            self.post("/loki/api/v1/delete?start=1&query=" + urllib.parse.quote('{app=~"s[a-z]+p"}'), tenant)
+        self.assertEqual(set(self.warned_tenants("by a regular expression")), {"many"})
+
     def test_exemplars_that_miss_their_flush(self):
         self.start("limits: {max_global_exemplars_per_user: 10}\n")
         for first in 0, 100, 200:  # The ring of each tenant overflows, but `few` loses only what is flushed.
@@ -58,7 +113,7 @@ class Warnings(unittest.TestCase):
                 times = [NOW_MS - (300 - first - n) * 1000 for n in range(count)]
                 body = v1_series({"__name__": "x"}, [(ms, 1) for ms in times], [({"id": "1"}, 1, ms) for ms in times])
                 self.assertEqual(self.tide.write(body, tenant=tenant).status, 204)
-            self.post("/api/v1/admin/compact?wait=true", "few")
+            self.flush()
         self.assertEqual(set(self.warned_tenants("before they could be flushed")), {"many"})
 
 

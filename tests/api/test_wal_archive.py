@@ -261,6 +261,7 @@ class Loss(Case):
         await_totals()
         node.await_idle()
         node = self.replace(node)
+        node.wait_for_log("span metrics lack those of the last")
         spans.append(Span(9, 1, time.time_ns() - MS, service="later"))
         traces.store(node, spans[-1:], tenant="a")
         await_totals()
@@ -760,12 +761,15 @@ class Bucket(Case):
         self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "1500", "1700", "1705"])
         (found,) = node.get("/api/v1/query_exemplars", "a", query="c_total").json()["data"]
         self.assertEqual([exemplar["value"] for exemplar in found["exemplars"]], ["1000", "500", "200", "5"])
+        node.stop()
+        self.assertNotRegex(node.whole_log(), "a delta begins a new sum|replayed spans")
 
     def test_a_delta_does_not_go_on_from_a_sum_that_may_be_outdated(self):
         node = self.overtake_a_replay(silent_s=800)
         send_delta(node, EARLIER_MS + 20000, 5)
         self.finish_replay(node)
         self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "1500", "1700", "5"])
+        node.wait_for_log("a delta begins a new sum")
 
     def test_a_migration_waits_for_a_replay_from_the_previous_store(self):
         node = self.start()

@@ -239,6 +239,20 @@ class Manifests(WithPrevious):
             self.assertEqual(tiers.counts(attached.wait_for("/-/ready")), history.EXPECTED[0])
             self.assertGreater(load.check(attached), 0)
 
+    def test_an_upgraded_reader_warns_about_what_clients_have_written_to_it(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        for is_reader in False, True:
+            config = tiers.SETTINGS + "blocks: {store: '%s', read_only: %s}\n" % (store, json.dumps(is_reader))
+            tide = self.enterContext(contextlib.closing(Tidemark(config=config)))
+            self.switch(tide, False)
+            tiers.write(tide.start().wait_for("/-/ready"), tiers.OLD_MS)
+            if not is_reader:
+                tiers.flush(tide)
+            tide.stop()
+            self.switch(tide, True)
+            tide.start().wait_for("/-/ready").stop()
+            self.assertEqual("a reader of 0.3.0 is upgraded" in tide.whole_log(), is_reader)
+
     def test_the_previous_release_cannot_harm_a_store_after_its_upgrade(self):
         store, copy = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
         config = tiers.SETTINGS + "format_upgrade_delay: 0s\nblocks: {store: '%s', deletion_delay: 0s}\n" % store

@@ -47,7 +47,7 @@ struct outcome {
     uint32_t shards, unknown_shards; /* The latter have no recovery point. */
     int64_t complete_ms;
     uint64_t lost_segments;
-    bool has_overwrites;
+    bool has_overwrites, has_spans;
 };
 
 struct replayer {
@@ -547,6 +547,7 @@ static void note_outcome(struct replayer *replayer, const struct target *target)
         outcome->complete_ms = complete_ms;
     outcome->shards++;
     outcome->has_overwrites = outcome->has_overwrites || target->has_overwrites;
+    outcome->has_spans = outcome->has_spans || target->has_spans;
 }
 
 /* Names the periods of which no target can tell whether it needs them. */
@@ -578,6 +579,11 @@ static void log_outcome(struct replayer *replayer)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "replayed points that have replaced others; if a leader changed in between, or a "
                  "flush or a new value came during the replay, the earlier value may be back",
+                 "shards=%u", outcome->shards);
+    if (outcome->has_spans)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "replayed spans; span metrics lack those of the last span_metrics.interval before "
+                 "the recovery point",
                  "shards=%u", outcome->shards);
     if (outcome->shards > outcome->unknown_shards)
         (void)tide_rfc3339_write(outcome->complete_ms, 1000, 0, time);

@@ -178,6 +178,7 @@ static enum tide_err import_record(const struct delivery *delivery, struct tide_
     *next_item = request.next_item;
     run->undefined_items += request.undefined_items;
     target->has_overwrites = target->has_overwrites || request.overwrites;
+    target->has_spans = target->has_spans || signal->id == TIDE_SIGNAL_TRACES;
     return err;
 }
 

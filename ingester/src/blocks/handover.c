@@ -28,6 +28,19 @@ static enum tide_err check_possible(struct tide_ingester *ingester, struct tide_
     return TIDE_OK;
 }
 
+/* The counts of the last spans are no samples yet, and the stop keeps them from becoming some. */
+static void warn_of_recent_spans(struct tide_ingester *ingester, uint32_t shard)
+{
+    struct shard_state *state = tide__history_led_state(ingester, shard);
+
+    if (state != NULL && tide__state_head_count(state, TIDE_SIGNAL_TRACES) > 0)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "span metrics will lack any spans of the last span_metrics.interval before the "
+                 "handover",
+                 "shard=%u", shard);
+    tide__state_unref(state);
+}
+
 enum tide_err tide__handover_drain(struct tide_ingester *ingester, uint32_t shard,
                                    struct tide_diag *diag)
 {
@@ -44,6 +57,7 @@ enum tide_err tide__handover_drain(struct tide_ingester *ingester, uint32_t shar
         err = tide__history_propose(ingester, shard, TIDE__ITEM_STOP_WRITES, &stop);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
+    warn_of_recent_spans(ingester, shard);
     return tide_ingester_flush(ingester, shard, diag);
 }
 

@@ -314,6 +314,8 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
                           .is_read_only = is_reader(adoption),
                           .exists = exists_in_store,
                           .context = &lookup};
+    const bool has_own_samples = !merge.is_read_only && !atomic_load(&state->is_attaching) &&
+                                 tide__state_head_count(state, TIDE_SIGNAL_METRICS) > 0;
     enum tide_err err = copy_without_flush(adoption, &own);
 
     /* A new installation has had nothing that it could want back. */
@@ -331,6 +333,12 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
         err = propose(adoption, chain, &own, &merge);
     if (err == TIDE_OK)
         log_adopted(adoption, chain, &merge);
+    if (err == TIDE_OK && has_own_samples)
+        tide_log(
+            TIDE_LOG_WARN, "ingester",
+            "a shard with samples of its own has adopted blocks; if they are of a copy of this "
+            "data directory, the last seconds of an HA pair before the copy may count twice",
+            "shard=%u", adoption->shard);
     tide__merge_deinit(&merge);
     tide__history_deinit(&own);
     return err;

@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/format.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 
 /* A higher index in a segment is corrupt. The limit is that of manifests. */
 #define INDEX_MAX (UINT64_C(1) << 59)
@@ -272,6 +273,11 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
 
         for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
             archive->backlogs[signal].has_client_writes = !was_reader;
+        if (was_reader)
+            tide_log(TIDE_LOG_WARN, "ingester",
+                     "a reader of 0.3.0 is upgraded; if clients have written to it, export their "
+                     "data now, because it is dropped when the writer has flushed its time",
+                     NULL);
         tide__backlog_lose_archive(state, state->next_index);
         return TIDE_OK;
     }

@@ -5,6 +5,7 @@
 #include "tide/base/code_probe.h"
 #include "tide/base/compare.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 
 struct head *tide__state_head_ref(struct head *head)
@@ -170,6 +171,9 @@ uint32_t tide__state_series(const struct shard_state *state, struct tide_slice t
 
 /* ---- Heads that have nothing left ---- */
 
+/* A tenant gets at most one warning in this time, whatever the number of its shards. */
+#define WARNING_INTERVAL_MS 600000
+
 static void mark_heads_with_blocks(struct shard_state *state)
 {
     struct head *last = NULL; /* The blocks of a tenant follow each other. */
@@ -203,6 +207,20 @@ void tide__state_head_remove(struct shard_state *state, struct head *head)
     tide__state_head_unref(head);
 }
 
+/* Warns if a head that is removed has exemplars. The caller knows that it has never had a series,
+ * so they are not those of deleted or expired ones. */
+static void warn_of_exemplars(const struct head *head)
+{
+    static struct tide_log_limits warnings;
+
+    if (!head->signal->heads->is_empty(head->data, false, true) &&
+        tide_log_is_due_for(&warnings, head->tenant, WARNING_INTERVAL_MS))
+        tide_log(
+            TIDE_LOG_WARN, "ingester",
+            "dropped exemplars that have come without samples; send a sample of their series first",
+            "tenant=%.*s", TIDE_SLICE_ARGS(head->tenant));
+}
+
 void tide__state_prune(struct shard_state *state)
 {
     const bool keeps_exemplars = !state->settings.prunes_exemplars;
@@ -227,6 +245,8 @@ void tide__state_prune(struct shard_state *state)
             TIDE_CODE_PROBE("references: a removed head raises the base of references");
             state->ref_bases[head->bucket] = head->ref_base + refs;
         }
+        if (refs == 0)
+            warn_of_exemplars(head);
         tide__state_head_remove(state, head);
     }
 }

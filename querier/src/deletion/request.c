@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/knobs.h"
+#include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/units.h"
 
@@ -89,6 +90,19 @@ static enum tide_err apply_ids(const struct deletion *deletion, uint8_t *ids, si
     return err;
 }
 
+/* With a regular expression, heads lose their items before the shard has the tombstone. The warning
+ * comes first, because a process that dies in between can give none. */
+static enum tide_err apply_fallback(const struct deletion *deletion,
+                                    const struct tide_tombstone *tombstone)
+{
+    if (tide_tombstone_has_regex(tombstone))
+        tide_log(TIDE_LOG_WARN, "querier",
+                 "deleting many lines by a regular expression; if the request fails, repeat it and "
+                 "then make a backup, or readers and takeovers may keep unflushed lines",
+                 "tenant=%.*s", TIDE_SLICE_ARGS(tombstone->tenant));
+    return tide__deletion_apply(deletion, tombstone);
+}
+
 enum tide_err tide__deletion_await_adoption(const struct deletion *deletion)
 {
     struct call *call = deletion->call;
@@ -132,7 +146,7 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
     else if (!tide_matches_overflow(&matches))
         err = apply_ids(deletion, matches.ids, matches.id_count);
     else if (fallback != NULL)
-        err = tide__deletion_apply(deletion, fallback);
+        err = apply_fallback(deletion, fallback);
     else
         err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
                             "nothing was deleted, because the query matches more than %u %s: "

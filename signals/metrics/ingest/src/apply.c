@@ -211,6 +211,7 @@ static enum tide_err append_all(struct applier *applier, struct tenant *tenant,
     enum tide_err err = push->deltas ? tide__deltas_append(applier, tenant, push, refs, range)
                                      : tide__append(applier, tenant, push, refs, range);
 
+    tide__ha_warn_if_unnamed(tenant, push, refs);
     if (err == TIDE_OK && push->replaces)
         err = tide__overwrite(applier, tenant, push, refs->samples, refs->histograms);
     if (err == TIDE_OK)

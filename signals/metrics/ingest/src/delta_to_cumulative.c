@@ -12,6 +12,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/binary.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -369,6 +370,17 @@ struct adding {
     size_t earlier;  /* Groups of the same series that came before in this push. */
 };
 
+static void warn_of_new_sum(const struct tenant *tenant)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a delta begins a new sum during the replay of the WAL archive; if the replay "
+                 "brings an earlier sum of its series, increase() may be too low once",
+                 "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
+}
+
 /* Adds one group. *why: the reason to reject it, or TIDE_OK. */
 static enum tide_err add(struct adding *a, const struct group *group, enum tide_err *why)
 {
@@ -395,8 +407,10 @@ static enum tide_err add(struct adding *a, const struct group *group, enum tide_
     /* The series was silent in the newest periods of a replay, whose older ones may still bring a
      * larger sum. After that one, a small delta is a harmless reset, but a sum that has gone on
      * from an earlier one would count as a whole again. */
-    if (last.is_there && last.ts_ms < a->applier->bounds.unreplayed_ms)
+    if ((last.is_there ? last.ts_ms : INT64_MIN) < a->applier->bounds.unreplayed_ms) {
+        warn_of_new_sum(a->tenant);
         last.has_value = false;
+    }
     err = make_group_sum(last, group, &a->sum);
     a->sum.ts_ms = is_old ? last.ts_ms + 1 : delta->ts_ms;
     if (err == TIDE_OK)

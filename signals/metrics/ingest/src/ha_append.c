@@ -47,7 +47,11 @@ static enum tide_err append_unnamed(struct applier *applier, struct tenant *tena
     counts[TIDE__HA_HISTOGRAMS] = find_unnamed(push, TIDE__HA_HISTOGRAMS, push->histogram_count,
                                                places + counts[TIDE__HA_SAMPLES]);
     err = tide__ha_subset(m, places, counts, &subset);
-    return err == TIDE_OK ? append_subset(applier, tenant, &subset, m->range) : err;
+    if (err != TIDE_OK)
+        return err;
+    tide__ha_warn_if_unnamed(tenant, &subset.push,
+                             &(struct tide__resolved){subset.refs, subset.histogram_refs});
+    return append_subset(applier, tenant, &subset, m->range);
 }
 
 static void warn_of_long_interval(const struct tenant *tenant, int64_t interval_ms)
@@ -70,6 +74,7 @@ static enum tide_err note_outcomes(struct applier *applier, struct tenant *tenan
 
     if (samples->long_interval_ms > 0)
         warn_of_long_interval(tenant, samples->long_interval_ms);
+    tide__ha_warn_if_forgotten(applier, tenant, samples);
     if (samples->late_count > 0)
         tide_shard_deferred_add(applier->shard, samples->late_count);
     for (size_t i = 0; i < samples->count; i++) {
@@ -110,8 +115,11 @@ static enum tide_err append_samples(struct applier *applier, struct tenant *tena
             tide__ha_is_flushed(m->table, samples->refs[i], samples->replica, ts_ms);
 
         samples->whys[i] = is_flushed ? TIDE_ERR_EXISTS : TIDE_OK;
-        if (is_flushed) /* A replay would not know that another replica's sample is in a block. */
-            tide__record_skip(applier, index + (uint32_t)i);
+        if (!is_flushed)
+            continue;
+        /* A replay would not know that another replica's sample is in a block. */
+        tide__record_skip(applier, index + (uint32_t)i);
+        tide__ha_warn_if_preferred(tenant, samples->refs[i], samples->replica, ts_ms);
     }
     err = tide_head_append_replica(tenant->head, samples, m->range);
     return err == TIDE_OK ? note_outcomes(applier, tenant, samples, index) : err;

@@ -24,6 +24,9 @@
  * covered. */
 #define TIDE__HA_SERIES_GAPS_MAX 255u
 
+/* Stands for the replica of samples without a replica label, because a range needs a number. */
+#define TIDE__HA_UNNAMED UINT32_MAX
+
 /* Samples that are final, without a gap that another one would fit into. */
 struct tide__ha_series_range {
     int64_t from_ms, to_ms; /* Both inclusive. */

@@ -272,8 +272,7 @@ enum tide_err tide__ha_series_get(struct series_table *table, uint32_t ref, uint
 enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
                                       const struct tide_head_run *run)
 {
-    /* A range needs a number for its replica, also if that has no name. */
-    const uint32_t replica = run->replica == 0 ? UINT32_MAX : run->replica;
+    const uint32_t replica = run->replica == 0 ? TIDE__HA_UNNAMED : run->replica;
     const struct tide__ha_series_range range = {
         .from_ms = tide_max_i64(run->first_ms, -TIDE__HA_SERIES_TIME_MS_MAX),
         .to_ms = tide_min_i64(run->last_ms, TIDE__HA_SERIES_TIME_MS_MAX),

@@ -282,6 +282,18 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_append(struct applier *applier, struct 
                                                 const struct tide_head_time_range *range,
                                                 uint32_t *exemplar_reject_count);
 
+/* ---- ha_warnings.c ---- */
+
+/* Warns if a sample that is dropped as flushed would have been chosen before the flush. */
+void tide__ha_warn_if_preferred(const struct tenant *tenant, uint32_t ref, uint32_t replica,
+                                int64_t ts_ms);
+/* Warns if samples that have just been stored may repeat flushed ones of an expired series. */
+void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tenant *tenant,
+                                const struct tide_head_replica_samples *samples);
+/* Warns if the samples of a push, which have no replica, repeat flushed ones of a replica. */
+void tide__ha_warn_if_unnamed(const struct tenant *tenant, const struct tide_push *push,
+                              const struct tide__resolved *refs);
+
 /* ---- tenant_exemplars.c ---- */
 
 /* Adds the exemplars of a push, and counts those that it rejects. Errors: TIDE_ERR_NO_MEMORY. */

@@ -173,7 +173,7 @@ static enum tide_err truncate_with_late(struct group *group, int64_t *budget)
 
 /* The time ranges that one series has flushed. */
 struct flushed {
-    struct series_table *table;
+    struct tenant *tenant;
     uint32_t ref;
 };
 
@@ -181,21 +181,24 @@ static enum tide_err add_run(void *context, const struct tide_head_run *run)
 {
     const struct flushed *flushed = context;
 
-    return tide__ha_series_add_run(flushed->table, flushed->ref, run);
+    return tide__ha_series_add_run(&flushed->tenant->tables[TABLE_HA], flushed->ref, run);
 }
 
 static bool is_flushed(void *context, uint32_t replica, int64_t ts_ms)
 {
     const struct flushed *flushed = context;
 
-    return tide__ha_is_flushed(flushed->table, flushed->ref, replica, ts_ms);
+    if (!tide__ha_is_flushed(&flushed->tenant->tables[TABLE_HA], flushed->ref, replica, ts_ms))
+        return false;
+    tide__ha_warn_if_preferred(flushed->tenant, flushed->ref, replica, ts_ms);
+    return true;
 }
 
 /* Notes what the flush has chosen among the HA replicas of a series, if it has any. */
 static enum tide_err prepare_replicas(struct group *group, struct tide_head_truncated *series,
                                       int64_t *budget)
 {
-    struct flushed flushed = {&group->tenant->tables[TABLE_HA], series->ref};
+    struct flushed flushed = {group->tenant, series->ref};
     const struct tide_head_run_sink sink = {&flushed, add_run, is_flushed};
     uint64_t samples = 0;
     enum tide_err err = tide_head_prepare_truncation(
