@@ -91,18 +91,6 @@ static void test_query_pinning__a_retired_state_has_lost_the_keys_of_the_new_sha
     retire(0);
 }
 
-static void test_query_pinning__so_has_a_leader_that_has_only_proposed_the_split(void **unused)
-{
-    struct shard_state *state = store.ingester->shards[0]->state;
-
-    (void)unused;
-    state->proposed_split_position = tide_position(tide_tenant_hash(TENANT), 5);
-    assert_int_equal(pin(UINT64_MAX), TIDE_ERR_STALE_ROUTING);
-    state->proposed_split_position = tide_position(tide_tenant_hash(TENANT) + 1, 0);
-    assert_int_equal(pin(UINT64_MAX), TIDE_OK);
-    state->proposed_split_position = 0;
-}
-
 /* A reader's shard has given up its upper half, and the process does not route to that yet. */
 static void test_query_pinning__a_single_process_does_not_miss_a_new_shard(void **unused)
 {
@@ -125,7 +113,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_query_pinning__only_the_keys_of_the_tenant_are_compared),
         cmocka_unit_test(test_query_pinning__a_retired_state_has_lost_the_keys_of_the_new_shard),
-        cmocka_unit_test(test_query_pinning__so_has_a_leader_that_has_only_proposed_the_split),
         cmocka_unit_test(test_query_pinning__a_single_process_does_not_miss_a_new_shard),
     };
 

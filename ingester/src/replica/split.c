@@ -149,33 +149,23 @@ static enum tide_err link_blocks(struct tide_shard *shard, Store__Split *split,
     return err;
 }
 
-/* Errors: those of the log. */
-static enum tide_err propose_linked(struct tide_shard *shard, const Store__Split *split)
-{
-    struct shard_state *state = tide__shard_state(shard);
-    struct tide_buf item = {0};
-    enum tide_err err;
-
-    tide__item_write(TIDE__ITEM_SPLIT_LINKS, split, &item);
-    state->proposed_split_position = split->position;
-    err = tide__shard_propose_wait(shard, &item, NULL);
-    state->proposed_split_position = 0;
-    tide__state_unref(state);
-    return err;
-}
-
 enum tide_err tide__split_propose(struct tide_shard *shard, uint32_t child, uint64_t position,
                                   struct tide_diag *diag)
 {
     Store__Split split = STORE__SPLIT__INIT;
+    struct tide_buf item = {0};
     enum tide_err err;
 
     split.shard = child;
     split.position = position;
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = link_blocks(shard, &split, diag);
-    if (err == TIDE_OK)
-        err = propose_linked(shard, &split);
+    if (err == TIDE_OK) {
+        tide__item_write(TIDE__ITEM_SPLIT_LINKS, &split, &item);
+        shard->proposes_split = true;
+        err = tide__shard_propose_wait(shard, &item, NULL);
+        shard->proposes_split = false;
+    }
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     return err;
 }

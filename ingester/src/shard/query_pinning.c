@@ -150,7 +150,7 @@ static void start_proofs(struct tide_ingester *ingester, struct confirmations *c
         leads = atomic_load_explicit(&shard->leads, memory_order_relaxed);
         confirmation->begun_ns = tide_clock_mono_ns();
         requests[count++] = (struct tide_raft_read_request){
-            shard->group, leads ? timeout_ms : follower_ms, confirmation};
+            shard->group, leads ? timeout_ms : follower_ms, confirmation, shard->proposes_split};
     }
     confirmations->refs += count; /* No other thread knows them yet. */
     tide_raft_read(requests, count, anywhere, proven);
@@ -388,22 +388,11 @@ static enum tide_err pin_relaxed(struct tide_ingester *ingester,
     return err;
 }
 
-/* Returns the position from which a new shard may own the keys of a state, or 0. A proposed split
- * counts, because a leader without memory serves reads although it lags behind its followers. */
-static uint64_t pending_split_position(struct shard_state *state)
-{
-    /* This is read first, because it is cleared only after the state has been retired. */
-    const uint64_t proposed = state->proposed_split_position;
-
-    return tide__state_is_retired(state) ? state->split_position : proposed;
-}
-
 /* Returns whether a pinned state has the keys that the querier expects, if it has said which. */
 static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
                               const struct tide_query_shards *expected)
 {
     const struct tide_key_range keys = tide_shard_range_keys(&pin->state->range, tenant_hash);
-    const uint64_t split_position = pending_split_position(pin->state);
     size_t low = 0, high = expected->count;
     struct tide_key_range wanted;
 
@@ -412,8 +401,8 @@ static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
         return true;
     wanted = tide_shard_range_keys(&expected->ranges[low], tenant_hash);
     /* It still has the keys of the new shard, which may have acknowledged writes on other nodes. */
-    if (split_position != 0 && tide_keys_count(keys) > 0 &&
-        tide_position(tenant_hash, keys.last) >= split_position) {
+    if (tide__state_is_retired(pin->state) && tide_keys_count(keys) > 0 &&
+        tide_position(tenant_hash, keys.last) >= pin->state->split_position) {
         TIDE_CODE_PROBE("read: a shard is paused for a split");
         return false;
     }

@@ -132,9 +132,6 @@ struct shard_state {
     uint32_t split_shard;
     uint64_t split_position;
     bool split_links;
-    /* The position of a split that this leader has proposed, and not applied yet. 0: there is none.
-     */
-    _Atomic uint64_t proposed_split_position;
     _Atomic bool is_copied_ahead; /* The splitter has begun to copy heads. Relaxed: for reports. */
 
     /* Level 3 in docs/design/locks.md. The applier writes, readers read. Other folders do not take
@@ -215,6 +212,9 @@ struct tide_shard {
     uint32_t id;       /* From 0; its Raft group is id + 1. */
     bool is_discarded; /* Open only to be destroyed: it restores and applies nothing. */
 
+    /* This leader has proposed a split, and not applied it yet. The new shard may take writes on
+     * other nodes already, so reads must not be served from before that entry. */
+    _Atomic bool proposes_split;
     /* The settings of the options must be written into the log again. Relaxed. */
     _Atomic bool settings_failed;
     _Atomic bool leads;     /* Relaxed: a hint, since the log decides. */

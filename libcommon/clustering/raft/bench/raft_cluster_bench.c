@@ -302,8 +302,8 @@ static void *reader(void *context)
 
         number = (number + 1) % bench.group_count;
         wait.done = false;
-        tide_raft_read(&(struct tide_raft_read_request){leader_of(number), 1000, &wait}, 1, false,
-                       on_read);
+        tide_raft_read(&(struct tide_raft_read_request){leader_of(number), 1000, &wait, false}, 1,
+                       false, on_read);
         pthread_mutex_lock(&wait.lock);
         while (!wait.done)
             pthread_cond_wait(&wait.changed, &wait.lock);

@@ -505,8 +505,8 @@ enum tide_err cluster_read(struct cluster *cluster, uint32_t node, uint32_t grou
 
     outcome_init(&outcome, &cluster->apps[node][group]);
     tide_raft_read(
-        &(struct tide_raft_read_request){cluster->groups[node][group], timeout_ms, &outcome}, 1,
-        true, read_done);
+        &(struct tide_raft_read_request){cluster->groups[node][group], timeout_ms, &outcome, false},
+        1, true, read_done);
     err = outcome_wait(&outcome);
     *count = outcome.count;
     return err;

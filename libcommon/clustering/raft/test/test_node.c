@@ -542,13 +542,15 @@ static void read_done(void *context, enum tide_err err, uint64_t applied)
     pthread_mutex_unlock(&outcome->lock);
 }
 
-static enum tide_err read_now(struct tide_raft_group *group, uint64_t *applied)
+static enum tide_err read_now(struct tide_raft_group *group, bool needs_all_committed,
+                              uint64_t *applied)
 {
     struct read_outcome outcome = {.done = false};
 
     pthread_mutex_init(&outcome.lock, NULL);
     pthread_cond_init(&outcome.changed, NULL);
-    tide_raft_read(&(struct tide_raft_read_request){group, 5000, &outcome}, 1, false, read_done);
+    tide_raft_read(&(struct tide_raft_read_request){group, 5000, &outcome, needs_all_committed}, 1,
+                   false, read_done);
     pthread_mutex_lock(&outcome.lock);
     while (!outcome.done)
         pthread_cond_wait(&outcome.changed, &outcome.lock);
@@ -575,14 +577,47 @@ static void test_node__answers_reads_alone_even_while_its_log_is_broken(void **s
     for (uint64_t i = 0; i < 50; i++) {
         test_propose(group, i, 0);
         assert_true(test_app_wait(&app, i + 1));
-        assert_int_equal(read_now(group, &applied), TIDE_OK);
+        assert_int_equal(read_now(group, false, &applied), TIDE_OK);
         assert_int_equal(applied, app.indexes[i]);
     }
     tide__wal_fail(node->wal, tide__wal_generation(node->wal));
     for (int i = 0; i < 100; i++) {
-        assert_int_equal(read_now(group, &applied), TIDE_OK);
+        assert_int_equal(read_now(group, false, &applied), TIDE_OK);
         assert_true(applied >= app.indexes[49]);
     }
+    tide_raft_node_close(node);
+    test_app_deinit(&app);
+    test_dir_remove(dir);
+}
+
+static void test_node__a_leader_without_memory_serves_no_read_that_needs_all_entries(void **state)
+{
+    char dir[TEST_PATH_BYTES];
+    struct test_app app;
+    struct tide_raft_node *node;
+    struct tide_raft_group *group;
+    struct tide_raft_group_stats stats = {0};
+    uint64_t applied = 0;
+
+    (void)state;
+    test_dir_make(dir);
+    test_app_init(&app);
+    node = test_node_open(dir, 1);
+    group = test_group_open(node, 1, &app);
+    test_propose(group, 1, 0);
+    assert_true(test_app_wait(&app, 1));
+    tide_mem_pressure_set(true);
+    test_propose(group, 2, 0);
+    while (stats.commit_index <= app.indexes[0]) {
+        tide_clock_sleep_ms(1);
+        tide_raft_group_stats(group, &stats);
+    }
+    assert_int_equal(read_now(group, false, &applied), TIDE_OK);
+    assert_int_equal(applied, app.indexes[0]);
+    assert_int_equal(read_now(group, true, &applied), TIDE_ERR_UNAVAILABLE);
+    tide_mem_pressure_set(false);
+    assert_true(test_app_wait(&app, 2));
+    assert_int_equal(read_now(group, true, &applied), TIDE_OK);
     tide_raft_node_close(node);
     test_app_deinit(&app);
     test_dir_remove(dir);
@@ -634,6 +669,7 @@ int main(void)
         cmocka_unit_test(test_node__leaks_nothing_over_many_lives),
         cmocka_unit_test(test_node__opens_a_log_without_replica_ids),
         cmocka_unit_test(test_node__answers_reads_alone_even_while_its_log_is_broken),
+        cmocka_unit_test(test_node__a_leader_without_memory_serves_no_read_that_needs_all_entries),
         cmocka_unit_test(test_node__forgets_a_destroyed_group),
     };
 

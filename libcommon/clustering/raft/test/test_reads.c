@@ -38,8 +38,8 @@ static void read_all(struct reads *reads, int64_t timeout_ms)
     struct tide_raft_read_request requests[GROUPS];
 
     for (uint32_t group = 0; group < GROUPS; group++)
-        requests[group] =
-            (struct tide_raft_read_request){cluster.groups[READER][group], timeout_ms, reads};
+        requests[group] = (struct tide_raft_read_request){cluster.groups[READER][group], timeout_ms,
+                                                          reads, false};
     tide_raft_read(requests, GROUPS, true, on_done);
     while (reads->done < wanted)
         cluster_sleep_ms(1);

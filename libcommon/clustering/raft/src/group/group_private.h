@@ -182,8 +182,9 @@ struct tide__message {
 /* A read that waits until it is confirmed that this replica has everything. The group owns it from
  * tide__group_read() until read_done. */
 struct tide__read {
-    bool anywhere;     /* The replica need not lead. */
-    uint64_t until_ms; /* Fails if it is not confirmed by then. */
+    bool anywhere;            /* The replica need not lead. */
+    bool needs_all_committed; /* As in struct tide_raft_read_request. */
+    uint64_t until_ms;        /* Fails if it is not confirmed by then. */
     /* Private to the group: the entry that must be applied first, and the one with the members that
      * were asked. Its term is 0 if it was committed by then, and cannot be replaced any more. */
     uint64_t index, members_index, members_term;

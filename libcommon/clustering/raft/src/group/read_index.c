@@ -193,7 +193,7 @@ static void answer_applied(struct tide__group *group)
         const bool same = reads->leads || members_same(group, read) ||
                           !tide__patch_enabled(group, TIDE__PATCH_READ_MEMBERS);
 
-        if (!all && read->index > applied) {
+        if ((!all || read->needs_all_committed) && read->index > applied) {
             list = &read->next;
             continue;
         }

@@ -555,6 +555,7 @@ static bool submit_read(const struct tide_raft_read_request *request, bool anywh
         reading->done = done;
         reading->context = request->context;
         reading->read.anywhere = anywhere;
+        reading->read.needs_all_committed = request->needs_all_committed;
         reading->read.until_ms =
             tide__now_ms() + (uint64_t)(request->timeout_ms > 0 ? request->timeout_ms : 0);
         pthread_mutex_lock(&group->lock);

@@ -203,6 +203,10 @@ struct tide_raft_read_request {
     struct tide_raft_group *group;
     int64_t timeout_ms;
     void *context; /* For done. */
+    /* A leader that cannot apply its entries, as without memory, serves what it has acknowledged.
+     * With this it waits instead, for entries that have effects as soon as a follower applies them.
+     */
+    bool needs_all_committed;
 };
 
 /* Makes sure that a read of some groups of a node will see everything that was acknowledged before
