@@ -33,7 +33,7 @@ static void warn_of_recent_spans(struct tide_ingester *ingester, uint32_t shard)
 {
     struct shard_state *state = tide__history_led_state(ingester, shard);
 
-    if (state != NULL && tide__state_head_count(state, TIDE_SIGNAL_TRACES) > 0)
+    if (state != NULL && tide__state_head_totals(state, TIDE_SIGNAL_TRACES).heads_with_items > 0)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "span metrics will lack any spans of the last span_metrics.interval before the "
                  "handover",

@@ -302,6 +302,16 @@ static enum tide_err copy_without_flush(const struct adoption *adoption, struct 
     return err;
 }
 
+/* Returns whether clients have written samples to the shard that a copy of it may have, too. */
+static bool has_own_samples(const struct adoption *adoption)
+{
+    struct backlog backlog;
+
+    tide__backlog_copy(adoption->state, TIDE_SIGNAL_METRICS, false, &backlog);
+    return backlog.has_client_writes && !is_reader(adoption) &&
+           !atomic_load(&adoption->state->is_attaching);
+}
+
 static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
                                  struct tide_diag *diag)
 {
@@ -314,8 +324,7 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
                           .is_read_only = is_reader(adoption),
                           .exists = exists_in_store,
                           .context = &lookup};
-    const bool has_own_samples = !merge.is_read_only && !atomic_load(&state->is_attaching) &&
-                                 tide__state_head_count(state, TIDE_SIGNAL_METRICS) > 0;
+    const bool may_overlap = has_own_samples(adoption) && chain->history.live.count > 0;
     enum tide_err err = copy_without_flush(adoption, &own);
 
     /* A new installation has had nothing that it could want back. */
@@ -333,7 +342,7 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
         err = propose(adoption, chain, &own, &merge);
     if (err == TIDE_OK)
         log_adopted(adoption, chain, &merge);
-    if (err == TIDE_OK && has_own_samples)
+    if (err == TIDE_OK && may_overlap)
         tide_log(
             TIDE_LOG_WARN, "ingester",
             "a shard with samples of its own has adopted blocks; if they are of a copy of this "

@@ -49,7 +49,7 @@ void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tena
     if (oldest_ms != INT64_MAX &&
         oldest_ms < tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name))
         warn(&limits, tenant,
-             "an HA replica has sent flushed times of a series that is not in memory; if blocks "
+             "an HA replica has sent old samples of a series that is not in memory; if blocks "
              "have the samples of another replica, both count",
              oldest_ms);
 }
