@@ -106,6 +106,22 @@ void tide__backlog_lose_archive(struct shard_state *state, uint64_t log_index)
     pthread_mutex_unlock(&state->archive.backlog_lock);
 }
 
+void tide__backlog_note_seal(struct shard_state *state, enum tide_signal_id signal)
+{
+    pthread_mutex_lock(&state->archive.backlog_lock);
+    state->archive.backlogs[signal].newest_deferred_ms = 0;
+    pthread_mutex_unlock(&state->archive.backlog_lock);
+}
+
+void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal)
+{
+    struct backlog *backlog = &state->archive.backlogs[signal];
+
+    pthread_mutex_lock(&state->archive.backlog_lock);
+    backlog->newest_ms = backlog->newest_deferred_ms;
+    pthread_mutex_unlock(&state->archive.backlog_lock);
+}
+
 void tide__backlog_note_replayed(struct shard_state *state, uint64_t index)
 {
     pthread_mutex_lock(&state->archive.backlog_lock);
@@ -168,9 +184,7 @@ void tide__backlog_add(struct tide_shard *shard, const struct tide_signal *signa
     needs_record =
         !apply->is_replayed && (!is_kept || record.bytes.len > 0 || shard->record.failed);
     pthread_mutex_lock(&state->archive.backlog_lock);
-    /* A flush of everything since the last push has taken the earlier items. */
-    if (backlog->pushed_index <= state->archive.coverage.of[signal->id].whole_index)
-        backlog->newest_ms = 0;
+    backlog->newest_deferred_ms = tide_max_i64(backlog->newest_deferred_ms, apply->newest_ms);
     backlog->newest_ms = tide_max_i64(backlog->newest_ms, apply->newest_ms);
     backlog->pushed_index = record.index + 1;
     if (!apply->is_replayed && !apply->is_derived &&
@@ -324,7 +338,7 @@ enum tide_err tide__backlog_restore(struct shard_state *state, enum tide_signal_
 
     backlog->since_ms = message->since_ms;
     backlog->gap = gap_from_message(message->gap);
-    backlog->newest_ms = message->newest_ms;
+    backlog->newest_ms = backlog->newest_deferred_ms = message->newest_ms;
     backlog->pushed_index = message->pushed_index;
     backlog->has_client_writes = message->has_client_writes;
     while (tide__backlog_next(&records, &record))

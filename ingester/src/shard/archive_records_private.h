@@ -71,7 +71,8 @@ struct backlog {
     /* The latest tide_apply.newest_ms. A gap lasts until then, because a flush that cuts at the
      * time of the clock leaves the samples of a sender whose clock is ahead. */
     int64_t newest_ms;
-    uint64_t pushed_index; /* One more than the index of the last push. 0: there was none. */
+    int64_t newest_deferred_ms; /* The same for the pushes since the last seal. */
+    uint64_t pushed_index;      /* One more than the index of the last push. 0: there was none. */
     /* The heads may have what a client has written here, so a reader drops nothing from them. */
     bool has_client_writes;
 };
@@ -118,6 +119,10 @@ bool tide__backlog_is_open(const struct tide_shard *shard, const struct tide_sig
 /* Adds the record of a push that has just been applied, or else notes a gap. For the applier. */
 void tide__backlog_add(struct tide_shard *shard, const struct tide_signal *signal,
                        const struct tide_apply *apply, uint32_t ref_base);
+/* These two let backlog.newest_ms forget the items that a flush of everything has taken. Otherwise
+ * one sample with a wrong year would prolong all later gaps. For the applier. */
+void tide__backlog_note_seal(struct shard_state *state, enum tide_signal_id signal);
+void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal);
 /* Gives up the records of a signal, which become a gap. Threads: any. */
 void tide__backlog_drop(struct shard_state *state, enum tide_signal_id signal);
 /* Notes that the archive lacks all up to a log index that has not been flushed. Threads: any. */

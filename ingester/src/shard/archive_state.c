@@ -80,8 +80,10 @@ void tide__archive_note_flush(struct shard_state *state)
         return; /* The heads have lacked some of the earlier records. */
     flushed->index = index;
     flushed->cut_ms = state->seal.open_ms != 0 ? state->seal.open_ms : state->seal.cut_ms;
-    if (flushed->cut_ms == INT64_MAX)
+    if (flushed->cut_ms == INT64_MAX) {
         flushed->whole_index = index;
+        tide__backlog_note_whole_flush(state, state->seal.signal);
+    }
 }
 
 /* Returns whether the archive may get records from before now. A backlog that has overflowed into a

@@ -118,6 +118,7 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     state->seal.signal = (enum tide_signal_id)seal->signal;
     state->seal.index = ends ? 0 : index;
     state->seal.cut_ms = seal->cut_ms;
+    tide__backlog_note_seal(state, state->seal.signal);
     err = defer_open(state, seal, &open_ms);
     if (err != TIDE_OK)
         return err;

@@ -158,7 +158,7 @@ static enum tide_err describe(void *head, struct tide_admission *admission)
     describe_series(admission, refs, oldest_ms);
     /* Nothing of it may be applied, and yet it tells rules that its sender is held up. */
     if (tenant != NULL)
-        (void)tide__observe_arrival(tenant->head, push);
+        tide__observe_arrival(tenant->head, push);
     return TIDE_OK;
 }
 

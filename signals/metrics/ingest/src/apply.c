@@ -219,18 +219,24 @@ static enum tide_err append_all(struct applier *applier, struct tenant *tenant,
     return err;
 }
 
-int64_t tide__observe_arrival(struct tide_head *head, const struct tide_push *push)
+/* Returns the newest time of a push that is not after max_ms, or INT64_MIN. */
+static int64_t newest_until(const struct tide_push *push, int64_t max_ms)
 {
     int64_t newest_ms = INT64_MIN;
 
-    if (push->results || (push->sample_count == 0 && push->histogram_count == 0))
-        return INT64_MIN;
     for (uint32_t i = 0; i < push->sample_count; i++)
-        newest_ms = tide_max_i64(newest_ms, push->times_ms[i]);
+        if (push->times_ms[i] > newest_ms && push->times_ms[i] <= max_ms)
+            newest_ms = push->times_ms[i];
     for (uint32_t i = 0; i < push->histogram_count; i++)
-        newest_ms = tide_max_i64(newest_ms, push->histogram_times_ms[i]);
-    tide_head_observe_arrival(head, push->now_ms, newest_ms);
+        if (push->histogram_times_ms[i] > newest_ms && push->histogram_times_ms[i] <= max_ms)
+            newest_ms = push->histogram_times_ms[i];
     return newest_ms;
+}
+
+void tide__observe_arrival(struct tide_head *head, const struct tide_push *push)
+{
+    if (!push->results && (push->sample_count > 0 || push->histogram_count > 0))
+        tide_head_observe_arrival(head, push->now_ms, newest_until(push, INT64_MAX));
 }
 
 enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
@@ -255,7 +261,8 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     if (!push->results && !push->scraped && !apply->is_replayed)
         tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
     if (!apply->is_replayed)
-        apply->newest_ms = tide_min_i64(tide__observe_arrival(tenant->head, push), range.newest_ms);
+        tide__observe_arrival(tenant->head, push);
+    apply->newest_ms = newest_until(push, tide_min_i64(range.newest_ms, SENSIBLE_MS_MAX));
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)
         err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);

@@ -265,8 +265,8 @@ void tide__applier_free(void *context);
 enum tide_err tide__decode(void *context, struct tide_apply *apply);
 enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply);
 /* Notes a push for the ingestion delays of a head, if it has samples of a client or a scraper.
- * Returns the time of the newest of those, or INT64_MIN. Threads: any. */
-int64_t tide__observe_arrival(struct tide_head *head, const struct tide_push *push);
+ * Threads: any. */
+void tide__observe_arrival(struct tide_head *head, const struct tide_push *push);
 /* Appends the samples of a push, and sets applier->rejects. Errors: those of tide_head_append(). */
 TIDE_CHECK_RESULT enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
                                              const struct tide_push *push,

@@ -292,13 +292,26 @@ static void test_ha_dedup__an_evicted_series_waits_for_the_replica_in_its_blocks
     assert_string_equal(read_all(store, "t", "x"), "");
 }
 
-/* This store has no archive, so all its pushes are in a gap. */
+/* Makes gaps of all backlogs. Returns the latest end of those that no flush has closed, or 0. */
+static int64_t end_of_gaps(struct store *store)
+{
+    int64_t until_ms = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        struct shard_state *state = store->ingester->shards[id]->state;
+
+        tide__backlog_drop(state, TIDE_SIGNAL_METRICS);
+        until_ms = tide_max_i64(until_ms,
+                                tide__exposure(state, TIER_HOT).gaps[TIDE_SIGNAL_METRICS].until_ms);
+    }
+    return until_ms;
+}
+
 static void
 test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open(void **state)
 {
     const int64_t ahead_ms = tide_clock_wall_ms() + 3600000;
     struct store *store = *state;
-    size_t open_count = 0;
 
     store_open(store);
     for (int64_t i = 0; i < 6; i++) {
@@ -310,13 +323,19 @@ test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open(voi
     send_labeled(store, "a", "job", 1, ahead_ms, 1); /* A retry must not shorten the gap. */
     flush_awaiting(store, ahead_ms);
     assert_int_equal(covered_before(store), ahead_ms + 30001);
-    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
-        struct shard_state *shard = store->ingester->shards[id]->state;
+    assert_int_equal(end_of_gaps(store), ahead_ms + 52000);
 
-        tide__backlog_drop(shard, TIDE_SIGNAL_METRICS);
-        open_count += tide__exposure(shard, TIER_HOT).gaps[TIDE_SIGNAL_METRICS].log_index != 0;
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        Store__Seal seal = STORE__SEAL__INIT;
+        Store__Publish publish = STORE__PUBLISH__INIT;
+
+        seal.cut_ms = INT64_MAX;
+        publish.seal = store_propose(store, id, TIDE__ITEM_SEAL, &seal);
+        (void)store_propose(store, id, TIDE__ITEM_PUBLISH, &publish);
     }
-    assert_int_equal(open_count, 1);
+    assert_int_equal(end_of_gaps(store), 0);
+    send_labeled(store, "a", "job", 1, 1000, 1);
+    assert_in_range(end_of_gaps(store), 1, ahead_ms - 1);
 }
 
 int main(void)
