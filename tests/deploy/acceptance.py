@@ -6,9 +6,12 @@ That cluster must have the alerts and recorded results of an undisturbed Prometh
 the last 30 s.
 
     acceptance.py [--minutes N] [--memory-mib N] [--flood-interval SECONDS]
+    acceptance.py --control
 
 By default the flooding target is scraped once a minute, which makes 8 MB of labels a second. At the interval of the
 other targets, two cores cannot scrape, send and refuse it.
+
+The control tests the judgement without Tidemark: it compares several undisturbed Prometheus through a rollout.
 
 It exits with 77 if SeaweedFS cannot be installed, or without the permission to make a control group."""
 import argparse
@@ -33,11 +36,22 @@ from waiting import wait_until
 SCRAPE_S, EVALUATION_S, LOSS_S_MAX = 15, 30, 30
 # Two Prometheus scrape and evaluate at other moments, so their results may be this far apart in time and in value.
 SLACK_S, TOLERANCE = SCRAPE_S + 2 * EVALUATION_S, 0.02
+# Prometheus marks the series of a removed target as stale only two intervals later, and a new one waits for its turn.
+# Both depend on the phase of the scrape, which differs between servers. So for this long after the replacement of a
+# pod, it counts once or twice. Two undisturbed Prometheus differ in that, too, as `--control` shows.
+DISCOVERY_S = 10
+REPLACEMENT_S = DISCOVERY_S + 2.1 * SCRAPE_S
+# The results that count pods, and how much one pod adds.
+PER_POD = {"job:up:sum": 1, "job:ballast:count": floods.ORDINARY_SERIES}
+SHOP_PODS = len(set(TARGETS) - {BROKEN_TARGET})
+RATE_WINDOW_S = 300
 # A job with its rule results that is there all the time, and whose pods keep their names.
 LASTING = 'job="database"'
 FLOOD_TIMES = 2  # It has so many times the series that fit.
 FAULTS_SHOWN = 200
 REPLAY_S_MAX = 900
+EVENT_S_MAX = 300
+CONTROL_SERVERS = 8
 
 REQUESTS = "sum by (job) (rate(latency_seconds_count[5m]))"
 RECORDS = {
@@ -54,6 +68,7 @@ ALERTS = {
     "TrafficHasDropped": "job:requests:rate5m < 0.5 * job:requests:rate5m offset 5m",
     "JobAbsent": 'absent(up{job="shop"})',
 }
+RESULTS = '{__name__=~"%s"}' % "|".join(RECORDS)
 os.environ.update(KEYS, no_proxy="*")
 
 
@@ -68,9 +83,17 @@ class Fleet(real_pairs.Server):
         self.flood_interval_s = flood_interval_s
         self.started, self.down, self.is_flooding = time.monotonic(), {BROKEN_TARGET}, False
         self.generations = dict.fromkeys(TARGETS, 0)
+        self.replacements = []  # The times at which pods that are up got new names.
         self.ballast = floods.page(b"ballast", [b"%d" % n for n in range(floods.ORDINARY_SERIES)], 1)
         self.flood_page = floods.page(*floods.Targets(flood_series).scrape(floods.FLOOD))
         super().__init__(FleetHandler)
+
+    def roll_out(self, seconds):
+        for target in TARGETS:
+            if target not in self.down:
+                self.replacements.append(time.time())
+            self.generations[target] += 1
+            time.sleep(seconds / len(TARGETS))
 
     def groups(self, has_flood):
         pods = [("shop", "%s-%d" % pod, pod[0]) for pod in self.generations.items()]
@@ -105,20 +128,31 @@ class FleetHandler(real_pairs.Handler):
 # ---- The set-up, and what happens to it ----
 
 
+def write_rules(stack):
+    path = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "rules.yml"
+    rules = [{"record": name, "expr": query} for name, query in RECORDS.items()]
+    rules += [{"alert": name, "expr": query, "for": "1m"} for name, query in ALERTS.items()]
+    group = {"name": "shop", "interval": "%ds" % EVALUATION_S, "rules": rules}
+    path.write_text(json.dumps({"groups": [group]}))
+    return path
+
+
+def start_reference(stack, fleet, rule_file, name):
+    """Its name decides at which moments it scrapes."""
+    config = {**fleet.scrape_config("undisturbed"), "rule_files": [str(rule_file)]}
+    config["global"]["external_labels"] = {"name": name}
+    return stack.enter_context(real_pairs.prometheus(config))
+
+
 class Testbed:
     def __init__(self, stack, memory_bytes, flood_interval_s, event_s):
         """event_s is the duration of an outage of a target, and of the flood."""
         self.stack, self.memory_bytes, self.event_s = stack, memory_bytes, event_s
-        self.rule_file = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "rules.yml"
-        rules = [{"record": name, "expr": query} for name, query in RECORDS.items()]
-        rules += [{"alert": name, "expr": query, "for": "1m"} for name, query in ALERTS.items()]
-        group = {"name": "shop", "interval": "%ds" % EVALUATION_S, "rules": rules}
-        self.rule_file.write_text(json.dumps({"groups": [group]}))
+        self.rule_file = write_rules(stack)
         self.bucket = stack.enter_context(contextlib.closing(SeaweedFS()))
         self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.fitting_series(memory_bytes), flood_interval_s))
         self.cluster = self.start_cluster("")
-        reference = {**self.fleet.scrape_config("undisturbed"), "rule_files": [str(self.rule_file)]}
-        self.reference = stack.enter_context(real_pairs.prometheus(reference))
+        self.reference = start_reference(stack, self.fleet, self.rule_file, "reference")
         self.pair = [self.start_replica(name, node) for name, node in zip("ab", self.cluster.ingesters)]
 
     def start_cluster(self, takeover):
@@ -136,9 +170,7 @@ class Testbed:
         return self.stack.enter_context(real_pairs.sending_prometheus(config, floods.write_url(node), None))
 
     def roll_out_pods(self):
-        for target in TARGETS:
-            self.fleet.generations[target] += 1
-            time.sleep(self.event_s / len(TARGETS))
+        self.fleet.roll_out(self.event_s)
 
     def roll_out_prometheus(self):
         for replica in self.pair:
@@ -213,13 +245,31 @@ def by_labels(store, selector, start_s, end_s):
     }
 
 
-def unexplained(results, others, start_s, end_s):
+def is_overlap(labels, at, value, replacements):
+    """Returns whether a result counts all pods of the shop, and no more of them twice than were just replaced."""
+    if labels.get("job") != "shop" or labels["__name__"] not in PER_POD:
+        return False
+    surplus = value / PER_POD[labels["__name__"]] - SHOP_PODS
+    replaced = sum(0 <= at - replaced_s <= REPLACEMENT_S for replaced_s in replacements)
+    return replaced > 0 and surplus in range(replaced + 1)
+
+
+def tolerance_of(labels, at, replacements):
+    """For the same reason, each replacement adds or loses up to one interval of one pod in the rate of the shop."""
+    if labels != {"__name__": "job:requests:rate5m", "job": "shop"}:
+        return TOLERANCE
+    replaced = sum(0 <= at - replaced_s <= RATE_WINDOW_S + DISCOVERY_S for replaced_s in replacements)
+    return max(TOLERANCE, replaced * SCRAPE_S / RATE_WINDOW_S / SHOP_PODS)
+
+
+def unexplained(results, others, replacements, start_s, end_s):
     """Yields the results of a time that are not within the range of the other store's results around them."""
     for labels, points in results.items():
         for at, value in points:
             near = [other for t, other in others.get(labels, ()) if abs(t - at) <= SLACK_S]
-            is_explained = near and min(near) * (1 - TOLERANCE) <= value <= max(near) * (1 + TOLERANCE)
-            if start_s <= at <= end_s and not is_explained:
+            tolerance = tolerance_of(dict(labels), at, replacements)
+            is_explained = near and min(near) * (1 - tolerance) <= value <= max(near) * (1 + tolerance)
+            if start_s <= at <= end_s and not is_explained and not is_overlap(dict(labels), at, value, replacements):
                 yield at, "%s is %g, and the other has %s" % (dict(labels), value, near)
 
 
@@ -233,14 +283,14 @@ def gaps(series, interval_s, end_s):
 
 def judge(bed, began_s, lost_s):
     """Returns the faults, as (time, text)."""
-    tide, faults = bed.cluster.ingesters[0], []
-    for selector in '{__name__=~"%s"}' % "|".join(RECORDS), 'ALERTS{alertstate="firing"}':
+    tide, replacements, faults = bed.cluster.ingesters[0], bed.fleet.replacements, []
+    for selector in RESULTS, 'ALERTS{alertstate="firing"}':
         ours, theirs = (by_labels(store, selector, began_s, lost_s) for store in (tide, bed.reference))
         period = began_s + 2 * SLACK_S, lost_s - LOSS_S_MAX - SLACK_S
         assert theirs, "the reference has no " + selector
         print("%s: %d samples, and %d in Prometheus" % (selector, *(sum(map(len, s.values())) for s in (ours, theirs))))
-        faults += [(at, "in Tidemark, " + text) for at, text in unexplained(ours, theirs, *period)]
-        faults += [(at, "in Prometheus, " + text) for at, text in unexplained(theirs, ours, *period)]
+        faults += [(at, "in Tidemark, " + text) for at, text in unexplained(ours, theirs, replacements, *period)]
+        faults += [(at, "in Prometheus, " + text) for at, text in unexplained(theirs, ours, replacements, *period)]
     results = by_labels(tide, '{__name__=~"job:.*",%s}' % LASTING, began_s, lost_s)
     scrapes = by_labels(tide, '{__name__=~"up|latency_seconds_count",%s}' % LASTING, began_s, lost_s)
     assert results and scrapes, "the lasting job is missing"
@@ -253,7 +303,7 @@ def judge(bed, began_s, lost_s):
 def run(seconds, memory_bytes, flood_interval_s):
     turn_s = seconds / (len(EVENTS) + 1)
     with contextlib.ExitStack() as stack:
-        bed, began_s = Testbed(stack, memory_bytes, flood_interval_s, event_s=min(300, turn_s)), time.time()
+        bed, began_s = Testbed(stack, memory_bytes, flood_interval_s, event_s=min(EVENT_S_MAX, turn_s)), time.time()
         for number, event in enumerate(EVENTS):
             time.sleep(max(0, began_s + (number + 0.5) * turn_s - time.time()))
             print("%5.0f s: %s" % (time.time() - began_s, event.__name__), flush=True)
@@ -265,12 +315,34 @@ def run(seconds, memory_bytes, flood_interval_s):
         assert not faults, "%d faults" % len(faults)
 
 
+def run_control():
+    with contextlib.ExitStack() as stack:
+        fleet = stack.enter_context(Fleet(1, SCRAPE_S))
+        # The path of its rule file decides at which moments each evaluates.
+        servers = [start_reference(stack, fleet, write_rules(stack), str(n)) for n in range(CONTROL_SERVERS)]
+        began_s = time.time()
+        time.sleep(RATE_WINDOW_S)
+        fleet.roll_out(EVENT_S_MAX)
+        period = began_s + 2 * SLACK_S, time.time() + REPLACEMENT_S
+        time.sleep(REPLACEMENT_S + SLACK_S)
+        results = [by_labels(server, RESULTS, began_s, time.time()) for server in servers]
+    pairs = list(itertools.permutations(results, 2))
+    differing = sum(any(unexplained(*pair, [], *period)) for pair in pairs)
+    print("without the allowance for overlapping pods, %d of %d comparisons fail" % (differing, len(pairs)))
+    faults = [text for pair in pairs for _, text in unexplained(*pair, fleet.replacements, *period)]
+    assert not faults, faults[:FAULTS_SHOWN]
+
+
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--minutes", type=float, default=120)
     parser.add_argument("--memory-mib", type=int, default=256)
     parser.add_argument("--flood-interval", type=int, default=60)
+    parser.add_argument("--control", action="store_true")
     options = parser.parse_args()
+    if options.control:
+        run_control()
+        return
     try:
         SeaweedFS.program()
     except unittest.SkipTest as reason:
