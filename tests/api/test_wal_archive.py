@@ -277,7 +277,16 @@ class Loss(Case):
         before = values(node, "up[10m]", NOW_MS)
         self.assertLessEqual(len(before), 21)
         node.await_idle()
-        self.assertEqual(values(self.replace(node), "up[10m]", NOW_MS), before)
+        node = self.replace(node)
+        self.assertEqual(values(node, "up[10m]", NOW_MS), before)
+
+        # The next replay cannot know whether the blocks have this scrape of the other replica.
+        warning = "replayed samples of an HA replica"
+        flush(node)
+        self.assertEqual(node.write(v1_series({**labels, "instance": "k"}, [(ms - 60000, 1)]), tenant="a").status, 204)
+        node.await_idle()
+        self.assertNotIn(warning, node.whole_log())
+        self.replace(node).wait_for_log(warning)
 
     def test_it_can_be_turned_off(self):
         node = self.start("archive_interval: 0s")

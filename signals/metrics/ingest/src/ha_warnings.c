@@ -35,22 +35,23 @@ void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tena
                                 const struct tide_head_replica_samples *samples)
 {
     static struct tide_log_limits limits;
+    /* A series with recent samples would not have expired, so it is a new one. But a replay may
+     * have begun without any series. */
+    const int64_t before_ms = applier->is_replayed ? INT64_MAX : applier->bounds.backfill_ms;
     int64_t oldest_ms = INT64_MAX;
 
-    /* A series with recent samples would not have expired, so it is a new one. */
-    for (size_t i = 0; !applier->is_replayed && i < samples->count; i++) {
+    for (size_t i = 0; i < samples->count; i++) {
         const int64_t ts_ms = samples->times_ms[i];
 
-        if (ts_ms < applier->bounds.backfill_ms && ts_ms < oldest_ms &&
-            samples->whys[i] == TIDE_OK &&
+        if (ts_ms < before_ms && ts_ms < oldest_ms && samples->whys[i] == TIDE_OK &&
             tide__series_table_find(&tenant->tables[TABLE_HA], samples->refs[i]) == NULL)
             oldest_ms = ts_ms;
     }
     if (oldest_ms != INT64_MAX &&
         oldest_ms < tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name))
         warn(&limits, tenant,
-             "an HA replica has sent old samples of a series that is not in memory; if blocks "
-             "have the samples of another replica, both count",
+             "old or replayed samples of an HA replica are of a series that is not in memory; if "
+             "blocks have those of another replica, both count",
              oldest_ms);
 }
 

@@ -92,6 +92,8 @@ int64_t sim_between(int64_t min, int64_t max);
 bool sim_one_in(int64_t count);
 /* Prints a line with the time to standard output. */
 void sim_log(const char *format, ...) TIDE_PRINTF(1, 2);
+/* Gives each line that a process logs to one observer, which must not wait. */
+void sim_observe_log(void (*observer)(int network, struct tide_slice line));
 /* Prints why the run has failed, and aborts. */
 _Noreturn void sim_fail(const char *format, ...) TIDE_PRINTF(1, 2);
 

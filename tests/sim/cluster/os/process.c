@@ -301,12 +301,22 @@ REPLACE(tide_format_supported);
 
 /* ---- The log is written at once, so that a killed process loses no line ---- */
 
+static void (*log_observer)(int network, struct tide_slice line);
+
+void sim_observe_log(void (*observer)(int network, struct tide_slice line))
+{
+    TIDE_ASSERT(log_observer == NULL);
+    log_observer = observer;
+}
+
 void tide__log_write(const char *line, size_t len);
 static void sim_tide__log_write(const char *line, size_t len)
 {
     const char *level = (const char *)memchr(line, ' ', len) + 1;
 
     os_trace(line, len);
+    if (log_observer != NULL)
+        log_observer(os_process->machine->network, (struct tide_slice){(const uint8_t *)line, len});
     sim_log("%.*s", (int)(line + len - 1 - level), level);
 }
 REPLACE(tide__log_write);

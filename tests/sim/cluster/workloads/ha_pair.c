@@ -4,6 +4,7 @@
  *
  * That cannot hold for a series that is flushed during its round. Its first scrapes show whether it
  * was: the other replica sends them before all else, and the preferred one after all else. */
+#define _GNU_SOURCE /* memmem() */
 #include "../model.h"
 #include "../protobuf.h"
 #include "../protocols.h"
@@ -41,6 +42,8 @@ static struct round rounds[ROUNDS_MAX];
 static int round_count; /* Those that are acknowledged. */
 /* The run begins at a format level that chooses by arrival. Then only the digests are compared. */
 static bool begins_with_tracker;
+/* When the original has last warned that it cannot know what blocks have of a series, or 0. */
+static int64_t warned_us;
 
 static int64_t time_of(const struct round *round, enum replica replica, int scrape)
 {
@@ -135,13 +138,23 @@ static void *send_rounds(void *context)
 
 /* ---- Checking ---- */
 
+static void note_warning(int network, struct tide_slice line)
+{
+    static const char warning[] = "replayed samples of an HA replica";
+
+    if (network == NETWORK_ORIGINAL && memmem(line.ptr, line.len, warning, strlen(warning)) != NULL)
+        warned_us = sim_now();
+}
+
 /* Returns whether the disks may have been rolled back or cloned in the middle of a round. Two
  * copies then choose among different samples, and both choices stay
- * (docs/reference/known-limits.md). */
+ * (docs/reference/known-limits.md). The takeover from a clone also replays samples of earlier
+ * rounds that a vacuum has dropped. That is a known limit, too, but only with its warning. */
 static bool may_be_doubled(const struct round *round)
 {
     return round->loss_count != model_loss_count() ||
-           model_was_cloned(round->sent_us, round->acknowledged_us);
+           model_was_cloned(round->sent_us, round->acknowledged_us) ||
+           model_was_cloned(round->sent_us, warned_us);
 }
 
 /* Checks what holds even after a flush in the round: only what was sent, and about one sample for
@@ -270,6 +283,7 @@ static void start(const struct workload_plan *plan)
 {
     (void)plan;
     begins_with_tracker = sim_machines[0].is_one_behind && TIDE_FORMAT_LAST == TIDE_FORMAT_0_4;
+    sim_observe_log(note_warning);
     stores_add_tenant(TENANT);
     sim_spawn(send_rounds, NULL);
 }
