@@ -96,7 +96,7 @@ static void check_manifest_deletion(const struct sim_object *object, struct mani
 
 static void check_deletion(const struct sim_object *object, int network)
 {
-    const struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(object->key));
+    struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(object->key));
     const enum block_state state = manifests_state_of(object->key);
     struct manifest_id id;
     const bool is_manifest = manifests_parse_key(object->key, &id);
@@ -115,6 +115,10 @@ static void check_deletion(const struct sim_object *object, int network)
                  state == BLOCK_LIVE ? "live" : "restorable");
     if (known != NULL && !known->had_final_mark)
         sim_fail("%s is deleted, although no manifest had a final mark for it", object->key);
+    /* An upload that its sender has given up may arrive even later, which no client can prevent. No
+     * query reads that object, and the sweep warns of it (docs/reference/known-limits.md). */
+    if (known != NULL)
+        known->is_garbage = false;
 }
 
 void invariants_begin(void)
