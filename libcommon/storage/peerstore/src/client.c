@@ -18,6 +18,10 @@
  * time, if no other node has the block. */
 #define READ_TIMEOUT_MS 2000
 #define LAST_TIMEOUT_MS 15000
+/* After a read that takes so long, the next one of its object goes to another replica. The cluster
+ * needs seconds to find a node unhealthy and to say so, in which a query makes many reads in a row.
+ */
+#define SLOW_READ_MS 300
 /* Nodes are retried after this pause, so that a node that is back can be connected to. */
 #define RETRY_PAUSE_MS 100
 /* A node that refuses a read because it has too many is tried this often. */
@@ -57,6 +61,9 @@ static int by_rank(const void *a, const void *b)
     return x->rank < y->rank ? -1 : x->rank > y->rank;
 }
 
+/* The bit of a rank that rank_of() leaves free. One slow read weighs less than is_slow. */
+#define RANK_SLOW_READ (UINT64_C(1) << 60)
+
 /* Ranks replicas before other nodes, and slow ones last among them. The further order depends on
  * the name: the same node serves a block again, and has it in its cache. */
 static uint64_t rank_of(const struct node *node, const struct tide_cluster_shard *shard,
@@ -65,7 +72,7 @@ static uint64_t rank_of(const struct node *node, const struct tide_cluster_shard
     const bool is_replica = shard != NULL && tide_cluster_shard_replica_on(shard, node->id) != NULL;
 
     return (uint64_t)node->suspect << 63 | (uint64_t)!is_replica << 62 |
-           (uint64_t)node->is_slow << 61 | tide_hash64(tide_slice_str(name), node->id) >> 3;
+           (uint64_t)node->is_slow << 61 | tide_hash64(tide_slice_str(name), node->id) >> 4;
 }
 
 /* Finds the nodes that may have an object. Without a name, their order has no meaning. */
@@ -187,6 +194,7 @@ static enum tide_err read_at(struct tide_peerstore *blocks, const struct node *n
 /* Where an object is read. Relaxed: it only affects in which order nodes are tried. */
 struct origin {
     atomic_uint node;         /* The node that has responded last, which is tried first; 0: none. */
+    atomic_uint slow_node;    /* The last one that took SLOW_READ_MS; 0: none. */
     _Atomic uint64_t damaged; /* Nodes with a damaged copy, which are tried last: see bit_of(). */
 };
 
@@ -199,6 +207,14 @@ static uint64_t bit_of(uint32_t node)
  * same time, and each must report the copy that it has read. */
 static _Thread_local uint32_t last_node;
 
+static void note_read(struct origin *origin, uint32_t node, int64_t duration_ms)
+{
+    atomic_store_explicit(&origin->node, node, memory_order_relaxed);
+    if (duration_ms >= SLOW_READ_MS)
+        atomic_store_explicit(&origin->slow_node, node, memory_order_relaxed);
+    last_node = node;
+}
+
 /* Reads a range from the first node that has it. Returns TIDE_ERR_NOT_FOUND if all nodes have said
  * that they lack the object. */
 static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin *origin,
@@ -206,6 +222,7 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
                                    struct tide_diag *diag)
 {
     const uint32_t first = atomic_load_explicit(&origin->node, memory_order_relaxed);
+    const uint32_t slow = atomic_load_explicit(&origin->slow_node, memory_order_relaxed);
     const uint64_t damaged = atomic_load_explicit(&origin->damaged, memory_order_relaxed);
     struct tide_diag why = {{0}};
     struct nodes nodes;
@@ -215,7 +232,9 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = 0; i < nodes.count; i++) {
-        if (nodes.list[i].id == first && !nodes.list[i].suspect && !nodes.list[i].is_slow)
+        if (nodes.list[i].id == slow)
+            nodes.list[i].rank |= RANK_SLOW_READ;
+        else if (nodes.list[i].id == first && !nodes.list[i].suspect && !nodes.list[i].is_slow)
             nodes.list[i].rank = 0;
         if ((damaged & bit_of(nodes.list[i].id)) != 0)
             nodes.list[i].rank = UINT64_MAX;
@@ -230,6 +249,7 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
         busy = false;
         for (uint32_t i = 0; i < count; i++) {
             const struct node node = nodes.list[i];
+            const int64_t start_ms = tide_clock_mono_ms();
 
             if (pass == 0 && node.rank == UINT64_MAX) {
                 nodes.list[nodes.count++] = node; /* The others first get more time. */
@@ -238,10 +258,8 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
             err = read_at(blocks, &node,
                           pass == 0 || node.suspect ? READ_TIMEOUT_MS : LAST_TIMEOUT_MS, range, out,
                           &why);
-            if (err == TIDE_OK) {
-                atomic_store_explicit(&origin->node, node.id, memory_order_relaxed);
-                last_node = node.id;
-            }
+            if (err == TIDE_OK)
+                note_read(origin, node.id, tide_clock_mono_ms() - start_ms);
             if (err == TIDE_OK || err == TIDE_ERR_CANCELED || err == TIDE_ERR_NO_MEMORY)
                 return err;
             if (err == TIDE_ERR_NOT_FOUND)

@@ -429,7 +429,8 @@ static void test_peerstore__a_full_disk_hinders_no_other(void **state)
 static void replace(uint32_t number, void (*handle)(void *context, struct tide_rpc_call *call,
                                                     struct tide_buf *request))
 {
-    const struct tide_rpc_unary read = {.method = TIDE__PEERSTORE_READ, .handle = handle};
+    const struct tide_rpc_unary read = {
+        .method = TIDE__PEERSTORE_READ, .handle = handle, .context = &nodes[number]};
     const struct tide_rpc_unary write = {.method = TIDE__PEERSTORE_WRITE, .handle = handle};
     char address[64];
 
@@ -470,10 +471,9 @@ static void test_peerstore__a_node_that_lost_pieces_gets_them_again(void **state
     node_start(2, 0);
 }
 
-/* Rejects every other read, like a busy node that serves only the retry. */
-static void reject_once(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+/* Responds to a read with its part of the content, or with an error. */
+static void respond(struct tide_rpc_call *call, struct tide_buf *request, enum tide_err status)
 {
-    static atomic_uint reads;
     Blocks__Range range = BLOCKS__RANGE__INIT;
     struct tide_buf response = {0};
     struct tide_arena *arena;
@@ -481,15 +481,22 @@ static void reject_once(void *context, struct tide_rpc_call *call, struct tide_b
     const Blocks__Read *read =
         tide_proto_read_new(&blocks__read__descriptor, tide_buf_view(request), &arena, &err);
 
-    (void)context;
     assert_non_null(read);
     range.bytes = tide_proto_bytes((struct tide_slice){content.ptr + read->offset, read->len});
     range.crc = tide_crc32c(0, tide_proto_slice(range.bytes));
     range.size = content.len;
     tide_proto_write(&range, &response);
     tide_arena_free(arena);
-    tide_rpc_reply(call, atomic_fetch_add(&reads, 1) % 2 == 0 ? TIDE_ERR_UNAVAILABLE : TIDE_OK,
-                   NULL, &response);
+    tide_rpc_reply(call, status, NULL, &response);
+}
+
+/* Rejects every other read, like a busy node that serves only the retry. */
+static void reject_once(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+{
+    static atomic_uint reads;
+
+    (void)context;
+    respond(call, request, atomic_fetch_add(&reads, 1) % 2 == 0 ? TIDE_ERR_UNAVAILABLE : TIDE_OK);
 }
 
 static void test_peerstore__a_busy_node_is_asked_again_before_a_damaged_copy_is_read(void **state)
@@ -540,7 +547,30 @@ static void test_peerstore__a_node_that_hangs_is_not_waited_for(void **state)
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_ERR_CANCELED);
 }
 
-/* Sends a message as it is. Returns the error of the response. */
+static void *_Atomic last_asked; /* Its struct node. */
+
+static void respond_slowly(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+{
+    last_asked = context;
+    tide_clock_sleep_ms(350);
+    respond(call, request, TIDE_OK);
+}
+
+static void test_peerstore__after_a_slow_read_another_replica_is_asked(void **state)
+{
+    struct tide_blob blob;
+    void *first;
+
+    (void)state;
+    for (uint32_t node = 1; node <= REPLICAS; node++)
+        replace(node, respond_slowly);
+    assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
+    first = last_asked;
+    expect_range(&blob, 0, 1);
+    assert_ptr_not_equal(last_asked, first);
+    tide_blob_close(&blob);
+}
+
 static void test_peerstore__a_read_ends_at_the_deadline_of_its_query(void **state)
 {
     struct tide_buf out = {0};
@@ -561,6 +591,7 @@ static void test_peerstore__a_read_ends_at_the_deadline_of_its_query(void **stat
     tide_blob_close(&blob);
 }
 
+/* Sends a message as it is. Returns the error of the response. */
 static enum tide_err say(const char *method, const void *message)
 {
     struct tide_buf request = {0}, response = {0};
@@ -698,6 +729,8 @@ int main(void)
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__no_name_leads_out_of_the_folder, start,
                                         stop),
+        cmocka_unit_test_setup_teardown(test_peerstore__after_a_slow_read_another_replica_is_asked,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__pieces_must_fit, start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__lists_come_in_pages, start, stop),
     };
