@@ -267,7 +267,7 @@ class Loss(Case):
         await_totals()
 
     def test_a_pair_is_deduplicated_as_before(self):
-        self.settings = tiers.SETTINGS + "ha: {replica_label: __replica__, cluster_label: cluster}\n"
+        self.settings = tiers.SETTINGS + "shards: 1\nha: {replica_label: __replica__, cluster_label: cluster}\n"
         node = self.start()
         for step in range(20, 0, -1):
             for replica in "b" if 8 < step < 14 else "ba":
