@@ -326,6 +326,7 @@ def run_control():
         period = began_s + 2 * SLACK_S, time.time() + REPLACEMENT_S
         time.sleep(REPLACEMENT_S + SLACK_S)
         results = [by_labels(server, RESULTS, began_s, time.time()) for server in servers]
+    assert all(results), "a server has recorded no results"
     pairs = list(itertools.permutations(results, 2))
     differing = sum(any(unexplained(*pair, [], *period)) for pair in pairs)
     print("without the allowance for overlapping pods, %d of %d comparisons fail" % (differing, len(pairs)))
