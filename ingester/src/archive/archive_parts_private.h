@@ -103,7 +103,7 @@ struct target {
     uint32_t shard;
     bool is_reader;
     bool has_overwrites;          /* It has got items that replace others. */
-    bool has_spans;               /* It has got some. */
+    bool has_spans;               /* It has got records of traces. */
     uint64_t incarnation, replay; /* With others, it is another target. */
     struct tide_map periods;      /* struct progress */
     struct truncation truncations[TIDE_SIGNALS];

@@ -215,7 +215,8 @@ struct tide_raft_read_request {
  *
  * Calls done once for each request, on any thread, possibly before this returns. It does not run
  * together with the functions of the group's application, and must not block. TIDE_OK means that
- * everything committed before the call is applied here, which a majority has confirmed.
+ * everything acknowledged before the call is applied here, which a majority has confirmed. With
+ * needs_all_committed, so is everything that was committed by then.
  * `anywhere`: the replicas need not lead, and their leaders need not respond.
  *
  * Errors: TIDE_ERR_NOT_LEADER, the replica does not lead; with `anywhere`, it does not know the
