@@ -290,7 +290,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     if (err == TIDE_OK)
         err = tide__quotas_start(ingester);
     if (err == TIDE_OK)
-        err = tide__history_new(ingester);
+        err = tide__history_new(ingester, tide__archive_prepare_writer);
     if (err == TIDE_OK)
         err = tide__archive_new(ingester);
     if (err == TIDE_OK)

@@ -5,6 +5,8 @@ import datetime
 import json
 import pathlib
 import re
+import shutil
+import signal
 import tarfile
 import tempfile
 import time
@@ -31,6 +33,7 @@ EARLIER_MS = NOW_MS - 800000  # This is before the periods that a replay brings 
 BACKLOG_BYTES_MAX, METRICS, TEXT_BYTES = 64 * 2**20, 1000, 1000
 UNDELETE = "blocks/undelete?cause=deletion&within=1h"
 WARNING = "still being replayed from the WAL archive"
+ROLLED_BACK = "the WAL archive has writes that were made since this data directory was copied"
 
 
 def segments(store):
@@ -123,6 +126,20 @@ class Case(unittest.TestCase):
         successor.await_idle()
         return successor
 
+    def roll_back(self, node):
+        """Writes before and after a snapshot of the data directory, which no manifest follows. Then it kills the
+        process, and restores the snapshot."""
+        write(node, NOW_MS)
+        node.await_idle()
+        node.process.send_signal(signal.SIGSTOP)
+        snapshot = shutil.copytree(node.data_dir, self.enterContext(tempfile.TemporaryDirectory()) + "/data")
+        node.process.send_signal(signal.SIGCONT)
+        write(node, NOW_MS + 5000)
+        node.await_idle()
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        shutil.move(snapshot, node.data_dir)
+
 
 class Loss(Case):
     def test_all_signals_come_back_by_the_interval_alone(self):
@@ -151,6 +168,25 @@ class Loss(Case):
         flush(node)
         node = self.replace(node)
         self.assertEqual([counts(node, ms) for ms in times], [ALL] * 3)
+
+    def test_a_snapshot_that_is_newer_than_the_last_manifest_gets_the_later_writes_once(self):
+        node = self.start()
+        self.roll_back(node)
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS + 5000)), (ALL, ALL))
+        node.wait_for_log(ROLLED_BACK)
+        node.kill()
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertEqual(node.metrics()["tide_ingester_archive_replayed_bytes_total"], 0)
+
+    def test_a_restart_after_a_takeover_is_no_rollback(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        node = self.replace(node)
+        node.kill()
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertNotIn(ROLLED_BACK, node.whole_log())
 
     def test_a_crash_loses_no_backlog(self):
         """The samples after the checkpoint name their series by references."""
@@ -531,6 +567,21 @@ class ColdTier(Case):
         metrics = node.metrics()
         self.assertEqual(metrics["tide_ingester_archive_lag_seconds"], 0)
         self.assertGreater(metrics["tide_ingester_archive_gap_seconds"], 0)
+
+    def test_writes_and_flushes_while_it_is_away_hide_no_rollback(self):
+        node = self.start()
+        self.roll_back(node)
+        away = pathlib.Path(self.store).rename(self.store + ".away")
+        pathlib.Path(self.store).touch()
+        node.start().wait_for("/-/ready")
+        times = [NOW_MS + 5000 * n for n in range(6)]
+        for ms in times[2:]:
+            write(node, ms)
+        flush(node)
+        pathlib.Path(self.store).unlink()
+        away.rename(self.store)
+        node.await_idle()
+        self.assertEqual([counts(node, ms) for ms in times], [ALL] * len(times))
 
     def test_a_reader_follows_an_undelete_of_hot_blocks(self):
         def seen():

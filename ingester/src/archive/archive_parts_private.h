@@ -31,6 +31,25 @@ TIDE_CHECK_RESULT enum tide_err tide__archive_propose(struct tide_ingester *inge
                                                       uint32_t shard,
                                                       const Archive__Change *change);
 
+/* ---- rollback.c. Threads: any. ---- */
+
+/* What the archive had when this process was about to write to its store. */
+struct rollback_check {
+    pthread_mutex_t lock; /* Level 0 in docs/design/locks.md. Guards the rest. */
+    bool is_read;
+    uint64_t generation; /* That of the stores. */
+    uint32_t epoch;
+    int64_t since_ms; /* Periods that have ended before this time of the store are left out. */
+    struct extent *totals;
+    size_t count, capacity;
+};
+/* See tide__archive_prepare_writer(). */
+TIDE_CHECK_RESULT enum tide_err tide__rollback_check(struct rollback_check *check,
+                                                     const struct new_writer *writer,
+                                                     struct tide_diag *diag);
+/* Returns the sequence number up to which a shard knows the records in a tier. */
+uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier);
+
 /* ---- uploader.c. Threads: one at a time. ---- */
 
 /* The period that this process is writing. All zeros is none. */
@@ -58,6 +77,7 @@ struct uploader {
     /* So many of those items have no result yet. Until then, the backlogs still have the records
      * of the last segment. Appliers lower this. */
     _Atomic uint32_t pending_notes;
+    _Atomic uint32_t pending_sequences; /* The same for the items with sequence numbers. */
 };
 /* Uploads one segment with the backlogs of the shards that this node leads and that may write to a
  * tier. After an error, the next call uploads the same one. Returns TIDE_END if there is no such
@@ -152,11 +172,17 @@ tide__target_note_done(struct target *target, const struct segment *segment, uin
 void tide__target_repeat(struct target *target, struct period_id period, uint32_t first);
 /* Forgets its progress in the periods that a listing lacks. */
 void tide__target_forget_unlisted(struct target *target, const struct archive_listing *listing);
-/* Logs a message archive.Progress in its shard. Errors: those of the log. */
+/* What the records with keys of a target reach up to. All zeros: there are none. */
+struct archive_end {
+    uint64_t index; /* One more than their highest. */
+    uint64_t sequence;
+};
+/* Logs a message archive.Progress in its shard. `end` is NULL unless the replay is done. Errors:
+ * those of the log. */
 TIDE_CHECK_RESULT enum tide_err
 tide__target_report(struct tide_ingester *ingester, const struct target *target,
-                    const struct time_range incomplete[TIDE_SIGNALS], bool has_recent, bool is_done,
-                    uint64_t index_end);
+                    const struct time_range incomplete[TIDE_SIGNALS], bool has_recent,
+                    const struct archive_end *end);
 
 /* ---- reader.c ---- */
 

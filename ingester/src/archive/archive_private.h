@@ -39,6 +39,7 @@ struct extent {
     struct tide_shard_range range;
     uint64_t first_index, last_index;
     struct time_range times;
+    uint64_t sequence; /* Only the totals of a period have one: see rollback.c. */
 };
 /* The message must be one of a header that has been read. */
 struct extent tide__extent_from_message(const Archive__Extent *message);
@@ -197,6 +198,10 @@ TIDE_CHECK_RESULT enum tide_err tide__archive_start(struct tide_ingester *ingest
 void tide__archive_stop(struct tide_ingester *ingester);
 void tide__archive_free(struct tide_ingester *ingester);
 
+/* Implements writer_preparation: makes a shard replay the archive if that has records which its log
+ * lacks. Errors with diag: TIDE_ERR_CONFLICT; those of the store and of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__archive_prepare_writer(const struct new_writer *writer,
+                                                             struct tide_diag *diag);
 /* Waits a few seconds at most until a shard has replayed the archive. Errors with diag:
  * TIDE_ERR_UNAVAILABLE. */
 TIDE_CHECK_RESULT enum tide_err tide__archive_await_replay(struct tide_ingester *ingester,

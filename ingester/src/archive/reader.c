@@ -93,7 +93,7 @@ static enum tide_err restart_replay(struct tide_ingester *ingester, struct targe
     TIDE_CODE_PROBE("archive: a reader may have missed tombstones");
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
         target->incomplete[signal] = all[signal] = TIDE__TIMES_ALL;
-    err = tide__target_report(ingester, target, all, false, false, 0);
+    err = tide__target_report(ingester, target, all, false, NULL);
     tide__target_forget_unlisted(target, &(struct archive_listing){.count = 0});
     for (enum tide_signal_id signal = 0; err == TIDE_OK && signal < TIDE_SIGNALS; signal++)
         err = truncate_heads(ingester, target, signal, INT64_MAX);

@@ -516,10 +516,10 @@ static void restore_order(struct target *target)
     }
 }
 
-/* Returns one more than the highest index of the records with keys of a target; 0 without any. */
-static uint64_t index_end(const struct archive_listing *listing, const struct target *target)
+static struct archive_end find_end(const struct archive_listing *listing,
+                                   const struct target *target)
 {
-    uint64_t end = 0;
+    struct archive_end end = {0, 0};
 
     for (size_t i = 0; i < listing->count; i++) {
         const Archive__Header *summary = listing->periods[i].summary;
@@ -527,8 +527,10 @@ static uint64_t index_end(const struct archive_listing *listing, const struct ta
         for (size_t k = 0; summary != NULL && k < summary->n_totals; k++) {
             const struct extent total = tide__extent_from_message(summary->totals[k]);
 
-            if (tide__extent_overlaps(&total, &target->state->range))
-                end = tide_max_u64(end, total.last_index + 1);
+            if (!tide__extent_overlaps(&total, &target->state->range))
+                continue;
+            end.index = tide_max_u64(end.index, total.last_index + 1);
+            end.sequence = tide_max_u64(end.sequence, total.sequence);
         }
     }
     return end;
@@ -598,6 +600,7 @@ static void log_outcome(struct replayer *replayer)
 static enum tide_err report(struct replayer *replayer, struct target *target, bool *lacks_some)
 {
     struct time_range incomplete[TIDE_SIGNALS];
+    struct archive_end end;
     bool has_recent, is_done;
     enum tide_err err;
 
@@ -609,11 +612,13 @@ static enum tide_err report(struct replayer *replayer, struct target *target, bo
     if (!is_done && has_recent == target->has_recent &&
         memcmp(incomplete, target->incomplete, sizeof(incomplete)) == 0)
         return TIDE_OK;
-    err = is_done ? tide__listing_find_losses(&replayer->listing, NULL) : TIDE_OK;
+    if (!is_done)
+        return tide__target_report(replayer->ingester, target, incomplete, has_recent, NULL);
+    end = find_end(&replayer->listing, target);
+    err = tide__listing_find_losses(&replayer->listing, NULL);
     if (err == TIDE_OK)
-        err = tide__target_report(replayer->ingester, target, incomplete, has_recent, is_done,
-                                  is_done ? index_end(&replayer->listing, target) : 0);
-    if (err == TIDE_OK && is_done)
+        err = tide__target_report(replayer->ingester, target, incomplete, has_recent, &end);
+    if (err == TIDE_OK)
         note_outcome(replayer, target);
     return err;
 }

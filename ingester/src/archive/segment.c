@@ -74,6 +74,7 @@ static Archive__Extent *extent_to_message(const struct extent *extent, struct ex
     room->message.last_index = extent->last_index;
     room->message.min_ms = extent->times.min_ms;
     room->message.max_ms = extent->times.max_ms;
+    room->message.sequence = extent->sequence;
     return &room->message;
 }
 
@@ -87,7 +88,8 @@ struct extent tide__extent_from_message(const Archive__Extent *message)
         .range = {range->first, range->last, {range->first_key, range->last_key}},
         .first_index = message->first_index,
         .last_index = message->last_index,
-        .times = {message->min_ms, message->max_ms}};
+        .times = {message->min_ms, message->max_ms},
+        .sequence = message->sequence};
 }
 
 bool tide__extent_overlaps(const struct extent *extent, const struct tide_shard_range *range)
@@ -267,7 +269,8 @@ static bool is_valid_extent(const Archive__Extent *extent)
 {
     return extent != NULL && extent->range != NULL && extent->signal < TIDE_SIGNALS &&
            extent->shard < TIDE_SHARDS_MAX && extent->first_index <= extent->last_index &&
-           extent->last_index < INDEX_MAX;
+           extent->last_index < INDEX_MAX &&
+           extent->sequence < tide_manifest_first_number(TIDE_WRITER_EPOCH_MAX + 1);
 }
 
 static bool is_valid_header(const Archive__Header *header)

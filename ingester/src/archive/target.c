@@ -209,7 +209,7 @@ void tide__target_forget_unlisted(struct target *target, const struct archive_li
 
 enum tide_err tide__target_report(struct tide_ingester *ingester, const struct target *target,
                                   const struct time_range incomplete[TIDE_SIGNALS], bool has_recent,
-                                  bool is_done, uint64_t index_end)
+                                  const struct archive_end *end)
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
     Archive__Progress progress = ARCHIVE__PROGRESS__INIT;
@@ -219,8 +219,11 @@ enum tide_err tide__target_report(struct tide_ingester *ingester, const struct t
     progress.n_incomplete = TIDE_SIGNALS;
     progress.incomplete = tide__time_ranges_to_messages(incomplete, &room);
     progress.has_recent = has_recent;
-    progress.is_done = is_done;
-    progress.index_end = index_end;
+    if (end != NULL) {
+        progress.is_done = true;
+        progress.index_end = end->index;
+        progress.sequence = end->sequence;
+    }
     change.what_case = ARCHIVE__CHANGE__WHAT_PROGRESS;
     change.progress = &progress;
     return tide__archive_propose(ingester, target->shard, &change);

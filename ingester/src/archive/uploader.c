@@ -22,6 +22,7 @@
 
 /* A shard whose leadership is not confirmed within this time waits for the next segment. */
 #define CONFIRM_MS 1000
+#define CONFIRM_POLL_MS 5
 /* A segment needs a copy of each backlog, and its compressed form. */
 #define BACKLOG_COPIES 2u
 /* The section that is being filled is copied twice more while it is compressed. */
@@ -40,6 +41,7 @@ struct upload_note {
     uint64_t log_index;
     int64_t taken_ms;
     struct gap gaps[TIDE_SIGNALS];
+    uint64_t sequence; /* This is logged before the upload. */
 };
 
 /* A segment that is being made. */
@@ -356,7 +358,8 @@ static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
                                summary.incarnation,
                                applied_index(uploader->ingester, shard),
                                builder->taken_ms,
-                               {{0}}};
+                               {{0}},
+                               tide__archive_sequence(state, uploader->tier) + 1};
     struct exposure exposure;
     enum tide_err err = TIDE_OK;
 
@@ -405,6 +408,67 @@ static enum tide_err pin_writers(const struct uploader *uploader, struct tide_pi
                                    : tide_ingester_pin(ingester, &request, &limits, out, diag);
     tide_mem_free(shards);
     return err;
+}
+
+/* ---- Items ---- */
+
+/* Implements tide_push_done. */
+static void item_done(void *context, const struct tide_push_result *result)
+{
+    _Atomic uint32_t *pending = context;
+    const uint32_t before = atomic_fetch_sub(pending, 1);
+
+    (void)result;
+    TIDE_ASSERT(before > 0);
+}
+
+/* Proposes a change to the shard of a note. It counts in *pending until it has a result. */
+static void propose(struct tide_ingester *ingester, const struct upload_note *note,
+                    const Archive__Change *change, _Atomic uint32_t *pending)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, note->shard);
+    struct shard_state *state;
+    struct tide_buf item = {0};
+
+    if (shard == NULL)
+        return;
+    tide__item_write(TIDE__ITEM_ARCHIVE, change, &item);
+    state = tide__shard_state(shard);
+    if (!item.failed && tide__state_summary(state).incarnation == note->incarnation) {
+        atomic_fetch_add(pending, 1);
+        tide__shard_propose_background(shard, &item, item_done, (void *)pending);
+    }
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    tide_buf_deinit(&item);
+}
+
+/* Logs the next sequence numbers (rollback.c), and puts those that the logs then have into the
+ * totals. A shard that is stuck must not hold up the others, so it may keep its last one. */
+static void log_sequences(struct uploader *uploader, const struct tide_pinned *pinned)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + CONFIRM_MS;
+    struct open_period *period = &uploader->period;
+
+    for (size_t i = 0; i < uploader->note_count; i++) {
+        Archive__Change change = ARCHIVE__CHANGE__INIT;
+
+        change.what_case = ARCHIVE__CHANGE__WHAT_SEQUENCE;
+        change.sequence = uploader->notes[i].sequence;
+        propose(uploader->ingester, &uploader->notes[i], &change, &uploader->pending_sequences);
+    }
+    while (atomic_load(&uploader->pending_sequences) > 0 && tide_clock_mono_ms() < until_ms)
+        tide_clock_sleep_ms(CONFIRM_POLL_MS);
+    for (size_t i = 0; i < pinned->count; i++) {
+        struct shard_state *state = pinned->pins[i].state;
+        const uint64_t sequence = tide__state_summary(state).archive_sequence;
+
+        /* The child of a split does not know the later numbers of its parent. */
+        for (size_t k = 0; k < period->total_count; k++)
+            if (period->totals[k].shard == pinned->pins[i].shard &&
+                period->totals[k].range.last == state->range.last)
+                period->totals[k].sequence = sequence;
+    }
 }
 
 /* ---- Segments ---- */
@@ -468,6 +532,8 @@ static enum tide_err prepare(struct uploader *uploader, struct tide_diag *diag)
         err = begin_period_if_due(uploader, diag);
     for (size_t i = 0; err == TIDE_OK && i < pinned.count; i++)
         err = add_shard(&builder, pinned.pins[i].shard, pinned.pins[i].state);
+    if (err == TIDE_OK && uploader->note_count > 0)
+        log_sequences(uploader, &pinned);
     tide_pinned_release(&pinned);
     if (err == TIDE_OK)
         err = uploader->note_count == 0 ? TIDE_END : save(&builder, diag);
@@ -478,27 +544,12 @@ static enum tide_err prepare(struct uploader *uploader, struct tide_diag *diag)
     return err;
 }
 
-/* Implements tide_push_done. */
-static void note_done(void *context, const struct tide_push_result *result)
-{
-    struct uploader *uploader = context;
-    const uint32_t before = atomic_fetch_sub(&uploader->pending_notes, 1);
-
-    (void)result;
-    TIDE_ASSERT(before > 0);
-}
-
 static void log_upload(struct uploader *uploader, const struct upload_note *note)
 {
-    struct tide_shard *shard = tide__shard_use(uploader->ingester, note->shard);
     Archive__Change change = ARCHIVE__CHANGE__INIT;
     Archive__Uploaded uploaded = ARCHIVE__UPLOADED__INIT;
     Archive__Gap gaps[TIDE_SIGNALS], *list[TIDE_SIGNALS];
-    struct shard_state *state;
-    struct tide_buf item = {0};
 
-    if (shard == NULL)
-        return;
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
         tide__gap_to_message(note->gaps[signal], &gaps[signal]);
         list[signal] = &gaps[signal];
@@ -509,16 +560,8 @@ static void log_upload(struct uploader *uploader, const struct upload_note *note
     uploaded.gaps = list;
     change.what_case = ARCHIVE__CHANGE__WHAT_UPLOADED;
     change.uploaded = &uploaded;
-    tide__item_write(TIDE__ITEM_ARCHIVE, &change, &item);
-    state = tide__shard_state(shard);
     /* If this fails, the records stay in the backlogs, and are only uploaded once more. */
-    if (!item.failed && tide__state_summary(state).incarnation == note->incarnation) {
-        atomic_fetch_add(&uploader->pending_notes, 1);
-        tide__shard_propose_background(shard, &item, note_done, uploader);
-    }
-    tide__state_unref(state);
-    tide__shard_release(shard);
-    tide_buf_deinit(&item);
+    propose(uploader->ingester, note, &change, &uploader->pending_notes);
 }
 
 /* Returns whether some shard of the prepared segment may still write. */

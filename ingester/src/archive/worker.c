@@ -39,6 +39,7 @@ struct archive {
     _Atomic int64_t purged_ms;       /* When the last purge came. 0: none has. */
     _Atomic uint32_t failures;       /* Consecutive ones of uploads. */
     _Atomic int64_t ended_before_ms; /* See tide__archive_collect(). */
+    struct rollback_check rollback;
 
     pthread_mutex_t lock; /* Level 0 in docs/design/locks.md. Guards the fields up to the blank. */
     struct uploader uploader;
@@ -299,6 +300,15 @@ static int64_t replay_turn(void *context)
 
 /* ---- Other threads ---- */
 
+enum tide_err tide__archive_prepare_writer(const struct new_writer *writer, struct tide_diag *diag)
+{
+    struct tide_ingester *ingester = writer->ingester;
+
+    if (!is_possible(ingester) || writer->tier != tide__archive_tier(ingester))
+        return TIDE_OK;
+    return tide__rollback_check(&ingester->archive->rollback, writer, diag);
+}
+
 enum tide_err tide__archive_await_replay(struct tide_ingester *ingester, uint32_t shard,
                                          struct tide_diag *diag)
 {
@@ -410,6 +420,7 @@ enum tide_err tide__archive_new(struct tide_ingester *ingester)
     if (archive == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&archive->lock, NULL);
+    pthread_mutex_init(&archive->rollback.lock, NULL);
     archive->ingester = archive->uploader.ingester = ingester;
     /* The periods that an earlier process on this node has left have ended. */
     archive->uploader.last_start_ms = tide_clock_wall_ms();
@@ -473,6 +484,8 @@ void tide__archive_free(struct tide_ingester *ingester)
     tide__replayer_free(archive->replayer);
     for (enum tier tier = 0; tier < TIERS; tier++)
         tide__listing_deinit(&archive->listings[tier]);
+    tide_mem_free(archive->rollback.totals);
+    pthread_mutex_destroy(&archive->rollback.lock);
     pthread_mutex_destroy(&archive->lock);
     tide_mem_free(archive);
     ingester->archive = NULL;

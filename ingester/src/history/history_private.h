@@ -449,7 +449,22 @@ struct manifest_writer {
     struct tide_manifest_id followed;
 };
 
+/* A shard that this node leads, and that may write to the store of a tier. */
+struct new_writer {
+    struct tide_ingester *ingester;
+    uint32_t shard;
+    struct shard_state *state;
+    enum tier tier;
+    uint32_t epoch;
+    int64_t manifest_ms; /* When the store has got its newest manifest. 0: there is none. */
+};
+/* Is called before such a shard counts as the writer, and again at each of its steps. An error
+ * ends the step. */
+typedef enum tide_err (*writer_preparation)(const struct new_writer *writer,
+                                            struct tide_diag *diag);
+
 struct writer_step {
+    writer_preparation prepare;
     bool may_adopt; /* False: a foreign manifest says nothing that the hot store has not said. */
     bool is_other_shard_fenced; /* See struct writer_facts. */
 };
@@ -633,7 +648,8 @@ struct store_health tide__history_health(const struct tide_ingester *ingester);
 
 /* Makes a worker for each tier; does nothing without an object store. Errors: TIDE_ERR_NO_MEMORY.
  */
-TIDE_CHECK_RESULT enum tide_err tide__history_new(struct tide_ingester *ingester);
+TIDE_CHECK_RESULT enum tide_err tide__history_new(struct tide_ingester *ingester,
+                                                  writer_preparation prepare);
 /* Starts their threads. The shards must be open, and the flusher must have made its folder. */
 TIDE_CHECK_RESULT enum tide_err tide__history_start(struct tide_ingester *ingester);
 /* Stops the threads. The functions below can still be called. */

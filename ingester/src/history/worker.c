@@ -99,6 +99,7 @@ struct tier_worker {
 
 struct history_workers {
     struct tier_worker tiers[TIERS];
+    writer_preparation prepare;
     _Atomic bool stop;
 
     /* For reports. Relaxed: statistics. */
@@ -223,7 +224,8 @@ static enum tide_err step_locked(struct tier_worker *worker, struct manifest_wri
 {
     struct tide_ingester *ingester = worker->ingester;
     const bool is_hot = worker->tier == TIER_HOT;
-    struct writer_step step = {.may_adopt = is_hot || tide__tier_is_private(ingester, TIER_HOT)};
+    struct writer_step step = {.prepare = ingester->history->prepare,
+                               .may_adopt = is_hot || tide__tier_is_private(ingester, TIER_HOT)};
     enum tide_err err = is_hot ? attach_if_new(ingester, writer->shard, diag) : TIDE_OK;
 
     if (err != TIDE_OK || !tide__tier_has_manifests(ingester, worker->tier))
@@ -886,13 +888,14 @@ struct store_health tide__history_health(const struct tide_ingester *ingester)
             atomic_load_explicit(&history->cold_blocks_missing, memory_order_relaxed)};
 }
 
-enum tide_err tide__history_new(struct tide_ingester *ingester)
+enum tide_err tide__history_new(struct tide_ingester *ingester, writer_preparation prepare)
 {
     if (ingester->options.objects == NULL)
         return TIDE_OK;
     ingester->history = tide_mem_new(sizeof(*ingester->history));
     if (ingester->history == NULL)
         return TIDE_ERR_NO_MEMORY;
+    ingester->history->prepare = prepare;
     for (enum tier tier = 0; tier < TIERS; tier++) {
         struct tier_worker *worker = &ingester->history->tiers[tier];
 

@@ -700,6 +700,23 @@ static bool has_changed_archive_store(const struct comparison *comparison)
            comparison->manifests.count == 0 && has_stored;
 }
 
+static enum tide_err activate(const struct comparison *comparison, const struct writer_step *step)
+{
+    struct manifest_writer *writer = comparison->writer;
+    const struct tide_manifest_object *newest = newest_of(comparison);
+    const struct new_writer new_writer = {.ingester = writer->ingester,
+                                          .shard = writer->shard,
+                                          .state = comparison->state,
+                                          .tier = writer->tier,
+                                          .epoch = comparison->decision.epoch,
+                                          .manifest_ms = newest == NULL ? 0 : newest->modified_ms};
+    const enum tide_err err = step->prepare(&new_writer, comparison->diag);
+
+    if (err == TIDE_OK)
+        atomic_store(&writer->role, WRITER_ACTIVE);
+    return err;
+}
+
 /* Carries out a decision other than WRITER_STOP. Returns TIDE_END if there is nothing to do. */
 static enum tide_err act(struct comparison *comparison, const struct writer_step *step,
                          bool *has_written)
@@ -721,8 +738,12 @@ static enum tide_err act(struct comparison *comparison, const struct writer_step
             return err;
     }
     /* On a full disk, garbage collection has to make room before a record or a manifest fits. */
-    if (decision.action != WRITER_DECLARE || !has_foreign(comparison))
-        atomic_store(&writer->role, WRITER_ACTIVE);
+    if (decision.action != WRITER_DECLARE || !has_foreign(comparison)) {
+        const enum tide_err err = activate(comparison, step);
+
+        if (err != TIDE_OK)
+            return err;
+    }
     if (decision.action == WRITER_DECLARE)
         return put_record(comparison);
     if (*has_written)

@@ -129,14 +129,19 @@ void tide__archive_adopt(struct shard_state *state, const Archive__Coverage *cov
         tide__backlog_drop(state, signal);
 }
 
-void tide__archive_begin_replay(struct shard_state *state, bool is_reader)
+static void await_replay(struct shard_state *state, bool is_reader)
 {
-    /* What is left was accepted during an attach, and so after all that the manifest has. */
-    tide__backlog_renumber(state, 0, state->blocks.last);
     incomplete_set_all(&state->archive, TIDE__TIMES_ALL);
     state->archive.has_recent = false;
     if (!is_reader)
         state->archive.replay = state->next_index;
+}
+
+void tide__archive_begin_replay(struct shard_state *state, bool is_reader)
+{
+    /* What is left was accepted during an attach, and so after all that the manifest has. */
+    tide__backlog_renumber(state, 0, state->blocks.last);
+    await_replay(state, is_reader);
 }
 
 /* ---- The item ---- */
@@ -161,6 +166,7 @@ static enum tide_err apply_progress(struct tide_shard *shard, const Archive__Pro
         archive->replayed_index = tide__catalog_next_index(&state->blocks);
         archive->replay = 0;
         archive->deleted_index = 0;
+        archive->sequence = tide_max_u64(archive->sequence, progress->sequence);
     }
     if (progress->is_done && progress->index_end != 0) {
         keep_tombstones(state);
@@ -189,6 +195,22 @@ static enum tide_err apply_truncation(struct shard_state *state,
     return err;
 }
 
+/* Flushes do not wait for a cold store, so some may have come since the rollback. They have not had
+ * the missing records, and must not cover them. Under state->lock. */
+static void apply_rollback(struct shard_state *state, const Archive__Rollback *rollback)
+{
+    struct archive_state *archive = &state->archive;
+
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+        struct signal_coverage *flushed = &archive->coverage.of[signal];
+
+        flushed->whole_index = tide_min_u64(flushed->whole_index, rollback->index);
+        flushed->index = tide_min_u64(flushed->index, rollback->index);
+    }
+    archive->sequence = tide_max_u64(archive->sequence, rollback->sequence);
+    await_replay(state, false);
+}
+
 /* Applies the changes that only set numbers. Under state->lock. */
 static void apply_numbers(struct shard_state *state, const Archive__Change *change)
 {
@@ -203,6 +225,10 @@ static void apply_numbers(struct shard_state *state, const Archive__Change *chan
         state->archive.deleted_index = change->deleted_index;
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_PURGE) {
         state->archive.coverage.purged_index = tide__catalog_next_index(&state->blocks);
+    } else if (change->what_case == ARCHIVE__CHANGE__WHAT_SEQUENCE) {
+        state->archive.sequence = tide_max_u64(state->archive.sequence, change->sequence);
+    } else if (change->what_case == ARCHIVE__CHANGE__WHAT_ROLLBACK) {
+        apply_rollback(state, change->rollback);
     }
 }
 
@@ -256,6 +282,7 @@ void tide__archive_state_write(struct shard_state *state, struct tide_buf *out)
     message.replay = archive->replay;
     message.replayed_index = archive->replayed_index;
     message.deleted_index = archive->deleted_index;
+    message.sequence = archive->sequence;
     part.archive = &message;
     tide_proto_write(&part, out);
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
@@ -289,6 +316,7 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
     archive->replay = message->replay;
     archive->replayed_index = message->replayed_index;
     archive->deleted_index = message->deleted_index;
+    archive->sequence = message->sequence;
     incomplete_set_from_messages(archive, message->incomplete, message->n_incomplete);
     for (size_t i = 0; err == TIDE_OK && i < message->n_backlogs && i < TIDE_SIGNALS; i++)
         err = tide__backlog_restore(state, (enum tide_signal_id)i, message->backlogs[i]);

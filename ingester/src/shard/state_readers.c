@@ -191,6 +191,7 @@ struct state_summary tide__state_summary(struct shard_state *state)
         .is_sealed = state->blocks.reserved_index != 0,
         .has_open_choices = state->seal.open_ms != 0,
         .replay = state->archive.replay,
+        .archive_sequence = state->archive.sequence,
         .archive_floor = state->marked.archive_floor,
         .awaits_listing = state->archive.incomplete[0].min_ms == INT64_MIN,
         .has_settings = state->settings.tenants_max != TIDE__TENANTS_MAX_NONE,

@@ -73,9 +73,9 @@ struct state_summary {
     bool has_settings;     /* The log has had settings. */
     int64_t future_skew_ms_max;
     uint64_t incarnation;
-    uint64_t catalog_index; /* The last change of the catalog has this index. */
-    uint64_t replay;        /* See struct archive_state. */
-    uint64_t archive_floor; /* See struct catalog. */
+    uint64_t catalog_index;            /* The last change of the catalog has this index. */
+    uint64_t replay, archive_sequence; /* See struct archive_state. */
+    uint64_t archive_floor;            /* See struct catalog. */
 };
 /* Takes constant time. */
 struct state_summary tide__state_summary(struct shard_state *state);

@@ -1,0 +1,154 @@
+/* Notices that the archive has records which a shard's log has never had, and has them replayed.
+ * That is so after all disks have gone back to a snapshot. An older snapshot is fenced, but one
+ * that is newer than the last manifest differs from the store in nothing else.
+ *
+ * A shard logs a sequence number after it has collected records, and before they are uploaded under
+ * that number. So a log that has the number also has the records. A shard logs none until it has
+ * been compared, and so new writes cannot hide the difference, as they would among log indexes.
+ *
+ * The snapshot was restored before this process began, so one listing serves all shards. */
+#include "archive_parts_private.h"
+
+#include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/object/migration.h"
+
+/* The log knows the newest manifest, and so all that was archived before it. Older periods are not
+ * read. The margin is for a manifest that was long on its way, and for the clock of the store. */
+#define MARGIN_MS INT64_C(1800000)
+
+/* The epoch is the upper part of the number, as for manifests. So the last segments of a writer
+ * that is being fenced do not count. */
+uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier)
+{
+    struct last_manifest last[TIERS];
+
+    (void)tide__state_last_manifests(state, last);
+    return tide_max_u64(tide__state_summary(state).archive_sequence,
+                        tide_manifest_first_number(last[tier].epoch));
+}
+
+static enum tide_err add_totals(struct rollback_check *check, const Archive__Header *summary)
+{
+    const enum tide_err err =
+        tide_mem_grow((void **)&check->totals, &check->capacity, check->count + summary->n_totals,
+                      sizeof(*check->totals));
+
+    for (size_t i = 0; err == TIDE_OK && i < summary->n_totals; i++)
+        check->totals[check->count++] = tide__extent_from_message(summary->totals[i]);
+    return err;
+}
+
+static enum tide_err read_totals(struct rollback_check *check, struct tide_ingester *ingester,
+                                 struct tide_diag *diag)
+{
+    struct tide_objects *store = tide__replay_store(ingester);
+    struct archive_listing listing = {.count = 0};
+    enum tide_err err = store == NULL ? TIDE_OK : tide__listing_update(&listing, store, diag);
+
+    check->count = 0;
+    for (size_t i = 0; err == TIDE_OK && i < listing.count; i++) {
+        struct period *period = &listing.periods[i];
+
+        if (period->segments[period->count - 1].modified_ms < check->since_ms)
+            continue;
+        err = tide__period_summarize(&listing, period, diag);
+        if (err == TIDE_OK && period->summary != NULL &&
+            period->summary->identity_seed == ingester->identity_seed)
+            err = add_totals(check, period->summary);
+    }
+    tide__listing_deinit(&listing);
+    return err;
+}
+
+/* A takeover reads them again, because another copy has been the writer until then. The child of a
+ * split has no manifest yet, and needs no more than the other shards. */
+static enum tide_err update_totals(struct rollback_check *check, const struct new_writer *writer,
+                                   struct tide_diag *diag)
+{
+    const uint64_t generation = tide_objects_generation(writer->ingester->options.objects);
+    const int64_t since_ms = tide_max_i64(writer->manifest_ms, 0) - MARGIN_MS;
+    enum tide_err err;
+
+    if (check->is_read && check->generation == generation && check->epoch >= writer->epoch &&
+        (check->since_ms <= since_ms || writer->manifest_ms == 0))
+        return TIDE_OK;
+    check->generation = generation;
+    check->epoch = writer->epoch;
+    check->since_ms = since_ms - TIDE_WRITER_HEARTBEAT_MS; /* That includes the other shards. */
+    err = read_totals(check, writer->ingester, diag);
+    check->is_read = err == TIDE_OK;
+    return err;
+}
+
+/* Gets the highest sequence number of the records with keys of the shard. */
+static enum tide_err find_sequence(struct rollback_check *check, const struct new_writer *writer,
+                                   uint64_t *out, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    *out = 0;
+    pthread_mutex_lock(&check->lock);
+    err = update_totals(check, writer, diag);
+    for (size_t i = 0; err == TIDE_OK && i < check->count; i++)
+        if (tide__extent_overlaps(&check->totals[i], &writer->state->range))
+            *out = tide_max_u64(*out, check->totals[i].sequence);
+    pthread_mutex_unlock(&check->lock);
+    return err;
+}
+
+/* A replay that is still to be made brings the records anyway, and notes their numbers. */
+static bool lacks_records(struct shard_state *state, enum tier tier, uint64_t sequence)
+{
+    return tide__state_summary(state).replay == 0 && sequence > tide__archive_sequence(state, tier);
+}
+
+static enum tide_err begin_replay(const struct new_writer *writer, struct shard_state *state,
+                                  uint64_t sequence)
+{
+    Archive__Change change = ARCHIVE__CHANGE__INIT;
+    Archive__Rollback rollback = ARCHIVE__ROLLBACK__INIT;
+    struct last_manifest last[TIERS];
+    enum tide_err err;
+
+    (void)tide__state_last_manifests(state, last);
+    rollback.sequence = sequence;
+    rollback.index = last[writer->tier].catalog_index;
+    change.what_case = ARCHIVE__CHANGE__WHAT_ROLLBACK;
+    change.rollback = &rollback;
+    err = tide__archive_propose(writer->ingester, writer->shard, &change);
+    if (err != TIDE_OK)
+        return err;
+    TIDE_CODE_PROBE("archive: it is ahead of the log of a shard");
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "the WAL archive has writes that were made since this data directory was copied or "
+             "restored; replaying it",
+             "shard=%u", writer->shard);
+    return TIDE_OK;
+}
+
+enum tide_err tide__rollback_check(struct rollback_check *check, const struct new_writer *writer,
+                                   struct tide_diag *diag)
+{
+    struct shard_state *state;
+    uint64_t sequence;
+    enum tide_err err;
+
+    if (tide__state_summary(writer->state).replay != 0)
+        return TIDE_OK;
+    err = find_sequence(check, writer, &sequence, diag);
+    if (err != TIDE_OK || !lacks_records(writer->state, writer->tier, sequence))
+        return err;
+    /* This replica may only be behind its own log. */
+    err = tide__confirmed_state(writer->ingester, writer->shard, &state, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (state != writer->state) /* It may have other keys. */
+        err = TIDE_ERR_CONFLICT;
+    else if (lacks_records(state, writer->tier, sequence))
+        err = begin_replay(writer, state, sequence);
+    tide__state_unref(state);
+    return err;
+}
