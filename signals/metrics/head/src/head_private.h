@@ -108,6 +108,8 @@ struct tide__journal {
     struct tide__journal *next;
 };
 
+#define TIDE__DELAY_PERIODS 3u
+
 struct tide_head {
     struct tide_head_options options;
     /* Level 4 in docs/design/locks.md. Prefers writers. Guards all fields below. Only the writer
@@ -156,7 +158,7 @@ struct tide_head {
     struct tide__mapping mapping;
 
     /* Ingestion delays in the current period and in the two before it. Relaxed: statistics. */
-    _Atomic uint64_t delays[3];
+    _Atomic uint64_t delays[TIDE__DELAY_PERIODS];
     int64_t delays_since_ms; /* The start of the current period. For the writer alone. */
     _Atomic int64_t arrived_ms, newest_ms; /* See struct tide_ingestion_delays. Relaxed as well. */
     /* The slowest pushes of the last two periods, by their parity. Relaxed as well. */

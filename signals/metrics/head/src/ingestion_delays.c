@@ -1,5 +1,6 @@
-/* Tracks how long after their time samples arrive, so that rules can wait for them. This is not
- * part of the replicated state, so it is neither in checkpoints nor the same on all replicas. */
+/* Tracks how long after their time samples arrive, so that rules can wait for them. Replicas may
+ * differ in it. Checkpoints have the usual delays all the same: after a restart or a split, rules
+ * would otherwise read scrapes that have arrived in part, until the delays are known again. */
 #include "head_private.h"
 
 #include "tide/base/integer.h"
@@ -23,7 +24,7 @@ void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int6
     uint64_t delays = 0;
 
     if (now_ms < head->delays_since_ms || distance(head->delays_since_ms, now_ms) > DELAYS_MS) {
-        for (size_t i = 2; i > 0; i--)
+        for (size_t i = TIDE__DELAY_PERIODS - 1; i > 0; i--)
             atomic_store_explicit(&head->delays[i],
                                   atomic_load_explicit(&head->delays[i - 1], memory_order_relaxed),
                                   memory_order_relaxed);
@@ -88,13 +89,14 @@ static int64_t slowest_at(const struct tide_head *head, int64_t mono_ms)
 
 struct tide_ingestion_delays tide_head_delays(const struct tide_head *head, int64_t mono_ms)
 {
-    uint64_t delays[3];
+    uint64_t delays[TIDE__DELAY_PERIODS];
 
-    for (size_t i = 0; i < 3; i++)
+    for (size_t i = 0; i < TIDE__DELAY_PERIODS; i++)
         delays[i] = atomic_load_explicit(&head->delays[i], memory_order_relaxed);
     return (struct tide_ingestion_delays){
-        /* The delays of a client that was disconnected for a while are in one period only. */
-        .usual = delays[1] & (delays[0] | delays[2]),
+        /* The delays of a client that was disconnected for a while are in one period only.
+         * And any one period may lack the usual ones, because an outage has cut it short. */
+        .usual = (delays[1] & (delays[0] | delays[2])) | (delays[0] & delays[2]),
         .arrived_ms = atomic_load_explicit(&head->arrived_ms, memory_order_relaxed),
         .newest_ms = atomic_load_explicit(&head->newest_ms, memory_order_relaxed),
         .slowest_ms = slowest_at(head, mono_ms)};

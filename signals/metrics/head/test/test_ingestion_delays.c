@@ -1,6 +1,8 @@
 /* Tests of the statistics that a head keeps about how late samples arrive. */
 #include "support_model.h"
 
+#include "tide/base/format.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -33,6 +35,28 @@ static void test_ingestion_delays__usual_delays_are_those_that_last(void **state
             assert_int_equal(tide_head_delays(head, 0).usual, 1 << 2);
     }
     tide_head_free(head);
+}
+
+static void observe(struct tide_head *head, int64_t now_ms, int64_t units)
+{
+    tide_head_observe_delays(head, now_ms, &(int64_t){now_ms - units * TIDE_DELAY_MS}, 1);
+}
+
+static void test_ingestion_delays__they_outlast_a_restart(void **state)
+{
+    struct model m;
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_0_4);
+    model_init(&m, 1);
+    observe(m.head, 100000, 9);
+    observe(m.head, 130000, 9);
+    observe(m.head, 160000, 1); /* The restart cuts this period short. */
+    model_restart(&m);
+    assert_int_equal(tide_head_delays(m.head, 0).usual, 1 << 9);
+    observe(m.head, 190000, 9);
+    assert_int_equal(tide_head_delays(m.head, 0).usual, 1 << 9);
+    model_deinit(&m);
 }
 
 /* Samples are looked at before their times are checked. */
@@ -100,6 +124,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ingestion_delays__usual_delays_are_those_that_last),
+        cmocka_unit_test(test_ingestion_delays__they_outlast_a_restart),
         cmocka_unit_test(test_ingestion_delays__any_time_may_come),
         cmocka_unit_test(test_ingestion_delays__the_newest_timestamp_is_never_ahead),
         cmocka_unit_test(test_ingestion_delays__an_import_does_not_make_other_clients_late),

@@ -17,6 +17,7 @@ enum tide__section {
     TIDE__SECTION_STARTS = 7,     /* Follows HISTOGRAMS. */
     TIDE__SECTION_SEALED = 8,     /* Follows STARTS. Format level 8. */
     TIDE__SECTION_REPLICAS = 9,   /* Follows SEALED. Format level 9. */
+    TIDE__SECTION_DELAYS = 10,    /* Follows REPLICAS. Format level 9. */
 };
 /* Kind of a packed chunk. 0 is a plain chunk, 1 a timed one. */
 #define TIDE__CHECKPOINT_PACKED 2u

@@ -672,6 +672,14 @@ static enum tide_err read_index(struct input *in, struct tide_reader *r)
     return TIDE_OK;
 }
 
+static enum tide_err read_delays(struct input *in, struct tide_reader *r)
+{
+    in->head->delays_since_ms = tide_get_varint(r);
+    for (size_t i = 0; i < TIDE__DELAY_PERIODS; i++)
+        atomic_store_explicit(&in->head->delays[i], tide_get_u64(r), memory_order_relaxed);
+    return tide_get_end(r);
+}
+
 static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_reader *payload)
 {
     static const struct {
@@ -685,6 +693,7 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
         [TIDE__SECTION_STARTS] = {read_starts, "start timestamps are malformed"},
         [TIDE__SECTION_SEALED] = {read_sealed_section, "a sealed chunk is malformed"},
         [TIDE__SECTION_REPLICAS] = {read_replicas, "the HA replicas of a series are malformed"},
+        [TIDE__SECTION_DELAYS] = {read_delays, "the ingestion delays are malformed"},
     };
     enum tide_err err = TIDE_OK;
 
@@ -719,7 +728,7 @@ static enum tide_err read_all(struct input *in, struct tide_reader *r)
         err = read_section(in, r, &kind, &payload);
         if (err != TIDE_OK)
             break;
-        if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_REPLICAS ||
+        if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_DELAYS ||
             (before >= TIDE__SECTION_OOO && kind < before && kind != TIDE__SECTION_END))
             return corrupt(in, "a section is unknown or out of order");
         if (kind == TIDE__SECTION_END && payload.rest.len > 0)

@@ -13,6 +13,7 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -85,6 +86,8 @@ struct tide_head_frozen {
     struct tide__start *changes; /* The changes of all series, copied. */
     struct tide__replica_table *replicas;
     int64_t min_ms, max_ms;
+    uint64_t delays[TIDE__DELAY_PERIODS];
+    int64_t delays_since_ms;
 };
 
 /* ---- Freeze ---- */
@@ -253,6 +256,9 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
     frozen->options = head->options;
     frozen->min_ms = head->min_ms;
     frozen->max_ms = head->max_ms;
+    frozen->delays_since_ms = head->delays_since_ms;
+    for (size_t i = 0; i < TIDE__DELAY_PERIODS; i++)
+        frozen->delays[i] = atomic_load_explicit(&head->delays[i], memory_order_relaxed);
     err = copy_index(head, frozen);
     if (err == TIDE_OK)
         err = tide_sparse_copy(&head->records, sizeof(struct tide__record), &frozen->records);
@@ -797,6 +803,16 @@ static enum tide_err write_replicas(struct output *out)
     return err == TIDE_OK && buf->len > 0 ? write_section(out, TIDE__SECTION_REPLICAS, buf) : err;
 }
 
+static enum tide_err write_delays(struct output *out)
+{
+    if (out->frozen->delays_since_ms == 0 || tide_format() < TIDE_FORMAT_0_4)
+        return TIDE_OK;
+    tide_buf_varint(&out->series, out->frozen->delays_since_ms);
+    for (size_t i = 0; i < TIDE__DELAY_PERIODS; i++)
+        tide_buf_u64(&out->series, out->frozen->delays[i]);
+    return write_section(out, TIDE__SECTION_DELAYS, &out->series);
+}
+
 static enum tide_err write_start(struct output *out)
 {
     struct tide_buf *buf = &out->series;
@@ -862,6 +878,8 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
         err = write_generations(out);
     if (err == TIDE_OK)
         err = write_replicas(out);
+    if (err == TIDE_OK)
+        err = write_delays(out);
     if (err == TIDE_OK)
         err = write_section(out, TIDE__SECTION_END, &out->series);
     /* Afterwards, because a page that is corrupt on the disk may be read again at any time. */
