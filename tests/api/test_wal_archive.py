@@ -126,15 +126,15 @@ class Case(unittest.TestCase):
         successor.await_idle()
         return successor
 
-    def roll_back(self, node):
+    def roll_back(self, node, ms=NOW_MS):
         """Writes before and after a snapshot of the data directory, which no manifest follows. Then it kills the
         process, and restores the snapshot."""
-        write(node, NOW_MS)
+        write(node, ms)
         node.await_idle()
         node.process.send_signal(signal.SIGSTOP)
         snapshot = shutil.copytree(node.data_dir, self.enterContext(tempfile.TemporaryDirectory()) + "/data")
         node.process.send_signal(signal.SIGCONT)
-        write(node, NOW_MS + 5000)
+        write(node, ms + 5000)
         node.await_idle()
         node.kill()
         shutil.rmtree(node.data_dir)
@@ -178,6 +178,13 @@ class Loss(Case):
         node.kill()
         node.start().wait_for("/-/ready").await_idle()
         self.assertEqual(node.metrics()["tide_ingester_archive_replayed_bytes_total"], 0)
+
+    def test_a_damaged_segment_that_may_hide_a_rollback_is_named(self):
+        node = self.start()
+        self.roll_back(node)
+        last = segments(self.store)[-1]
+        last.write_bytes(bytes(300))
+        node.start().wait_for_log(last.name)
 
     def test_a_restart_after_a_takeover_is_no_rollback(self):
         node = self.start()
@@ -583,6 +590,14 @@ class ColdTier(Case):
         node.await_idle()
         self.assertEqual([counts(node, ms) for ms in times], [ALL] * len(times))
 
+    def test_a_rollback_does_not_replay_what_the_snapshot_has_had(self):
+        node = self.start()
+        delete_lines_twice(node)
+        before = counts(node, NOW_MS)
+        self.roll_back(node, NOW_MS + 5000)
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS + 10000)), (before, ALL))
+
     def test_a_reader_follows_an_undelete_of_hot_blocks(self):
         def seen():
             node.await_idle()
@@ -663,6 +678,17 @@ class Bucket(Case):
         wait_until(lambda: node.metrics()["tide_ingester_archive_lag_seconds"] == 0)
         node = self.replace(node)
         self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS + 5000)), (ALL, ALL))
+
+    def test_segments_that_cannot_be_read_stop_no_flush_if_it_is_off(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        node.kill()
+        self.proxy.always["GET"] = refuse(r"store/wal/\d")
+        node.start().wait_for_log("blocks.archive_interval=0s")
+        self.assertEqual(node.metrics()["tide_ingester_manifests_written_total"], 0)
+        self.reload(node, pathlib.Path(node.config_path).read_text().replace(RARELY, "archive_interval: 0s"))
+        flush(node)
 
     def test_an_undelete_that_a_crash_interrupts_brings_nothing_back_with_a_takeover(self):
         def crash_at_manifest(client, request, ask):

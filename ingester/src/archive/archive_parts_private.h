@@ -137,7 +137,7 @@ struct target {
     struct shard_state *state;
     bool is_prepared; /* Its heads are in step with these tombstones. */
     struct coverage coverage;
-    uint64_t floor_index, deleted_index;
+    uint64_t floor_index, deleted_index, own_sequence;
     struct time_range incomplete[TIDE_SIGNALS];
     bool has_recent;
     struct tide_arena *arena; /* Holds the tombstones. */
@@ -152,6 +152,8 @@ void tide__target_end_turn(struct target *target);
 void tide__target_free(struct target *target); /* NULL is allowed. */
 /* Returns whether a target needs some of the records of an extent. */
 bool tide__target_needs(const struct target *target, const struct extent *extent);
+/* Returns whether the log of a target has had all its records up to the segment with a header. */
+bool tide__target_has_had(const struct target *target, const Archive__Header *header);
 /* Returns the signals of which a target needs some records in a period with a summary. Unless
  * `times` is NULL, it gets the times of these records for each signal. */
 uint8_t tide__target_signals(const struct target *target, const struct period *period,

@@ -578,10 +578,11 @@ static void log_outcome(struct replayer *replayer)
 
     log_unusable_periods(replayer);
     if (outcome->has_overwrites)
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "replayed points that have replaced others; if a leader changed in between, or a "
-                 "flush or a new value came during the replay, the earlier value may be back",
-                 "shards=%u", outcome->shards);
+        tide_log(
+            TIDE_LOG_WARN, "ingester",
+            "replayed points that have replaced others; if a leader changed in between, or a "
+            "flush or a new value came before the replay has ended, the earlier value may be back",
+            "shards=%u", outcome->shards);
     if (outcome->has_spans)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "replayed spans; span metrics lack those of the last span_metrics.interval before "

@@ -260,14 +260,18 @@ static enum tide_err define(struct run *run, const struct extent *extent, struct
 }
 
 /* Returns whether target i gets the records of a section. */
-static bool gets_records(const struct segment_replay *replay, size_t i, const struct extent *extent)
+static bool gets_records(const struct run *run, size_t i, const struct extent *extent)
 {
+    const struct segment_replay *replay = run->replay;
+
     return (replay->signals[i] >> extent->signal & 1) != 0 &&
-           tide__target_needs(replay->targets[i], extent);
+           tide__target_needs(replay->targets[i], extent) &&
+           !tide__target_has_had(replay->targets[i], run->reader.header);
 }
 
-static bool is_wanted(const struct segment_replay *replay, const Archive__Section *section)
+static bool is_wanted(const struct run *run, const Archive__Section *section)
 {
+    const struct segment_replay *replay = run->replay;
     const struct extent extent = tide__extent_from_message(section->extent);
     const struct tide_signal *signal = tide__signal(replay->ingester, extent.signal);
 
@@ -277,7 +281,7 @@ static bool is_wanted(const struct segment_replay *replay, const Archive__Sectio
     for (size_t i = 0; i < replay->target_count; i++)
         if (section->has_definitions
                 ? tide__extent_overlaps(&extent, &replay->targets[i]->state->range)
-                : gets_records(replay, i, &extent))
+                : gets_records(run, i, &extent))
             return true;
     return false;
 }
@@ -297,7 +301,7 @@ static enum tide_err replay_section(struct run *run, size_t at, size_t last,
     if (section->has_definitions)
         return define(run, &extent, content);
     for (size_t i = 0; err == TIDE_OK && i < replay->target_count; i++)
-        if (gets_records(replay, i, &extent))
+        if (gets_records(run, i, &extent))
             err = deliver((struct delivery){.run = run,
                                             .extent = extent,
                                             .signal = tide__signal(replay->ingester, extent.signal),
@@ -346,11 +350,11 @@ static enum tide_err replay_sections(struct run *run, struct tide_diag *diag)
         distrusts_refs[i] =
             replay->signals[i] != 0 && atomic_exchange(&replay->targets[i]->has_lost_refs, false);
     for (size_t i = 0; i < header->n_sections; i++)
-        last = is_wanted(replay, header->sections[i]) ? i : last;
+        last = is_wanted(run, header->sections[i]) ? i : last;
     for (size_t i = 0; err == TIDE_OK && i < header->n_sections; i++) {
         struct tide_diag why = {{0}};
 
-        if (is_wanted(replay, header->sections[i]))
+        if (is_wanted(run, header->sections[i]))
             err = give_up(replay, replay_section(run, i, last, distrusts_refs, &why), &why, diag);
     }
     await_pushes(run);

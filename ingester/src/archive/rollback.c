@@ -51,10 +51,17 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
     check->count = 0;
     for (size_t i = 0; err == TIDE_OK && i < listing.count; i++) {
         struct period *period = &listing.periods[i];
+        const struct segment *last = &period->segments[period->count - 1];
+        char name[TIDE__SEGMENT_NAME_BYTES];
 
-        if (period->segments[period->count - 1].modified_ms < check->since_ms)
+        if (last->modified_ms < check->since_ms)
             continue;
         err = tide__period_summarize(&listing, period, diag);
+        if (err == TIDE_OK && period->summarized_count < period->count)
+            tide_log(TIDE_LOG_WARN, "ingester",
+                     "a segment of the WAL archive is damaged or gone; if this data directory was "
+                     "restored from a snapshot, it may lack its writes",
+                     "segment=%s", tide__segment_name(last, name));
         if (err == TIDE_OK && period->summary != NULL &&
             period->summary->identity_seed == ingester->identity_seed)
             err = add_totals(check, period->summary);
@@ -124,8 +131,13 @@ static enum tide_err begin_replay(const struct new_writer *writer, struct shard_
     TIDE_CODE_PROBE("archive: it is ahead of the log of a shard");
     tide_log(TIDE_LOG_WARN, "ingester",
              "the WAL archive has writes that were made since this data directory was copied or "
-             "restored; replaying it",
+             "restored; replaying it, but " TIDE__OUTDATED_SUMS,
              "shard=%u", writer->shard);
+    if (tide__state_summary(state).archive_floor > rollback.index + 1)
+        tide_log(
+            TIDE_LOG_ERROR, "ingester",
+            "those writes may be lost, because the shard has given up the WAL archive meanwhile",
+            "shard=%u", writer->shard);
     return TIDE_OK;
 }
 

@@ -41,6 +41,7 @@ static void copy_state(void *context, const struct shard_state *state)
     target->coverage = state->archive.coverage;
     target->floor_index = state->marked.archive_floor;
     target->deleted_index = state->archive.deleted_index;
+    target->own_sequence = target->is_reader ? 0 : state->archive.own_sequence;
     memcpy(target->incomplete, state->archive.incomplete, sizeof(target->incomplete));
     target->has_recent = state->archive.has_recent;
     target->tombstones = tide_arena_new_array(
@@ -106,6 +107,20 @@ bool tide__target_needs(const struct target *target, const struct extent *extent
                                   target->floor_index);
 }
 
+/* An equal number does not prove it, because a shard that was slow has kept its last one. */
+bool tide__target_has_had(const struct target *target, const Archive__Header *header)
+{
+    bool has_had = target->own_sequence != 0;
+
+    for (size_t i = 0; has_had && i < header->n_totals; i++) {
+        const struct extent total = tide__extent_from_message(header->totals[i]);
+
+        has_had = total.sequence < target->own_sequence ||
+                  !tide__extent_overlaps(&total, &target->state->range);
+    }
+    return has_had;
+}
+
 uint8_t tide__target_signals(const struct target *target, const struct period *period,
                              struct time_range *times)
 {
@@ -114,7 +129,8 @@ uint8_t tide__target_signals(const struct target *target, const struct period *p
     for (enum tide_signal_id signal = 0; times != NULL && signal < TIDE_SIGNALS; signal++)
         times[signal] = TIDE__TIMES_NONE;
     if (period->summary == NULL ||
-        period->summary->identity_seed != target->state->ingester->identity_seed)
+        period->summary->identity_seed != target->state->ingester->identity_seed ||
+        tide__target_has_had(target, period->summary))
         return 0;
     for (size_t i = 0; i < period->summary->n_totals; i++) {
         const struct extent total = tide__extent_from_message(period->summary->totals[i]);

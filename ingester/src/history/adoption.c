@@ -308,8 +308,7 @@ static bool has_own_samples(const struct adoption *adoption)
     struct backlog backlog;
 
     tide__backlog_copy(adoption->state, TIDE_SIGNAL_METRICS, false, &backlog);
-    return backlog.has_client_writes && !is_reader(adoption) &&
-           !atomic_load(&adoption->state->is_attaching);
+    return backlog.has_client_writes;
 }
 
 static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
@@ -324,7 +323,9 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
                           .is_read_only = is_reader(adoption),
                           .exists = exists_in_store,
                           .context = &lookup};
-    const bool may_overlap = has_own_samples(adoption) && chain->history.live.count > 0;
+    const bool has_heads = !is_reader(adoption) && !atomic_load(&state->is_attaching);
+    const bool may_overlap =
+        has_heads && has_own_samples(adoption) && chain->history.live.count > 0;
     enum tide_err err = copy_without_flush(adoption, &own);
 
     /* A new installation has had nothing that it could want back. */
@@ -342,6 +343,10 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
         err = propose(adoption, chain, &own, &merge);
     if (err == TIDE_OK)
         log_adopted(adoption, chain, &merge);
+    if (err == TIDE_OK && has_heads)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a shard goes on with its own heads; " TIDE__OUTDATED_SUMS, "shard=%u",
+                 adoption->shard);
     if (err == TIDE_OK && may_overlap)
         tide_log(
             TIDE_LOG_WARN, "ingester",

@@ -449,6 +449,9 @@ struct manifest_writer {
     struct tide_manifest_id followed;
 };
 
+/* Ends the warnings of a shard whose heads are older than what it gets from the store. */
+#define TIDE__OUTDATED_SUMS "span metrics and sums of deltas may show a false counter reset"
+
 /* A shard that this node leads, and that may write to the store of a tier. */
 struct new_writer {
     struct tide_ingester *ingester;

@@ -106,7 +106,8 @@ struct archive_state {
     /* The heads have replayed items, and lack those that the tombstones up to this index delete. 0:
      * the shard is no reader's, and has not been one since its last replay. */
     uint64_t deleted_index;
-    uint64_t sequence; /* The highest sequence number that it knows: see archive/rollback.c. */
+    uint64_t sequence;     /* The highest sequence number that it knows: see archive/rollback.c. */
+    uint64_t own_sequence; /* The replay skips lower numbers, whose records the log has had. */
 
     /* One of those ranges is not empty. Queries read this first, and so mostly need no lock. */
     _Atomic bool is_incomplete;

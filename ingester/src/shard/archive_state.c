@@ -133,6 +133,7 @@ static void await_replay(struct shard_state *state, bool is_reader)
 {
     incomplete_set_all(&state->archive, TIDE__TIMES_ALL);
     state->archive.has_recent = false;
+    state->archive.own_sequence = 0;
     if (!is_reader)
         state->archive.replay = state->next_index;
 }
@@ -166,6 +167,7 @@ static enum tide_err apply_progress(struct tide_shard *shard, const Archive__Pro
         archive->replayed_index = tide__catalog_next_index(&state->blocks);
         archive->replay = 0;
         archive->deleted_index = 0;
+        archive->own_sequence = 0;
         archive->sequence = tide_max_u64(archive->sequence, progress->sequence);
     }
     if (progress->is_done && progress->index_end != 0) {
@@ -201,14 +203,17 @@ static void apply_rollback(struct shard_state *state, const Archive__Rollback *r
 {
     struct archive_state *archive = &state->archive;
 
+    if (archive->replay != 0) /* One has begun since the leader has looked. */
+        return;
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
         struct signal_coverage *flushed = &archive->coverage.of[signal];
 
         flushed->whole_index = tide_min_u64(flushed->whole_index, rollback->index);
         flushed->index = tide_min_u64(flushed->index, rollback->index);
     }
-    archive->sequence = tide_max_u64(archive->sequence, rollback->sequence);
     await_replay(state, false);
+    archive->own_sequence = archive->sequence;
+    archive->sequence = tide_max_u64(archive->sequence, rollback->sequence);
 }
 
 /* Applies the changes that only set numbers. Under state->lock. */
@@ -283,6 +288,7 @@ void tide__archive_state_write(struct shard_state *state, struct tide_buf *out)
     message.replayed_index = archive->replayed_index;
     message.deleted_index = archive->deleted_index;
     message.sequence = archive->sequence;
+    message.own_sequence = archive->own_sequence;
     part.archive = &message;
     tide_proto_write(&part, out);
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
@@ -317,6 +323,7 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
     archive->replayed_index = message->replayed_index;
     archive->deleted_index = message->deleted_index;
     archive->sequence = message->sequence;
+    archive->own_sequence = message->own_sequence;
     incomplete_set_from_messages(archive, message->incomplete, message->n_incomplete);
     for (size_t i = 0; err == TIDE_OK && i < message->n_backlogs && i < TIDE_SIGNALS; i++)
         err = tide__backlog_restore(state, (enum tide_signal_id)i, message->backlogs[i]);
