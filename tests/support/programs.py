@@ -22,7 +22,8 @@ GO_VERSION = (1, 24, 0)  # It reads our files go.mod, and downloads the toolchai
 # The last arguments of `go build`. Optimization and the discovery of clouds would take minutes longer to compile.
 GO_BUILDS = {
     "fakegcs": ["-gcflags=all=-N -l -dwarf=false", "-tags=disable_grpc_modules", "github.com/fsouza/fake-gcs-server"],
-    "otelcol": ["-gcflags=all=-N -l -dwarf=false", "."],
+    # Without optimization, the standard library would need both cores to compress a flood.
+    "otelcol": ["-gcflags=all=-N -l -dwarf=false", "-gcflags=std=-dwarf=false", "."],
     "prometheus": ["-tags=remove_all_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
     "prometheus-consul": ["-tags=remove_all_sd,enable_consul_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
     "prometheus-kubernetes": [
