@@ -166,6 +166,22 @@ class LoweredMemory(unittest.TestCase):
         self.check_recovery(writer, reader)
         cluster.compare_digests()
 
+    def test_a_full_follower_makes_its_leader_evict(self):
+        cluster = Cluster(
+            ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more="  split_series: 0\n" + CONFIG
+        )
+        self.addCleanup(cluster.close)
+        cluster.start().wait_settled()
+        leader = cluster.by_number(cluster.status()["shards"][0]["preferred"])
+        small = next(node for node in cluster.ingesters if node is not leader)
+        self.fill_with_series(leader, leader)
+        small.kill()
+        self.limit(small, "follower")
+        self.groups[small].set_limit(LESS_A_QUARTER)
+        small.launch().wait_for("/-/ready")
+        wait_until(lambda: leader.metrics()["tide_ingester_evictions_total"] > 0, small.log)
+        self.check_recovery(small, leader)
+
 
 if __name__ == "__main__":
     unittest.main()

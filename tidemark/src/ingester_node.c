@@ -178,6 +178,13 @@ static enum tide_err quotas(void *context, uint32_t node, bool more,
     return tide_shard_quotas(self->view, node, more, request, arena, answer, diag);
 }
 
+static enum tide_err evict(void *context, uint32_t node, struct tide_diag *diag)
+{
+    const struct node *self = context;
+
+    return tide_shard_evict(self->view, node, diag);
+}
+
 static void block_suspect(void *context, const char *name)
 {
     struct node *self = context;
@@ -407,6 +414,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
         .leader = leader,
         .list_blocks = list_blocks,
         .quotas = quotas,
+        .evict = evict,
         .led = led,
         .answered = answered};
     struct tide_ingester_options options;

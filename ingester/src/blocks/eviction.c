@@ -9,6 +9,10 @@
  * own shards could grow into that, so it takes their keys as soon as it applies such an eviction.
  * If it is short of memory itself, it evicts, too. Otherwise the other leader would take the ended
  * series in this node's shards for live ones.
+ *
+ * Leaders admit series by their own memory, so their shards can fill a follower that has less room,
+ * for example because all senders write to it. It then refuses all writes, and so the leaders never
+ * come under pressure. A node that stays full therefore asks them to evict.
  */
 #include "blocks_state_private.h"
 
@@ -200,6 +204,50 @@ static void note_fullness(struct tide_ingester *ingester, int64_t now_ms)
         eviction->full_since_ms = 0;
     else if (eviction->full_since_ms == 0)
         eviction->full_since_ms = now_ms;
+    if (eviction->full_since_ms == now_ms)
+        eviction->ask_ms = now_ms + SETTLE_MS_MIN;
+}
+
+/* Gets the other nodes that lead replicas of this one, once for each replica. Returns their count.
+ */
+static size_t list_leaders(struct tide_ingester *ingester, uint32_t out[TIDE_SHARDS_MAX])
+{
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
+    size_t count = 0;
+
+    for (uint32_t id = 0; id < ingester->shard_count; id++) {
+        const uint32_t node = cluster->leader(cluster->context, id);
+
+        if (node != 0 && node != cluster->node && tide__history_holds(ingester, id))
+            out[count++] = node;
+    }
+    return count;
+}
+
+static void ask_leaders_if_due(struct tide_ingester *ingester, int64_t now_ms)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+    uint32_t nodes[TIDE_SHARDS_MAX];
+    size_t count;
+
+    if (ingester->cluster.evict == NULL || eviction->full_since_ms == 0 ||
+        now_ms < eviction->ask_ms)
+        return;
+    /* The pauses double, because something else than their series may be filling the memory. */
+    eviction->ask_ms = now_ms + tide_max_i64(now_ms - eviction->full_since_ms, FULL_PAUSE_MS);
+    count = list_leaders(ingester, nodes);
+    tide_sort(nodes, count, sizeof(*nodes), tide_compare_u32);
+    for (size_t i = 0; i < count; i++) {
+        struct tide_diag diag = {{0}};
+        enum tide_err err;
+
+        if (i > 0 && nodes[i] == nodes[i - 1])
+            continue;
+        err = ingester->cluster.evict(ingester->cluster.context, nodes[i], &diag);
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "memory stays full; asked another leader to evict its series", "node=%u result=%s",
+                 nodes[i], tide_err_name(err));
+    }
 }
 
 bool tide__eviction_is_stuck(const struct tide_ingester *ingester)
@@ -236,6 +284,8 @@ int64_t tide__eviction_update(struct tide_ingester *ingester)
     const bool awaits_series = update_wait(ingester, now_ms);
 
     note_fullness(ingester, now_ms);
+    if (eviction->began_ms == 0)
+        ask_leaders_if_due(ingester, now_ms);
     if (eviction->began_ms == 0 && is_due(ingester, now_ms)) {
         const int64_t ended_ms = tide__eviction_times(ingester).ended_ms;
         const int64_t sent_ms = now_ms - tide__senders_behind_ms(ingester, now_ms);

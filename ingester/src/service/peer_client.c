@@ -11,6 +11,8 @@
 #define HELD_MS 10000
 /* Time limit for a response about quotas. */
 #define QUOTAS_MS 5000
+/* Flushes wait for this request. */
+#define EVICT_MS 1000
 
 static enum tide_err take_claims(const Shard__Response *response, uint32_t node, size_t count,
                                  enum tide_block_presence *claims, struct tide_diag *diag)
@@ -57,6 +59,16 @@ enum tide_err tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t no
         err = take_claims(response, node, count, claims, diag);
     tide_arena_free(arena);
     return err;
+}
+
+enum tide_err tide_shard_evict(struct tide_cluster_view *view, uint32_t node,
+                               struct tide_diag *diag)
+{
+    Shard__Request request;
+
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__EVICT;
+    return tide_shard_call_node(view, node, &request, EVICT_MS, NULL, NULL, diag);
 }
 
 enum tide_err tide_shard_quotas(struct tide_cluster_view *view, uint32_t node, bool more,

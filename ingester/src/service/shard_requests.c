@@ -33,6 +33,13 @@ static enum tide_err handle_flush(struct request_call *call)
     return tide_ingester_flush(call->ingester, call->request->shard, call->diag);
 }
 
+static enum tide_err handle_evict(struct request_call *call)
+{
+    tide__eviction_request(call->ingester);
+    tide__flusher_wake(call->ingester);
+    return TIDE_OK;
+}
+
 static enum tide_err handle_await_adoption(struct request_call *call)
 {
     const uint32_t shard = call->request->shard;

@@ -55,6 +55,10 @@ tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t node, uint32_t s
                        const struct tide_block_file *files, size_t count,
                        enum tide_block_presence *claims, struct tide_diag *diag);
 
+/* Implements tide_ingester_cluster.evict. */
+TIDE_CHECK_RESULT enum tide_err tide_shard_evict(struct tide_cluster_view *view, uint32_t node,
+                                                 struct tide_diag *diag);
+
 /* Implements tide_ingester_cluster.quotas. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_quotas(struct tide_cluster_view *view, uint32_t node,
                                                   bool more, const struct tide_quotas *request,

@@ -45,6 +45,7 @@
     X(AWAIT_ADOPTION, handle_await_adoption, ALL_SHARDS, OTHER, ANY, WAITS, ROUTINE)               \
     X(DRAIN, handle_drain, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                                 \
     X(RELEASE, handle_release, ONE_SHARD, OTHER, ANY, WAITS, AUDITED)                              \
+    X(EVICT, handle_evict, NODE, INGESTER, ANY, WAITS, ROUTINE)                                    \
     X(CHECK_IDLE, tide__handle_check_idle, NODE, OTHER, ANY, WAITS, ROUTINE)
 
 enum tide_method_scope {
