@@ -178,25 +178,35 @@ static void await_adoption(void)
 void disasters_roll_back(void)
 {
     struct disk *snapshots[INGESTERS_MAX] = {0};
-    int64_t snapshot_us;
+    const bool is_recent = swarm_is_on("a recent snapshot", 40);
+    int64_t snapshot_us, archived_us;
 
     /* A deletion that is in the snapshot but in no manifest would be applied after all later
      * writes, and the model does not follow that. */
     workload_hold_deletions(true);
     stores_flush();
     await_bad_moment();
+    if (is_recent) /* The compactions end, and with them the manifests. */
+        sim_sleep(ARCHIVE_DELAY_US);
     snapshot_us = sim_now();
     take_snapshots(snapshots);
-    workload_hold_deletions(false);
+    workload_hold_deletions(is_recent);
     requests_expect_service(false);
-    move_on();
-    await_bad_moment();
+    if (is_recent) {
+        sim_sleep(sim_between(0, 2 * ARCHIVE_DELAY_US));
+    } else {
+        move_on();
+        await_bad_moment();
+    }
     sim_log("disaster: all disks are rolled back");
     stop_all();
+    workload_hold_deletions(false);
+    faults_heal_s3();
+    archived_us = stores_recovery_point("show");
     for (int i = 0; i < ingester_count; i++)
         sim_disk_restore(&sim_machines[i], snapshots[i]);
     queries_expect_results(false);
-    model_roll_back(snapshot_us, !stores_have_hot_bucket());
+    model_roll_back(snapshot_us, archived_us, !stores_have_hot_bucket());
     if (!stores_have_hot_bucket())
         model_forget_restorable();
     start_all();
@@ -376,7 +386,7 @@ void disasters_recover(void)
     survivor->cut_off = 0;
     queries_expect_results(false);
     await_silence(); /* Its late response may complete a write whose other part is lost. */
-    model_roll_back(current_us, false);
+    model_roll_back(current_us, stores_recovery_point("show"), false);
     if (ingester_count > 3) /* It lacks some shards. */
         model_lose_disks(0);
     if (!recover_without_all_but(survivor)) {
