@@ -326,7 +326,9 @@ class Loss(Case):
         # The next replay cannot know whether the blocks have this scrape of the other replica.
         warning = "replayed samples of an HA replica"
         flush(node)
-        self.assertEqual(node.write(v1_series({**labels, "instance": "k"}, [(ms - 60000, 1)]), tenant="a").status, 204)
+        for replica, late_ms in ("b", ms + 60000), ("a", ms - 60000):  # The second one does not count as usage.
+            series = v1_series({**labels, "instance": "k", "__replica__": replica}, [(late_ms, 1)])
+            self.assertEqual(node.write(series, tenant="a").status, 204)
         node.await_idle()
         self.assertNotIn(warning, node.whole_log())
         self.replace(node).wait_for_log(warning)

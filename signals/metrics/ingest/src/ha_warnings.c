@@ -42,8 +42,10 @@ void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tena
 
     for (size_t i = 0; i < samples->count; i++) {
         const int64_t ts_ms = samples->times_ms[i];
+        /* A sample that does not count as usage may be stored all the same. */
+        const bool is_accepted = samples->whys[i] == TIDE_OK || samples->whys[i] == TIDE_ERR_EXISTS;
 
-        if (ts_ms < before_ms && ts_ms < oldest_ms && samples->whys[i] == TIDE_OK &&
+        if (ts_ms < before_ms && ts_ms < oldest_ms && is_accepted &&
             tide__series_table_find(&tenant->tables[TABLE_HA], samples->refs[i]) == NULL)
             oldest_ms = ts_ms;
     }
