@@ -167,9 +167,15 @@ static void move_on(void)
         operations_leave_tombstones();
 }
 
-/* A flush waits for a takeover or a recovery, and with them for the adoption of the manifests. */
+/* A flush waits for a takeover or a recovery, and with them for the adoption of the manifests. But
+ * it does not wait for a cold store, and so leaves what is replayed from there in the heads. The
+ * dry run of a deletion does. */
 static void await_adoption(void)
 {
+    if (!stores_have_hot_bucket()) {
+        cluster_compact();
+        cluster_post("/api/v1/admin/tsdb/delete_series?match[]=m&dry_run=true");
+    }
     stores_flush();
     queries_expect_results(true);
     requests_expect_service(true);
