@@ -11,6 +11,7 @@ import unittest
 import urllib.parse
 import urllib.request
 
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from tidemark import STALE_BITS, Tidemark, crc32c, field_bytes, field_varint, free_port, histogram, snappy, v1_series
 from waiting import TIMEOUT_S
 
@@ -181,7 +182,7 @@ def parse_stream(body, query_count):
                     chunk = dict(fields(value))
                     assert chunk[3] == 1
                     part = parse_chunk(chunk[4])
-                    assert (signed(chunk[1]), signed(chunk[2])) == (part[0][0], part[-1][0])
+                    assert (signed(chunk.get(1, 0)), signed(chunk.get(2, 0))) == (part[0][0], part[-1][0])
                     assert len(part) <= 120
                     samples += part
             labels = labels_of(series)
@@ -375,6 +376,25 @@ class Read(unittest.TestCase):
             self.assertIn(word, reply.json()["error"])
         self.assertEqual(self.read(b"not snappy", compress=False).status, 400)
         self.assertEqual(self.tide.get("/api/v1/read").status, 405)
+
+    def test_the_series_beyond_those_that_are_read_ahead_follow_in_order(self):
+        (result,) = self.both(query(0, 50000, (EQ, "__name__", "wide"), (EQ, "part", "0")))
+        samples = [(t, bits_of(1.0)) for t in range(0, 50000, 1000)]
+        self.assertEqual(
+            [(dict(labels)["n"], got) for labels, got in result], [("%05d" % n, samples) for n in range(1500)]
+        )
+
+    def test_a_cluster_needs_no_request_for_each_series(self):
+        def sent():
+            return sum(n for name, n in self.tide.metrics().items() if name.startswith("tide_rpc_sent_messages_total"))
+
+        with Cluster(ingesters=1, distributors=1, queriers=1, replication=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            self.tide, now_ms, count = cluster.queriers[0], int(time.time()) * 1000, 4000
+            body = b"".join(v1_series({"__name__": "m", "n": str(n)}, [(now_ms, 1.0)]) for n in range(count))
+            self.assertEqual(cluster.distributors[0].write(body).status, 204)
+            before = sent()
+            self.assertEqual(len(self.both(query(now_ms - 300000, now_ms, (EQ, "__name__", "m")))[0]), count)
+            self.assertLess(sent() - before, count / 4)
 
     def test_what_is_too_large_is_refused(self):
         reply = self.read(query(0, 10**9, (EQ, "__name__", "wide")))

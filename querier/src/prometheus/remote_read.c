@@ -1,8 +1,14 @@
 /* Remote read: responds with series and their samples, for another Prometheus. Series are in the
- * order of their labels, which its readers rely on. */
+ * order of their labels, which its readers rely on.
+ *
+ * That is not the order in which they are stored, so each read would wait for its own round trip to
+ * an ingester. The first megabytes are therefore read in the order of the set, which prefetches
+ * them, and are kept in their encoding until their turn. */
 #include "metric_usage_private.h"
 #include "series_list_private.h"
 
+#include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/formats/remote_read.h"
@@ -14,6 +20,19 @@
 #define REQUEST_BYTES_MAX (4u << 20)
 #define FLUSH_BYTES (128u << 10)
 #define WARNING_INTERVAL_MS 60000
+/* The length of a run of series is chosen for samples at this interval, and has this limit. */
+#define DENSE_INTERVAL_MS 1000
+#define RUN_SERIES_MAX 64u
+/* What is read ahead gets at most one part in so many of the memory of a query. */
+#define AHEAD_MEMORY_PART 16u
+
+/* The encodings of the first series of a set. */
+struct read_ahead {
+    struct tide_buf bytes;
+    size_t *ends; /* Where each series ends in those bytes. */
+    size_t count, capacity;
+    struct tide_query_memory memory;
+};
 
 struct reading {
     struct call *call;
@@ -50,12 +69,13 @@ static enum tide_err flush(struct reading *r)
 }
 
 static enum tide_err add_frames(struct reading *r, struct tide_labels labels,
-                                const struct tide_series_samples *s, size_t query)
+                                const struct tide_series_samples *s, size_t query,
+                                struct tide_buf *out)
 {
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < s->count;) {
-        i += tide_read_frame(labels, s, i, query, &r->chunks, &r->out);
+        i += tide_read_frame(labels, s, i, query, &r->chunks, out);
         if (r->out.len >= FLUSH_BYTES)
             err = flush(r);
     }
@@ -77,7 +97,7 @@ static struct tide_slice after_labels(struct tide_slice series, size_t label_byt
 
 /* A series with floats and histograms is one TimeSeries. */
 static void put_series(struct reading *r, struct tide_labels labels, size_t floats,
-                       const struct tide_write_histograms *histograms)
+                       const struct tide_write_histograms *histograms, struct tide_buf *out)
 {
     struct tide_buf other = {0}, head = {0};
     struct tide_slice a, b;
@@ -88,20 +108,20 @@ static void put_series(struct reading *r, struct tide_labels labels, size_t floa
     tide_write_encode_histograms(&other, labels, histograms);
     a = after_labels(tide_buf_view(&r->chunks), head.len);
     b = after_labels(tide_buf_view(&other), head.len);
-    tide_buf_byte(&r->result, 1 << 3 | 2);
-    tide_buf_uvarint(&r->result, head.len + a.len + b.len);
-    tide_buf_slice(&r->result, tide_buf_view(&head));
-    tide_buf_slice(&r->result, a);
-    tide_buf_slice(&r->result, b);
+    tide_buf_byte(out, 1 << 3 | 2);
+    tide_buf_uvarint(out, head.len + a.len + b.len);
+    tide_buf_slice(out, tide_buf_view(&head));
+    tide_buf_slice(out, a);
+    tide_buf_slice(out, b);
     if (tide_buf_ok(&r->chunks) != TIDE_OK || tide_buf_ok(&head) != TIDE_OK ||
         tide_buf_ok(&other) != TIDE_OK)
-        r->result.failed = true;
+        out->failed = true;
     tide_buf_deinit(&other);
     tide_buf_deinit(&head);
 }
 
 static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
-                                 const struct tide_series_samples *s)
+                                 const struct tide_series_samples *s, struct tide_buf *out)
 {
     struct tide_write_histograms histograms = {.integers = false};
     struct tide_histogram *items = NULL;
@@ -130,16 +150,11 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     histograms.items = items;
     histograms.times_ms = times_ms;
     if (err == TIDE_OK && histograms.count > 0)
-        put_series(r, labels, floats, &histograms);
+        put_series(r, labels, floats, &histograms, out);
     else if (err == TIDE_OK)
-        tide_write_encode_series(&r->result, labels, r->samples, floats, NULL, 0);
+        tide_write_encode_series(out, labels, r->samples, floats, NULL, 0);
     tide_mem_free(items);
     tide_mem_free(times_ms);
-    if (err == TIDE_OK)
-        err = tide_buf_ok(&r->result);
-    /* Compressing needs as much memory again. */
-    if (err == TIDE_OK)
-        err = tide_query_memory_hold(&r->memory, 2 * (r->result.len + r->out.len));
     return err;
 }
 
@@ -157,27 +172,100 @@ static enum tide_err sums_count(struct reading *r, struct tide_series_samples *s
     return TIDE_OK;
 }
 
-/* Adds series i of a sorted list to the response. */
-static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
-                              struct series_list *list, size_t i, size_t query)
+static enum tide_err encode(struct reading *r, struct tide_labels labels,
+                            struct tide_series_samples *samples, size_t query, struct tide_buf *out)
+{
+    enum tide_err err;
+
+    if (samples->count == 0)
+        return TIDE_OK;
+    err = r->reads_counts ? sums_count(r, samples) : TIDE_OK;
+    if (err == TIDE_OK)
+        err = r->request.streamed ? add_frames(r, labels, samples, query, out)
+                                  : add_samples(r, labels, samples, out);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+static enum tide_err read_batch(struct reading *r, struct tide_series_set *set, size_t first,
+                                size_t count, size_t query)
 {
     const struct tide_read_query *asked = &r->request.queries[query];
-    struct tide_labels labels;
-    enum tide_err err = set->ops->read(set, tide__series_list_origin(list, i), 1, asked->start_ms,
-                                       asked->end_ms, &r->batch);
+    const enum tide_err err =
+        set->ops->read(set, first, count, asked->start_ms, asked->end_ms, &r->batch);
+
+    return err == TIDE_OK ? tide_query_memory_charge(&r->memory, 0) : err;
+}
+
+/* Reads and encodes the next `count` series of a set. */
+static enum tide_err read_run(struct reading *r, struct tide_series_set *set, size_t count,
+                              size_t query, struct read_ahead *ahead)
+{
+    enum tide_err err = tide_mem_grow((void **)&ahead->ends, &ahead->capacity, ahead->count + count,
+                                      sizeof(*ahead->ends));
 
     if (err == TIDE_OK)
-        err = tide_query_memory_charge(&r->memory, 0);
-    if (err != TIDE_OK || r->batch.series[0].count == 0)
-        return err;
-    if (r->reads_counts)
-        err = sums_count(r, &r->batch.series[0]);
-    if (err == TIDE_OK)
-        err = tide__series_list_get(list, i, &labels);
+        err = read_batch(r, set, ahead->count, count, query);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        struct tide_labels labels;
+
+        err = set->ops->labels(set, ahead->count, r->batch.arena, &labels);
+        if (err == TIDE_OK)
+            err = encode(r, labels, &r->batch.series[i], query, &ahead->bytes);
+        ahead->ends[ahead->count++] = ahead->bytes.len;
+    }
     if (err != TIDE_OK)
         return err;
-    return r->request.streamed ? add_frames(r, labels, &r->batch.series[0], query)
-                               : add_samples(r, labels, &r->batch.series[0]);
+    return tide_query_memory_hold(&ahead->memory,
+                                  ahead->bytes.capacity + ahead->capacity * sizeof(*ahead->ends));
+}
+
+static enum tide_err read_ahead(struct reading *r, struct tide_series_set *set, size_t query,
+                                struct read_ahead *ahead)
+{
+    const struct tide_read_query *asked = &r->request.queries[query];
+    const uint64_t samples =
+        1 + ((uint64_t)asked->end_ms - (uint64_t)asked->start_ms) / DENSE_INTERVAL_MS;
+    const uint64_t run = tide_min_u64(1 + tide_knobs.query_read_samples / samples, RUN_SERIES_MAX);
+    uint64_t bytes_max = tide_knobs.remote_read_ahead_bytes;
+    enum tide_err err = TIDE_OK;
+
+    if (r->call->limits.memory_bytes_max != 0)
+        bytes_max = tide_min_u64(bytes_max, r->call->limits.memory_bytes_max / AHEAD_MEMORY_PART);
+    while (err == TIDE_OK && ahead->count < set->count && ahead->bytes.len < bytes_max)
+        err = read_run(r, set, tide_min_u64(run, set->count - ahead->count), query, ahead);
+    return err;
+}
+
+/* Adds series i of a sorted list to the response. */
+static enum tide_err add_series(struct reading *r, struct tide_series_set *set,
+                                struct series_list *list, size_t i, size_t query,
+                                const struct read_ahead *ahead)
+{
+    const size_t origin = tide__series_list_origin(list, i);
+    struct tide_buf *out = r->request.streamed ? &r->out : &r->result;
+    struct tide_labels labels;
+    enum tide_err err;
+
+    if (origin < ahead->count) {
+        const size_t start = origin == 0 ? 0 : ahead->ends[origin - 1];
+
+        if (start < ahead->ends[origin])
+            tide_buf_slice(
+                out, (struct tide_slice){ahead->bytes.ptr + start, ahead->ends[origin] - start});
+        err = tide_buf_ok(out);
+    } else {
+        err = read_batch(r, set, origin, 1, query);
+        if (err == TIDE_OK)
+            err = tide__series_list_get(list, i, &labels);
+        if (err == TIDE_OK)
+            err = encode(r, labels, &r->batch.series[0], query, out);
+    }
+    if (err != TIDE_OK)
+        return err;
+    if (r->request.streamed)
+        return r->out.len >= FLUSH_BYTES ? flush(r) : TIDE_OK;
+    /* Compressing needs as much memory again. */
+    return tide_query_memory_hold(&r->memory, 2 * (r->result.len + r->out.len));
 }
 
 /* Adds the series of a set in the order of their labels. Blocks have a similar order, so
@@ -185,12 +273,18 @@ static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
 static enum tide_err read_series(struct reading *r, struct tide_series_set *set, size_t query)
 {
     struct series_list list = {.call = r->call, .memory.limits = &r->call->limits};
+    struct read_ahead ahead = {.memory.limits = &r->call->limits};
     enum tide_err err = tide__series_list_add(&list, set, 0);
 
     if (err == TIDE_OK)
         err = tide__series_list_sort(&list);
+    if (err == TIDE_OK)
+        err = read_ahead(r, set, query, &ahead);
     for (size_t i = 0; err == TIDE_OK && i < list.count; i++)
-        err = read_one(r, set, &list, i, query);
+        err = add_series(r, set, &list, i, query, &ahead);
+    tide_buf_deinit(&ahead.bytes);
+    tide_mem_free(ahead.ends);
+    tide_query_memory_deinit(&ahead.memory);
     tide_batch_end(&r->batch);
     tide__series_list_deinit(&list);
     return err;
