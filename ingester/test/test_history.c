@@ -350,6 +350,29 @@ static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **sta
     merge_deinit(&merge, &own, &foreign);
 }
 
+/* The successor has moved to the cold store while a manifest was on its way. */
+static void test_gc__a_cold_source_stays_until_a_manifest_has_the_move(void **state)
+{
+    struct history published = {.live.last = 20};
+    struct catalog marked = {.count = 0};
+
+    (void)state;
+    put(&marked, "cold-0000000000000000-source", 4, compacted);
+    put(&published.marked, "cold-0000000000000000-source", 4, compacted);
+    put(&published.live, "successor", 19, live);
+    tide__gc_note_published(&published, TIER_COLD, false, &marked);
+    assert_true(marked.list[0]->is_published[TIER_COLD]);
+    tide__gc_note_published(&published, TIER_COLD, true, &marked);
+    assert_false(marked.list[0]->is_published[TIER_COLD]);
+
+    tide__catalog_clear(&published.live);
+    put(&published.live, "cold-0000000000000000-successor", 19, live);
+    tide__gc_note_published(&published, TIER_COLD, true, &marked);
+    assert_true(marked.list[0]->is_published[TIER_COLD]);
+    tide__catalog_deinit(&marked);
+    tide__history_deinit(&published);
+}
+
 static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
@@ -480,6 +503,7 @@ int main(void)
         cmocka_unit_test(test_tombstones__one_that_no_block_needs_is_remembered),
         cmocka_unit_test(test_undelete__leaves_no_downsampled_block_that_hides_its_raw_block),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
+        cmocka_unit_test(test_gc__a_cold_source_stays_until_a_manifest_has_the_move),
         cmocka_unit_test(test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives),
         cmocka_unit_test(test_merge__a_downsampled_block_comes_back_only_with_its_raw_block),
         cmocka_unit_test(test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired),

@@ -114,16 +114,17 @@ static struct gc_policy policy_of(const struct gc_run *run)
 
 /* Returns whether a hot block may have data of a compacted cold one. A restorable block counts,
  * because an undelete or a takeover can make it live again. */
-static bool has_hot_successor_locked(const struct shard_state *state, const struct block *cold)
+static bool has_hot_successor(const struct catalog *live, const struct catalog *marked,
+                              const struct block *cold)
 {
-    const struct catalog *const lists[] = {&state->blocks, &state->marked};
+    const struct catalog *const lists[] = {live, marked};
 
     if (cold->mark.reason != MARK_COMPACTED)
         return false;
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
         for (size_t k = 0; k < lists[i]->count; k++) {
             const struct block *block = lists[i]->list[k];
-            const bool counts = lists[i] == &state->blocks || block->mark.state == MARK_RESTORABLE;
+            const bool counts = lists[i] == live || block->mark.state == MARK_RESTORABLE;
 
             if (counts && block->entry.index > cold->entry.index && is_in_tier(block, TIER_HOT) &&
                 tide__blocks_overlap(&block->entry, &cold->entry)) {
@@ -133,6 +134,24 @@ static bool has_hot_successor_locked(const struct shard_state *state, const stru
         }
     }
     return false;
+}
+
+/* The successor of a cold block may have moved while the manifest was on its way. The state then no
+ * longer needs the block, but a takeover from that manifest does. */
+void tide__gc_note_published(const struct history *published, enum tier tier, bool is_hot_private,
+                             const struct catalog *marked)
+{
+    for (size_t i = 0; i < published->marked.count; i++) {
+        const struct block *listed = published->marked.list[i];
+        struct block *block = tide__catalog_block(marked, listed->entry.name);
+        bool is_needed;
+
+        if (block == NULL || listed->mark.state != MARK_FINAL)
+            continue;
+        is_needed = tier == TIER_COLD && is_hot_private && is_in_tier(listed, TIER_COLD) &&
+                    has_hot_successor(&published->live, &published->marked, listed);
+        atomic_store(&block->is_published[tier], !is_needed);
+    }
 }
 
 static bool may_be_read(const struct gc_run *run, const struct gc_policy *policy,
@@ -164,8 +183,8 @@ static struct block_facts facts_locked(const struct gc_run *run, const struct gc
         if (run->needs_manifest[tier] && !atomic_load(&block->is_published[tier]))
             facts.is_in_manifests = false;
     facts.may_be_read = may_be_read(run, policy, block);
-    facts.is_only_cold_copy =
-        run->tier == TIER_COLD && is_hot_private && has_hot_successor_locked(state, block);
+    facts.is_only_cold_copy = run->tier == TIER_COLD && is_hot_private &&
+                              has_hot_successor(&state->blocks, &state->marked, block);
     return facts;
 }
 

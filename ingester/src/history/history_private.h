@@ -618,6 +618,10 @@ TIDE_CHECK_RESULT enum tide_err tide__gc_finalize_block(struct tide_ingester *in
 TIDE_CHECK_RESULT enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag);
 /* Returns whether the final marks of a shard take much space in the hot store. */
 bool tide__gc_is_urgent(struct shard_state *state);
+/* Sets is_published in those of a state's marked blocks that the newest manifest of a tier has
+ * given up. is_hot_private: the hot store is lost with the disks. Under state->lock. */
+void tide__gc_note_published(const struct history *published, enum tier tier, bool is_hot_private,
+                             const struct catalog *marked);
 
 /* ---- sweep.c ---- */
 

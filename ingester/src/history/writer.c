@@ -366,21 +366,17 @@ static enum tide_err write_manifest(const struct comparison *comparison)
     return err;
 }
 
-/* Tells garbage collection which final marks the manifests of this tier have. */
+struct publication {
+    const struct manifest_writer *writer;
+    bool is_hot_private;
+};
+
 static void note_published_marks(void *context, const struct shard_state *state)
 {
-    const struct manifest_writer *writer = context;
-    const struct catalog *published = &writer->published.marked;
+    const struct publication *publication = context;
 
-    for (size_t i = 0; i < published->count; i++) {
-        struct block *block;
-
-        if (published->list[i]->mark.state != MARK_FINAL)
-            continue;
-        block = tide__catalog_block(&state->marked, published->list[i]->entry.name);
-        if (block != NULL)
-            atomic_store(&block->is_published[writer->tier], true);
-    }
+    tide__gc_note_published(&publication->writer->published, publication->writer->tier,
+                            publication->is_hot_private, &state->marked);
 }
 
 /* Returns the number of the oldest manifest that stays. A repair can fall back on earlier chains,
@@ -665,9 +661,12 @@ static enum tide_err step_as_reader(struct comparison *comparison, const struct 
 /* Lets garbage collection act on the manifests of a writer that has been confirmed. */
 static enum tide_err finish(const struct comparison *comparison)
 {
+    struct publication publication = {
+        comparison->writer, tide__tier_is_private(comparison->writer->ingester, TIER_HOT)};
+
     if (comparison->writer->last.number == 0) /* The leader has changed twice meanwhile. */
         return TIDE_ERR_CONFLICT;
-    tide__state_read(comparison->state, note_published_marks, comparison->writer);
+    tide__state_read(comparison->state, note_published_marks, &publication);
     prune(comparison);
     return TIDE_OK;
 }
