@@ -43,9 +43,9 @@ struct rollback_check {
     struct extent *totals;
     size_t count, capacity;
 };
-/* See tide__archive_prepare_writer(). */
+/* See tide__archive_prepare_writer(). An archive that is_off need not be readable. */
 TIDE_CHECK_RESULT enum tide_err tide__rollback_check(struct rollback_check *check,
-                                                     const struct new_writer *writer,
+                                                     const struct new_writer *writer, bool is_off,
                                                      struct tide_diag *diag);
 /* Returns the sequence number up to which a shard knows the records in a tier. */
 uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier);

@@ -73,10 +73,12 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
 /* A takeover reads them again, because another copy has been the writer until then. The child of a
  * split has no manifest yet, and needs no more than the other shards. */
 static enum tide_err update_totals(struct rollback_check *check, const struct new_writer *writer,
-                                   struct tide_diag *diag)
+                                   bool is_off, struct tide_diag *diag)
 {
     const uint64_t generation = tide_objects_generation(writer->ingester->options.objects);
     const int64_t since_ms = tide_max_i64(writer->manifest_ms, 0) - MARGIN_MS;
+    struct tide_diag why = {{0}};
+    const char *cause;
     enum tide_err err;
 
     if (check->is_read && check->generation == generation && check->epoch >= writer->epoch &&
@@ -85,20 +87,33 @@ static enum tide_err update_totals(struct rollback_check *check, const struct ne
     check->generation = generation;
     check->epoch = writer->epoch;
     check->since_ms = since_ms - TIDE_WRITER_HEARTBEAT_MS; /* That includes the other shards. */
-    err = read_totals(check, writer->ingester, diag);
+    err = read_totals(check, writer->ingester, &why);
     check->is_read = err == TIDE_OK;
-    return err;
+    if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
+        return err;
+    cause = why.text[0] != '\0' ? why.text : tide_err_text(err);
+    if (!is_off)
+        return tide_diag_err(diag, err,
+                             "cannot compare the shard with the WAL archive "
+                             "(blocks.archive_interval=0s does without): %s",
+                             cause);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "cannot read the WAL archive, which is off; if this data directory was restored from "
+             "a snapshot, later writes may be lost",
+             "error=%s", cause);
+    check->is_read = true;
+    return TIDE_OK;
 }
 
 /* Gets the highest sequence number of the records with keys of the shard. */
 static enum tide_err find_sequence(struct rollback_check *check, const struct new_writer *writer,
-                                   uint64_t *out, struct tide_diag *diag)
+                                   bool is_off, uint64_t *out, struct tide_diag *diag)
 {
     enum tide_err err;
 
     *out = 0;
     pthread_mutex_lock(&check->lock);
-    err = update_totals(check, writer, diag);
+    err = update_totals(check, writer, is_off, diag);
     for (size_t i = 0; err == TIDE_OK && i < check->count; i++)
         if (tide__extent_overlaps(&check->totals[i], &writer->state->range))
             *out = tide_max_u64(*out, check->totals[i].sequence);
@@ -142,7 +157,7 @@ static enum tide_err begin_replay(const struct new_writer *writer, struct shard_
 }
 
 enum tide_err tide__rollback_check(struct rollback_check *check, const struct new_writer *writer,
-                                   struct tide_diag *diag)
+                                   bool is_off, struct tide_diag *diag)
 {
     struct shard_state *state;
     uint64_t sequence;
@@ -150,7 +165,7 @@ enum tide_err tide__rollback_check(struct rollback_check *check, const struct ne
 
     if (tide__state_summary(writer->state).replay != 0)
         return TIDE_OK;
-    err = find_sequence(check, writer, &sequence, diag);
+    err = find_sequence(check, writer, is_off, &sequence, diag);
     if (err != TIDE_OK || !lacks_records(writer->state, writer->tier, sequence))
         return err;
     /* This replica may only be behind its own log. */

@@ -303,25 +303,11 @@ static int64_t replay_turn(void *context)
 enum tide_err tide__archive_prepare_writer(const struct new_writer *writer, struct tide_diag *diag)
 {
     struct tide_ingester *ingester = writer->ingester;
-    struct tide_diag why = {{0}};
-    enum tide_err err;
 
     if (!is_possible(ingester) || writer->tier != tide__archive_tier(ingester))
         return TIDE_OK;
-    err = tide__rollback_check(&ingester->archive->rollback, writer, &why);
-    if (err == TIDE_OK || err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER ||
-        err == TIDE_ERR_CANCELED)
-        return err;
-    if (interval_ms(ingester) > 0)
-        return tide_diag_err(diag, err,
-                             "cannot compare the shard with the WAL archive "
-                             "(blocks.archive_interval=0s does without): %s",
-                             why.text[0] != '\0' ? why.text : tide_err_text(err));
-    tide_log(TIDE_LOG_WARN, "ingester",
-             "cannot compare a shard with the WAL archive, which is off; going on",
-             "shard=%u error=%s", writer->shard,
-             why.text[0] != '\0' ? why.text : tide_err_text(err));
-    return TIDE_OK;
+    return tide__rollback_check(&ingester->archive->rollback, writer, interval_ms(ingester) == 0,
+                                diag);
 }
 
 enum tide_err tide__archive_await_replay(struct tide_ingester *ingester, uint32_t shard,
