@@ -43,6 +43,8 @@ int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t no
 
 /* Makes the flusher evict all series of the shards that this node leads, as soon as it may. */
 void tide__eviction_request(struct tide_ingester *ingester);
+/* Does the same for a follower whose memory is full, unless there has just been an eviction. */
+void tide__eviction_note_full_follower(struct tide_ingester *ingester);
 /* The last time that it has done so. Both are 0 if it never has. */
 struct eviction_times {
     int64_t ended_ms;

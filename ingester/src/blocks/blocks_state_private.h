@@ -15,14 +15,14 @@ struct size_retention {
 /* See eviction.c. Times are monotonic. Only ended_ms orders other accesses. */
 struct eviction {
     _Atomic bool is_requested;
+    _Atomic bool is_follower_full;
     _Atomic bool is_suggested; /* Another leader has evicted while this node was under pressure. */
     _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
     _Atomic bool is_partial;              /* The same. */
     _Atomic int64_t active_ms; /* When a replica last lost active series; 0: none are awaited. */
 
     /* Only the flusher uses these four. */
-    int64_t
-        ask_ms; /* If the memory stays full, the other leaders are asked to evict at this time. */
+    int64_t ask_ms;        /* While it is full, it next asks other leaders at this time. */
     int64_t full_since_ms; /* The series alone have filled the memory since then; 0: they do not. */
     int64_t began_ms;      /* When the running eviction has begun; 0: none is running. */
     int64_t keys_taken_ms; /* 0: there are no keys. */

@@ -183,6 +183,11 @@ void tide__eviction_request(struct tide_ingester *ingester)
     atomic_store_explicit(&ingester->blocks->eviction.is_requested, true, memory_order_relaxed);
 }
 
+void tide__eviction_note_full_follower(struct tide_ingester *ingester)
+{
+    atomic_store_explicit(&ingester->blocks->eviction.is_follower_full, true, memory_order_relaxed);
+}
+
 struct eviction_times tide__eviction_times(const struct tide_ingester *ingester)
 {
     const struct eviction *eviction = &ingester->blocks->eviction;
@@ -234,7 +239,9 @@ static void ask_leaders_if_due(struct tide_ingester *ingester, int64_t now_ms)
         now_ms < eviction->ask_ms)
         return;
     /* The pauses double, because something else than their series may be filling the memory. */
-    eviction->ask_ms = now_ms + tide_max_i64(now_ms - eviction->full_since_ms, FULL_PAUSE_MS);
+    eviction->ask_ms =
+        now_ms + tide_min_i64(tide_max_i64(now_ms - eviction->full_since_ms, FULL_PAUSE_MS),
+                              TIDE__ACTIVE_MS);
     count = list_leaders(ingester, nodes);
     tide_sort(nodes, count, sizeof(*nodes), tide_compare_u32);
     for (size_t i = 0; i < count; i++) {
@@ -262,6 +269,8 @@ static bool is_due(struct tide_ingester *ingester, int64_t now_ms)
     struct eviction *eviction = &ingester->blocks->eviction;
     const struct eviction_times last = tide__eviction_times(ingester);
     const int64_t since_ms = last.ended_ms == 0 ? INT64_MAX : now_ms - last.ended_ms;
+    const bool is_follower_full =
+        atomic_exchange_explicit(&eviction->is_follower_full, false, memory_order_relaxed);
 
     /* Soon after an eviction of this node, the others are only following that one. */
     if (atomic_exchange_explicit(&eviction->is_suggested, false, memory_order_relaxed) &&
@@ -274,7 +283,7 @@ static bool is_due(struct tide_ingester *ingester, int64_t now_ms)
     if (atomic_exchange_explicit(&eviction->is_requested, false, memory_order_relaxed))
         return true;
     /* While all writes are rejected, no push gets far enough to ask for an eviction. */
-    return eviction->full_since_ms != 0 && since_ms >= FULL_PAUSE_MS;
+    return (eviction->full_since_ms != 0 || is_follower_full) && since_ms >= FULL_PAUSE_MS;
 }
 
 int64_t tide__eviction_update(struct tide_ingester *ingester)
