@@ -383,6 +383,12 @@ class Read(unittest.TestCase):
         self.assertEqual(
             [(dict(labels)["n"], got) for labels, got in result], [("%05d" % n, samples) for n in range(1500)]
         )
+        streamed = self.read(query(0, 1000, (EQ, "__name__", "wide")) + field_bytes(2, bytes([STREAMED])))
+        self.assertGreater(len(streamed.body), (8 << 20) / 16)
+        wide = [
+            (("__name__", "wide"), ("n", "%05d" % n), ("part", str(part))) for n in range(1500) for part in range(8)
+        ]
+        self.assertEqual(parse_stream(streamed.body, 1), [[(labels, samples[:2]) for labels in wide]])
 
     def test_a_cluster_needs_no_request_for_each_series(self):
         def sent():

@@ -49,7 +49,7 @@ struct block {
 
     /* The rest is only for marked blocks, and is not replicated. Readers of the list may set the
      * atomic fields. */
-    _Atomic bool is_published[TIERS]; /* A manifest there has it as a final mark. */
+    _Atomic bool is_published[TIERS]; /* A manifest there has given it up for good. */
     _Atomic bool is_due;              /* This shard does not need its object any more. */
     _Atomic bool is_purged; /* An operator wants it deleted without waiting for its readers. */
     int64_t seen_ms;        /* When it was added to the list, by tide_clock_mono_ms(). */
