@@ -84,6 +84,20 @@ static bool restore_into_new_installation(const struct backup *backup)
     return is_restored;
 }
 
+static bool may_lack_tenant(const struct backup *backup, const char *tenant)
+{
+    for (size_t i = 0; i < model_client_count; i++) {
+        const struct client *client = &model_clients[i];
+
+        for (size_t k = 0; strcmp(client->tenant, tenant) == 0 && k < client->item_count; k++)
+            if (model_expectation(&client->items[k], backup->began_us) == ITEM_PRESENT)
+                return false;
+    }
+    return true;
+}
+
+/* The restore of a tenant that has deleted all its data is rightly refused. The whole backup is
+ * checked instead. */
 static bool restore_into_other_tenant(const struct backup *backup)
 {
     static int copy_count;
@@ -95,7 +109,7 @@ static bool restore_into_other_tenant(const struct backup *backup)
     if (cluster_run(BACKUP_HOST,
                     "restore --from %s --url http://%s:9009 --tenant %s --as %s" OPTIONS,
                     backup->place, cluster_entry()->name, tenant, copy) != 0)
-        return false;
+        return may_lack_tenant(backup, tenant) && restore_into_new_installation(backup);
     queries_verify_copy(tenant, copy, backup->began_us, restored_us);
     return true;
 }
