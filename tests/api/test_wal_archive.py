@@ -3,6 +3,7 @@ docs/design/wal-archive.md has the invariants. cluster/test_wal_archive.py has c
 import contextlib
 import datetime
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -13,6 +14,7 @@ import time
 import unittest
 import urllib.parse
 
+import gray_failures
 import history
 import logs
 import tiers
@@ -126,7 +128,7 @@ class Case(unittest.TestCase):
         successor.await_idle()
         return successor
 
-    def roll_back(self, node, ms=NOW_MS):
+    def roll_back(self, node, ms=NOW_MS, before_upload=lambda: None):
         """Writes before and after a snapshot of the data directory, which no manifest follows. Then it kills the
         process, and restores the snapshot."""
         write(node, ms)
@@ -135,6 +137,7 @@ class Case(unittest.TestCase):
         snapshot = shutil.copytree(node.data_dir, self.enterContext(tempfile.TemporaryDirectory()) + "/data")
         node.process.send_signal(signal.SIGCONT)
         write(node, ms + 5000)
+        before_upload()
         node.await_idle()
         node.kill()
         shutil.rmtree(node.data_dir)
@@ -178,6 +181,24 @@ class Loss(Case):
         node.kill()
         node.start().wait_for("/-/ready").await_idle()
         self.assertEqual(node.metrics()["tide_ingester_archive_replayed_bytes_total"], 0)
+
+    def test_a_log_that_is_slow_during_the_last_upload_hides_no_rollback(self):
+        node = Tidemark(config=self.config(RARELY))
+        self.addCleanup(node.close)
+        gray_failures.control_disk(node)
+        node.start().wait_for("/-/ready")
+        self.roll_back(node, before_upload=lambda: gray_failures.set_fault(node, 1200))
+        gray_failures.set_fault(node, 0)
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertEqual(counts(node, NOW_MS + 5000), ALL)
+
+    def test_a_clock_of_the_store_that_was_set_back_hides_no_rollback(self):
+        node = self.start()
+        self.roll_back(node)
+        for segment in segments(self.store):
+            os.utime(segment, (NOW_MS / 1000 - 30 * 86400,) * 2)
+        node.start().wait_for("/-/ready").await_idle()
+        self.assertEqual(counts(node, NOW_MS + 5000), ALL)
 
     def test_a_damaged_segment_that_may_hide_a_rollback_is_named(self):
         node = self.start()

@@ -39,7 +39,8 @@ struct rollback_check {
     bool is_read;
     uint64_t generation; /* That of the stores. */
     uint32_t epoch;
-    int64_t since_ms; /* Periods that have ended before this time of the store are left out. */
+    int64_t since_ms; /* Periods before this time, by the writer's and the store's clock, are left
+                         out. */
     struct extent *totals;
     size_t count, capacity;
 };
@@ -47,6 +48,9 @@ struct rollback_check {
 TIDE_CHECK_RESULT enum tide_err tide__rollback_check(struct rollback_check *check,
                                                      const struct new_writer *writer, bool is_off,
                                                      struct tide_diag *diag);
+/* Returns the time from which on periods may have records that a shard lacks, or 0 for all. The
+ * store has got its newest manifest at manifest_ms. It is a pure function. */
+int64_t tide__rollback_since_ms(enum tier tier, int64_t manifest_ms, int64_t now_ms);
 /* Returns the sequence number up to which a shard knows the records in a tier. */
 uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier);
 

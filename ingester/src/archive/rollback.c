@@ -9,15 +9,15 @@
  * The snapshot was restored before this process began, so one listing serves all shards. */
 #include "archive_parts_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/object/migration.h"
 
-/* The log knows the newest manifest, and so all that was archived before it. Older periods are not
- * read. The margin is for a manifest that was long on its way, and for the clock of the store. */
-#define MARGIN_MS INT64_C(1800000)
+/* This is for a manifest that was long on its way, and for a clock in the wrong time zone. */
+#define MARGIN_MS INT64_C(86400000)
 
 /* The epoch is the upper part of the number, as for manifests. So the last segments of a writer
  * that is being fenced do not count. */
@@ -30,15 +30,43 @@ uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier)
                         tide_manifest_first_number(last[tier].epoch));
 }
 
+/* Keeps only the highest number for each range of keys, however many periods there are. */
+static enum tide_err add_total(struct rollback_check *check, const struct extent *total)
+{
+    for (size_t i = 0; i < check->count; i++) {
+        struct extent *known = &check->totals[i];
+
+        if (memcmp(&known->range, &total->range, sizeof(known->range)) == 0) {
+            known->sequence = tide_max_u64(known->sequence, total->sequence);
+            return TIDE_OK;
+        }
+    }
+    if (tide_mem_grow((void **)&check->totals, &check->capacity, check->count + 1,
+                      sizeof(*total)) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    check->totals[check->count++] = *total;
+    return TIDE_OK;
+}
+
 static enum tide_err add_totals(struct rollback_check *check, const Archive__Header *summary)
 {
-    const enum tide_err err =
-        tide_mem_grow((void **)&check->totals, &check->capacity, check->count + summary->n_totals,
-                      sizeof(*check->totals));
+    enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < summary->n_totals; i++)
-        check->totals[check->count++] = tide__extent_from_message(summary->totals[i]);
+    for (size_t i = 0; err == TIDE_OK && i < summary->n_totals; i++) {
+        const struct extent total = tide__extent_from_message(summary->totals[i]);
+
+        err = add_total(check, &total);
+    }
     return err;
+}
+
+/* The log knows the newest manifest, and so all that was archived before it. Only clocks say which
+ * periods those are, so that is used only where reading all would take long. */
+int64_t tide__rollback_since_ms(enum tier tier, int64_t manifest_ms, int64_t now_ms)
+{
+    if (tier != TIER_COLD || manifest_ms <= MARGIN_MS || manifest_ms - MARGIN_MS > now_ms)
+        return 0;
+    return manifest_ms - MARGIN_MS;
 }
 
 static enum tide_err read_totals(struct rollback_check *check, struct tide_ingester *ingester,
@@ -54,7 +82,7 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
         const struct segment *last = &period->segments[period->count - 1];
         char name[TIDE__SEGMENT_NAME_BYTES];
 
-        if (last->modified_ms < check->since_ms)
+        if (tide_max_i64(last->modified_ms, period->id.start_ms) < check->since_ms)
             continue;
         err = tide__period_summarize(&listing, period, diag);
         if (err == TIDE_OK && period->summarized_count < period->count)
@@ -76,7 +104,8 @@ static enum tide_err update_totals(struct rollback_check *check, const struct ne
                                    bool is_off, struct tide_diag *diag)
 {
     const uint64_t generation = tide_objects_generation(writer->ingester->options.objects);
-    const int64_t since_ms = tide_max_i64(writer->manifest_ms, 0) - MARGIN_MS;
+    const int64_t since_ms =
+        tide__rollback_since_ms(writer->tier, writer->manifest_ms, tide_clock_wall_ms());
     struct tide_diag why = {{0}};
     const char *cause;
     enum tide_err err;
@@ -144,10 +173,11 @@ static enum tide_err begin_replay(const struct new_writer *writer, struct shard_
     if (err != TIDE_OK)
         return err;
     TIDE_CODE_PROBE("archive: it is ahead of the log of a shard");
-    tide_log(TIDE_LOG_WARN, "ingester",
-             "the WAL archive has writes that were made since this data directory was copied or "
-             "restored; replaying it, but " TIDE__OUTDATED_SUMS,
-             "shard=%u", writer->shard);
+    tide_log(
+        TIDE_LOG_WARN, "ingester",
+        "the WAL archive has writes that were made since this data directory was copied or "
+        "restored, or a failure has interrupted an upload; replaying it, but " TIDE__OUTDATED_SUMS,
+        "shard=%u", writer->shard);
     if (tide__state_summary(state).archive_floor > rollback.index + 1)
         tide_log(
             TIDE_LOG_ERROR, "ingester",

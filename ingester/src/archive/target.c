@@ -107,7 +107,7 @@ bool tide__target_needs(const struct target *target, const struct extent *extent
                                   target->floor_index);
 }
 
-/* An equal number does not prove it, because a shard that was slow has kept its last one. */
+/* An equal number does not prove it, because a leader that has stepped down kept its last one. */
 bool tide__target_has_had(const struct target *target, const Archive__Header *header)
 {
     bool has_had = target->own_sequence != 0;

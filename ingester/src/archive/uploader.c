@@ -42,6 +42,7 @@ struct upload_note {
     int64_t taken_ms;
     struct gap gaps[TIDE_SIGNALS];
     uint64_t sequence; /* This is logged before the upload. */
+    bool has_sequence; /* The segment has that number. */
 };
 
 /* A segment that is being made. */
@@ -354,12 +355,10 @@ static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
     const struct state_summary summary = tide__state_summary(state);
     /* The index comes first, so the backlogs below have all records up to it. Later ones that they
      * have, too, are uploaded twice. */
-    struct upload_note note = {shard,
-                               summary.incarnation,
-                               applied_index(uploader->ingester, shard),
-                               builder->taken_ms,
-                               {{0}},
-                               tide__archive_sequence(state, uploader->tier) + 1};
+    struct upload_note note = {.shard = shard,
+                               .incarnation = summary.incarnation,
+                               .log_index = applied_index(uploader->ingester, shard),
+                               .taken_ms = builder->taken_ms};
     struct exposure exposure;
     enum tide_err err = TIDE_OK;
 
@@ -374,6 +373,8 @@ static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
         tide__header_add_point(&builder->header, shard, complete_before(&note));
     if (exposure.since_ms == 0)
         return TIDE_OK;
+    /* The number comes last, so the log has it only after all the records above. */
+    note.sequence = tide__archive_sequence(state, uploader->tier) + 1;
     err = tide_mem_grow((void **)&uploader->notes, &uploader->note_capacity,
                         uploader->note_count + 1, sizeof(note));
     if (err == TIDE_OK)
@@ -443,12 +444,45 @@ static void propose(struct tide_ingester *ingester, const struct upload_note *no
     tide_buf_deinit(&item);
 }
 
-/* Logs the next sequence numbers (rollback.c), and puts those that the logs then have into the
- * totals. A shard that is stuck must not hold up the others, so it may keep its last one. */
+/* Returns whether the log has the sequence number of a note, or is only slow to get it. If such a
+ * proposal is lost after all, that can cost a needless replay. But without the number, a restored
+ * snapshot would not notice the segment. */
+static bool gets_sequence(const struct uploader *uploader, const struct upload_note *note,
+                          struct shard_state *state, bool has_timed_out)
+{
+    struct shard_state *led;
+    bool is_led;
+
+    if (tide__state_summary(state).archive_sequence >= note->sequence)
+        return true;
+    if (!has_timed_out)
+        return false;
+    TIDE_CODE_PROBE("archive: a log is slow to get a sequence number");
+    led = tide__history_led_state(uploader->ingester, note->shard);
+    is_led = led == state;
+    tide__state_unref(led);
+    return is_led;
+}
+
+static void add_sequence(struct open_period *period, const struct upload_note *note,
+                         const struct shard_state *state)
+{
+    const uint64_t sequence = note->has_sequence ? note->sequence : note->sequence - 1;
+
+    /* The child of a split does not know the later numbers of its parent. */
+    for (size_t i = 0; i < period->total_count; i++)
+        if (period->totals[i].shard == note->shard &&
+            period->totals[i].range.last == state->range.last)
+            period->totals[i].sequence = tide_max_u64(period->totals[i].sequence, sequence);
+}
+
+/* Logs the next sequence numbers (rollback.c), and puts them into the totals. A shard that is stuck
+ * must not hold up the others. */
 static void log_sequences(struct uploader *uploader, const struct tide_pinned *pinned)
 {
     const int64_t until_ms = tide_clock_mono_ms() + CONFIRM_MS;
-    struct open_period *period = &uploader->period;
+    size_t next = 0; /* The notes are in the order of the pins. */
+    bool has_timed_out;
 
     for (size_t i = 0; i < uploader->note_count; i++) {
         Archive__Change change = ARCHIVE__CHANGE__INIT;
@@ -459,16 +493,18 @@ static void log_sequences(struct uploader *uploader, const struct tide_pinned *p
     }
     while (atomic_load(&uploader->pending_sequences) > 0 && tide_clock_mono_ms() < until_ms)
         tide_clock_sleep_ms(CONFIRM_POLL_MS);
-    for (size_t i = 0; i < pinned->count; i++) {
+    has_timed_out = tide_clock_mono_ms() >= until_ms;
+    for (size_t i = 0; i < pinned->count && next < uploader->note_count; i++) {
+        struct upload_note *note = &uploader->notes[next];
         struct shard_state *state = pinned->pins[i].state;
-        const uint64_t sequence = tide__state_summary(state).archive_sequence;
 
-        /* The child of a split does not know the later numbers of its parent. */
-        for (size_t k = 0; k < period->total_count; k++)
-            if (period->totals[k].shard == pinned->pins[i].shard &&
-                period->totals[k].range.last == state->range.last)
-                period->totals[k].sequence = sequence;
+        if (note->shard != pinned->pins[i].shard)
+            continue;
+        note->has_sequence = gets_sequence(uploader, note, state, has_timed_out);
+        add_sequence(&uploader->period, note, state);
+        next++;
     }
+    TIDE_ASSERT(next == uploader->note_count);
 }
 
 /* ---- Segments ---- */
@@ -607,8 +643,10 @@ enum tide_err tide__upload(struct uploader *uploader, enum tier tier, struct tid
     uploader->period.next.number++;
     tide_metric_add(&uploads, 1);
     tide_metric_add(&uploaded_bytes, (int64_t)uploader->file_bytes);
+    /* A shard that has no new number, after a change of leaders or a split, uploads again. */
     for (size_t i = 0; i < uploader->note_count; i++)
-        log_upload(uploader, &uploader->notes[i]);
+        if (uploader->notes[i].has_sequence)
+            log_upload(uploader, &uploader->notes[i]);
     uploader->note_count = 0;
     return TIDE_OK;
 }
