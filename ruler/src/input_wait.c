@@ -7,8 +7,11 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
+
+#include <inttypes.h>
 
 /* The delays of a tenant are requested this often. So if a shard does not respond, only one group
  * waits for the timeout. */
@@ -23,8 +26,15 @@
 /* A scraper that is gone with a backlog, or that stands still, gets this long. A supervisor usually
  * restarts a process much sooner. */
 #define SCRAPER_PATIENCE_MS 60000
+#define LATE_WARNING_MS 300000
 
 /* ---- Samples ---- */
+
+/* The evaluation of a tenant that has read furthest. */
+struct last_read {
+    int64_t until_ms; /* The time of its data. 0: there was none. */
+    int64_t wall_ms;  /* When the shards were last asked before it. */
+};
 
 struct tenant_delays {
     struct tide_map_node node;
@@ -34,12 +44,25 @@ struct tenant_delays {
     int64_t fresh_due_ms;                /* and that for an evaluation. */
     int64_t available_ms;                /* Monotonic clock: all requests since then have worked, */
     bool is_unavailable;                 /* unless the last one has failed. */
+    struct last_read last_read;
+};
+
+/* The responses of a tenant's shards. */
+struct delays_response {
+    struct tide_ingestion_delays all;
+    struct last_read last_read;
+    int64_t missed_ms; /* The oldest sample that may have come too late for it, or INT64_MAX. */
 };
 
 static bool take_delays(void *context, const union tide_source_response *response)
 {
-    struct tide_ingestion_delays *all = context;
+    struct delays_response *merged = context;
+    struct tide_ingestion_delays *all = &merged->all;
 
+    if (merged->last_read.until_ms != 0 &&
+        response->delays.late_arrived_ms > merged->last_read.wall_ms &&
+        response->delays.late_oldest_ms <= merged->last_read.until_ms)
+        merged->missed_ms = tide_min_i64(merged->missed_ms, response->delays.late_oldest_ms);
     all->usual |= response->delays.usual;
     all->slowest_ms = tide_slowest_min(all->slowest_ms, response->delays.slowest_ms);
     /* As within a shard, only the clients with the newest samples count. */
@@ -50,6 +73,19 @@ static bool take_delays(void *context, const union tide_source_response *respons
     all->arrived_ms = tide_max_i64(all->arrived_ms, response->delays.arrived_ms);
     all->newest_ms = tide_max_i64(all->newest_ms, response->delays.newest_ms);
     return true;
+}
+
+/* Nothing says where a scrape ends, or that a client was cut off. That shows only afterwards. */
+static void warn_of_missed_samples(struct tide_slice tenant, const struct delays_response *response)
+{
+    static struct tide_log_limits limits;
+
+    if (response->missed_ms != INT64_MAX && tide_log_is_due_for(&limits, tenant, LATE_WARNING_MS))
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "samples have arrived unusually late; recorded results of their time may lack "
+                 "them, unless another HA replica had sent them",
+                 "tenant=%.*s from_ms=%" PRId64 " to_ms=%" PRId64, (int)tenant.len, tenant.ptr,
+                 response->missed_ms, response->last_read.until_ms);
 }
 
 /* Returns the last known delays of a tenant. Errors do not stop rules, which may be alerts about
@@ -63,7 +99,7 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_query_limits limits = {.deadline_mono_ms = now_ms + DELAYS_TIMEOUT_MS};
     struct tenant_delays *entry, known = {0};
-    struct tide_ingestion_delays delays = {0};
+    struct delays_response response = {.missed_ms = INT64_MAX};
 
     pthread_mutex_lock(&ruler->lock);
     entry = tide_map_get(&ruler->delays, tenant);
@@ -77,12 +113,14 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
         enum tide_err err;
 
         entry->due_ms = entry->fresh_due_ms = now_ms + DELAYS_EVERY_MS;
+        response.last_read = entry->last_read;
         pthread_mutex_unlock(&ruler->lock);
         err = source->request(source->context, &request, &limits,
-                              (struct tide_response_sink){&delays, take_delays}, NULL);
+                              (struct tide_response_sink){&response, take_delays}, NULL);
+        warn_of_missed_samples(tenant, &response);
         pthread_mutex_lock(&ruler->lock);
         if (err == TIDE_OK) {
-            entry->delays = delays;
+            entry->delays = response.all;
             entry->known_ms = wall_ms;
             entry->fresh_due_ms = tide_clock_mono_ms() + DELAYS_FRESH_MS;
         }
@@ -219,6 +257,28 @@ static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct ti
                                                           : TIDE__SAMPLES_LATE;
 }
 
+/* Notes that a group is about to be evaluated. An alert is right again at its next evaluation, so
+ * only recorded results count. */
+static void note_read(struct tide_ruler *ruler, const struct tide__group *group,
+                      int64_t eval_time_ns)
+{
+    const int64_t until_ms = tide__data_ms(group, eval_time_ns);
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    bool records = false;
+
+    for (size_t i = 0; i < group->rule_count; i++)
+        records = records || !group->rules[i].alerts;
+    pthread_mutex_lock(&ruler->lock);
+    while (records && tide_tenant_next(&rest, &tenant)) {
+        struct tenant_delays *entry = tide_map_get(&ruler->delays, tenant);
+
+        if (entry != NULL && may_read_samples(group, tenant) &&
+            until_ms > entry->last_read.until_ms)
+            entry->last_read = (struct last_read){until_ms, entry->known_ms};
+    }
+    pthread_mutex_unlock(&ruler->lock);
+}
+
 enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct tide__group *group,
                                        int64_t eval_time_ns, int64_t waited_ms)
 {
@@ -233,6 +293,7 @@ enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct ti
         else if (one != TIDE__SAMPLES_WRITTEN)
             return one;
     }
+    note_read(ruler, group, eval_time_ns);
     return all;
 }
 

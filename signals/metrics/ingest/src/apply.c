@@ -258,8 +258,11 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     applier->is_archived = apply->is_archived;
     tide_push_builder_deinit(&applier->record); /* The backlog may have had no room for the last. */
     tide_buf_reset(&applier->skipped_indexes);
-    if (!push->results && !push->scraped && !apply->is_replayed)
+    if (!push->results && !push->scraped && !apply->is_replayed) {
         tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
+        tide_head_observe_delays(tenant->head, push->now_ms, push->histogram_times_ms,
+                                 push->histogram_count);
+    }
     if (!apply->is_replayed)
         tide__observe_arrival(tenant->head, push);
     apply->newest_ms = newest_until(push, tide_min_i64(range.newest_ms, SENSIBLE_MS_MAX));

@@ -147,6 +147,8 @@ enum tide_err tide__read_response_write(enum tide_request_kind ask,
         delays.arrived_ms = response->delays.arrived_ms;
         delays.newest_ms = response->delays.newest_ms;
         delays.slowest_ms = response->delays.slowest_ms;
+        delays.late_oldest_ms = response->delays.late_oldest_ms;
+        delays.late_arrived_ms = response->delays.late_arrived_ms;
         break;
     default:
         result.value_case = SERIES__RESULT__VALUE_PAIR;
@@ -201,8 +203,12 @@ enum tide_err tide__read_response_of(enum tide_request_kind ask, const Series__R
         return ask == TIDE_REQUEST_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
     case SERIES__RESULT__VALUE_DELAYS:
         out->delays =
-            (struct tide_ingestion_delays){result->delays->bits, result->delays->arrived_ms,
-                                           result->delays->newest_ms, result->delays->slowest_ms};
+            (struct tide_ingestion_delays){.usual = result->delays->bits,
+                                           .arrived_ms = result->delays->arrived_ms,
+                                           .newest_ms = result->delays->newest_ms,
+                                           .slowest_ms = result->delays->slowest_ms,
+                                           .late_oldest_ms = result->delays->late_oldest_ms,
+                                           .late_arrived_ms = result->delays->late_arrived_ms};
         return ask == TIDE_REQUEST_DELAYS ? TIDE_OK : TIDE_ERR_CORRUPT;
     default:
         return TIDE_ERR_CORRUPT;

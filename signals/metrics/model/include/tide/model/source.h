@@ -292,6 +292,9 @@ struct tide_ingestion_delays {
     /* While series are refused for lack of memory, the slowest queue of any client has only got to
      * this timestamp. Otherwise it is 0. */
     int64_t slowest_ms;
+    /* The last run of samples that were later than usual: the oldest of their timestamps, and when
+     * the last has arrived. A pause of 45 s ends a run. Both are 0 if there was none. */
+    int64_t late_oldest_ms, late_arrived_ms;
 };
 
 /* Returns the earlier of two values of slowest_ms, each of which may be 0. */
