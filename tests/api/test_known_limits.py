@@ -80,12 +80,12 @@ class Warnings(unittest.TestCase):
 
     def test_flushed_times_of_a_series_that_has_left_the_memory(self):
         self.start()
-        old = range(-600, -594)
+        old, recent = range(-70, -64), range(57, 60)  # A series can expire after two hours.
         self.scrape("gone", old, [""])  # A flush removes such a series at once, and that of a pair hours later.
         self.scrape("idle", old, "a")
-        self.scrape("new", range(6), name="other")
+        self.scrape("new", recent, name="other")
         self.flush()
-        for tenant, minutes in ("gone", old), ("idle", old), ("first", old), ("new", range(6)):
+        for tenant, minutes in ("gone", old), ("idle", old), ("first", old), ("new", recent):
             self.scrape(tenant, minutes, "b")
         self.assertEqual(set(self.warned_tenants("series that is not in memory")), {"gone"})
 

@@ -2,8 +2,13 @@
  * blocks already (docs/reference/known-limits.md). Nothing here changes a head. */
 #include "ingest_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/rfc3339.h"
+
+/* A series that is not in memory counts as new if its samples are at most so late. That is far less
+ * than the time until it expires, because evictions and deletions can remove it sooner. */
+#define NEW_SERIES_DELAY_MS 600000
 
 static void warn(struct tide_log_limits *limits, const struct tenant *tenant, const char *message,
                  int64_t ts_ms)
@@ -35,9 +40,10 @@ void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tena
                                 const struct tide_head_replica_samples *samples)
 {
     static struct tide_log_limits limits;
-    /* A series with recent samples would not have expired, so it is a new one. But a replay may
-     * have begun without any series. */
-    const int64_t before_ms = applier->is_replayed ? INT64_MAX : applier->bounds.backfill_ms;
+    /* A replay may have begun without any series. */
+    const int64_t before_ms = applier->is_replayed
+                                  ? INT64_MAX
+                                  : tide_max_i64(applier->push.now_ms, 0) - NEW_SERIES_DELAY_MS;
     int64_t oldest_ms = INT64_MAX;
 
     for (size_t i = 0; i < samples->count; i++) {

@@ -27,6 +27,8 @@
 #define INTERVAL_MS 1000
 #define OFFSET_MS 300
 #define VACUUM_S_MAX 10
+/* No idle series expires sooner after its last sample. */
+#define EXPIRY_US ((2 * 3600 - SCRAPES) * SIM_SECOND)
 
 /* A sample has the number of its replica as its value. */
 enum replica { PREFERRED = 1, OTHER };
@@ -149,12 +151,15 @@ static void note_warning(int network, struct tide_slice line)
 /* Returns whether the disks may have been rolled back or cloned in the middle of a round. Two
  * copies then choose among different samples, and both choices stay
  * (docs/reference/known-limits.md). The takeover from a clone also replays samples of earlier
- * rounds that a vacuum has dropped. That is a known limit, too, but only with its warning. */
+ * rounds that a vacuum has dropped. That is a known limit, too, but only with its warning. So
+ * is a round that jumps of the clock have made so long that its series have expired. */
 static bool may_be_doubled(const struct round *round)
 {
     return round->loss_count != model_loss_count() ||
            model_was_cloned(round->sent_us, round->acknowledged_us) ||
-           model_was_cloned(round->sent_us, warned_us);
+           model_was_cloned(round->sent_us, warned_us) ||
+           (round->acknowledged_us > round->sent_us + EXPIRY_US &&
+            warned_us > round->sent_us + EXPIRY_US);
 }
 
 /* Checks what holds even after a flush in the round: only what was sent, and about one sample for
