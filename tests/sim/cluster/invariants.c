@@ -15,6 +15,7 @@ struct known_block {
 };
 static struct tide_map known_blocks;
 static int writer_network = NETWORK_ORIGINAL;
+static int64_t fenced_us; /* By this time, the old writer has found out about the last takeover. */
 
 static bool has_prefix(const struct sim_object *object, const char *prefix)
 {
@@ -58,6 +59,13 @@ static void check_children(const struct sim_object *manifest, struct manifest_id
             sim_fail("%s is written before its child %u has a manifest", manifest->key, child);
 }
 
+/* A writer looks for a takeover only once a minute, and before it deletes. Its segments until then
+ * only add writes that it has acknowledged (docs/reference/known-limits.md). */
+static bool is_late_segment(const struct sim_object *object)
+{
+    return has_prefix(object, "store/wal/") && sim_now() < fenced_us;
+}
+
 static void check_write(const struct sim_object *object, const struct tide_buf *previous)
 {
     struct manifest_id id;
@@ -67,7 +75,8 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
     if (object->network == NETWORK_READER)
         sim_fail("the reader has written %s", object->key);
     if (writer_network != INVARIANTS_ANY_WRITER && object->network != writer_network &&
-        has_prefix(object, "store/") && !has_prefix(object, "store/identity-"))
+        has_prefix(object, "store/") && !has_prefix(object, "store/identity-") &&
+        !is_late_segment(object))
         sim_fail("%s is written by a copy that is not the writer", object->key);
     /* A request may be repeated, and the identity is renewed. A writer record counts by its name.
      */
@@ -130,6 +139,8 @@ void invariants_begin(void)
 
 void invariants_expect_writer(int network)
 {
+    if (writer_network == INVARIANTS_ANY_WRITER)
+        fenced_us = sim_now() + SIM_MINUTE;
     writer_network = network;
 }
 
