@@ -194,7 +194,8 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
 }
 
 /* Writes the KV entry of a run. After an outage of the store, a conflict need not come from another
- * ruler. An older state is then replaced, because continuing from it would repeat notifications. */
+ * ruler. An older state is then replaced, because continuing from it would repeat notifications.
+ * But a run that has found no entry has skipped the earlier times, and would reset their alerts. */
 static enum tide_err put_state(const struct tide_ruler *ruler, struct tide__run *run,
                                struct tide_slice bytes, struct tide_diag *diag)
 {
@@ -208,7 +209,8 @@ static enum tide_err put_state(const struct tide_ruler *ruler, struct tide__run 
     err = kv->put(kv->context, tide_slice_str(key), bytes, state->version, &state->version, diag);
     if (err == TIDE_ERR_CONFLICT &&
         tide__group_progress_read(ruler, key, &stored, NULL) == TIDE_OK &&
-        (run->has_missed_save || ((state->version | stored.version) & TIDE_KV_STANDBY) != 0) &&
+        ((run->has_missed_save && state->version != 0) ||
+         ((state->version | stored.version) & TIDE_KV_STANDBY) != 0) &&
         stored.last_ns < state->eval_time_ns)
         err =
             kv->put(kv->context, tide_slice_str(key), bytes, stored.version, &state->version, diag);

@@ -543,6 +543,40 @@ static int64_t begin_group(struct world *w, struct tide_ruler *ruler)
     return time_ms;
 }
 
+/* Stores a later state twice, as a ruler that has read this version. The first attempt fails. */
+static enum tide_err save_after_outage(struct world *w, struct tide_ruler *ruler, uint64_t version)
+{
+    struct tide_diag diag = {{0}};
+
+    (void)evaluate_next(w, ruler, TIDE_OK);
+    ruler->runs[0]->state.version = version;
+    pthread_mutex_lock(&w->lock);
+    w->failures = 1;
+    pthread_mutex_unlock(&w->lock);
+    assert_int_equal(tide__run_save(ruler, ruler->runs[0], &diag), TIDE_ERR_UNAVAILABLE);
+    return tide__run_save(ruler, ruler->runs[0], &diag);
+}
+
+static void save_after_outages(struct world *w, struct tide_ruler *ruler)
+{
+    uint64_t first;
+
+    (void)begin_group(w, ruler);
+    first = ruler->runs[0]->state.version;
+    assert_int_equal(save_after_outage(w, ruler, first), TIDE_OK);
+    assert_int_equal(save_after_outage(w, ruler, first), TIDE_OK); /* It is outdated by now. */
+    assert_int_equal(save_after_outage(w, ruler, 0), TIDE_ERR_CONFLICT);
+}
+
+static void test_ruler__a_run_that_has_found_no_state_replaces_none(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&w, "", save_after_outages);
+}
+
 static void rename_and_remove(struct world *w, struct tide_ruler *ruler)
 {
     const int64_t result_ms = begin_group(w, ruler);
@@ -962,6 +996,7 @@ int main(void)
         cmocka_unit_test(test_ruler__the_crash_file_names_a_group_while_it_has_stalled),
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
+        cmocka_unit_test(test_ruler__a_run_that_has_found_no_state_replaces_none),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),
         cmocka_unit_test(test_api__checks_parameters),
         cmocka_unit_test(test_api__large_responses_count_against_the_tenant),
