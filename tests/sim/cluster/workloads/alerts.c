@@ -23,7 +23,7 @@ static struct stage {
     bool is_after_faults, has_fired, has_ended;
 } stages[STAGES_MAX];
 static int stage_count;
-static bool is_advancing, is_finishing;
+static bool is_advancing, is_finishing, skips_hours;
 /* The start of the alert that always fires, or 0 if that is not known. */
 static int64_t settled_start_ms, settled_us;
 
@@ -149,6 +149,7 @@ static void configure(const struct workload_plan *plan)
 
 static void start(const struct workload_plan *plan)
 {
+    skips_hours = plan->skips_hours;
     alertmanager_start(receive);
     stores_add_tenant(TENANT);
     advance();
@@ -183,8 +184,10 @@ static void verify(void)
 
 static void await_flag(const bool *flag, const char *what)
 {
-    /* After a disaster, the group may first catch up on an hour, at an interval of a second. */
-    const int64_t wait_us = model_loss_count() > 0 ? 4 * RECOVERY_US_MAX : RECOVERY_US_MAX;
+    /* After a disaster or a jump of the clock, the group may first catch up on an hour, at an
+     * interval of a second. */
+    const int64_t wait_us =
+        model_loss_count() > 0 || skips_hours ? 4 * RECOVERY_US_MAX : RECOVERY_US_MAX;
 
     for (const int64_t deadline_us = sim_now() + wait_us; !*flag; sim_sleep(200 * SIM_MS))
         if (sim_now() > deadline_us)
