@@ -119,7 +119,10 @@ enum tide_err tide__run_read(struct tide_ruler *ruler, struct tide__run *run, bo
     if (err == TIDE_OK)
         err = group->is_managed ? tide__moved_alerts_adopt(ruler, run, adopted, diag)
                                 : tide__orphans_adopt(ruler, &run->state, adopted, diag);
-    return err == TIDE_ERR_CORRUPT ? reset_state(run) : err;
+    if (err == TIDE_ERR_CORRUPT)
+        err = reset_state(run);
+    run->is_new = run->state.eval_time_ns == 0 || run->state.is_retired;
+    return err;
 }
 
 /* Reads the state of a group, and prepares it for evaluations. */
@@ -134,7 +137,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     err = tide__run_read(ruler, run, &adopted, diag);
     if (err != TIDE_OK)
         return err;
-    if (run->state.eval_time_ns == 0 || run->state.is_retired) {
+    if (run->is_new) {
         /* A new group begins with the next evaluation time, and so does one that was removed for a
          * while. */
         run->state.series_restored = run->state.eval_time_ns == 0;
@@ -195,7 +198,7 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
 
 /* Writes the KV entry of a run. After an outage of the store, a conflict need not come from another
  * ruler. An older state is then replaced, because continuing from it would repeat notifications.
- * But a run that has found no entry has skipped the earlier times, and would reset their alerts. */
+ * But a new run has skipped the earlier times, and would reset their alerts. */
 static enum tide_err put_state(const struct tide_ruler *ruler, struct tide__run *run,
                                struct tide_slice bytes, struct tide_diag *diag)
 {
@@ -209,12 +212,13 @@ static enum tide_err put_state(const struct tide_ruler *ruler, struct tide__run 
     err = kv->put(kv->context, tide_slice_str(key), bytes, state->version, &state->version, diag);
     if (err == TIDE_ERR_CONFLICT &&
         tide__group_progress_read(ruler, key, &stored, NULL) == TIDE_OK &&
-        ((run->has_missed_save && state->version != 0) ||
+        ((run->has_missed_save && !run->is_new) ||
          ((state->version | stored.version) & TIDE_KV_STANDBY) != 0) &&
         stored.last_ns < state->eval_time_ns)
         err =
             kv->put(kv->context, tide_slice_str(key), bytes, stored.version, &state->version, diag);
     run->has_missed_save = err != TIDE_OK && err != TIDE_ERR_CONFLICT;
+    run->is_new = run->is_new && err != TIDE_OK;
     return err;
 }
 

@@ -102,6 +102,7 @@ struct tide__run {
     uint64_t stalls;      /* Consecutive evaluation times after which it stood still, */
     int64_t stalled_ns;   /* and the last of them. */
     bool has_missed_save; /* The last attempt to store its state has had no response. */
+    bool is_new;          /* It has found no state or a retired one, and stored none since. */
     bool is_unsaved;      /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
     bool hands_over;       /* It has another owner, but its alerts are still sent from here. */

@@ -543,29 +543,52 @@ static int64_t begin_group(struct world *w, struct tide_ruler *ruler)
     return time_ms;
 }
 
-/* Stores a later state twice, as a ruler that has read this version. The first attempt fails. */
-static enum tide_err save_after_outage(struct world *w, struct tide_ruler *ruler, uint64_t version)
+/* Lets another ruler store the state. Then stores a later one twice. The first attempt fails. */
+static enum tide_err save_after_outage(struct world *w, struct tide_ruler *ruler)
 {
+    struct tide__run *only = ruler->runs[0];
+    struct tide__run other = {.state = only->state};
     struct tide_diag diag = {{0}};
 
-    (void)evaluate_next(w, ruler, TIDE_OK);
-    ruler->runs[0]->state.version = version;
+    assert_int_equal(tide__run_save(ruler, &other, &diag), TIDE_OK);
+    only->state.eval_time_ns += 1000000000;
     pthread_mutex_lock(&w->lock);
     w->failures = 1;
     pthread_mutex_unlock(&w->lock);
-    assert_int_equal(tide__run_save(ruler, ruler->runs[0], &diag), TIDE_ERR_UNAVAILABLE);
-    return tide__run_save(ruler, ruler->runs[0], &diag);
+    assert_int_equal(tide__run_save(ruler, only, &diag), TIDE_ERR_UNAVAILABLE);
+    return tide__run_save(ruler, only, &diag);
+}
+
+/* Lets the only run begin with a stored state. Without a time, that reads like a missing one. */
+static void begin_with(struct tide_ruler *ruler, int64_t eval_time_ns, bool is_retired)
+{
+    struct tide__run *only = ruler->runs[0];
+    struct tide_diag diag = {{0}};
+    bool adopted;
+
+    assert_int_equal(tide__run_read(ruler, only, &adopted, &diag), TIDE_OK);
+    only->state.eval_time_ns = eval_time_ns;
+    only->state.is_retired = is_retired;
+    assert_int_equal(tide__run_save(ruler, only, &diag), TIDE_OK);
+    assert_int_equal(tide__run_read(ruler, only, &adopted, &diag), TIDE_OK);
+    only->state.is_retired = false;
 }
 
 static void save_after_outages(struct world *w, struct tide_ruler *ruler)
 {
-    uint64_t first;
+    const int64_t time_ns = begin_group(w, ruler) * 1000000;
+    struct tide_diag diag = {{0}};
 
-    (void)begin_group(w, ruler);
-    first = ruler->runs[0]->state.version;
-    assert_int_equal(save_after_outage(w, ruler, first), TIDE_OK);
-    assert_int_equal(save_after_outage(w, ruler, first), TIDE_OK); /* It is outdated by now. */
-    assert_int_equal(save_after_outage(w, ruler, 0), TIDE_ERR_CONFLICT);
+    begin_with(ruler, time_ns, false);
+    assert_int_equal(save_after_outage(w, ruler), TIDE_OK);
+    begin_with(ruler, 0, false);
+    assert_int_equal(save_after_outage(w, ruler), TIDE_ERR_CONFLICT);
+    begin_with(ruler, time_ns, true);
+    assert_int_equal(save_after_outage(w, ruler), TIDE_ERR_CONFLICT);
+
+    begin_with(ruler, time_ns, true);
+    assert_int_equal(tide__run_save(ruler, ruler->runs[0], &diag), TIDE_OK);
+    assert_int_equal(save_after_outage(w, ruler), TIDE_OK); /* It is no longer new. */
 }
 
 static void test_ruler__a_run_that_has_found_no_state_replaces_none(void **state)
