@@ -23,6 +23,8 @@
  * limit. With their decoded copies they take a few times that, which must leave most of the room
  * between a flood of series and the write limit. */
 #define TURNS_WRITE_LIMIT_PART 64u
+/* Without memory pressure they have this part. The pressure is measured too late for a burst. */
+#define BURST_WRITE_LIMIT_PART 8u
 /* A write is large from one part in this many of the write limit on. Dozens of smaller ones fit, so
  * the scrapes of a tenant do not wait behind its imports. */
 #define LARGE_WRITE_LIMIT_PART 2048u
@@ -120,7 +122,8 @@ static bool is_turn(const struct tide_http_exchange *x, const struct tide__http_
     const uint64_t bytes = atomic_load_explicit(&turns->bytes, memory_order_relaxed);
 
     if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0 ||
-        tide_memory_budget_decision().pressure < TIDE_PRESSURE_MODERATE ||
+        (tide_memory_budget_decision().pressure < TIDE_PRESSURE_MODERATE &&
+         bytes < write_limit / BURST_WRITE_LIMIT_PART) ||
         now_ms - x->started_ms >=
             (int64_t)x->server->options.request_timeout_s * 1000 / TURN_WAIT_PART)
         return true;

@@ -360,6 +360,29 @@ static void fill_memory(uint64_t percent)
     tide_memory_budget_tick(0);
 }
 
+/* Without memory pressure, nobody waits until an eighth of the write limit is announced. */
+static void expect_bounded_burst(void)
+{
+    enum { BURST = WRITE_LIMIT_BYTES / 8 / LARGE_WRITE_BYTES + 1 };
+    int burst[BURST], next, other;
+    char byte;
+
+    for (int i = 0; i < BURST; i++) {
+        burst[i] = announce_write("a");
+        expect_turn(burst[i]);
+    }
+    next = announce_write("a");
+    other = announce_write("b");
+    expect_turn(other);
+    end_write(other);
+    assert_int_equal(recv(next, &byte, 1, MSG_DONTWAIT), -1);
+    end_write(burst[0]);
+    expect_turn(next);
+    end_write(next);
+    for (int i = 1; i < BURST; i++)
+        end_write(burst[i]);
+}
+
 static void test_server__large_writes_of_a_tenant_take_turns(void **state)
 {
     struct tide_http_options options = server_options();
@@ -374,14 +397,8 @@ static void test_server__large_writes_of_a_tenant_take_turns(void **state)
                                              .measure = measure_resident,
                                              .purge = purge_nothing});
     server_begin(&options);
-    /* While memory is plentiful, nobody waits. */
     fill_memory(10);
-    first = announce_write("a");
-    second = announce_write("a");
-    expect_turn(first);
-    expect_turn(second);
-    end_write(first);
-    end_write(second);
+    expect_bounded_burst();
 
     fill_memory(60);
     first = announce_write("a");
