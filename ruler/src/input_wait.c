@@ -94,8 +94,9 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
                                       bool wants_fresh)
 {
     const struct tide_source *source = ruler->environment.source;
-    const struct tide_source_request request = {.kind = TIDE_REQUEST_DELAYS,
-                                                .select = {.tenant = tenant}};
+    /* Followers see no refused push, and would take a sender that is held up for silent. */
+    const struct tide_source_request request = {
+        .kind = TIDE_REQUEST_DELAYS, .select = {.tenant = tenant}, .prefers_leaders = true};
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_query_limits limits = {.deadline_mono_ms = now_ms + DELAYS_TIMEOUT_MS};
     struct tenant_delays *entry, known = {0};

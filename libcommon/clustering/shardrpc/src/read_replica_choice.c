@@ -42,7 +42,7 @@ static uint64_t rank_of(const struct tide__read_round *round, const struct tide_
     const bool is_suspect = tide_cluster_view_is_suspect(view, node);
     uint64_t rank = is_suspect ? 0 : 2;
 
-    if ((is_suspect || wanted->why != TIDE_OK) &&
+    if ((is_suspect || wanted->why != TIDE_OK || round->fan->prefers_leaders) &&
         tide_cluster_view_leader(view, wanted->shard, NULL) == node)
         rank += 1;
     rank <<= 32;

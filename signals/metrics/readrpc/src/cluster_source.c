@@ -104,6 +104,7 @@ static enum tide_err run(struct read *read, struct tide_query_limits *limits,
         .catalog = request->select.catalog,
         .affinity = request->affinity,
         .age_ms = request->age_ms,
+        .prefers_leaders = request->prefers_leaders,
         .context = read,
         .diag = diag};
     if (err == TIDE_OK)

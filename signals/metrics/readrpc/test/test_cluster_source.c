@@ -882,6 +882,30 @@ static void test_cluster_source__one_replica_responds_for_all_shards(void **stat
     are_probes_instant = false;
 }
 
+static void test_cluster_source__a_request_may_prefer_the_leaders(void **state)
+{
+    const struct tide_source_request request = {
+        .kind = TIDE_REQUEST_LABELS, .select = select_all(), .prefers_leaders = true};
+    const struct tide_response_sink sink = {NULL, ignore_response};
+    struct tide_query_limits limits = {0};
+    struct cluster c;
+
+    (void)state;
+    are_probes_instant = true;
+    cluster_start(&c, false);
+    replicate(&c, 1);
+    replicate(&c, 2);
+    fake_view_lead_all(c.view, 2);
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(c.source->request(c.source->context, &request, &limits, sink, NULL),
+                         TIDE_OK);
+    assert_int_equal(atomic_load(&c.nodes[1].fake.asks), 4);
+    node_stop(&c.nodes[1]);
+    assert_int_equal(c.source->request(c.source->context, &request, &limits, sink, NULL), TIDE_OK);
+    cluster_stop(&c);
+    are_probes_instant = false;
+}
+
 static void *unblock_soon(void *context)
 {
     struct cluster *c = context;
@@ -1037,6 +1061,7 @@ int main(void)
         cmocka_unit_test(test_cluster_source__shards_led_here_are_read_directly),
         cmocka_unit_test(test_cluster_source__several_readers_share_a_selection),
         cmocka_unit_test(test_cluster_source__a_selection_takes_another_order_within_its_shards),
+        cmocka_unit_test(test_cluster_source__a_request_may_prefer_the_leaders),
         cmocka_unit_test(test_cluster_source__matchers_and_shards_travel),
         cmocka_unit_test(test_cluster_source__a_missing_shard_is_read_from_another_replica),
         cmocka_unit_test(test_cluster_source__a_node_that_is_gone_is_left),

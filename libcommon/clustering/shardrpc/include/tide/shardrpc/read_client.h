@@ -77,9 +77,10 @@ struct tide_read_fanout {
     /* How long ago the earliest time is that the nodes read. If data of that age may be in a
      * bucket, each shard is read on the replica that caches its blocks, whatever `affinity` is. */
     int64_t age_ms;
-    bool leaders_only; /* No other replica may serve the read. */
-    bool no_hedging;   /* The shards of a slow node are not requested from other replicas, too. */
-    void *context;     /* For the handler. */
+    bool prefers_leaders; /* Other replicas serve the read only if the leader is slow or fails. */
+    bool leaders_only;    /* No other replica may serve the read. */
+    bool no_hedging; /* The shards of a slow node are not requested from other replicas, too. */
+    void *context;   /* For the handler. */
     struct tide_diag *diag;
 
     /* The nodes that have responded. Zero at first. The structure may be moved after the run. */

@@ -251,6 +251,7 @@ struct tide_source_request {
     uint64_t affinity;
     /* For a pushdown: how long ago the earliest time is that it reads. */
     int64_t age_ms;
+    bool prefers_leaders; /* In a cluster, followers respond only if their leader fails. */
 };
 
 /* Statistics of one tenant. */
