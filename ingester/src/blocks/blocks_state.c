@@ -32,6 +32,7 @@ void tide__blocks_free(struct tide_ingester *ingester)
     tide_map_clear(&blocks->sizes.tenant_sizes, tide_mem_free);
     pthread_mutex_destroy(&blocks->sizes.lock);
     tide_buf_deinit(&blocks->eviction.keys);
+    tide_buf_deinit(&blocks->eviction.saved_keys);
     pthread_mutex_destroy(&blocks->eviction.lock);
     pthread_mutex_destroy(&blocks->progress_lock);
     tide_mem_free(blocks);

@@ -20,15 +20,16 @@ struct eviction {
     _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
     _Atomic bool is_partial;              /* The same. */
     _Atomic int64_t active_ms; /* When a replica last lost active series; 0: none are awaited. */
+    _Atomic int64_t keys_taken_ms; /* 0: there are no keys. Only the flusher writes it. */
 
-    /* Only the flusher uses these four. */
+    /* Only the flusher uses these three. */
     int64_t ask_ms;        /* While it is full, it next asks other leaders at this time. */
     int64_t full_since_ms; /* The series alone have filled the memory since then; 0: they do not. */
     int64_t began_ms;      /* When the running eviction has begun; 0: none is running. */
-    int64_t keys_taken_ms; /* 0: there are no keys. */
 
-    pthread_mutex_t lock; /* Guards the keys. No lock is taken while it is held. */
-    struct tide_buf keys; /* These are sorted uint32_t. */
+    pthread_mutex_t lock;       /* Guards the keys. No lock is taken while it is held. */
+    struct tide_buf keys;       /* These are sorted uint32_t. */
+    struct tide_buf saved_keys; /* Unsorted keys of series that are gone, for the next `keys`. */
 };
 
 /* Times are monotonic. A zeroed struct has seen no push. */

@@ -69,6 +69,32 @@ static void append_shard_keys(struct tide_shard *shard, struct tide_buf *keys)
     tide__state_unref(state);
 }
 
+/* A follower learns of an eviction only when it applies it, and the series are gone before its
+ * flusher looks. So this saves their keys for take_keys(), in case it becomes the leader. */
+static void save_shard_keys(struct tide_shard *shard)
+{
+    struct eviction *eviction = &shard->ingester->blocks->eviction;
+    struct tide_buf keys = {0};
+
+    if (atomic_load_explicit(&eviction->keys_taken_ms, memory_order_relaxed) != 0)
+        return;
+    append_shard_keys(shard, &keys);
+    pthread_mutex_lock(&eviction->lock);
+    tide_buf_add(&eviction->saved_keys, keys.ptr, keys.len);
+    eviction->saved_keys.failed |= keys.failed;
+    pthread_mutex_unlock(&eviction->lock);
+    tide_buf_deinit(&keys);
+}
+
+static void append_saved_keys(struct eviction *eviction, struct tide_buf *keys)
+{
+    pthread_mutex_lock(&eviction->lock);
+    tide_buf_add(keys, eviction->saved_keys.ptr, eviction->saved_keys.len);
+    keys->failed |= eviction->saved_keys.failed;
+    tide_buf_deinit(&eviction->saved_keys);
+    pthread_mutex_unlock(&eviction->lock);
+}
+
 /* Takes over a buffer with keys. */
 static void replace_keys(struct eviction *eviction, struct tide_buf keys)
 {
@@ -95,6 +121,7 @@ static void take_keys(struct tide_ingester *ingester)
         append_shard_keys(shard, &keys);
         tide__shard_release(shard);
     }
+    append_saved_keys(&ingester->blocks->eviction, &keys);
     if (keys.failed)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "no memory is left to remember all evicted series; the others will count as new",
@@ -140,6 +167,7 @@ void tide__eviction_applied(struct tide_shard *shard)
     part->evicted_log_ms = now_ms;
     atomic_store_explicit(&part->evicted_ms, tide_clock_mono_ms(), memory_order_relaxed);
     if (before_ms != 0 && tide_wrapping_sub(now_ms, before_ms) < BACK_TO_BACK_MS) {
+        save_shard_keys(shard);
         tide__eviction_note_active(ingester);
         /* The first of the two flushes has already lowered the pressure. */
         if (part->evicted_under_pressure && !tide__shard_proposes(shard))
