@@ -302,6 +302,16 @@ simulate() {
     build/release/bin/sim_cluster --first "$first" --jobs "$cores" --probes "$results/probes" "$@"
 }
 
+# By chance, one long run in ten would miss a rare probe. The added seeds are far from those of the next runs.
+reach_probes() {
+    for round in 1 2 3 4 5 6 7 8; do
+        if build/release/bin/sim_cluster --report-probes "$results/probes" >/dev/null; then break; fi
+        simulate --first "$((first + round * 100000000))" --seeds 500
+    done
+    say "The code probes, with the number of seeds that have reached each"
+    build/release/bin/sim_cluster --report-probes "$results/probes"
+}
+
 step_sim() {
     say "Simulated clusters"
     build release sim_cluster sim_raft
@@ -321,12 +331,12 @@ step_sim() {
     simulate --scenario flood --fix "the sender stalls=0" --fix "the sender has many queues=0"
     simulate --seeds 4 --scenario rollout
     simulate --scenario late-sender
+    simulate --seeds 2 --scenario memory-pressure
     if is_long; then
         simulate --scenario ninety-days
         simulate --seeds 200 --scenario busy-heads
         simulate --seeds 200 --scenario corruption
-        say "The code probes, with the number of seeds that have reached each"
-        build/release/bin/sim_cluster --report-probes "$results/probes"
+        reach_probes
         say "Simulated Raft groups"
         build/release/bin/sim_raft --first "$first" --seeds "$seeds"
         build/release/bin/sim_raft --first "$first" --seeds 500 --stalls 1

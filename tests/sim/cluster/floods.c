@@ -154,17 +154,23 @@ static int64_t next_scrape(int64_t last_us)
 
 /* ---- The cluster ---- */
 
+static int ingesters;
+
+static void set_used_memory(int percent)
+{
+    for (struct sim_machine *machine = sim_machines; machine < sim_machines + ingesters; machine++)
+        machine->ballast_bytes =
+            MEMORY_LIMIT_BYTES * percent / 100 - sim_usage(machine, SIM_HEAP_BYTES);
+}
+
 static void create(void)
 {
-    const int ingesters = sim_one_in(2) ? 1 : 3;
-
+    ingesters = sim_one_in(2) ? 1 : 3;
     cluster_configure("storage.memory_limit=%" PRId64, MEMORY_LIMIT_BYTES);
     cluster_configure("shards=%" PRId64, sim_between(1, 4));
     cluster_add_gateway_role("ruler");
     cluster_create(ingesters, false);
-    for (struct sim_machine *machine = sim_machines; machine < sim_machines + ingesters; machine++)
-        machine->ballast_bytes =
-            MEMORY_LIMIT_BYTES * USED_PERCENT / 100 - sim_usage(machine, SIM_HEAP_BYTES);
+    set_used_memory(USED_PERCENT);
 }
 
 static void expect_samples(const char *instance, int64_t expected)
@@ -235,6 +241,8 @@ static void flood_with_stall(void)
         scraped_us = next_scrape(scraped_us);
         if (scrape >= FIRST_FLOODED)
             send_scrape(flood, scraped_us);
+        if (scrape == FIRST_FLOODED && ingesters > 1 && swarm_is_on("the leader changes", 50))
+            (void)cluster_command("transfer-leader 0 %" PRId64, sim_between(1, ingesters));
         send_small("shop", "small-job", scraped_us);
         send_scrape(other, scraped_us);
     }
@@ -286,6 +294,7 @@ static void flood_until_it_ends(void)
     scraped_us = sim_wall();
     for (int scrape = 0; scrape < CALM_SCRAPES + FLOOD_SCRAPES; scrape++) {
         scraped_us = next_scrape(scraped_us);
+        repeated_requests = 0;
         send_small("api", "same-job", scraped_us);
         if (scrape >= CALM_SCRAPES)
             send_scrape(flood, scraped_us);
@@ -294,8 +303,11 @@ static void flood_until_it_ends(void)
         if (scrape >= CALM_SCRAPES + FLOOD_SCRAPES - NEW_POD_SCRAPES)
             send_small("shop", "new-pod", scraped_us);
     }
-    if (strstr(last_refusal, "job=\"api\"") == NULL || sim_wall() - scraped_us > INTERVAL_US)
-        sim_fail("the sender has not caught up, or was not told why: %s", last_refusal);
+    /* On slow disks, its one queue takes most of an interval for a scrape, and catches up slowly.
+     */
+    if (strstr(last_refusal, "job=\"api\"") == NULL ||
+        (sim_wall() - scraped_us > INTERVAL_US && repeated_requests > 0))
+        sim_fail("the sender is still held up, or was not told why: %s", last_refusal);
     expect_samples("new-pod", NEW_POD_SCRAPES * SMALL_TARGET_SERIES);
 
     refused_in_flood = refused_requests;
@@ -371,4 +383,61 @@ void floods_late_sender(void)
     }
     if (query_number("count(count_over_time(ALERTS[1h]))") != 1)
         sim_fail("the target of a late sender has died without an alert");
+}
+
+/* Sends a sample for each of `count` milliseconds of one series. The values do not compress. */
+static void send_backlog(int64_t first_ms, int count)
+{
+    struct post post = {"/api/v1/import/prometheus", TEXT_HEADERS, {0}};
+
+    for (int i = 0; i < count; i++)
+        tide_buf_printf(&post.body, "m{instance=\"backlog\"} 0.%" PRId64 " %" PRId64 "\n",
+                        sim_between(0, INT32_MAX), first_ms + i);
+    send_in_order(&post, sim_wall());
+}
+
+/* At critical pressure, even the samples of known series must wait if they come too fast. */
+static void catch_up_at_critical_pressure(void)
+{
+    enum { CRITICAL_PERCENT = 98, REQUESTS = 200, SAMPLES = 1000 };
+    const int64_t began_us = sim_wall();
+    const int64_t first_ms = began_us / SIM_MS - REQUESTS * SAMPLES;
+
+    for (int i = 0; i < REQUESTS; i++) {
+        send_backlog(first_ms + i * SAMPLES, SAMPLES);
+        set_used_memory(CRITICAL_PERCENT);
+        sim_sleep(10 * SIM_MS); /* The memory must be measured meanwhile. */
+    }
+    /* The sender need not see a refusal, because its distributor repeats the push. */
+    if (sim_wall() - began_us < 5 * SIM_SECOND)
+        sim_fail("a backlog has not had to wait at critical pressure");
+    set_used_memory(USED_PERCENT);
+    sim_sleep(SIM_SECOND);
+    expect_samples("backlog", REQUESTS * SAMPLES);
+}
+
+void floods_memory_pressure(void)
+{
+    enum { HIGH_PERCENT = 85, SCRAPES = 30 };
+    int64_t scraped_us, series;
+
+    create();
+    scraped_us = sim_wall();
+    send_small("shop", "ended", scraped_us);
+    send_small("shop", "active", scraped_us);
+    catch_up_at_critical_pressure();
+
+    repeated_requests = 0;
+    for (int scrape = 1; scrape < SCRAPES; scrape++) {
+        set_used_memory(HIGH_PERCENT);
+        scraped_us = next_scrape(scraped_us);
+        send_small("shop", "active", scraped_us);
+    }
+    if (repeated_requests > 0)
+        sim_fail("active series have had to wait at high pressure");
+    series = json_whole_number(json_at(cluster_get(TENANT, "/api/v1/status/limits"), "0.used"));
+    if (series != SMALL_TARGET_SERIES)
+        sim_fail("the heads have %" PRId64 " series instead of the active ones", series);
+    expect_samples("ended", SMALL_TARGET_SERIES);
+    expect_samples("active", SCRAPES * SMALL_TARGET_SERIES);
 }

@@ -65,7 +65,8 @@ static void run(long seed, const struct scenario *scenario)
         replicas_begin_checks();
     }
     if (swarm_is_on("computation takes time", 80))
-        sim_set_processor_slowness(swarm_magnitude("slowness of processors", 1, 64, 100, 1));
+        sim_set_processor_slowness(swarm_magnitude("slowness of processors", 1,
+                                                   scenario->needs_throughput ? 16 : 64, 100, 1));
     sim_log("passed, hash %016" PRIx64, sim_run((uint64_t)seed, scenario->run));
     fflush(stdout);
 }

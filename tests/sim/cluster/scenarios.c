@@ -373,9 +373,10 @@ const struct scenario scenarios[] = {
     {"repair-without-memory", repair_without_memory, .has_real_sizes = true},
     {"hostile-query", hostile_query, .has_real_sizes = true},
     {"lowered-memory", lowered_memory, .has_real_sizes = true},
-    {"flood", floods_flood, .has_real_sizes = true},
+    {"flood", floods_flood, .has_real_sizes = true, .needs_throughput = true},
     {"rollout", floods_rollout, .has_real_sizes = true},
     {"late-sender", floods_late_sender, .has_real_sizes = true},
+    {"memory-pressure", floods_memory_pressure, .has_real_sizes = true},
     {"ninety-days", ninety_days, .has_real_sizes = true},
     {0},
 };

@@ -10,6 +10,8 @@ struct scenario {
     /* Its subject is the memory, growth or timing of a release, so its knobs keep their defaults.
      */
     bool has_real_sizes;
+    /* Its checks hold only if the processors keep up with its load, so they are less slow. */
+    bool needs_throughput;
 };
 
 /* Ends with a row of zeros. */
