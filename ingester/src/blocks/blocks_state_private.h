@@ -20,7 +20,7 @@ struct eviction {
     _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
     _Atomic bool is_partial;              /* The same. */
     _Atomic int64_t active_ms; /* When a replica last lost active series; 0: none are awaited. */
-    _Atomic int64_t keys_taken_ms; /* 0: there are no keys. Only the flusher writes it. */
+    _Atomic int64_t keys_taken_ms; /* 0: there are no keys, or new ones are due. */
 
     /* Only the flusher uses these three. */
     int64_t ask_ms;        /* While it is full, it next asks other leaders at this time. */
@@ -30,6 +30,7 @@ struct eviction {
     pthread_mutex_t lock;       /* Guards the keys. No lock is taken while it is held. */
     struct tide_buf keys;       /* These are sorted uint32_t. */
     struct tide_buf saved_keys; /* Unsorted keys of series that are gone, for the next `keys`. */
+    uint64_t saved_generation;  /* Counts the times that they were emptied. */
 };
 
 /* Times are monotonic. A zeroed struct has seen no push. */
@@ -83,9 +84,10 @@ struct blocks_part {
 
     /* When an evicting flush was last applied, monotonic; 0: never. Relaxed: a hint. */
     _Atomic int64_t evicted_ms;
-    /* Only the applier uses these two. */
-    int64_t evicted_log_ms;      /* The log had this time then. */
-    bool evicted_under_pressure; /* The pressure was high then. */
+    /* Only the applier uses these three. */
+    int64_t evicted_log_ms;         /* The log had this time then. */
+    bool evicted_under_pressure;    /* The pressure was high then. */
+    uint64_t next_saved_generation; /* The first one that lacks its keys: see struct eviction. */
 
     struct log_growth growth; /* Guarded by the ingester's lock. */
 

@@ -80,19 +80,39 @@ static void save_shard_keys(struct tide_shard *shard)
         return;
     append_shard_keys(shard, &keys);
     pthread_mutex_lock(&eviction->lock);
-    tide_buf_add(&eviction->saved_keys, keys.ptr, keys.len);
-    eviction->saved_keys.failed |= keys.failed;
+    /* Once is enough, and bounds the buffer if the flusher is held up. */
+    if (shard->blocks_part->next_saved_generation <= eviction->saved_generation) {
+        shard->blocks_part->next_saved_generation = eviction->saved_generation + 1;
+        tide_buf_add(&eviction->saved_keys, keys.ptr, keys.len);
+        eviction->saved_keys.failed |= keys.failed;
+    }
     pthread_mutex_unlock(&eviction->lock);
     tide_buf_deinit(&keys);
 }
 
-static void append_saved_keys(struct eviction *eviction, struct tide_buf *keys)
+/* Moves the saved keys to the end of a buffer, or drops them if that is NULL. */
+static void move_saved_keys(struct eviction *eviction, struct tide_buf *keys)
 {
     pthread_mutex_lock(&eviction->lock);
-    tide_buf_add(keys, eviction->saved_keys.ptr, eviction->saved_keys.len);
-    keys->failed |= eviction->saved_keys.failed;
+    if (keys != NULL) {
+        tide_buf_add(keys, eviction->saved_keys.ptr, eviction->saved_keys.len);
+        keys->failed |= eviction->saved_keys.failed;
+    }
     tide_buf_deinit(&eviction->saved_keys);
+    eviction->saved_generation++;
     pthread_mutex_unlock(&eviction->lock);
+}
+
+/* The keys of an earlier shortage lack the series that have been admitted since. This asks for new
+ * ones, unless the series of the eviction at evicted_ms may still be coming back. */
+static void expire_keys(struct tide_ingester *ingester, int64_t evicted_ms)
+{
+    struct eviction *eviction = &ingester->blocks->eviction;
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t sent_ms = now_ms - tide__senders_behind_ms(ingester, now_ms);
+
+    if (sent_ms - tide_max_i64(evicted_ms, eviction->keys_taken_ms) >= RETURN_MS)
+        eviction->keys_taken_ms = 0;
 }
 
 /* Takes over a buffer with keys. */
@@ -121,7 +141,7 @@ static void take_keys(struct tide_ingester *ingester)
         append_shard_keys(shard, &keys);
         tide__shard_release(shard);
     }
-    append_saved_keys(&ingester->blocks->eviction, &keys);
+    move_saved_keys(&ingester->blocks->eviction, &keys);
     if (keys.failed)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "no memory is left to remember all evicted series; the others will count as new",
@@ -167,6 +187,7 @@ void tide__eviction_applied(struct tide_shard *shard)
     part->evicted_log_ms = now_ms;
     atomic_store_explicit(&part->evicted_ms, tide_clock_mono_ms(), memory_order_relaxed);
     if (before_ms != 0 && tide_wrapping_sub(now_ms, before_ms) < BACK_TO_BACK_MS) {
+        expire_keys(ingester, ingester->blocks->eviction.active_ms);
         save_shard_keys(shard);
         tide__eviction_note_active(ingester);
         /* The first of the two flushes has already lowered the pressure. */
@@ -324,17 +345,14 @@ int64_t tide__eviction_update(struct tide_ingester *ingester)
     if (eviction->began_ms == 0)
         ask_leaders_if_due(ingester, now_ms);
     if (eviction->began_ms == 0 && is_due(ingester, now_ms)) {
-        const int64_t ended_ms = tide__eviction_times(ingester).ended_ms;
-        const int64_t sent_ms = now_ms - tide__senders_behind_ms(ingester, now_ms);
-
         eviction->began_ms = now_ms;
-        /* The keys of an earlier shortage lack the series that have been admitted since. */
-        if (sent_ms - tide_max_i64(ended_ms, eviction->keys_taken_ms) >= RETURN_MS)
-            eviction->keys_taken_ms = 0;
+        expire_keys(ingester, tide__eviction_times(ingester).ended_ms);
     }
     if (eviction->began_ms == 0 && !awaits_series) {
         replace_keys(eviction, (struct tide_buf){0});
-        eviction->keys_taken_ms = 0;
+        /* If it is 0 already, saved keys belong to an eviction that is being applied right now. */
+        if (atomic_exchange(&eviction->keys_taken_ms, 0) != 0)
+            move_saved_keys(eviction, NULL);
     } else if (eviction->keys_taken_ms == 0 ||
                (!awaits_series && now_ms - eviction->keys_taken_ms >= TIDE__ACTIVE_MS)) {
         /* The keys stay while evicted series are awaited. Newer ones would include the series that
