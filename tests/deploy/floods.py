@@ -197,10 +197,15 @@ def start_store(stack, ingesters, memory_bytes):
     return [process.wait_for("/-/ready") for process in processes]
 
 
-def values(tide, query, tenant=None):
-    """Returns the results by instance. A busy store may give none."""
+def result_of(tide, query, tenant=None):
+    """Returns the series of a query. A busy store may give none."""
     reply = tide.get("/api/v1/query", tenant=tenant, query=query)
-    result = reply.json()["data"]["result"] if reply.status == 200 else []
+    return reply.json()["data"]["result"] if reply.status == 200 else []
+
+
+def values(tide, query, tenant=None):
+    """Returns the results by instance."""
+    result = result_of(tide, query, tenant)
     return {series["metric"].get("instance"): float(series["value"][1]) for series in result}
 
 
@@ -228,9 +233,10 @@ def check_samples(tide, targets):
         series = 'scrapes{instance="%s"}[2h]' % target[1]
         arrived = "count by (instance) (max_over_time(%s) >= %d)" % (series, last)
         wait_until(lambda: values(tide, arrived) == {target[1]: ORDINARY_SERIES}, "%s has not arrived" % (target,))
-        difference = "sum by (instance) (max_over_time({0}) - count_over_time({0}))".format(series)
-        missing = wait_until(lambda: values(tide, difference), "the store has no memory for the query")
-        assert missing == {target[1]: 0}, "samples are missing: %s" % missing
+        # One selector reads all samples, because a late scrape could arrive between the reads of two.
+        for one in wait_until(lambda: result_of(tide, series), "the store has no memory for the query"):
+            numbers = [int(value) for _, value in one["values"] if int(value) <= last]
+            assert numbers == list(range(1, last + 1)), "samples are missing or doubled: %s" % one
 
 
 def run(sender, ingesters, options):
