@@ -7,8 +7,10 @@
         --minutes N                       starts no run that would end later, judging by its last time or else by 30 minutes
 
 `check` needs root permissions. It adds each run to tests/release-record.jsonl, which you then commit. It exits with 0 if
-nothing is missing, apart from the steps that need the internet. With STEP, only those steps count."""
+nothing is missing, apart from the steps that need the internet. With STEP, only those steps count. Checks of
+different steps may run at the same time."""
 import argparse
+import contextlib
 import datetime
 import fcntl
 import math
@@ -135,10 +137,19 @@ def read_record():
         sys.exit(f"release: {record.PATH} is damaged: {error}. Restore it with git.")
 
 
+def lock(name, flags=0):
+    """Returns a file that is locked until it is closed."""
+    os.makedirs("build", exist_ok=True)
+    file = open(f"build/release-{name}.lock", "w", encoding="utf-8")
+    fcntl.flock(file, fcntl.LOCK_EX | flags)
+    return file
+
+
 def append_to_record(entry):
     temporary = pathlib.Path(record.PATH + ".tmp")
-    temporary.write_text(record.format_record([*read_record(), entry]), encoding="utf-8")
-    temporary.replace(record.PATH)
+    with lock("record"):
+        temporary.write_text(record.format_record([*read_record(), entry]), encoding="utf-8")
+        temporary.replace(record.PATH)
 
 
 def clean_tree():
@@ -206,15 +217,12 @@ def report(parts):
     return missing
 
 
-def lock_record():
-    """Returns a file whose lock keeps a second check out. Two would take the same seeds."""
-    os.makedirs("build", exist_ok=True)
-    lock = open("build/release.lock", "w", encoding="utf-8")
+def lock_step(name):
+    """Returns a file whose lock keeps a second check of the step out. Two would take the same seeds."""
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return lock(name, fcntl.LOCK_NB)
     except BlockingIOError:
-        sys.exit("release: another check is running")
-    return lock
+        sys.exit(f"release: another check of {name} is running")
 
 
 def check(names, list_only, minutes):
@@ -224,7 +232,9 @@ def check(names, list_only, minutes):
     parts = record.parts_of({name: STEPS.get(name, record.Step()) for name in names or all_names})
     missing = report(parts)
     if not list_only:
-        with lock_record():
+        with contextlib.ExitStack() as locks:
+            for name in set(names or all_names):
+                locks.enter_context(lock_step(name))
             run_missing(parts, time.monotonic() + 60 * minutes)
         print("\nrelease: the record now has")
         missing = report(parts)

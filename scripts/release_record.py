@@ -5,7 +5,8 @@ the present one: the hash of the names, modes and contents of the step's inputs.
 number of pieces, on any number of commits.
 
 A part is complete when the amounts of its passed runs reach its goal. For most parts, the amount and the goal are 1. A
-*search*, such as the simulation, has a higher goal and needs many runs. A failure starts the count again.
+*search*, such as the simulation, has a higher goal and needs many runs. A failure starts the count again. A search
+may also have a limit on all its runs together. Once that is reached, one passed run with the present key completes it.
 
 Each line has a checksum of itself and of the checksum before it. That shows a line that was edited, inserted or
 removed. It is no signature: it stops a mistake or a shortcut, but not somebody who computes the checksums."""
@@ -13,6 +14,7 @@ import dataclasses
 import fnmatch
 import hashlib
 import json
+import math
 
 PATH = "tests/release-record.jsonl"
 PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
@@ -22,12 +24,15 @@ FIRST_SEED = 1_000_000  # CI and people use the seeds below.
 
 @dataclasses.dataclass(frozen=True)
 class Search:
-    """A run gets `amount` in the environment variable `variable`, and adds it to a total that must reach `goal`."""
+    """A run gets `amount` in the environment variable `variable`, and adds it to a total that must reach `goal`.
+    `unrecorded` is the amount that has run outside of the record, and counts only towards `limit`."""
 
     unit: str
     variable: str
     amount: int
     goal: int
+    limit: float = math.inf
+    unrecorded: int = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -156,8 +161,21 @@ def total_in_a_row(part, key, entries):
     return total
 
 
+def total_in_all(part, entries):
+    """Returns the amount of all runs of a search, whether they have passed or failed."""
+    return part.step.search.unrecorded + sum(entry.amount for entry in runs_of(part, entries))
+
+
+def has_ended_at_limit(part, key, entries):
+    """Returns whether a search is complete although it has missed its goal."""
+    search = part.step.search
+    if search is None or total_in_all(part, entries) < search.limit:
+        return False
+    return 0 < total_in_a_row(part, key, entries) < search.goal
+
+
 def is_complete(part, key, entries):
-    return total_in_a_row(part, key, entries) >= part.goal
+    return total_in_a_row(part, key, entries) >= part.goal or has_ended_at_limit(part, key, entries)
 
 
 def next_seed(part, entries):
@@ -179,7 +197,9 @@ def describe(part, key, entries):
     """Returns the state of a part in words."""
     runs = runs_of(part, entries)
     own = [entry for entry in entries if entry.part == part.name]
-    if is_complete(part, key, entries):
+    if has_ended_at_limit(part, key, entries):
+        words = ["ended at its limit, so README.md must state the rate of faults"]
+    elif is_complete(part, key, entries):
         words = ["passed"]
     elif not own:
         words = ["MISSING, never run"]
@@ -191,9 +211,8 @@ def describe(part, key, entries):
         words = ["MISSING"]
     failures = [entry for entry in runs if entry.result == FAILED]
     if part.step.search:
-        passed = sum(entry.amount for entry in runs if entry.result == PASSED)
         words.append(f"{total_in_a_row(part, key, entries)} of {part.goal} {part.step.search.unit} in a row")
-        words.append(f"{passed} in all, failed runs: {len(failures)}")
+        words.append(f"{total_in_all(part, entries)} in all, failed runs: {len(failures)}")
     if unmended := sum(entry.key == key for entry in failures):
         words.append(f"failed runs with the present inputs: {unmended}")
     if (seconds := expected_seconds(part, entries)) > RUN_SECONDS_MAX:

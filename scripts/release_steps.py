@@ -24,13 +24,16 @@ def deployment(*modules):
     return Step(ignores, reads=tuple(f"tests/deploy/{module}.py" for module in modules))
 
 
+# The search for 0.4.0 has run at least so many seeds outside of the record, which also has two runs that were ended early.
+SEEDS = Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000, limit=60_000, unrecorded=23_000)
+
 STEPS = {
     "documents": Step(parts=3),
     "unit": Step(NOT_C, parts=2),
     "system": Step(NOT_PROGRAM, parts=6),
     "extended": Step(NOT_PROGRAM, parts=4),
     "upgrade": Step(NOT_PROGRAM),
-    "sim": Step((*NOT_C, *UNIT_TESTS), search=Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000)),
+    "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
     "asan": Step(NOT_PROGRAM, parts=4),
     "tooling": Step(NOT_PROGRAM, parts=3),
     "asan_api": Step(NOT_PROGRAM, parts=4),

@@ -100,9 +100,19 @@ class Totals(unittest.TestCase):
         entries = history(*[(SIM, PASSED, "a")] * 3, (SIM, FAILED, "a"), (SIM, PASSED, "a"))
         self.assertEqual(
             record.describe(SIM, "a", entries),
-            "MISSING; 10 of 30 seeds in a row; 40 in all, failed runs: 1; failed runs with the present inputs: 1",
+            "MISSING; 10 of 30 seeds in a row; 50 in all, failed runs: 1; failed runs with the present inputs: 1",
         )
         self.assertEqual(record.total_in_a_row(SIM, "a", history((SIM, PASSED, "a"), (SIM, FAILED, "b"))), 0)
+
+    def test_a_search_ends_at_its_limit_with_a_passed_run_of_the_present_inputs(self):
+        part = Part("sim", Step(search=dataclasses.replace(SIM.step.search, limit=45, unrecorded=5)), 1)
+        runs = [(part, FAILED, "a"), (part, PASSED, "b"), (part, SKIPPED, "b"), (part, PASSED, "b")]
+        self.assertFalse(record.is_complete(part, "b", history(*runs)))
+        self.assertFalse(record.is_complete(part, "b", history(*runs, (part, FAILED, "b"))))
+        entries = history(*runs, (part, PASSED, "c"))
+        self.assertEqual([record.is_complete(part, key, entries) for key in "cd"], [True, False])
+        self.assertRegex(record.describe(part, "c", entries), "^ended at its limit.*10 of 30 seeds in a row; 45 in all")
+        self.assertRegex(record.describe(part, "b", history(*runs, (part, PASSED, "b"))), "^passed")
 
     def test_a_search_never_repeats_a_seed_and_another_part_repeats_that_of_its_failure(self):
         runs = [(SIM, FAILED, "a"), (UNIT, FAILED, "a"), (SIM, PASSED, "b"), (UNIT, PASSED, "b"), (UNIT, PASSED, "c")]
@@ -247,18 +257,24 @@ class Commands(unittest.TestCase):
         self.assertRegex(self.release("check", "mixins"), "MISSING, skipped.*needs the internet")
         self.assertEqual(self.results(), [SKIPPED, PASSED, PASSED, SKIPPED])
 
-    def test_nothing_runs_in_a_dirty_tree_beside_another_check_or_with_a_damaged_record(self):
+    def test_nothing_runs_in_a_dirty_tree_beside_a_check_of_the_same_step_or_with_a_damaged_record(self):
         self.release("check", "format")
         self.take_calls()
         self.write("new.c", "")
         self.release("check", "unit", error="not committed: new.c")
         self.shell(COMMIT)
-        with open(self.root / "build/release.lock", "w") as lock:
+        with open(self.root / "build/release-unit.lock", "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            self.release("check", "unit", error="another check is running")
+            self.release("check", "unit", error="another check of unit is running")
         self.write(record.PATH, "")
         self.release("check", "unit", error="is damaged")
         self.assertEqual(self.take_calls(), [])
+
+    def test_checks_of_different_steps_run_at_the_same_time(self):
+        self.write("build/format", f"{sys.executable} scripts/release.py check sim")
+        self.release("check", "format")
+        self.assertEqual(self.take_calls(), ["format 1/1 0", "sim 1/1 0 10", "sim 1/1 10 10"])
+        self.release("check", "--list", "format", "sim")
 
     def test_a_run_is_not_recorded_if_its_inputs_change_or_it_is_interrupted(self):
         for change in "echo 1 >main.c", "touch new.c", "echo 2 >main.c; git checkout main.c", "rm main.c; " + COMMIT:
