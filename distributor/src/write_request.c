@@ -305,7 +305,7 @@ static enum tide_err check_rate(struct write_request *request)
                                 request->base.started_ns / 1000000);
 
     /* An import has no shares: it is slowed down, and loses nothing. */
-    return may_go_on && (meter->has_tokens || !request->body.is_exempt) ? TIDE_OK
+    return may_go_on && (meter->has_tokens || !request->body.is_import) ? TIDE_OK
                                                                         : throttle(request);
 }
 
@@ -948,7 +948,7 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
                                            .tenant = body->tenant};
     request->body = *body;
     request->first_refused = UINT32_MAX;
-    request->body.meter = body->is_exempt ? NULL : &request->base.meter;
+    request->body.meter = body->is_exempt || body->is_import ? NULL : &request->base.meter;
     tide__request_begin(&request->base, TIDE_RATE_SAMPLES);
     pthread_mutex_init(&request->lock, NULL);
     tide_metric_add(&received_bytes, (int64_t)body->bytes.len);

@@ -6,7 +6,7 @@ import unittest
 
 import logs
 import traces
-from tidemark import Tidemark, v1_series
+from tidemark import V1, Tidemark, snappy, v1_series
 from waiting import answered
 
 CONFIG = """limits: {cost_attribution_label: namespace, ingestion_rate: 2, ingestion_burst_size: 1, %s
@@ -27,10 +27,13 @@ class FairShares(unittest.TestCase):
                 self.number += 1
                 yield owner, self.number
 
-    def remote_write(self, age_ms=0, label="namespace", **counts):
+    def write_request(self, counts, age_ms=0, label="namespace"):
         samples = [(self.now_ms - age_ms, 1.0)]
         series = [{"__name__": "x", label: owner, "n": str(n)} for owner, n in self.items(counts)]
-        return self.tide.write(b"".join(v1_series(labels, samples) for labels in series))
+        return b"".join(v1_series(labels, samples) for labels in series)
+
+    def remote_write(self, age_ms=0, label="namespace", **counts):
+        return self.tide.write(self.write_request(counts, age_ms, label))
 
     def text(self, **counts):
         lines = "".join('x{namespace="%s",n="%d"} 1 %d\n' % (*item, self.now_ms) for item in self.items(counts))
@@ -112,6 +115,13 @@ class FairShares(unittest.TestCase):
         self.assertEqual(self.remote_write(shop=1).status, 204)
         self.assertEqual(self.remote_write(age_ms=600000, guest=5, shop=5).status, 503)
         self.assertEqual([owner.get("refused") for owner in self.owners().values()], [None, None])
+
+    def test_an_import_waits_also_without_a_series_limit(self):
+        self.start()
+        self.check_flood(self.remote_write, "samples", 204, 400)
+        headers = {"Content-Type": V1, "Content-Encoding": "snappy", "X-Tidemark-Import": "true"}
+        body = snappy(self.write_request({"guest": 500, "shop": 1}))
+        self.assertEqual(self.tide.request("POST", "/api/v1/write", body, headers).status, 503)
 
     def test_refused_series_are_counted_for_their_owners_and_cost_no_share(self):
         self.start("max_global_series_per_owner: 10, owners: [{name: large, max_global_series: 0}],")

@@ -565,8 +565,8 @@ void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = tide__negotiate_remote_write_encoding(tide_http_header(x, "Content-Encoding"),
                                                     &body.encoding, &diag);
-    if (err == TIDE_OK &&
-        tide_slice_eq(tide_http_header(x, "X-Tidemark-Import"), TIDE_SLICE("true")))
+    body.is_import = tide_slice_eq(tide_http_header(x, "X-Tidemark-Import"), TIDE_SLICE("true"));
+    if (err == TIDE_OK && body.is_import)
         err = exempt_import(context, x, &body, &diag);
     tide__write(context, &caller, &body, err, &diag);
 }

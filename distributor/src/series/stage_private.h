@@ -72,6 +72,7 @@ struct tide__write_body {
     size_t lost_ref_count;
     bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
     bool replaces;    /* Its samples replace stored ones with the same time. */
+    bool is_import;   /* It waits at the tenant's rate, and has no share that it could exceed. */
     /* Imported history, which counts towards no series limit. Its references are not cached,
      * because a shard ends the exemption when another write brings the labels. */
     bool is_exempt;
