@@ -426,7 +426,9 @@ class History(unittest.TestCase):
         delete()
         self.assertEqual(command(tide, "undelete")[0], 0)
         self.assertEqual(counts(tide)[0], COUNT - 11)
-        self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
+        status, output = command(tide, "undelete", "--deletions", "--within", "1h")
+        self.assertEqual(status, 0)
+        self.assertIn("deleted before its flush does not come back", output)
         self.assertEqual(counts(tide), ALL)
         delete()
         for mistake in "tenat=b", "tenant=":  # Neither may be taken for all tenants.

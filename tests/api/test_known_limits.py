@@ -5,7 +5,8 @@ import unittest
 import urllib.parse
 
 import logs
-from tidemark import Tidemark, v1_series
+import traces
+from tidemark import Tidemark, v1_metadata, v1_series
 
 CONFIG = "shards: 1\nha: {replica_label: __replica__}\n"
 MINUTE_MS = 60000
@@ -97,6 +98,19 @@ class Warnings(unittest.TestCase):
         self.post("/api/v1/admin/tsdb/delete_series?match[]=x&start=%d" % (NOW_MS // 1000), "deleted")
         self.flush()
         self.assertEqual(set(self.warned_tenants("have come without samples")), {"alone"})
+
+    def test_metadata_of_too_many_metrics(self):
+        self.start()
+        for tenant, count in ("fitting", 100000), ("many", 100001):
+            body = b"".join(v1_metadata("m%d" % n, 1, "") for n in range(count))
+            self.assertEqual(self.tide.write(body, tenant=tenant).status, 204)
+        self.assertEqual(set(self.warned_tenants("metadata of too many metrics")), {"many"})
+
+    def test_spans_that_count_at_their_arrival(self):
+        self.start()
+        for tenant, late_s in ("delayed", 60), ("skewed", -30), ("late", 600), ("ahead", -300):
+            traces.store(self.tide, [traces.Span(1, 1, time.time_ns() - late_s * 10**9)], tenant=tenant)
+        self.assertEqual(set(self.warned_tenants("count them at their arrival")), {"late", "ahead"})
 
     def test_a_deletion_of_many_lines_by_a_regular_expression(self):
         self.start()

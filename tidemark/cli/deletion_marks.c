@@ -68,11 +68,13 @@ static bool post(const struct tide_client_options *client, struct tide_buf *path
     return err == TIDE_OK;
 }
 
-static int report_undelete(const struct counts *counts, bool is_dry_run)
+static int report_undelete(const struct counts *counts, bool of_deletions, bool is_dry_run)
 {
     printf("%s %lld blocks with %lld bytes, and %s %lld tombstones\n",
            is_dry_run ? "would undelete" : "undeleted", counts->blocks, counts->bytes,
            is_dry_run ? "drop" : "dropped", counts->tombstones);
+    if (of_deletions)
+        puts("data that was deleted before its flush does not come back");
     if (counts->expired > 0)
         printf("%lld blocks stay deleted, because the retention would remove them again\n",
                counts->expired);
@@ -110,8 +112,9 @@ int undelete_cli(int argc, char **argv)
                     of_deletions ? "deletion" : "retention", is_dry_run ? "true" : "false");
     if (within_ms > 0)
         tide_buf_printf(&path, "&within=%" PRId64 "ms", within_ms);
-    return post(&client, &path, tenant, &counts) ? report_undelete(&counts, is_dry_run)
-                                                 : EXIT_FAILED;
+    return post(&client, &path, tenant, &counts)
+               ? report_undelete(&counts, of_deletions, is_dry_run)
+               : EXIT_FAILED;
 }
 
 int purge_cli(int argc, char **argv)

@@ -345,8 +345,9 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
         log_adopted(adoption, chain, &merge);
     if (err == TIDE_OK && has_heads)
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "a shard goes on with its own heads; " TIDE__OUTDATED_SUMS, "shard=%u",
-                 adoption->shard);
+                 "a shard goes on with its own heads; repeat the deletions that they have missed, "
+                 "and note that " TIDE__OUTDATED_SUMS,
+                 "shard=%u", adoption->shard);
     if (err == TIDE_OK && may_overlap)
         tide_log(
             TIDE_LOG_WARN, "ingester",

@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/model/push_compression.h"
@@ -129,6 +130,7 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
 /* Stores metadata. What does not fit is dropped, since it is only informational. */
 static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_push *push)
 {
+    static struct tide_log_limits warnings;
     struct tide_metadata_table *store = NULL;
     enum tide_err err = TIDE_OK;
 
@@ -138,6 +140,12 @@ static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_pus
         err = tide_metadata_table_set(store, &push->metadata[i]);
         if (err != TIDE_OK)
             tide_metric_add(&dropped_metadata, 1);
+        if (err == TIDE_ERR_LIMIT &&
+            tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+            tide_log(TIDE_LOG_WARN, "ingester",
+                     "a tenant has metadata of too many metrics; that of further ones is dropped",
+                     "tenant=%.*s metrics_in_shard=%u", TIDE_SLICE_ARGS(tenant->name),
+                     TIDE_METADATA_COUNT_MAX);
     }
     return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK;
 }

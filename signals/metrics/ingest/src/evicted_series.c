@@ -6,6 +6,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/knobs.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -107,14 +108,28 @@ enum tide_err tide__evicted_resume(struct tenant *tenant, struct tide_hash128 id
 
 /* ---- Forgetting ---- */
 
+/* Forgets a series that may still be written. */
+static void forget_early(struct tenant *tenant, struct evicted *series,
+                         struct tide_log_limits *warnings, const char *cause)
+{
+    forget(tenant, series);
+    if (tide_log_is_due_for(warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "evicted series have lost their state; their sums of deltas begin again, and "
+                 "repeated samples of an HA pair may count twice",
+                 "tenant=%.*s cause=%s", TIDE_SLICE_ARGS(tenant->name), cause);
+}
+
 void tide__evicted_count_flush(struct tenant *tenant)
 {
+    static struct tide_log_limits warnings;
+
     if (tenant->evicted.count < tide_knobs.evicted_states_min)
         return;
     TIDE_MAP_EACH (struct evicted, series, &tenant->evicted)
         if (series->flushes++ == FLUSHES_MAX) {
             tide_metric_add(&lost_states, 1);
-            forget(tenant, series);
+            forget_early(tenant, series, &warnings, "memory");
         }
 }
 
@@ -141,16 +156,19 @@ static bool may_match(const struct tide_tombstone *t, uint32_t name_hash)
     return true;
 }
 
-/* State that outlived its samples would make deduplication drop their replacements. */
+/* State that outlived its samples would make deduplication drop their replacements. The labels are
+ * gone, so this also takes the state of other series of the same metric. */
 void tide__evicted_delete(struct tenant *tenant, const struct tide_tombstone *t,
                           struct tide_key_range keys)
 {
+    static struct tide_log_limits warnings;
+
     TIDE_MAP_EACH (struct evicted, series, &tenant->evicted) {
         const uint32_t key = (uint32_t)(series->identity.hi >> 32);
 
         if (key >= keys.first && key <= keys.last && series->newest_ms >= t->min_ms &&
             may_match(t, series->name_hash))
-            forget(tenant, series);
+            forget_early(tenant, series, &warnings, "deletion");
     }
 }
 

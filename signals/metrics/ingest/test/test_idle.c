@@ -9,11 +9,15 @@
 #include "support_flush.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/log.h"
 #include "tide/compact/metadata_backup.h"
 #include "tide/ingester/shard_service.h"
 #include "tide/proto/proto.h"
 
 #include "shard.pb-c.h"
+
+#include <stdio.h>
+#include <unistd.h>
 
 #include <time.h>
 
@@ -640,6 +644,30 @@ static void delete_metric(struct store *store, enum tide_match_op op, const char
     tide_arena_free(arena);
 }
 
+static FILE *captured_log;
+static int real_stderr;
+
+static void capture_log(void)
+{
+    captured_log = tmpfile();
+    real_stderr = dup(STDERR_FILENO);
+    assert_true(captured_log != NULL && dup2(fileno(captured_log), STDERR_FILENO) >= 0);
+    tide_log_setup(TIDE_LOG_WARN, TIDE_LOG_LOGFMT);
+}
+
+/* Ends the capture. */
+static void assert_logged(const char *text)
+{
+    char log[16384] = "";
+
+    tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
+    assert_true(dup2(real_stderr, STDERR_FILENO) >= 0);
+    assert_true(pread(fileno(captured_log), log, sizeof(log) - 1, 0) >= 0);
+    close(real_stderr);
+    fclose(captured_log);
+    assert_non_null(strstr(log, text));
+}
+
 static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state)
 {
     struct store *store = &((struct flush_store *)*state)->store;
@@ -647,7 +675,9 @@ static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
     evict_all(store);
+    capture_log();
     delete_metric(store, TIDE_MATCH_EQ, "h");
+    assert_logged("tenant=t cause=deletion");
     assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 2000, 1), TIDE_OK);
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:51\n");
@@ -717,8 +747,10 @@ static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
     evict_all(store);
     assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:2\n");
+    capture_log();
     flush_evicting(store);
     flush_evicting(store);
+    assert_logged("tenant=t cause=memory");
     deltas_init(&request, store, "t");
     request_sample(&request, "x", 1, 2000, 1);
     assert_int_equal(send_one(&request), TIDE_OK);

@@ -146,6 +146,19 @@ static void warn_if_forgetting_early(const struct counting *c)
                  TIDE_SLICE_ARGS(c->state->tenant), (long long)remembered_ms / 1000, c->spans_max);
 }
 
+/* A clock that is a little ahead is usual, and moves few spans into another interval. */
+static void warn_if_counted_at_arrival(const struct counting *c, int64_t end_ms)
+{
+    static struct tide_log_limits warnings;
+
+    if ((end_ms < c->clock_ms - TIDE__LATE_MS || end_ms > c->clock_ms + TIDE__MINUTE_MS) &&
+        tide_log_is_due_for(&warnings, c->state->tenant, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "spans are late or end in the future; span metrics count them at their arrival",
+                 "tenant=%.*s late_seconds=%lld", TIDE_SLICE_ARGS(c->state->tenant),
+                 (long long)(c->clock_ms - end_ms) / 1000);
+}
+
 static enum tide_err count_span(const struct counting *c, const struct tide_span *span,
                                 const struct prepared *prepared)
 {
@@ -159,6 +172,7 @@ static enum tide_err count_span(const struct counting *c, const struct tide_span
         tide__generation_find(&spans->generations[1], prepared->fingerprint) != SIZE_MAX)
         return TIDE_OK;
     warn_if_forgetting_early(c);
+    warn_if_counted_at_arrival(c, end.end_ms);
     tide__window_advance(spans, c->spans_max, c->clock_ms);
     err = tide__window_add(spans, prepared->fingerprint, c->clock_ms, &slot);
     if (err != TIDE_OK)

@@ -223,7 +223,9 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
     }
     pthread_mutex_unlock(&index->lock);
     if (is_news)
-        tide_log(TIDE_LOG_WARN, "traces", "failed to index a block; it will be tried again",
+        tide_log(TIDE_LOG_WARN, "traces",
+                 "failed to index a block; it will be tried again, and until then searches may "
+                 "lack its spans that are over a day from their range",
                  "block=%.*s error=%s", TIDE_SLICE_ARGS(entry->name),
                  cause.text[0] != '\0' ? cause.text : tide_err_text(err));
     return is_of_block ? TIDE_OK : err;
