@@ -40,6 +40,10 @@ sim_ablation(32768 1 100 --quiesce 1 --members 0)
 add_test(NAME sim/lost_change COMMAND sim_raft --first 946 --seeds 1 --voters 1 --voters-min 1 --members 1 --groups 1)
 set_tests_properties(sim/lost_change PROPERTIES TIMEOUT 600 LABELS sim)
 
+# In this seed the leader steps down five seconds after the last write, because of a late refusal.
+add_test(NAME sim/late_refusal COMMAND sim_raft --first 1006579 --seeds 1)
+set_tests_properties(sim/late_refusal PROPERTIES TIMEOUT 600 LABELS sim)
+
 # These check the libraft that is linked, so they are unit tests, which also run in the cross build.
 foreach(name IN ITEMS patches libraft)
     add_executable(sim_test_${name} test_${name}.c)

@@ -8,7 +8,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define LOAD_ENDS_BEFORE_END_MS 5000
+/* Messages are reordered to the end. So a refusal can come late after the last write, upon which
+ * the leader steps down within five seconds (TIDE__PATCH_STUCK), and another one is elected. */
+#define LOAD_ENDS_BEFORE_END_MS 15000
 
 /* xorshift64*: Vigna, "An experimental exploration of Marsaglia's xorshift generators" (2016). */
 uint64_t sim_random(struct sim *sim, uint64_t below)
@@ -119,7 +121,7 @@ void sim_options_of_seed(uint64_t seed, struct sim_options *out)
         .members = seed / 2 % 3 != 0,
         .disk_errors = seed / 4 % 3 != 0,
         .heal_ms = 60000,
-        .end_ms = 100000,
+        .end_ms = 110000,
     };
 }
 

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #define SEEDS 12
-#define DIGEST 0x6bf7ff33cfc8225eu
+#define DIGEST 0xc8eab34079c95f22u
 
 static uint64_t digest;
 /* These are the blocks on libraft's heap. Their number shows who frees what. */
