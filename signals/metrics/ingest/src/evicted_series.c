@@ -32,6 +32,11 @@ static uint32_t hash_name(struct tide_slice name)
     return (uint32_t)tide_hash64(name, 0);
 }
 
+static uint32_t key_of(const struct evicted *series)
+{
+    return (uint32_t)(series->identity.hi >> 32);
+}
+
 static struct tide_slice state_of(const struct evicted *series)
 {
     return (struct tide_slice){series->state, series->state_bytes};
@@ -157,19 +162,23 @@ static bool may_match(const struct tide_tombstone *t, uint32_t name_hash)
 }
 
 /* State that outlived its samples would make deduplication drop their replacements. The labels are
- * gone, so this also takes the state of other series of the same metric. */
+ * gone, so this also takes the state of series that the selector does not match. */
 void tide__evicted_delete(struct tenant *tenant, const struct tide_tombstone *t,
                           struct tide_key_range keys)
 {
     static struct tide_log_limits warnings;
 
-    TIDE_MAP_EACH (struct evicted, series, &tenant->evicted) {
-        const uint32_t key = (uint32_t)(series->identity.hi >> 32);
-
-        if (key >= keys.first && key <= keys.last && series->newest_ms >= t->min_ms &&
+    TIDE_MAP_EACH (struct evicted, series, &tenant->evicted)
+        if (tide_keys_have(keys, key_of(series)) && series->newest_ms >= t->min_ms &&
             may_match(t, series->name_hash))
             forget_early(tenant, series, &warnings, "deletion");
-    }
+}
+
+void tide__evicted_split(struct tenant *tenant, struct tide_key_range other_keys)
+{
+    TIDE_MAP_EACH (struct evicted, series, &tenant->evicted)
+        if (tide_keys_have(other_keys, key_of(series)))
+            forget(tenant, series);
 }
 
 /* ---- Checkpoints ---- */

@@ -421,6 +421,8 @@ bool tide__evicted_expire(struct tenant *tenant, int64_t now_ms, int64_t before_
  * their labels. */
 void tide__evicted_delete(struct tenant *tenant, const struct tide_tombstone *t,
                           struct tide_key_range keys);
+/* Drops the states of the series that the other half of a split keeps. */
+void tide__evicted_split(struct tenant *tenant, struct tide_key_range other_keys);
 /* Appends the states for checkpoints and digests: docs/format/checkpoint.md. */
 void tide__evicted_write(const struct tenant *tenant, struct tide_buf *out);
 /* Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */

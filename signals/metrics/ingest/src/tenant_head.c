@@ -137,8 +137,7 @@ enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper)
         tide_keys_intersect(tenant->keys, upper ? (struct tide_key_range){key, UINT32_MAX} : low);
     tide__unseal(tenant); /* A split ends a flush. */
     tide_metadata_table_filter(atomic_load(&tenant->metadata), owns_metadata, tenant);
-    tide__evicted_delete(tenant, &(struct tide_tombstone){.min_ms = INT64_MIN},
-                         upper ? low : (struct tide_key_range){key, UINT32_MAX});
+    tide__evicted_split(tenant, upper ? low : (struct tide_key_range){key, UINT32_MAX});
     err = keep_series(tenant);
     return err == TIDE_OK ? keep_exemplars(tenant) : err;
 }

@@ -655,8 +655,8 @@ static void capture_log(void)
     tide_log_setup(TIDE_LOG_WARN, TIDE_LOG_LOGFMT);
 }
 
-/* Ends the capture. */
-static void assert_logged(const char *text)
+/* Ends the capture. A warning is logged only once for each cause, so the order of tests matters. */
+static bool has_logged(const char *text)
 {
     char log[16384] = "";
 
@@ -665,7 +665,7 @@ static void assert_logged(const char *text)
     assert_true(pread(fileno(captured_log), log, sizeof(log) - 1, 0) >= 0);
     close(real_stderr);
     fclose(captured_log);
-    assert_non_null(strstr(log, text));
+    return strstr(log, text) != NULL;
 }
 
 static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state)
@@ -677,7 +677,7 @@ static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state
     evict_all(store);
     capture_log();
     delete_metric(store, TIDE_MATCH_EQ, "h");
-    assert_logged("tenant=t cause=deletion");
+    assert_true(has_logged("tenant=t cause=deletion"));
     assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 2000, 1), TIDE_OK);
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:51\n");
@@ -732,7 +732,9 @@ static void test_idle__evicted_sums_follow_a_split(void **state)
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
     evict_all(store);
     assert_true(has_heads(store));
+    capture_log();
     tide_ingester_each_head(store->ingester, TIDE_SIGNAL_METRICS, split_all_away, NULL);
+    assert_false(has_logged("lost their state"));
 }
 
 static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
@@ -750,7 +752,7 @@ static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
     capture_log();
     flush_evicting(store);
     flush_evicting(store);
-    assert_logged("tenant=t cause=memory");
+    assert_true(has_logged("tenant=t cause=memory"));
     deltas_init(&request, store, "t");
     request_sample(&request, "x", 1, 2000, 1);
     assert_int_equal(send_one(&request), TIDE_OK);
@@ -786,10 +788,10 @@ int main(void)
         FLUSHED(test_idle__an_invalid_state_is_rejected),
         FLUSHED(test_idle__evicted_sums_go_on),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series),
-        FLUSHED(test_idle__a_deletion_resets_evicted_sums_of_its_metric),
-        FLUSHED(test_idle__evicted_sums_expire),
         cmocka_unit_test_setup_teardown(test_idle__evicted_sums_follow_a_split, store_setup,
                                         store_teardown),
+        FLUSHED(test_idle__a_deletion_resets_evicted_sums_of_its_metric),
+        FLUSHED(test_idle__evicted_sums_expire),
         FLUSHED(test_idle__many_evicted_sums_go_if_memory_stays_short),
         cmocka_unit_test_setup_teardown(
             test_idle__short_memory_evicts_series_that_are_no_longer_written, store_setup,
