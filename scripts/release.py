@@ -7,8 +7,8 @@
         --minutes N                       starts no run that would end later, judging by its last time or else by 30 minutes
 
 `check` needs root permissions. It adds each run to tests/release-record.jsonl, which you then commit. It exits with 0 if
-nothing is missing, apart from the steps that need the internet. With STEP, only those steps count. Checks of
-different steps may run at the same time."""
+nothing is missing, apart from the steps that need the internet. With STEP, only those steps count. A check
+of `sim` may run beside one of another step, once the programs are built."""
 import argparse
 import contextlib
 import datetime

@@ -6,7 +6,8 @@ number of pieces, on any number of commits.
 
 A part is complete when the amounts of its passed runs reach its goal. For most parts, the amount and the goal are 1. A
 *search*, such as the simulation, has a higher goal and needs many runs. A failure starts the count again. A search
-may also have a limit on all its runs together. Once that is reached, one passed run with the present key completes it.
+may also have a limit on all its runs together. Once that is reached, one passed run with the present key completes it,
+unless another has failed with that key.
 
 Each line has a checksum of itself and of the checksum before it. That shows a line that was edited, inserted or
 removed. It is no signature: it stops a mistake or a shortcut, but not somebody who computes the checksums."""
@@ -19,6 +20,8 @@ import math
 PATH = "tests/release-record.jsonl"
 PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
 RUN_SECONDS_MAX = 30 * 60
+# A search that fails sooner may not have begun, for example because its build has failed.
+SEARCHED_SECONDS_MIN = 10 * 60
 FIRST_SEED = 1_000_000  # CI and people use the seeds below.
 
 
@@ -162,8 +165,9 @@ def total_in_a_row(part, key, entries):
 
 
 def total_in_all(part, entries):
-    """Returns the amount of all runs of a search, whether they have passed or failed."""
-    return part.step.search.unrecorded + sum(entry.amount for entry in runs_of(part, entries))
+    """Returns the amount of all runs of a search, also of those that have found a fault."""
+    runs = [run for run in runs_of(part, entries) if run.result == PASSED or run.seconds >= SEARCHED_SECONDS_MIN]
+    return part.step.search.unrecorded + sum(run.amount for run in runs)
 
 
 def has_ended_at_limit(part, key, entries):
@@ -171,7 +175,8 @@ def has_ended_at_limit(part, key, entries):
     search = part.step.search
     if search is None or total_in_all(part, entries) < search.limit:
         return False
-    return 0 < total_in_a_row(part, key, entries) < search.goal
+    is_unmended = any(run.result == FAILED and run.key == key for run in runs_of(part, entries))
+    return not is_unmended and 0 < total_in_a_row(part, key, entries) < search.goal
 
 
 def is_complete(part, key, entries):

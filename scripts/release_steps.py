@@ -24,8 +24,8 @@ def deployment(*modules):
     return Step(ignores, reads=tuple(f"tests/deploy/{module}.py" for module in modules))
 
 
-# The search for 0.4.0 has run at least so many seeds outside of the record, which also has two runs that were ended early.
-SEEDS = Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000, limit=60_000, unrecorded=23_000)
+# The search for 0.4.0 has run at least `unrecorded` seeds beside those that the record counts.
+SEEDS = Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000, limit=60_000, unrecorded=25_000)
 
 STEPS = {
     "documents": Step(parts=3),

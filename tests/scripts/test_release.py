@@ -24,7 +24,7 @@ def history(*runs):
     """Returns the entries of runs, each given as (part, result, key)."""
     entries = []
     for part, result, key in runs:
-        entries.append(Entry(part.name, result, part.amount, record.next_seed(part, entries), 60, key, "c", "d"))
+        entries.append(Entry(part.name, result, part.amount, record.next_seed(part, entries), 600, key, "c", "d"))
     return entries
 
 
@@ -108,9 +108,10 @@ class Totals(unittest.TestCase):
         part = Part("sim", Step(search=dataclasses.replace(SIM.step.search, limit=45, unrecorded=5)), 1)
         runs = [(part, FAILED, "a"), (part, PASSED, "b"), (part, SKIPPED, "b"), (part, PASSED, "b")]
         self.assertFalse(record.is_complete(part, "b", history(*runs)))
-        self.assertFalse(record.is_complete(part, "b", history(*runs, (part, FAILED, "b"))))
+        self.assertFalse(record.is_complete(part, "b", history(*runs, (part, FAILED, "b"), (part, PASSED, "b"))))
         entries = history(*runs, (part, PASSED, "c"))
         self.assertEqual([record.is_complete(part, key, entries) for key in "cd"], [True, False])
+        self.assertFalse(record.is_complete(part, "c", [dataclasses.replace(entries[0], seconds=5), *entries[1:]]))
         self.assertRegex(record.describe(part, "c", entries), "^ended at its limit.*10 of 30 seeds in a row; 45 in all")
         self.assertRegex(record.describe(part, "b", history(*runs, (part, PASSED, "b"))), "^passed")
 
