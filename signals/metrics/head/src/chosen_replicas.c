@@ -61,17 +61,22 @@ static bool is_marker(const struct series *s, const struct tide__chosen *chosen)
                      : tide_value_is_stale(samples->values[chosen->index]);
 }
 
-/* Returns whether a chosen sample continues the run that ends with the one before it. */
+/* Returns whether a chosen sample continues the run that ends with the one before it. A gap within
+ * a run could never be filled, and gaps nearby make the estimate of the interval too long. So
+ * *interval_ms only falls during a run. If a shifted scrape ends it early, the sink joins the two.
+ */
 static bool continues_run(const struct series *s, const struct tide__chosen *chosen,
                           int64_t *interval_ms)
 {
     const int64_t distance_ms = tide__distance(chosen[-1].ts_ms, chosen->ts_ms);
 
-    if (chosen->replica != chosen[-1].replica || is_marker(s, chosen))
+    if (chosen->replica != chosen[-1].replica || is_marker(s, chosen) ||
+        tide__is_gap(distance_ms, *interval_ms))
         return false;
-    if (tide__is_gap(distance_ms, *interval_ms))
-        *interval_ms = tide__interval_at(&s->chooser.choice, chosen[-1].ts_ms);
-    return !tide__is_gap(distance_ms, *interval_ms);
+    /* At the longest interval, run_interval() would take the shift for the interval. */
+    if (*interval_ms < TIDE__INTERVAL_MS_MAX)
+        *interval_ms = tide_min_i64(*interval_ms, distance_ms);
+    return true;
 }
 
 /* Returns when the run begins whose first sample is not the first chosen one. It includes the
@@ -128,6 +133,7 @@ static enum tide_err report_runs(const struct series *s, const struct tide_head_
         end = first + 1;
         if (is_marker(s, &chosen[first]))
             continue;
+        run.interval_ms = tide__interval_at(&s->chooser.choice, run.first_ms);
         while (end < count && continues_run(s, &chosen[end], &run.interval_ms))
             end++;
         run.last_ms = chosen[end - 1].ts_ms;

@@ -303,6 +303,46 @@ static void test_idle__a_gap_between_two_flushes_is_filled(void **state)
                         "x{n=\"0\"} 50000:2 60000:2 70000:2 80000:2\n");
 }
 
+/* The first flush makes the samples of `a` at 113 and 123 duplicates. So the second one sees two
+ * gaps around a single interval, and must not take the second gap for an interval. */
+static void test_idle__a_gap_soon_after_duplicates_is_filled(void **state)
+{
+    static const int64_t of_b[] = {40, 50, 60, 70, 80, 120};
+    static const int64_t of_a[] = {93, 103, 113, 123, 133, 143, 173};
+    struct flush_store *a = *state;
+
+    for (size_t i = 0; i < sizeof(of_b) / sizeof(of_b[0]); i++)
+        send_as(&a->store, "b", of_b[i] * SECOND_MS);
+    flush_and_restart(a);
+    for (size_t i = 0; i < sizeof(of_a) / sizeof(of_a[0]); i++)
+        send_as(&a->store, "a", of_a[i] * SECOND_MS);
+    flush_and_restart(a);
+    for (int64_t second = 130; second <= 170; second += 10)
+        send_as(&a->store, "b", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 160000:2\n");
+}
+
+/* The samples of `a` are flushed, and have no gap. So all later ones of `b` are duplicates. */
+static void check_no_gap(struct flush_store *a, const int64_t *seconds, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        send_as(&a->store, "a", seconds[i] * SECOND_MS);
+    flush_and_restart(a);
+    for (size_t i = 1; i < count; i++)
+        send_as(&a->store, "b", (seconds[i - 1] + seconds[i]) * SECOND_MS / 2);
+    assert_string_equal(read_all(&a->store, "t", "x"), "");
+}
+
+static void test_idle__a_shifted_scrape_leaves_no_gap_in_blocks(void **state)
+{
+    check_no_gap(*state, (const int64_t[]){10, 20, 30, 40, 42, 52, 62}, 7);
+}
+
+static void test_idle__a_longer_interval_leaves_no_gap_in_blocks(void **state)
+{
+    check_no_gap(*state, (const int64_t[]){80, 90, 100, 110, 170, 230, 290}, 7);
+}
+
 /* The head knows only the last three flushed samples of each replica. By those, the interval seems
  * so long that `b` has no gap. A flush writes what a read returns, so it would lose the sample. */
 static void test_idle__the_first_sample_for_a_gap_in_blocks_is_chosen(void **state)
@@ -774,6 +814,9 @@ int main(void)
         FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
         FLUSHED(test_idle__a_replica_continues_a_series_with_two_flushed_samples),
         FLUSHED(test_idle__a_gap_between_two_flushes_is_filled),
+        FLUSHED(test_idle__a_gap_soon_after_duplicates_is_filled),
+        FLUSHED(test_idle__a_shifted_scrape_leaves_no_gap_in_blocks),
+        FLUSHED(test_idle__a_longer_interval_leaves_no_gap_in_blocks),
         FLUSHED(test_idle__the_first_sample_for_a_gap_in_blocks_is_chosen),
         FLUSHED(test_idle__a_failed_scrape_fills_a_gap_in_blocks),
         FLUSHED(test_idle__a_failed_scrape_of_the_preferred_replica_does_so_too),
