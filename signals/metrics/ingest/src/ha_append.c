@@ -120,6 +120,7 @@ static enum tide_err append_samples(struct applier *applier, struct tenant *tena
         /* A replay would not know that another replica's sample is in a block. */
         tide__record_skip(applier, index + (uint32_t)i);
         tide__ha_warn_if_preferred(tenant, samples->refs[i], samples->replica, ts_ms);
+        tide__ha_warn_if_gaps_are_lost(tenant, samples->refs[i], ts_ms);
     }
     err = tide_head_append_replica(tenant->head, samples, m->range);
     return err == TIDE_OK ? note_outcomes(applier, tenant, samples, index) : err;

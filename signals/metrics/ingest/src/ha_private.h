@@ -24,6 +24,11 @@
  * covered. */
 #define TIDE__HA_SERIES_GAPS_MAX 255u
 
+/* A gap of fewer than so many scrape intervals counts as covered once later samples for this long
+ * are flushed. Targets with timestamps of their own, such as cAdvisor, have dozens a day. */
+#define TIDE__HA_SHORT_GAP_INTERVALS 4
+#define TIDE__HA_SHORT_GAP_AGE_MS (6 * INT64_C(3600000))
+
 /* Stands for the replica of samples without a replica label, because a range needs a number. */
 #define TIDE__HA_UNNAMED UINT32_MAX
 

@@ -269,6 +269,27 @@ enum tide_err tide__ha_series_get(struct series_table *table, uint32_t ref, uint
     return TIDE_OK;
 }
 
+static bool is_old_short_gap(const struct tide__ha_series *m, const struct ranges *r, size_t i)
+{
+    const int64_t end_ms = r->list[i + 1].from_ms;
+
+    return end_ms < m->newest.to_ms - TIDE__HA_SHORT_GAP_AGE_MS &&
+           end_ms - r->list[i].to_ms < TIDE__HA_SHORT_GAP_INTERVALS * (int64_t)m->steps_ms[0];
+}
+
+static enum tide_err close_old_short_gaps(struct tide__ha_series *m)
+{
+    struct ranges r;
+
+    if (m->older_count == 0)
+        return TIDE_OK;
+    ranges_get(m, &r);
+    for (size_t i = r.count - 1; i-- > 0;)
+        if (is_old_short_gap(m, &r, i))
+            ranges_join(&r, i);
+    return ranges_set(m, &r);
+}
+
 enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
                                       const struct tide_head_run *run)
 {
@@ -290,7 +311,8 @@ enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
         (run->samples >= 3 || m->steps_ms[0] == 0 || run->interval_ms < m->steps_ms[0]))
         for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
             m->steps_ms[i] = (uint32_t)run->interval_ms;
-    return tide__ha_series_add(m, range);
+    err = tide__ha_series_add(m, range);
+    return err == TIDE_OK ? close_old_short_gaps(m) : err;
 }
 
 enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, int64_t min_ms,

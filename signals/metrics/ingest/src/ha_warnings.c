@@ -36,6 +36,19 @@ void tide__ha_warn_if_preferred(const struct tenant *tenant, uint32_t ref, uint3
              ts_ms);
 }
 
+void tide__ha_warn_if_gaps_are_lost(const struct tenant *tenant, uint32_t ref, int64_t ts_ms)
+{
+    static struct tide_log_limits limits;
+    const struct tide__ha_series *m = tide__series_table_find(&tenant->tables[TABLE_HA], ref);
+
+    if (m != NULL && (m->older_count == TIDE__HA_SERIES_GAPS_MAX ||
+                      ts_ms < m->newest.to_ms - TIDE__HA_SHORT_GAP_AGE_MS))
+        warn(&limits, tenant,
+             "samples of an HA replica count as duplicates, but are so late that their series may "
+             "have forgotten a short gap that they would fill",
+             ts_ms);
+}
+
 void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tenant *tenant,
                                 const struct tide_head_replica_samples *samples)
 {

@@ -287,6 +287,8 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_append(struct applier *applier, struct 
 /* Warns if a sample that is dropped as flushed would have been chosen before the flush. */
 void tide__ha_warn_if_preferred(const struct tenant *tenant, uint32_t ref, uint32_t replica,
                                 int64_t ts_ms);
+/* Warns if a sample that is dropped as flushed may be in a gap that its series has forgotten. */
+void tide__ha_warn_if_gaps_are_lost(const struct tenant *tenant, uint32_t ref, int64_t ts_ms);
 /* Warns if samples that have just been stored may repeat flushed ones of a series that has expired,
  * or that a replay has created. It may scan the catalog of the shard. */
 void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tenant *tenant,

@@ -8,6 +8,7 @@
 
 #include "archive/archive_parts_private.h"
 #include "support_ingester.h"
+#include "support_log.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
@@ -275,6 +276,49 @@ static void test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval(void
     assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 102000:2\n");
 }
 
+static void test_ha_dedup__warn_of_a_backlog_for_a_series_with_too_many_gaps(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    for (int n = 0; n < 2; n++) /* The second series has one gap too many. */
+        for (int run = 0; run <= (int)TIDE__HA_SERIES_GAPS_MAX - 1 + 2 * n; run++)
+            send_scrapes(store, "a", n, 10 + 70 * run, 40 + 70 * run);
+    flush_awaiting(store, 1);
+    for (int n = 0; n < 2; n++) {
+        capture_log();
+        send_scrapes(store, "b", n, 50, 70);
+        assert_int_equal(has_logged("forgotten a short gap"), n == 1);
+    }
+    assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 50000:2 60000:2 70000:2\n");
+}
+
+/* cAdvisor's timestamps have such gaps all the time. */
+static void test_ha_dedup__short_gaps_do_not_pile_up(void **state)
+{
+    const int64_t run_ms = 1800000, interval_ms = 15000;
+    struct series_table table = {.type = &tide__ha_series_type};
+    const struct tide__ha_series *m;
+
+    (void)state;
+    for (int64_t i = 0; i < 1000; i++) {
+        const struct tide_head_run run = {.replica = 1,
+                                          .first_ms = i * run_ms,
+                                          .last_ms =
+                                              (i + 1) * run_ms - (i == 0 ? 10 : 3) * interval_ms,
+                                          .samples = 100,
+                                          .interval_ms = interval_ms};
+
+        assert_int_equal(tide__ha_series_add_run(&table, 0, &run), TIDE_OK);
+    }
+    m = tide__series_table_find(&table, 0);
+    assert_in_range(m->older_count, 12, 14);
+    assert_false(tide__ha_is_flushed(&table, 0, 2, run_ms - 5 * interval_ms));
+    assert_true(tide__ha_is_flushed(&table, 0, 2, 2 * run_ms - interval_ms));
+    assert_false(tide__ha_is_flushed(&table, 0, 2, 990 * run_ms - interval_ms));
+    tide__series_table_deinit(&table);
+}
+
 static void test_ha_dedup__an_evicted_series_waits_for_the_replica_in_its_blocks(void **state)
 {
     struct store *store = *state;
@@ -341,6 +385,7 @@ test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open(voi
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_ha_dedup__short_gaps_do_not_pile_up),
         cmocka_unit_test(test_ha_dedup__the_tracker_decides_as_in_0_3_0),
         cmocka_unit_test_setup_teardown(
             test_ha_dedup__a_late_backlog_replaces_the_samples_that_filled_in, store_setup,
@@ -361,6 +406,9 @@ int main(void)
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(
             test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval, store_setup,
+            store_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_ha_dedup__warn_of_a_backlog_for_a_series_with_too_many_gaps, store_setup,
             store_teardown),
         cmocka_unit_test_setup_teardown(
             test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open,

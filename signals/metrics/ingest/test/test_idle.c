@@ -7,17 +7,14 @@
 #include <cmocka.h>
 
 #include "support_flush.h"
+#include "support_log.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/log.h"
 #include "tide/compact/metadata_backup.h"
 #include "tide/ingester/shard_service.h"
 #include "tide/proto/proto.h"
 
 #include "shard.pb-c.h"
-
-#include <stdio.h>
-#include <unistd.h>
 
 #include <time.h>
 
@@ -682,30 +679,6 @@ static void delete_metric(struct store *store, enum tide_match_op op, const char
         assert_int_equal(tide_ingester_delete(store->ingester, id, &t, &diag), TIDE_OK);
     tide_matcher_release(&matcher);
     tide_arena_free(arena);
-}
-
-static FILE *captured_log;
-static int real_stderr;
-
-static void capture_log(void)
-{
-    captured_log = tmpfile();
-    real_stderr = dup(STDERR_FILENO);
-    assert_true(captured_log != NULL && dup2(fileno(captured_log), STDERR_FILENO) >= 0);
-    tide_log_setup(TIDE_LOG_WARN, TIDE_LOG_LOGFMT);
-}
-
-/* Ends the capture. A warning is logged only once for each cause, so the order of tests matters. */
-static bool has_logged(const char *text)
-{
-    char log[16384] = "";
-
-    tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
-    assert_true(dup2(real_stderr, STDERR_FILENO) >= 0);
-    assert_true(pread(fileno(captured_log), log, sizeof(log) - 1, 0) >= 0);
-    close(real_stderr);
-    fclose(captured_log);
-    return strstr(log, text) != NULL;
 }
 
 static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state)
