@@ -159,6 +159,9 @@ static enum tide_err label_set_add(struct tide_span_metrics *state, const struct
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
     while (err == TIDE_OK && tide__cell_next(encoded, &cell)) {
+        if (cell.time_ms < oldest_ms)
+            tide__warn_of_moved_counts(state->tenant, cell.time_ms < delayed_ms ? MOVED_BY_OUTAGE
+                                                                                : MOVED_BY_LIMIT);
         cell.time_ms = cell.time_ms < oldest_ms   ? oldest_ms
                        : cell.time_ms > newest_ms ? newest_ms
                                                   : cell.time_ms;

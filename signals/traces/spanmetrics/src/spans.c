@@ -9,7 +9,6 @@
 #define GROUP_SPANS 16u
 /* OpenTelemetry's Collector retries for so long by default. */
 #define RETRY_MS 300000
-#define WARNING_INTERVAL_MS 3600000
 
 static uint32_t at_most(uint32_t value, uint32_t max)
 {
@@ -138,7 +137,7 @@ static void warn_if_forgetting_early(const struct counting *c)
     const int64_t remembered_ms = c->clock_ms - newer->begun_ms;
 
     if (newer->count >= c->spans_max && remembered_ms < RETRY_MS &&
-        tide_log_is_due_for(&warnings, c->state->tenant, WARNING_INTERVAL_MS))
+        tide_log_is_due_for(&warnings, c->state->tenant, TIDE__WARNING_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "ingester",
                  "span metrics forget spans so soon that a retry may count twice; raise "
                  "span_metrics.remembered_spans",
@@ -152,7 +151,7 @@ static void warn_if_counted_at_arrival(const struct counting *c, int64_t end_ms)
     static struct tide_log_limits warnings;
 
     if ((end_ms < c->clock_ms - TIDE__LATE_MS || end_ms > c->clock_ms + TIDE__MINUTE_MS) &&
-        tide_log_is_due_for(&warnings, c->state->tenant, WARNING_INTERVAL_MS))
+        tide_log_is_due_for(&warnings, c->state->tenant, TIDE__WARNING_INTERVAL_MS))
         tide_log(TIDE_LOG_WARN, "ingester",
                  "spans are late or end in the future; span metrics count them at their arrival",
                  "tenant=%.*s late_seconds=%lld", TIDE_SLICE_ARGS(c->state->tenant),
@@ -173,6 +172,8 @@ static enum tide_err count_span(const struct counting *c, const struct tide_span
         return TIDE_OK;
     warn_if_forgetting_early(c);
     warn_if_counted_at_arrival(c, end.end_ms);
+    if (c->state->pending.cell_count >= c->limits.cells_max)
+        tide__warn_of_moved_counts(c->state->tenant, MOVED_BY_LIMIT);
     tide__window_advance(spans, c->spans_max, c->clock_ms);
     err = tide__window_add(spans, prepared->fingerprint, c->clock_ms, &slot);
     if (err != TIDE_OK)

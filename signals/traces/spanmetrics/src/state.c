@@ -1,7 +1,22 @@
 /* The life of a state, and its checkpoints. */
 #include "counting_private.h"
 
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
+
+void tide__warn_of_moved_counts(struct tide_slice tenant, enum move_cause cause)
+{
+    static const char *const names[MOVE_CAUSES] = {[MOVED_BY_OUTAGE] = "outage",
+                                                   [MOVED_BY_FAILED_WRITES] = "failed_writes",
+                                                   [MOVED_BY_LIMIT] = "too_many_counts"};
+    static struct tide_log_limits warnings[MOVE_CAUSES];
+
+    if (tide_log_is_due_for(&warnings[cause], tenant, TIDE__WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "spanmetrics",
+                 "span metrics count spans at another time than their own; the totals are right, "
+                 "but rates around that time are not",
+                 "tenant=%.*s cause=%s", TIDE_SLICE_ARGS(tenant), names[cause]);
+}
 
 struct tide_span_metrics *tide_span_metrics_new(struct tide_slice tenant)
 {

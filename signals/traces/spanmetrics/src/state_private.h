@@ -16,6 +16,8 @@
 /* Older cells of the totals lose their times. */
 #define TIDE__FOLDED_MS (10 * TIDE__MINUTE_MS)
 
+#define TIDE__WARNING_INTERVAL_MS (60 * TIDE__MINUTE_MS)
+
 /* Bounds the memory that a push can ask for. */
 #define TIDE__SPANS_REMEMBERED_MAX 100000000u
 
@@ -69,6 +71,11 @@ static inline int64_t tide__last_due(int64_t time_ms, int64_t interval_ms)
 {
     return (time_ms - tide_span_metrics_wait_ms(interval_ms)) / interval_ms * interval_ms;
 }
+
+enum move_cause { MOVED_BY_OUTAGE, MOVED_BY_FAILED_WRITES, MOVED_BY_LIMIT, MOVE_CAUSES };
+/* Logs that spans count at another time than their own, once an hour for a tenant and cause.
+ * Threads: any. */
+void tide__warn_of_moved_counts(struct tide_slice tenant, enum move_cause cause);
 
 /* ---- deletion.c ---- */
 

@@ -28,6 +28,7 @@ struct written {
     uint32_t refs[TIDE__SERIES];   /* TIDE_PUSH_NEW: the reference is not known. */
     uint32_t shards[TIDE__SERIES]; /* Indexes in the routing, where the reference is known. */
     int64_t due_ms;                /* Samples from this time on have to be written. */
+    int64_t written_ms;            /* The last write that has worked had this newest sample. */
     int64_t exemplar_ms;           /* The time of the last exemplar that was sent. */
     uint64_t round;                /* The last write that had it. */
     /* How many of its series have not ended, and how many will after the open pushes. */
@@ -145,6 +146,7 @@ static enum tide_err flush(struct writing *w)
             refs_forget(list[i]);
         if (err == TIDE_OK && !w->has_stale_refs && !w->must_repeat) {
             list[i]->due_ms = w->writer->newest_ms + 1;
+            list[i]->written_ms = w->writer->newest_ms;
             list[i]->live_count = list[i]->own_count;
         } else {
             list[i]->exemplar_ms = 0;
@@ -274,6 +276,9 @@ static void label_set_add(struct writing *w, struct written *written, struct enc
 
     if (time_ms > writer->newest_ms || !tide__key_unpack(set->key, &key))
         return;
+    /* The next sample then has all that the missing ones would have gained. */
+    if (written->written_ms != 0 && written->written_ms < w->now_ms - TIDE__WRITTEN_MS)
+        tide__warn_of_moved_counts(writer->node.key, MOVED_BY_FAILED_WRITES);
     if (key.is_overflow && set->last_ms >= time_ms)
         report_overflow(w);
     written->own_count = tide__connectors_own_series(&writer->connectors, &key);

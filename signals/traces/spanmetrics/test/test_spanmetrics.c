@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "support_log.h"
+
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/model/push.h"
@@ -736,9 +738,29 @@ static void test_spanmetrics__keep_their_counts_through_a_long_outage(void **sta
     send(internal(1, "x", world.now_ms));
     world.now_ms += HOUR_MS;
     shard_restart(1);
+    capture_log();
     run_for(MINUTE_MS);
+    assert_true(has_logged("tenant=t cause=outage"));
     assert_int_equal(value_at(CALLS("x"), world.now_ms - 8 * MINUTE_MS), 0);
     assert_int_equal(value_now(CALLS("x")), 1);
+}
+
+static void test_spanmetrics__warn_when_samples_are_too_old_to_be_written(void **state)
+{
+    (void)state;
+    send(internal(1, "x", world.now_ms));
+    run_for(MINUTE_MS);
+    world.lacks_memory = true;
+    send(internal(2, "x", world.now_ms));
+    capture_log();
+    run_for(8 * MINUTE_MS);
+    assert_false(has_logged("cause="));
+    capture_log();
+    run_for(2 * MINUTE_MS);
+    assert_true(has_logged("tenant=t cause=failed_writes"));
+    world.lacks_memory = false;
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), 2);
 }
 
 static void test_spanmetrics__keep_the_errors_of_a_service_beside_floods_of_names(void **state)
@@ -914,6 +936,8 @@ static void test_spanmetrics__continue_across_the_format_level(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        /* This comes first, because the failures of the model cause its warning, too. */
+        TEST(test_spanmetrics__warn_when_samples_are_too_old_to_be_written),
         TEST(test_spanmetrics__equal_the_model_with_retries_failures_and_restarts),
         TEST(test_spanmetrics__equal_the_model_across_splits),
         TEST(test_spanmetrics__are_written_within_30_seconds_with_an_exemplar),
