@@ -73,6 +73,9 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
         t->slot_ms = tide__slot_at(t, now_ms);
     is_own = tide__owns_locked(s, t->job, t->hash, t->slot_ms);
     if (is_end && (!is_own || now_ms - t->ended_ms > 2 * interval_ms + TIDE__MARKER_MS_MAX)) {
+        /* At the first attempt, a new owner still has the target, and writes its markers. */
+        if (t->last_ms != 0 && t->slot_ms > t->ended_ms + interval_ms)
+            tide__warn_of_lost_markers("outage");
         tide__target_free_locked(s, t);
         return NULL;
     }

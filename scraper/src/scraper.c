@@ -187,10 +187,10 @@ void tide_scraper_free(struct tide_scraper *s)
     if (s == NULL)
         return;
     tide_scraper_stop(s);
+    tide_worker_free(s->marker);
+    tide__markers_clear_locked(s); /* While only the targets that discovery has lost are removed. */
     (void)!tide__pools_set(s, NULL, 0); /* It closes the feeds. */
     tide_discovery_free(s->discovery);
-    tide_worker_free(s->marker);
-    tide__markers_clear_locked(s);
     tide__queue_free(s->queue);
     (void)running_file_remove(s->options.queue_dir);
     tide_worker_free(s->syncer);

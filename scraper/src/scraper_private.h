@@ -229,6 +229,8 @@ void tide__target_rate_set_locked(struct tide__target *t, uint64_t sample_count)
 
 /* ---- stale_markers.c ---- */
 
+/* Logs that markers are given up, once in five minutes for each cause. Threads: any. */
+void tide__warn_of_lost_markers(const char *cause);
 /* Tells the appender of a removed target which of its series another target continues.
  * Errors, after which it is tried again: TIDE_ERR_UNAVAILABLE, and those of reads. */
 TIDE_CHECK_RESULT enum tide_err tide__markers_of_removed(const struct tide__scrape *scrape,

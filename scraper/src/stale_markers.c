@@ -10,6 +10,7 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/base/text.h"
 #include "tide/formats/write_encode.h"
 #include "tide/model/series_visitor.h"
@@ -35,6 +36,7 @@
  */
 #define HOLD_MARGIN_MS 2000
 #define HOLD_MS_MAX 30000
+#define WARNING_INTERVAL_MS 300000
 
 /* The first scrape of a target that another scraper may have had before. */
 struct takeover {
@@ -60,6 +62,17 @@ static struct takeover *takeover_of(struct tide_list_node *node)
 static struct hold *hold_of(struct tide_list_node *node)
 {
     return TIDE_CONTAINER_OF(node, struct hold, node);
+}
+
+void tide__warn_of_lost_markers(const char *cause)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide_log_is_due_for(&warnings, tide_slice_str(cause), WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "scraper",
+                 "stale markers are given up; series that have ended may stay in results for the "
+                 "lookback",
+                 "cause=%s", cause);
 }
 
 /* ---- Reading the store ---- */
@@ -228,8 +241,10 @@ void tide__takeover_add(const struct tide__scrape *scrape, struct tide_labels la
     struct takeover *takeover = tide_mem_new(sizeof(*takeover));
     bool is_added;
 
-    if (takeover == NULL)
+    if (takeover == NULL) {
+        tide__warn_of_lost_markers("no_memory");
         return;
+    }
     takeover->hash = scrape->target->hash;
     takeover->interval_ms = scrape->target->settings.interval_ms;
     takeover->ts_ms = scrape->ts_ms;
@@ -243,8 +258,10 @@ void tide__takeover_add(const struct tide__scrape *scrape, struct tide_labels la
             tide_worker_wake(s->marker);
     }
     pthread_mutex_unlock(&s->lock);
-    if (!is_added)
-        takeover_free(takeover);
+    if (is_added)
+        return;
+    takeover_free(takeover);
+    tide__warn_of_lost_markers("no_memory");
 }
 
 struct markers {
@@ -290,10 +307,12 @@ static enum tide_err mark_ended(struct tide_scraper *s, const struct takeover *t
 }
 
 /* Removes the takeovers that were added before a time. */
-static void give_up_locked(struct tide_scraper *s, int64_t before_ms)
+static void give_up_locked(struct tide_scraper *s, int64_t before_ms, const char *cause)
 {
-    while (s->takeovers.first != NULL && takeover_of(s->takeovers.first)->added_ms < before_ms)
+    while (s->takeovers.first != NULL && takeover_of(s->takeovers.first)->added_ms < before_ms) {
         remove_first_locked(s);
+        tide__warn_of_lost_markers(cause);
+    }
 }
 
 int64_t tide__mark_takeovers(void *scraper)
@@ -307,7 +326,7 @@ int64_t tide__mark_takeovers(void *scraper)
     if (tide_worker_stopping(s->marker))
         return TIDE_WORKER_IDLE;
     pthread_mutex_lock(&s->lock);
-    give_up_locked(s, now_ms - TIDE__MARKER_MS_MAX);
+    give_up_locked(s, now_ms - TIDE__MARKER_MS_MAX, "outage");
     first = takeover_of(s->takeovers.first); /* Only this thread removes it. */
     is_ready = first != NULL && first->added_ms < written_before_locked(s);
     if (!is_ready)
@@ -321,6 +340,8 @@ int64_t tide__mark_takeovers(void *scraper)
     err = mark_ended(s, first);
     /* A target that is too large to be read must not hold up the others. */
     is_done = err == TIDE_ERR_NO_MEMORY || tide_err_http_status(err) < 500;
+    if (is_done && err != TIDE_OK)
+        tide__warn_of_lost_markers("failed_read");
     pthread_mutex_lock(&s->lock);
     if (is_done) {
         remove_first_locked(s);
@@ -328,7 +349,7 @@ int64_t tide__mark_takeovers(void *scraper)
     } else if (s->reads_fail_ms == 0) {
         s->reads_fail_ms = now_ms;
     } else if (now_ms - s->reads_fail_ms >= TAKEOVER_FAILING_MS) {
-        give_up_locked(s, written_before_locked(s));
+        give_up_locked(s, written_before_locked(s), "failed_read");
         s->reads_fail_ms = 0;
     }
     pthread_mutex_unlock(&s->lock);
@@ -352,6 +373,9 @@ int64_t tide__oldest_marker_locked(const struct tide_scraper *s)
 
 void tide__markers_clear_locked(struct tide_scraper *s)
 {
-    give_up_locked(s, INT64_MAX);
+    TIDE_MAP_EACH (const struct tide__target, t, &s->targets)
+        if (tide__target_is_removed(t) && t->last_ms != 0)
+            tide__warn_of_lost_markers("stop");
+    give_up_locked(s, INT64_MAX, "stop");
     expire_holds_locked(s, INT64_MAX);
 }

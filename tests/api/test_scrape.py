@@ -216,6 +216,15 @@ class Scrapes(Test):
         self.tide.start()
         self.assertGreaterEqual(len(scrape_times(self.tide)["a"]), len(self.server.requests["a", "tidemark"]))
         self.assertEqual(list(self.tide.now("up")), ["a"])
+        self.assertNotIn("stale markers are given up", self.tide.whole_log())
+
+    def test_a_stop_warns_of_markers_that_are_not_due_yet(self):
+        self.start(self.server.job("a", scrape_interval="5s"))
+        wait_until(lambda: self.tide.now("up"))
+        self.assertEqual(self.tide.configure().status, 200)
+        wait_until(lambda: not targets_of(self.tide))
+        self.assertEqual(self.tide.stop(), 0)
+        self.assertRegex(self.tide.whole_log(), "stale markers are given up.* cause=stop")
 
     def test_tls_and_secrets_that_rotate(self):
         ca, cert, token = (str(self.folder / name) for name in ("ca", "cert", "token"))
