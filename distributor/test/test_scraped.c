@@ -22,6 +22,7 @@ static struct world {
     struct tide_scraped_sink sink;
     struct tide_buf body;
     struct tide_scraped_write write;
+    uint64_t refund_count; /* That of the next scrapes. */
 } w;
 
 static struct tide_routing routing(void *context)
@@ -179,8 +180,11 @@ static void test_scraped__has_its_own_kind_of_push(void **state)
 
 static enum tide_err admit(const char *owner, uint64_t sample_count, double smaller_per_s)
 {
-    const struct tide_scrape_demand demand = {sample_count, 1, smaller_per_s,
-                                              tide_slice_str(owner)};
+    const struct tide_scrape_demand demand = {.sample_count = sample_count,
+                                              .bytes = 1,
+                                              .refund_count = w.refund_count,
+                                              .smaller_per_s = smaller_per_s,
+                                              .owner = tide_slice_str(owner)};
 
     return w.sink.admit(w.sink.context, TIDE_SLICE("t"), &demand, &(struct tide_diag){""});
 }
@@ -214,6 +218,20 @@ static void test_scraped__small_targets_do_not_protect_an_owner_above_its_share(
     assert_in_range(admitted, 1, 20);
 }
 
+static void test_scraped__what_the_shards_refuse_takes_no_share(void **state)
+{
+    const struct tide_limits_table table = {.others.samples_per_s_max = 10};
+
+    (void)state;
+    assert_int_equal(tide_limits_set(w.options.tenant_limits, &table), TIDE_OK);
+    assert_int_equal(admit("first", 1000000, 1), TIDE_OK);
+    assert_int_equal(admit("large", 400, 7), TIDE_OK); /* That is two thirds of a minute. */
+    w.refund_count = 1000;
+    assert_int_equal(admit("flood", 1001, 1), TIDE_OK);
+    w.refund_count = 0;
+    assert_int_equal(admit("large", 1, 7), TIDE_OK);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -225,6 +243,7 @@ int main(void)
         TEST(test_scraped__has_its_own_kind_of_push),
         TEST(test_scraped__the_rate_limit_spares_small_targets_and_backlogs),
         TEST(test_scraped__small_targets_do_not_protect_an_owner_above_its_share),
+        TEST(test_scraped__what_the_shards_refuse_takes_no_share),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

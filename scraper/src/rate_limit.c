@@ -37,7 +37,10 @@ bool tide__scrape_is_admitted(const struct tide__scrape *scrape, uint64_t sample
     struct tide__target *t = scrape->target;
     const struct tide_scraped_sink *sink = &s->options.sink;
     struct tide_scrape_demand demand = {
-        .sample_count = sample_count, .bytes = bytes, .owner = t->owner->node.key};
+        .sample_count = sample_count,
+        .bytes = bytes,
+        .refund_count = tide__refusals_take_refund(&s->refusals, t->hash, sample_count),
+        .owner = t->owner->node.key};
     struct tide_diag why = {""};
     uint64_t smaller = 0;
 
@@ -50,6 +53,6 @@ bool tide__scrape_is_admitted(const struct tide__scrape *scrape, uint64_t sample
     pthread_mutex_unlock(&s->lock);
     if (sink->admit(sink->context, s->options.tenant, &demand, &why) == TIDE_OK)
         return true;
-    tide__refusals_add(&s->refusals, t->hash, sample_count, why.text, tide_clock_mono_ms());
+    tide__refusals_add(&s->refusals, t->hash, sample_count, false, why.text, tide_clock_mono_ms());
     return false;
 }

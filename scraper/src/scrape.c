@@ -117,7 +117,7 @@ static uint64_t parse(struct parser *p)
     scrape->diag = why;
     if (p->appender.too_old > 0)
         tide__refusals_add(&scrape->scraper->refusals, scrape->target->hash, p->appender.too_old,
-                           "their timestamps are older than scraper.max_sample_age",
+                           false, "their timestamps are older than scraper.max_sample_age",
                            tide_clock_mono_ms());
     scrape->target->was_large = p->reader.read_bytes > LARGE_BODY_BYTES;
     tide__scrape_drop_response(scrape);

@@ -502,6 +502,10 @@ static void test_queue__a_refusal_shows_at_its_target_and_spares_reports(void **
     assert_int_equal(w->stored[0] + w->stored[2], 2);
     assert_false(is_refused(10));
     assert_true(is_refused(11));
+    tide__refusals_add(&w->refusals, 11, 5, false, "rate limit", tide_clock_mono_ms());
+    assert_int_equal(tide__refusals_take_refund(&w->refusals, 11, 0), 0);
+    assert_int_equal(tide__refusals_take_refund(&w->refusals, 11, 9), 1);
+    assert_int_equal(tide__refusals_take_refund(&w->refusals, 11, 9), 0);
 
     /* Record 2 now stands for the stale marker of that report. */
     add(1, 3, 8);

@@ -132,6 +132,12 @@ class FairShares(unittest.TestCase):
         refused = {name: owner.get("refused", {}).get("samplesOfNewSeries") for name, owner in self.owners().items()}
         self.assertEqual(refused, {"guest": 2990, "other": 290, "shop": None, "large": None})
 
+    def test_samples_of_two_minutes_in_one_series_entry_are_not_charged_to_the_first(self):
+        self.start()
+        self.check_flood(self.remote_write, "samples", 204, 400)
+        samples = [(self.now_ms, 1.0), (self.now_ms + 60000, 1.0)]
+        self.assertEqual(self.tide.write(v1_series({"__name__": "x", "namespace": "guest"}, samples)).status, 503)
+
     def test_repeated_lines_and_spans_are_not_charged(self):
         config = "limits: {%s}" % ", ".join(
             "%s_ingestion_rate: 1, %s_ingestion_burst_size: 5000" % (signal, signal) for signal in ("log", "trace")

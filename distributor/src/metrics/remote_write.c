@@ -46,7 +46,7 @@ static struct tide__metered_item metered(const struct tide_write_item *item, int
         const int64_t last_ms = item->samples[item->sample_count - 1].ts_ms;
 
         out.time_ms = item->samples[0].ts_ms;
-        out.spans_minutes |= last_ms / TIDE_MINUTE_MS - out.time_ms / TIDE_MINUTE_MS > 1;
+        out.spans_minutes |= last_ms / TIDE_MINUTE_MS != out.time_ms / TIDE_MINUTE_MS;
     }
     return out;
 }

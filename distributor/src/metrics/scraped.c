@@ -20,7 +20,8 @@ static enum tide_err admit(void *context, struct tide_slice tenant,
         demand->smaller_per_s <=
             tide_usage_share_per_s(usage, tenant, TIDE_RATE_SAMPLES, own.items);
 
-    *(is_admitted ? &own.stored : &own.refused) = demand->sample_count;
+    /* Demands never fall, so a refund comes off the next scrape. */
+    *(is_admitted ? &own.stored : &own.refused) = demand->sample_count - demand->refund_count;
     tide_usage_add_demands(usage, tenant, TIDE_RATE_SAMPLES, &own, 1, minute, now_ms);
     if (is_admitted) {
         tide_usage_add(usage, tenant, TIDE_RATE_SAMPLES, demand->sample_count);

@@ -121,7 +121,8 @@ static enum tide_err next_verdict(struct sorter *s)
 static void end_section(struct sorter *s)
 {
     if (s->refused_count > 0)
-        tide__refusals_add(s->refusals, s->target, s->refused_count, s->why.text, s->now_ms);
+        tide__refusals_add(s->refusals, s->target, s->refused_count, !s->are_reports, s->why.text,
+                           s->now_ms);
     s->refused_count = 0;
     s->why.text[0] = '\0';
     s->unstored.has_section = s->exempt.has_section = false;

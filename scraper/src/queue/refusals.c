@@ -1,6 +1,7 @@
 #include "queue/refusals_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -14,6 +15,7 @@ TIDE_COUNTER(refused_samples, "tide_scraper_refused_samples_total", "",
 struct refusal {
     struct tide_map_node node;
     int64_t at_ms;
+    uint64_t refund_count;
     struct tide_diag why;
 };
 
@@ -49,7 +51,7 @@ static void expire_reasons_locked(struct tide__refusals *r, int64_t now_ms)
 }
 
 void tide__refusals_add(struct tide__refusals *r, uint64_t target, uint64_t sample_count,
-                        const char *why, int64_t now_ms)
+                        bool were_admitted, const char *why, int64_t now_ms)
 {
     struct refusal *refusal;
 
@@ -62,10 +64,26 @@ void tide__refusals_add(struct tide__refusals *r, uint64_t target, uint64_t samp
     if (refusal != NULL) {
         tide_map_touch(&r->targets, &refusal->node);
         refusal->at_ms = now_ms;
+        refusal->refund_count += were_admitted ? sample_count : 0;
         refusal->why.text[0] = '\0';
         tide_diag_set(&refusal->why, "the store refused samples: %s", why);
     }
     pthread_mutex_unlock(&r->lock);
+}
+
+uint64_t tide__refusals_take_refund(struct tide__refusals *r, uint64_t target, uint64_t count_max)
+{
+    struct refusal *refusal;
+    uint64_t count = 0;
+
+    pthread_mutex_lock(&r->lock);
+    refusal = tide_map_get(&r->targets, TIDE_MAP_KEY(target));
+    if (refusal != NULL) {
+        count = tide_min_u64(refusal->refund_count, count_max);
+        refusal->refund_count -= count;
+    }
+    pthread_mutex_unlock(&r->lock);
+    return count;
 }
 
 void tide__refusals_describe(struct tide__refusals *r, uint64_t target, int64_t since_ms,

@@ -24,9 +24,13 @@ struct tide__refusals {
 void tide__refusals_init(struct tide__refusals *r);
 void tide__refusals_deinit(struct tide__refusals *r);
 
-/* Counts samples of a target that are refused for good, and keeps the reason. */
+/* Counts samples of a target that are refused for good, and keeps the reason. were_admitted: the
+ * tenant's rate has been charged for them. */
 void tide__refusals_add(struct tide__refusals *r, uint64_t target, uint64_t sample_count,
-                        const char *why, int64_t now_ms);
+                        bool were_admitted, const char *why, int64_t now_ms);
+/* Returns how many admitted samples of a target were refused, up to count_max. Each is returned
+ * once. */
+uint64_t tide__refusals_take_refund(struct tide__refusals *r, uint64_t target, uint64_t count_max);
 /* Puts the last reason for a target into diag, unless it is from before since_ms. */
 void tide__refusals_describe(struct tide__refusals *r, uint64_t target, int64_t since_ms,
                              struct tide_diag *diag);

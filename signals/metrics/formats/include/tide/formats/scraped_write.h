@@ -49,6 +49,9 @@ struct tide_scraped_write {
 struct tide_scrape_demand {
     uint64_t sample_count;
     size_t bytes;
+    /* So many samples of the target's earlier scrapes were admitted, but then refused by the
+     * shards. Its owner gets them back now. It is at most sample_count. */
+    uint64_t refund_count;
     /* The samples per second of all targets of its owner that are not larger than this one. If they
      * are within the owner's share of the limit, the scrape is admitted whatever others have used.
      */
