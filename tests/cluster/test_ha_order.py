@@ -9,7 +9,7 @@ import unittest
 from cluster import Cluster
 from long_mode import LONG
 from seed import SEED
-from tidemark import V2, Tidemark, histogram, v2_request
+from tidemark import V2, Tidemark, histogram, v1_series, v2_request
 from waiting import wait_until
 
 CONFIG = "ha: {replica_label: __replica__, cluster_label: cluster}\n"
@@ -229,6 +229,23 @@ class Order(unittest.TestCase):
                     self.assertGreater(min(distances), INTERVAL_MS * 0.4, series)
                     self.assertLess(max(distances), INTERVAL_MS * 3, series)
                     self.assertGreater(len(times), PERIODS * SCRAPES - 10, series)
+
+
+class Rules(unittest.TestCase):
+    def test_an_instant_query_of_their_histograms_does_not_hold_the_whole_head(self):
+        """The choice among the results of rules needs all their samples, which take over 60 MiB here."""
+        now_ms = int(time.time()) * 1000
+        histograms = [
+            histogram(now_ms - age * 30000, 100 * count, 5.0, schema=3, positive=[(0, [count] * 100)], reset=3)
+            for age, count in zip(range(239, -1, -1), [1, 2] * 120)
+        ]
+        with Tidemark(config=CONFIG + "shards: 1\nquery: {max_memory_per_query: 24MiB}\n") as node:
+            for replica in "ab":
+                labels = {"__name__": "job:latency:rate5m", "cluster": "eu", "__replica__": replica}
+                body = b"".join(v1_series(dict(labels, job=str(n)), [], histograms=histograms) for n in range(200))
+                self.assertEqual(node.write(body).status, 204)
+            result = node.query("histogram_count(sum(job:latency:rate5m))", now_ms / 1000)
+            self.assertEqual(result[0]["value"][1], "40000")
 
 
 if __name__ == "__main__":

@@ -8,7 +8,8 @@
  *      the latest interval. That shows that most series have no gap, and simply are that replica.
  *   2. The values of all replicas, with the same margin.
  *   3. The same with the longest margin, for series whose interval was longer than it seemed.
- *   4. All samples from the beginning, for series that stay with a replica. */
+ *   4. All samples from the beginning, for series that stay with a replica. That can be far more
+ *      than the result, so they are read one series at a time, into memory that is used again. */
 #include "read_private.h"
 #include "replicas_private.h"
 
@@ -25,6 +26,9 @@ _Static_assert(SLICE_MAX >= TIDE__REPLICAS_MAX, "the records of a series are rea
 #define MARGIN_MS_MIN 12000
 /* From this length of a time range on, the longest margin adds little to the cost. */
 #define LONG_RANGE_MS (8 * TIDE__MARGIN_MS_MAX)
+
+/* A slice ends after so many series that are read from the beginning, because it holds the lock. */
+#define STICKY_SERIES_MAX 16u
 
 enum pass { PASS_STEADY, PASS_NARROW, PASS_WIDE, PASS_STICKY, PASS_NONE };
 
@@ -237,8 +241,7 @@ static enum tide_err run_pass(struct slice *s, enum pass pass)
         end = list_records(s, pass, first, &count);
         if (count == 0)
             break;
-        tide__reader_set_range(s->rd, pass == PASS_STICKY ? INT64_MIN : tide__window_min(choice),
-                               tide__window_max(choice));
+        tide__reader_set_range(s->rd, tide__window_min(choice), tide__window_max(choice));
         err = read_listed(s, pass, count);
         if (err == TIDE_OK)
             err = finish_listed(s, pass, first, end, count);
@@ -246,12 +249,64 @@ static enum tide_err run_pass(struct slice *s, enum pass pass)
     return err;
 }
 
-/* Sets the first pass of each series, and the margin. Returns whether any series has replicas. */
+/* Reads series i into scratch, and copies its result from there. */
+static enum tide_err read_sticky(struct slice *s, size_t i, struct tide_arena *scratch)
+{
+    struct tide__reader *rd = s->rd;
+    struct tide_batch to = {.arena = rd->arena, .series = &s->out[i], .count = 1};
+    const uint64_t charged_bytes = rd->memory.heap_bytes, arena_bytes = tide_arena_bytes(to.arena);
+    struct tide__replica_samples series = {.traits = traits_of(rd->head, s->refs[i]),
+                                           .count =
+                                               tide__list_records(rd->head, s->refs[i], s->records),
+                                           .refs = s->records,
+                                           .samples = s->samples};
+    struct tide_series_samples chosen;
+    enum tide_err err;
+
+    tide_arena_reset(scratch);
+    memset(s->chooser.known, 0, sizeof(s->chooser.known)); /* They may point into it. */
+    rd->arena = scratch;
+    err = read_listed(s, PASS_STICKY, series.count);
+    if (err == TIDE_OK)
+        err = finish_series(s, i, &series);
+    rd->arena = to.arena;
+    chosen = s->out[i];
+    if (err == TIDE_OK && chosen.count > 0)
+        err = tide_batch_copy(&to, 0, &(struct tide_batch){.series = &chosen, .count = 1});
+    s->out[i].no_nan = chosen.no_nan;
+    rd->gave_own_times = true;
+    if (err != TIDE_OK)
+        return err;
+    return tide_query_memory_hold(&rd->memory,
+                                  charged_bytes + tide_arena_bytes(to.arena) - arena_bytes);
+}
+
+static enum tide_err run_sticky_pass(struct slice *s)
+{
+    struct tide_arena *scratch = NULL;
+    enum tide_err err = TIDE_OK;
+
+    s->chooser.choice.margin_ms = TIDE__MARGIN_MS_MAX;
+    for (size_t i = 0; err == TIDE_OK && i < s->count; i++) {
+        if (s->passes[i] != PASS_STICKY)
+            continue;
+        if (scratch == NULL)
+            scratch = tide_arena_new(0);
+        tide__reader_set_range(s->rd, INT64_MIN, tide__window_max(&s->chooser.choice));
+        err = scratch == NULL ? TIDE_ERR_NO_MEMORY : read_sticky(s, i, scratch);
+    }
+    tide_arena_free(scratch);
+    return err;
+}
+
+/* Sets the first pass of each series, and the margin. It may shorten the slice. Returns whether any
+ * series has replicas. */
 static bool plan_passes(struct slice *s)
 {
     const struct tide_head *head = s->rd->head;
     const struct tide__choice *choice = &s->chooser.choice;
     const int64_t range_ms = tide__distance(choice->mint_ms, choice->maxt_ms);
+    size_t sticky_count = 0;
     bool has_replicas = false;
 
     s->margin_ms = 0;
@@ -268,10 +323,13 @@ static bool plan_passes(struct slice *s)
             continue;
         has_replicas = true;
         __builtin_prefetch(tide__replica(head->replicas, set->first));
-        if (set->traits & TIDE__TRAIT_STICKY)
+        if (set->traits & TIDE__TRAIT_STICKY) {
             s->passes[i] = PASS_STICKY;
-        else if (s->margin_ms == 0 || s->margin_ms == TIDE__MARGIN_MS_MAX)
+            if (++sticky_count == STICKY_SERIES_MAX)
+                s->count = i + 1;
+        } else if (s->margin_ms == 0 || s->margin_ms == TIDE__MARGIN_MS_MAX) {
             s->margin_ms = margin_for(head, s->refs[i], range_ms);
+        }
     }
     return has_replicas;
 }
@@ -298,10 +356,12 @@ enum tide_err tide__read_chosen_slice(struct tide__reader *rd,
         .choice = {.mint_ms = read->mint_ms, .maxt_ms = read->maxt_ms, .cut_ms = rd->sealed_ms}};
     if (plan_passes(s)) {
         *done = s->count;
-        for (enum pass pass = PASS_STEADY; err == TIDE_OK && pass < PASS_NONE; pass++) {
+        for (enum pass pass = PASS_STEADY; err == TIDE_OK && pass < PASS_STICKY; pass++) {
             rd->edges = pass == PASS_STEADY ? edges : NULL;
             err = run_pass(s, pass);
         }
+        if (err == TIDE_OK)
+            err = run_sticky_pass(s);
         rd->edges = edges;
     } else {
         struct tide__read_request stored = *read;
