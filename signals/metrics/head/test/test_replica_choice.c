@@ -103,6 +103,9 @@ static void test_choice__fills_a_gap_with_as_many_samples(void **state)
     CHECK("x", "a0 a10 b2 b12 b22 b32", "a0 a10 b22 b32");
     CHECK("x", "b2 b12 b22 b32 a30 a40", "b2 b12 b22 a30 a40");
     CHECK("x", "a0 a10 a50 b2 b12 b22 c3 c13 c23 c33 c43", "a0 a10 b22 c33 c43 a50");
+    /* There are too few samples to show the interval, as in a head that a replay has built. */
+    CHECK("x", "b0 b10 b140 a137", "b0 b10 a137");
+    CHECK("x", "a3 b0 b130 b140", "a3 b130 b140");
     /* The first replica scrapes once each time that it crashes. */
     CHECK("x", "a0 a30 a60 b2 b12 b22 b32 b42 b52", "a0 b12 b22 a30 b42 b52 a60");
 }

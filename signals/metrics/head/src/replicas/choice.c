@@ -205,12 +205,17 @@ static int64_t half_of(int64_t interval_ms)
 static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, enum side side)
 {
     const struct tide__point *other = neighbour(scan, higher, side);
+    const struct tide__point *own = own_neighbour(scan, replica, side);
     const int64_t distance_ms = distance_to(scan, other), interval_ms = scan->interval_ms;
 
     if (!is_value(other) || distance_ms >= edge_distance(scan->choice, interval_ms, side))
         return false;
     if (distance_ms <= half_of(interval_ms))
         return true;
+    /* With few samples, the estimate of the interval can be a gap. But if two scrapes of this
+     * replica fit into the distance, the other one has missed some. */
+    if (is_value(own) && distance_to(scan, own) <= distance_ms / 2)
+        return false;
     return !goes_on(scan, replica, side == EARLIER ? LATER : EARLIER);
 }
 
