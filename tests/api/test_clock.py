@@ -1,5 +1,6 @@
 """A wrong clock of a sender or of the server deletes nothing, and valid samples are stored sooner or later."""
 import os
+import pathlib
 import time
 import unittest
 
@@ -162,6 +163,19 @@ class Servers(WithClock):
         tide.start()
         self.assertEqual(tide.get("/api/v1/query", query="old[20d]", time=time.time()).json()["data"]["result"], [])
         self.assertEqual(tide.write(v1_series(name("old"), [(now - 9 * DAY * 1000, 1.0)])).status, 204)
+
+    def test_a_shorter_retention_also_waits_while_the_log_catches_up_after_a_downtime(self):
+        self.clock = Clock(PASSED_TIME)
+        self.addCleanup(self.clock.close)
+        tide = self.run_tide(config="retention: 30d\n")
+        self.assertEqual(tide.write(v1_series(name("r"), [(now_ms(), 1.0)])).status, 204)
+        tide.await_idle()
+        tide.stop()
+        self.clock.move(3 * DAY)
+        tide.start().await_idle()
+        pathlib.Path(tide.config_path).write_text("retention: 2d\n")
+        self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+        tide.wait_for_log('unless it is reverted" tenant=anonymous')
 
 
 if __name__ == "__main__":

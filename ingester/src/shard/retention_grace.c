@@ -62,7 +62,9 @@ static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_
 {
     const struct shard_state *state = shard->state;
     struct risk risk = {.shard = shard, .logs = logs};
-    struct expiry expiry = {.now_ms = state->time.now_ms + TIDE__TIME_HELD_MS,
+    /* After a downtime, the time of the log catches up within this hour. */
+    const int64_t jump_ms = state->settings.has_grace_for_jumps ? state->time.ahead_ms : 0;
+    struct expiry expiry = {.now_ms = state->time.now_ms + jump_ms + TIDE__TIME_HELD_MS,
                             .newest_ms = state->time.newest_ms,
                             .range = &state->range,
                             .previous = previous,

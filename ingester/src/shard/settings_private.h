@@ -68,7 +68,9 @@ uint64_t tide__selectors_hash(const struct selector_table *table);
     /* settings of format level 6, with which each shard enforces the part for its keys. */        \
     X(uint32_t, size_factor, ingester->initial_count, ZERO, 7)                                     \
     /* Exemplars alone keep no head alive. Replicas with different limits have different ones. */  \
-    X(bool, prunes_exemplars, true, ZERO, 9)
+    X(bool, prunes_exemplars, true, ZERO, 9)                                                       \
+    /* What a jump of the clock is about to make too old gets a grace period, too. */              \
+    X(bool, has_grace_for_jumps, true, ZERO, 9)
 
 struct shard_settings {
 #define FIELD(type, name, desired, merged, level) type name;
