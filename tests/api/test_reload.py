@@ -1,8 +1,10 @@
 """SIGHUP and POST /-/reload read the configuration again. An invalid file changes nothing."""
 import os
+import pathlib
 import shutil
 import signal
 import socket
+import tempfile
 import time
 import unittest
 
@@ -16,6 +18,11 @@ GOOD = "write: {max_label_value_length: %d}\nhttp: {max_connections: %d}\n"
 def read(path):
     with open(path) as f:
         return f.read()
+
+
+class WithoutDataDirFlag(Tidemark):
+    def command(self):
+        return [word for word in super().command() if word not in ("--data-dir", self.data_dir)]
 
 
 class Reload(unittest.TestCase):
@@ -199,6 +206,28 @@ class Reload(unittest.TestCase):
         self.assertEqual(self.write_value_of(9), 400)
         self.assertEqual(self.write_value_of(7), 204)
         self.assertEqual(self.tide.get("/api/v1/query", query='{__name__=~"x.+"}').status, 422)
+
+    def test_the_store_follows_no_key_that_needs_a_restart(self):
+        with tempfile.TemporaryDirectory() as folder:
+            text = "data_dir: %s/%%s\n" % folder
+            with WithoutDataDirFlag(config=text % "old") as node:
+                for config, says in (
+                    (text % "new", b"data_dir: a change needs a restart"),
+                    (text % "old" + "cluster: {seeds: ['127.0.0.1:1'], advertise: '127.0.0.1:1'}", b"cluster: joining"),
+                ):
+                    pathlib.Path(node.config_path).write_text(config)
+                    self.assertIn(says, node.request("POST", "/-/reload").body)
+
+    def test_a_bad_web_configuration_changes_no_rules(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "web.yml").write_text("{}\n")
+        (folder / "rules.yml").write_text("groups: [{name: g, rules: [{alert: A, expr: vector(1)}]}]\n")
+        config = "http: {web_config_file: %s/web.yml}\n" % folder
+        with Tidemark(config=config + "ruler: {rule_files: [%s/rules.yml]}\n" % folder) as node:
+            (folder / "web.yml").write_text("nonsense: 1\n")
+            pathlib.Path(node.config_path).write_text(config)
+            self.assertEqual(node.request("POST", "/-/reload").status, 500)
+            self.assertEqual(len(node.get("/api/v1/rules").json()["data"]["groups"]), 1)
 
     def test_reloading_beside_writes_and_queries(self):
         for i in range(40):

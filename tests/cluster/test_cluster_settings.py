@@ -302,6 +302,10 @@ class FilesAreTheSource(unittest.TestCase):
         code, said = self.cluster.cli("set", "blocks.store=", check=False)
         self.assertEqual((code, "needs a migration" in said), (1, True), said)
 
+    def test_6_force_abandons_no_migration_as_a_side_effect(self):
+        code, said = self.cluster.cli("set", "retention=5y", "--force", check=False)
+        self.assertEqual((code, "name that store" in said), (1, True), said)
+
 
 class ScaleIn(unittest.TestCase):
     def test_the_file_of_the_ingester_that_stays_lowers_the_replication_factor(self):

@@ -60,6 +60,20 @@ static void report(const struct process *process, const struct tide_config *conf
     tide_buf_deinit(&keys);
 }
 
+/* Other keys that need a restart keep their values until then. But the store of a single process
+ * follows a reload, and its default depends on these, so blocks would go elsewhere at once. */
+static enum tide_err check_same_place(const struct tide_config *running,
+                                      const struct tide_config *next, struct tide_diag *diag)
+{
+    if (running->in_cluster)
+        return TIDE_OK;
+    if (next->in_cluster)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "cluster: joining one needs a restart");
+    if (strcmp(running->data_dir, next->data_dir) != 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "data_dir: a change needs a restart");
+    return TIDE_OK;
+}
+
 enum tide_err process_reload(struct process *process, struct tide_diag *diag)
 {
     struct tide_scrape_config *jobs = NULL;
@@ -71,11 +85,15 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
     if (err == TIDE_OK) {
         config.roles = process->config->roles; /* These need a restart. */
         config.ruler.prometheus_tenant = process->config->scraper_tenant;
-        err = process_load_jobs(&config, &jobs, diag);
+        err = check_same_place(process->config, &config, diag);
         if (err == TIDE_OK)
-            err = process_reload_rules(process, &config, diag);
+            err = process_load_jobs(&config, &jobs, diag);
+        /* Its file is reloaded whenever it changes, so this needs no undoing, as the rules would.
+         */
         if (err == TIDE_OK && process->auth != NULL)
             err = tide_auth_reload(process->auth, diag);
+        if (err == TIDE_OK)
+            err = process_reload_rules(process, &config, diag);
         if (err == TIDE_OK && process->scraper != NULL)
             err = process_apply_file_jobs_locked(process, jobs);
         if (err == TIDE_OK && process->member != NULL)

@@ -128,7 +128,7 @@ enum tide_err store_migration_check_requested(const struct tide_cluster_map *map
                                               struct tide_slice settings, struct tide_diag *diag)
 {
     const char *changed_key = NULL;
-    bool is_requested = command != NULL && command->force;
+    bool is_requested = false;
 
     for (size_t i = 0; i < LOCATION_KEYS; i++) {
         const struct tide_slice key = tide_slice_str(location_keys[i]);
@@ -139,6 +139,10 @@ enum tide_err store_migration_check_requested(const struct tide_cluster_map *map
                            tide_settings_get(settings, key)))
             changed_key = location_keys[i];
     }
+    if (command != NULL && command->force && !is_requested)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--force gives up the blocks that the new store lacks, so name that "
+                             "store with it: blocks.store=...");
     /* A store without a store ID has no blocks. */
     if (changed_key == NULL || is_requested || map->store_id == 0)
         return TIDE_OK;
