@@ -311,6 +311,17 @@ class Loss(Case):
             send_delta(node, NOW_MS - age_ms, value)
         self.assertEqual(values(node, "sales_total[1m]", NOW_MS), ["5", "7", "8"])
 
+    def test_a_sum_that_was_flushed_before_the_loss_begins_again_with_a_warning(self):
+        self.settings += "otlp: {delta: cumulative}\n"
+        node = self.start()
+        send_delta(node, NOW_MS, 4)
+        flush(node)
+        self.assertNotIn("soon after a takeover", node.whole_log())
+        node = self.replace(node)
+        send_delta(node, NOW_MS + 10000, 7)
+        self.assertEqual(values(node, "sales_total[1m]", NOW_MS + 10000), ["4", "7"])
+        node.wait_for_log("a sum of deltas begins soon after a takeover")
+
     def test_spans_are_counted_once(self):
         def await_totals():
             eventually(
@@ -511,6 +522,104 @@ class Faults(Case):
         self.assertEqual([counts(reader, ms) for ms in self.TIMES], [ALL] * 4)
 
 
+class Folder(Case):
+    """The store is a mount point."""
+
+    settings = tiers.SETTINGS + "shards: 1\n"
+
+    @contextlib.contextmanager
+    def unmounted(self, folder):
+        os.rename(folder, folder + ".volume")
+        os.mkdir(folder)
+        yield
+        os.rmdir(folder)  # It fails if anything was written there.
+        os.rename(folder + ".volume", folder)
+
+    def migrate(self, node, suffix="-2"):
+        self.store += suffix
+        self.reload(node, self.config(RARELY))
+
+    def test_garbage_collection_does_not_take_it_for_an_empty_archive(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        admin(node, "tsdb/delete_series?match[]=m{n='1'}")
+        node.await_idle()
+        before = counts(node, NOW_MS)
+        with self.unmounted(self.store):
+            node.request("POST", "/api/v1/admin/await_idle?timeout=1")  # This makes a collection due.
+            self.assertIn("is it mounted?", node.wait_for_log("failed to delete covered segments"))
+        write(node, NOW_MS + 5000)
+        eventually(node.await_idle)
+        self.assertEqual(counts(self.replace(node), NOW_MS), before)
+
+    def test_a_replay_does_not_take_its_segments_for_deleted(self):
+        node = self.start()
+        for step in range(20):
+            body = b"".join(v1_series({"__name__": "m", "n": str(n)}, [(NOW_MS + step, 1.0)]) for n in range(3000))
+            self.assertEqual(node.write(body, tenant="a").status, 204)
+            node.await_idle()
+        node.kill()
+        node = Tidemark(config=self.config(RARELY), args=history.take_over())
+        self.addCleanup(node.close)
+        node.start()
+        while not node.metrics().get("tide_ingester_archive_replayed_bytes_total"):
+            self.assertTrue(node.alive())  # Any pause might miss the replay.
+        with self.unmounted(self.store):
+            time.sleep(1)
+        eventually(node.await_idle)
+        self.assertEqual(node.query("sum(count_over_time(m[1h]))", NOW_MS / 1000 + 1, "a")[0]["value"][1], "60000")
+
+    def test_a_migration_does_not_copy_into_it(self):
+        node = self.start()
+        write(node, OLD_MS)
+        flush(node)
+        blocks = pathlib.Path(self.store, "a")
+        hidden = blocks.rename(self.store + ".blocks")  # This keeps the migration open.
+        self.migrate(node)
+        node.wait_for_log("failed to migrate a block")
+        node.stop()
+        hidden.rename(blocks)
+        with self.unmounted(self.store):
+            node.start()
+            self.assertIn("is it mounted?", node.wait_for_log("failed to determine which blocks must be migrated"))
+        node.wait_for_log("migration is complete")
+        shutil.rmtree(blocks)
+        node.stop()
+        self.assertEqual(counts(node.start().wait_for("/-/ready")), ALL)
+
+    def test_a_previous_store_that_fails_stops_no_flush(self):
+        node = self.start()
+        write(node, OLD_MS)
+        flush(node)
+        node.stop()
+        previous = pathlib.Path(self.store)
+        volume = previous.rename(self.store + ".volume")
+        previous.symlink_to(previous)  # Each access fails.
+        self.store += "-2"
+        pathlib.Path(node.config_path).write_text(self.config(RARELY))
+        node.start().wait_for("/-/ready")
+        write(node, NOW_MS)
+        flush(node)
+        self.assertTrue(list(pathlib.Path(self.store).glob("a/**/*")))
+        previous.unlink()
+        volume.rename(previous)
+        node.wait_for_log("migration is complete")
+        self.assertEqual((counts(node), counts(node, NOW_MS)), (ALL, ALL))
+
+    def test_the_gap_of_a_migration_lasts_through_a_crash(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        self.migrate(node)
+        node.wait_for_log("migration is complete")
+        node.kill()
+        node.start().wait_for("/-/ready")
+        write(node, NOW_MS + 5000)
+        node.await_idle()
+        self.assertGreater(node.metrics()["tide_ingester_archive_gap_seconds"], 0)
+
+
 class Reader(Case):
     def test_it_follows_writes_deletions_and_flushes_and_takes_over(self):
         def check(expected):
@@ -645,6 +754,22 @@ class ColdTier(Case):
         node.kill()
         with self.assertRaisesRegex(RuntimeError, "start without blocks.store"):
             self.start("store: '%s-hot'" % self.store, args=history.take_over())
+
+    def test_a_purge_erases_the_segments_that_are_left_after_a_move_to_a_hot_store(self):
+        node = self.start()
+        write(node, NOW_MS)
+        node.await_idle()
+        left = set(segments(self.store))
+        self.reload(node, self.config("store: '%s-hot', %s" % (self.store, RARELY)))
+        node.wait_for_log("migration is complete")
+        admin(node, "tsdb/delete_series?match[]=m")
+        flush(node)
+        for _ in range(2):  # Each time, garbage is collected.
+            node.await_idle()
+        admin(node, "compact?wait=true")
+        self.assertTrue(left & set(segments(self.store)))
+        admin(node, "blocks/purge")
+        wait_until(lambda: node.await_idle() or not left & set(segments(self.store)))
 
     def test_another_store_begins_with_a_gap(self):
         node = self.start()

@@ -250,10 +250,11 @@ int64_t tide__replayer_turn(struct replayer *replayer);
 
 /* Deletes the periods in a tier that are covered, and lets shards drop the tombstones that no
  * segment needs any more. The periods of this node with a start before ended_before_ms get no
- * further segment. Errors with diag: those of the store and of the log. */
+ * further segment. It updates the listing of this tier, and uses the others as they are. Errors
+ * with diag: those of the store and of the log. */
 TIDE_CHECK_RESULT enum tide_err
 tide__archive_collect(struct tide_ingester *ingester, enum tier tier,
-                      struct archive_listing *listing, int64_t ended_before_ms,
+                      struct archive_listing listings[TIERS], int64_t ended_before_ms,
                       const _Atomic bool *stop, struct tide_diag *diag);
 /* Lets shards drop all such tombstones, because there is no archive. */
 void tide__archive_release_tombstones(struct tide_ingester *ingester);

@@ -29,7 +29,8 @@ struct published {
 struct collection {
     struct tide_ingester *ingester;
     enum tier tier;
-    struct archive_listing *listing;
+    struct archive_listing *listings; /* For each tier. */
+    struct archive_listing *listing;  /* That of this one. */
     struct tide_routing routing;
     uint32_t writer_shard; /* This node leads it. */
     bool is_confirmed;     /* The store has shown that this shard is still its writer. */
@@ -261,28 +262,40 @@ static enum tide_err set_floor(struct tide_ingester *ingester, uint32_t shard, u
     return err == TIDE_ERR_NOT_LEADER ? TIDE_OK : err;
 }
 
-/* Raises the floor of a shard to the lowest index in the periods that are left, or to `index`. */
-static enum tide_err raise_floor(const struct collection *collection, uint32_t shard,
-                                 uint64_t index)
+/* Returns the lowest index of the records with some keys in the periods that are left. */
+static uint64_t first_index(const struct archive_listing *listing,
+                            const struct tide_shard_range *range)
 {
-    struct archive_listing *listing = collection->listing;
-    struct shard_state *state;
-    bool is_higher;
-    const enum tide_err err = tide__listing_summarize(listing, collection->diag);
+    uint64_t index = UINT64_MAX;
 
-    state = err == TIDE_OK ? tide__history_led_state(collection->ingester, shard) : NULL;
-    if (state == NULL)
-        return err;
     for (size_t i = 0; i < listing->count; i++) {
         const struct period *period = &listing->periods[i];
 
         for (size_t k = 0; period->summary != NULL && k < period->summary->n_totals; k++) {
             const struct extent total = tide__extent_from_message(period->summary->totals[k]);
 
-            if (!period->is_deleted && tide__extent_overlaps(&total, &state->range))
+            if (!period->is_deleted && tide__extent_overlaps(&total, range))
                 index = tide_min_u64(index, total.first_index);
         }
     }
+    return index;
+}
+
+/* Raises the floor of a shard to the lowest index in the periods that are left, or to `index`.
+ * Nothing replays those that the archive has left in another tier. They count all the same, because
+ * only a tombstone above the floor makes a purge erase them. */
+static enum tide_err raise_floor(const struct collection *collection, uint32_t shard,
+                                 uint64_t index)
+{
+    struct shard_state *state;
+    bool is_higher;
+    const enum tide_err err = tide__listing_summarize(collection->listing, collection->diag);
+
+    state = err == TIDE_OK ? tide__history_led_state(collection->ingester, shard) : NULL;
+    if (state == NULL)
+        return err;
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        index = tide_min_u64(index, first_index(&collection->listings[tier], &state->range));
     is_higher = index > tide__state_summary(state).archive_floor;
     tide__state_unref(state);
     return is_higher ? set_floor(collection->ingester, shard, index) : TIDE_OK;
@@ -310,6 +323,8 @@ static enum tide_err collect(struct collection *collection, const uint64_t *unar
     enum tide_err err =
         store == NULL ? TIDE_ERR_CANCELED : tide__listing_update(listing, store, collection->diag);
 
+    if (err == TIDE_OK && collection->tier != tide__archive_tier(collection->ingester))
+        err = tide__listing_summarize(listing, collection->diag); /* See raise_floor(). */
     for (size_t i = 0; err == TIDE_OK && i < listing->count; i++) {
         if (is_responsible(collection, &listing->periods[i], ended_before_ms))
             err = delete_if_covered(collection, &listing->periods[i], stop);
@@ -322,12 +337,13 @@ static enum tide_err collect(struct collection *collection, const uint64_t *unar
 }
 
 enum tide_err tide__archive_collect(struct tide_ingester *ingester, enum tier tier,
-                                    struct archive_listing *listing, int64_t ended_before_ms,
+                                    struct archive_listing listings[TIERS], int64_t ended_before_ms,
                                     const _Atomic bool *stop, struct tide_diag *diag)
 {
     struct collection collection = {.ingester = ingester,
                                     .tier = tier,
-                                    .listing = listing,
+                                    .listings = listings,
+                                    .listing = &listings[tier],
                                     .routing = tide_ingester_routing(ingester),
                                     .diag = diag};
     const uint32_t shard_count = collection.routing.shard_count;

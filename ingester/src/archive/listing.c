@@ -8,6 +8,7 @@
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
+#include "tide/object/claim.h"
 
 static int compare_periods(const struct period_id *a, const struct period_id *b)
 {
@@ -123,11 +124,15 @@ enum tide_err tide__listing_update(struct archive_listing *listing, struct tide_
 {
     struct archive_listing now = {.store = store};
     struct collecting collecting = {&now, TIDE_OK};
-    enum tide_err err =
-        tide_objects_list(store, TIDE__SEGMENT_PREFIX, see_object, &collecting, diag);
+    /* What a listing lacks is never replayed, and a folder can come or go at any time. */
+    enum tide_err err = tide_objects_check_mounted(store, diag);
 
     if (err == TIDE_OK)
+        err = tide_objects_list(store, TIDE__SEGMENT_PREFIX, see_object, &collecting, diag);
+    if (err == TIDE_OK)
         err = collecting.err;
+    if (err == TIDE_OK)
+        err = tide_objects_check_mounted(store, diag);
     tide_sort(now.segments, now.segment_count, sizeof(*now.segments), compare_segments);
     if (err == TIDE_OK)
         err = find_periods(&now);

@@ -324,9 +324,11 @@ static enum tide_err give_up(struct segment_replay *replay, enum tide_err err,
     if (err == TIDE_ERR_NOT_FOUND &&
         replay->generation != tide_objects_generation(replay->ingester->options.objects))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: the stores have just changed", name);
-    if (err == TIDE_OK || err == TIDE_ERR_NOT_FOUND) /* It has been deleted, so it is covered. */
+    /* A reader's segment goes when the writer has flushed it. But no flush covers what a writer
+     * still has to replay, so that is lost. */
+    if (err == TIDE_OK || (err == TIDE_ERR_NOT_FOUND && replay->targets[0]->is_reader))
         return TIDE_OK;
-    if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_TOO_LARGE)
+    if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_TOO_LARGE && err != TIDE_ERR_NOT_FOUND)
         return tide_diag_err(diag, err, "%s: %s", name, cause);
     TIDE_CODE_PROBE("archive: a segment is damaged");
     if (!replay->is_damaged)

@@ -121,14 +121,15 @@ static enum tide_err update_totals(struct rollback_check *check, const struct ne
     if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
         return err;
     cause = why.text[0] != '\0' ? why.text : tide_err_text(err);
-    if (!is_off)
+    /* A migration may be the way out of a store that fails, and the archive has a gap anyway. */
+    if (!is_off && !tide__tier_is_migrating(writer->ingester))
         return tide_diag_err(diag, err,
                              "cannot compare the shard with the WAL archive "
                              "(blocks.archive_interval=0s does without): %s",
                              cause);
     tide_log(TIDE_LOG_WARN, "ingester",
-             "cannot read the WAL archive, which is off; if this data directory was restored from "
-             "a snapshot, later writes may be lost",
+             "cannot read the WAL archive, which is off or in the previous store; if this data "
+             "directory was restored from a snapshot, later writes may be lost",
              "error=%s", cause);
     check->is_read = true;
     return TIDE_OK;

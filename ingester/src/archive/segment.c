@@ -8,6 +8,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
+#include "tide/object/claim.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -328,11 +329,18 @@ enum tide_err tide__segment_reader_open(struct tide_objects *store, const struct
 {
     char name[TIDE__SEGMENT_NAME_BYTES];
     struct tide_blob blob;
+    struct tide_diag why = {{0}};
     const enum tide_err err = tide_objects_get_sized(store, tide__segment_name(segment, name),
-                                                     segment->bytes, &blob, diag);
+                                                     segment->bytes, &blob, &why);
+    const enum tide_err mount_err =
+        err == TIDE_ERR_NOT_FOUND ? tide_objects_check_mounted(store, diag) : TIDE_OK;
 
     *out = (struct segment_reader){.header = NULL};
-    return err == TIDE_OK ? tide__segment_reader_open_blob(blob, out, diag) : err;
+    if (mount_err != TIDE_OK)
+        return mount_err;
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "%s", why.text);
+    return tide__segment_reader_open_blob(blob, out, diag);
 }
 
 uint64_t tide__segment_memory_bytes(const struct segment *segment)

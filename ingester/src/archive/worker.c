@@ -269,13 +269,17 @@ static void collect_garbage(struct archive *archive)
     archive->collected_check = tide_max_u64(archive->collected_check, tide_idle_check());
     if (tide__archive_tier(ingester) == TIERS)
         tide__archive_release_tombstones(ingester);
-    /* The cold store may have segments from the time before the hot one became a bucket. */
-    for (enum tier tier = 0; tier < TIERS; tier++) {
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        if (tide__tier_is_private(ingester, tier))
+            tide__listing_deinit(&archive->listings[tier]);
+    /* The cold store may have segments from the time before the hot one became a bucket. It comes
+     * first, because they keep the floor down. */
+    for (enum tier tier = TIERS; tier-- > 0;) {
         struct tide_diag diag = {{0}};
         const enum tide_err err =
             tide__tier_is_private(ingester, tier)
                 ? TIDE_OK
-                : tide__archive_collect(ingester, tier, &archive->listings[tier], ended_before_ms,
+                : tide__archive_collect(ingester, tier, archive->listings, ended_before_ms,
                                         &archive->stop, &diag);
 
         if (err == TIDE_OK || err == TIDE_ERR_CANCELED)

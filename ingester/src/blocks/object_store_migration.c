@@ -168,6 +168,21 @@ static void drop_held(const struct migration *migration, struct pass *pass, uint
     pass->pending_count = kept;
 }
 
+/* Segments of the WAL archive are not migrated. Each process knows of that gap only while the
+ * migration lasts, so the log must have it before. */
+static enum tide_err finish_shard(const struct migration *migration, struct tide_shard *shard)
+{
+    const enum tide_err err = tide__archive_tier(migration->ingester) == TIERS
+                                  ? TIDE_OK
+                                  : tide__history_lose_archive(migration->ingester, shard->id);
+
+    if (err != TIDE_OK)
+        return err;
+    atomic_store(&shard->blocks_part->migration.done, migration->store_id);
+    tide__shard_changed(shard);
+    return TIDE_OK;
+}
+
 /* Finds the blocks of one shard that the new store lacks. Proving that this node leads the shard
  * makes sure that it knows all that were published. */
 static enum tide_err count_shard(struct migration *migration, struct pass *pass,
@@ -177,6 +192,7 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
     const size_t first = pass->pending_count;
     struct tide_pinned pinned;
     uint64_t bytes = 0;
+    bool is_done = false;
     enum tide_err err = tide_ingester_pin(migration->ingester, &select, NULL, &pinned, NULL);
 
     if (err != TIDE_OK)
@@ -193,12 +209,11 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
         atomic_store(&shard->blocks_part->migration.blocks_left, pass->pending_count - first);
         atomic_store(&shard->blocks_part->migration.bytes_left, bytes);
         atomic_store(&shard->blocks_part->migration.counted, migration->store_id);
-        if (pass->pending_count == first && migration->closed == migration->store_id)
-            atomic_store(&shard->blocks_part->migration.done, migration->store_id);
+        is_done = pass->pending_count == first && migration->closed == migration->store_id;
         tide__shard_changed(shard);
     }
     tide_pinned_release(&pinned);
-    return pass->err;
+    return is_done ? finish_shard(migration, shard) : pass->err;
 }
 
 /* Returns whether this node leads a shard that is not done. One that a split has added since the
@@ -224,11 +239,19 @@ static bool any_open(const struct migration *migration)
     return any;
 }
 
+/* Implements tide_mover.before_store. The new store may be a folder that is not mounted. */
+static enum tide_err check_newest(void *context, struct tide_diag *diag)
+{
+    const struct migration *migration = context;
+
+    return tide__ownership_check(migration->ingester, TIER_HOT, diag);
+}
+
 static enum tide_err count(struct migration *migration, struct pass *pass, struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = check_newest(migration, diag);
 
-    if (!migration->on_ingesters)
+    if (err == TIDE_OK && !migration->on_ingesters)
         err = tide_objects_list(migration->newest, "", see_listed, pass, diag);
     if (err == TIDE_OK)
         err = pass->err;
@@ -517,6 +540,8 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
                                            .stop = &migration->stop};
     /* Tiering frees space, so its mover may use the reserve of the disk. */
     migration->tiering = (struct tiering){.ingester = ingester, .mover = migration->mover};
+    migration->mover.before_store = check_newest;
+    migration->mover.context = migration;
     err = tide_worker_new(turn, migration, 1, &migration->worker);
     tide_worker_watch(migration->worker, "moves between stores");
     return err;

@@ -256,6 +256,8 @@ struct tide_shard {
     void *appliers[TIDE_SIGNALS];
     uint64_t client_index;  /* Index of the push that is applied; 0: no client waits for it. */
     struct tide_buf record; /* Temporary memory of archive_backlog.c. */
+    int64_t
+        replayed_ms; /* tide_clock_mono_ms() at the end of the last replay; 0: none has ended. */
 
     pthread_mutex_t freeze_lock; /* Level 1. Held while heads are frozen: each has one snapshot. */
 

@@ -107,6 +107,24 @@ static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag
     return err;
 }
 
+enum tide_err tide_objects_check_mounted(struct tide_objects *objects, struct tide_diag *diag)
+{
+    /* The claim is found soonest. A store that a cluster has left has only its manifests. */
+    static const char *const prefixes[] = {PREFIX, "store/", TIDE_OBJECTS_BACKUPS};
+    char folder[TIDE_OBJECT_PATH_BYTES];
+    bool has_any = false;
+    enum tide_err err = TIDE_OK;
+
+    if (!tide_objects_folder(objects, folder))
+        return TIDE_OK;
+    for (size_t i = 0; err == TIDE_OK && !has_any && i < sizeof(prefixes) / sizeof(*prefixes); i++)
+        err = tide_objects_list(objects, prefixes[i], note_any, &has_any, diag);
+    if (err == TIDE_OK && !has_any)
+        return tide_diag_err(diag, TIDE_ERR_IO, "the object store %s is empty; is it mounted?",
+                             folder);
+    return err;
+}
+
 enum tide_err tide_objects_check_claim(struct tide_objects *objects,
                                        const struct tide_objects_claim *claim, uint64_t *store_id,
                                        struct tide_diag *diag)

@@ -381,6 +381,18 @@ static void warn_of_new_sum(const struct tenant *tenant)
                  "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
 }
 
+/* Blocks do not say which of their series are sums, so a replay knows only the unflushed ones. */
+static void warn_of_flushed_sum(const struct tenant *tenant)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a sum of deltas begins soon after a takeover; if a handover or a backup had "
+                 "flushed an earlier sum of its series, increase() may be too low once",
+                 "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
+}
+
 /* Adds one group. *why: the reason to reject it, or TIDE_OK. */
 static enum tide_err add(struct adding *a, const struct group *group, enum tide_err *why)
 {
@@ -410,6 +422,8 @@ static enum tide_err add(struct adding *a, const struct group *group, enum tide_
     if ((last.is_there ? last.ts_ms : INT64_MIN) < a->applier->bounds.unreplayed_ms) {
         warn_of_new_sum(a->tenant);
         last.has_value = false;
+    } else if (!last.is_there && a->applier->bounds.follows_replay) {
+        warn_of_flushed_sum(a->tenant);
     }
     err = make_group_sum(last, group, &a->sum);
     a->sum.ts_ms = is_old ? last.ts_ms + 1 : delta->ts_ms;

@@ -29,6 +29,11 @@ bool tide_objects_parse_claim(const char *name, struct tide_objects_claim *out);
  * of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_holds_backups(struct tide_objects *objects,
                                                            bool *holds, struct tide_diag *diag);
+/* Returns TIDE_OK unless the store is a folder with nothing of any installation, as a mount point
+ * is. Call it before concluding anything from an object that is missing. Errors with diag:
+ * TIDE_ERR_IO, it is such a folder; those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide_objects_check_mounted(struct tide_objects *objects,
+                                                           struct tide_diag *diag);
 /* Returns TIDE_OK if the store belongs to the installation of the claim and has the store ID. If
  * claim->store_id is 0, *store_id is set to the one found. A read-only store of backups belongs to
  * anybody, and has any store ID. Errors, with an explanation in diag: TIDE_ERR_EXISTS, the store
