@@ -245,7 +245,7 @@ bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, 
 
 bool tide__alert_prolong(struct tide__alert *alert, int64_t now_ns, int64_t period_ns)
 {
-    if (alert->state != TIDE__ALERT_FIRING || alert->sent_ns == 0 ||
+    if (alert->state != TIDE__ALERT_FIRING || alert->valid_ns < now_ns - TIDE__ORPHAN_AGE_NS_MAX ||
         alert->valid_ns - now_ns > 2 * period_ns)
         return false;
     alert->valid_ns = now_ns + 4 * period_ns;

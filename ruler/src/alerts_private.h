@@ -61,6 +61,9 @@ void tide__alerts_forget_resolved(struct tide__alerts *alerts);
 /* Returns whether Alertmanagers must be notified of the alert now, and marks it as sent. */
 bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, int64_t now_ns,
                                int64_t resend_ns, int64_t interval_ns);
+/* Alerts whose rule has not been evaluated for so long are not taken over by another group, nor
+ * kept firing before the next evaluation. */
+#define TIDE__ORPHAN_AGE_NS_MAX (INT64_C(3600) * 1000000000)
 /* Returns whether a firing alert is to be sent although its rule is not evaluated, because half of
  * its time is over. If so, it gets a later end. period_ns is the time between two notifications. */
 bool tide__alert_prolong(struct tide__alert *alert, int64_t now_ns, int64_t period_ns);

@@ -232,6 +232,8 @@ bool tide__rule_has_key(const struct tide__rule *rule, const Ruler__Rule *messag
 bool tide__rule_has_expr(const struct tide__rule *rule, const Ruler__Rule *message);
 /* Returns the name in the message of a rule. */
 struct tide_slice tide__rule_message_name(const Ruler__Rule *message);
+/* Returns whether a stored rule is an alerting rule. */
+bool tide__rule_message_alerts(const Ruler__Rule *message);
 /* Replaces the state of rule i with that of a rule of a stored group, which may be another one.
  * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,

@@ -3,6 +3,7 @@
 #include "labels_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
@@ -45,6 +46,11 @@ bool tide__rule_has_key(const struct tide__rule *rule, const Ruler__Rule *messag
 bool tide__rule_has_expr(const struct tide__rule *rule, const Ruler__Rule *message)
 {
     return tide_hash64(rule->expr, 0) == message->expr_hash;
+}
+
+bool tide__rule_message_alerts(const Ruler__Rule *message)
+{
+    return tide_slice_starts(tide_proto_slice(message->key), TIDE_SLICE("a"));
 }
 
 struct tide_slice tide__rule_message_name(const Ruler__Rule *message)
@@ -202,6 +208,11 @@ enum tide_err tide__rule_group_read(struct tide__group_state *state, struct tide
         err = read_rules(state, message, false, taken);
     if (err == TIDE_OK)
         tide__rule_group_resume(state, message);
+    /* A group that comes back after long would fire for conditions that nobody has watched. */
+    if (message->is_retired &&
+        message->evaluated_ns < tide_clock_wall_ms() * 1000000 - TIDE__ORPHAN_AGE_NS_MAX)
+        for (size_t i = 0; i < state->group->rule_count; i++)
+            tide__alerts_deinit(&state->rules[i].alerts);
     tide_arena_free(arena);
     return err;
 }

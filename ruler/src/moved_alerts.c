@@ -54,7 +54,8 @@ static bool has_rule(const struct tide__group *group, const Ruler__Rule *message
     return false;
 }
 
-/* Appends a stored state with only the alerts that `replacement` has no rule for, if it has any. */
+/* Appends a stored state with only the alerting rules that `replacement` lacks, if it has any.
+ * Those without alerts count, too, because they outdate an earlier copy. */
 static void write_lost(struct tide_slice state, const struct tide__group *replacement,
                        struct tide_buf *out)
 {
@@ -65,7 +66,7 @@ static void write_lost(struct tide_slice state, const struct tide__group *replac
     for (size_t i = 0; group != NULL && i < group->n_rules; i++) {
         Ruler__Rule *rule = group->rules[i];
 
-        if (rule->n_alerts == 0 || has_rule(replacement, rule))
+        if (!tide__rule_message_alerts(rule) || has_rule(replacement, rule))
             continue;
         for (size_t k = 0; k < rule->n_alerts; k++)
             rule->alerts[k]->n_annotations = 0; /* The next evaluation sets them again. */
@@ -176,7 +177,7 @@ static enum tide_err adopt_from(struct tide__run *run, struct tide_slice bytes, 
 
     for (size_t k = 0; source != NULL && k < source->n_rules; k++)
         for (size_t i = 0; i < state->group->rule_count && err == TIDE_OK; i++) {
-            if (source->rules[k]->n_alerts == 0 || !is_new_alert(state, i) ||
+            if (!is_new_alert(state, i) ||
                 !tide__rule_has_key(&state->group->rules[i], source->rules[k]) ||
                 !tide__rule_has_expr(&state->group->rules[i], source->rules[k]))
                 continue;

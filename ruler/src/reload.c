@@ -163,9 +163,18 @@ static void resume_runs(struct tide_ruler *ruler)
     tide_worker_wake(ruler->worker);
 }
 
-/* Returns whether a rule of an old group continues: in this group, or unchanged in another one. */
-static bool has_rule(const struct tide__rule_set *set, const struct tide__group *group,
-                     const struct tide__rule *rule)
+/* Returns whether a group of the new set is an old one in a file with another name. */
+static bool is_renamed(const struct tide__rule_set *old_set, const struct tide__group *old,
+                       const struct tide__group *now)
+{
+    return !old->is_managed && !now->is_managed && tide_slice_eq(now->name, old->name) &&
+           tide_slice_eq(now->tenant, old->tenant) && tide__rule_set_find(old_set, now) == SIZE_MAX;
+}
+
+/* Returns whether a rule of an old group continues: in this group, whose file may have been
+ * renamed, or unchanged in another one. */
+static bool has_rule(const struct tide__rule_set *old_set, const struct tide__rule_set *set,
+                     const struct tide__group *group, const struct tide__rule *rule)
 {
     size_t end;
 
@@ -174,17 +183,18 @@ static bool has_rule(const struct tide__rule_set *set, const struct tide__group 
         const struct tide__group *now = set->groups[set->named[i].group];
 
         if (tide__rule_same(set->named[i].rule, rule) &&
-            (tide__group_cmp(now, group) == 0 ||
+            (tide__group_cmp(now, group) == 0 || is_renamed(old_set, group, now) ||
              tide_slice_eq(set->named[i].rule->expr, rule->expr)))
             return true;
     }
     return false;
 }
 
-static bool has_all_rules(const struct tide__rule_set *set, const struct tide__group *group)
+static bool has_all_rules(const struct tide__rule_set *old_set, const struct tide__rule_set *set,
+                          const struct tide__group *group)
 {
     for (size_t i = 0; i < group->rule_count; i++)
-        if (!has_rule(set, group, &group->rules[i]))
+        if (!has_rule(old_set, set, group, &group->rules[i]))
             return false;
     return true;
 }
@@ -214,7 +224,9 @@ static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
 
 /* Writes staleness markers for the series of a group's rules that the ruler no longer has, right
  * behind their last samples, so that another rule may continue with them. */
-static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__group_state *state)
+static enum tide_err end_series(const struct tide_ruler *ruler,
+                                const struct tide__rule_set *old_set,
+                                struct tide__group_state *state)
 {
     const struct tide__group *group = state->group;
     uint64_t refused = 0;
@@ -225,7 +237,7 @@ static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__gro
         const int64_t stored_ns = state->rules[i].stored_ns;
         const int64_t last_ns = stored_ns > state->eval_time_ns ? stored_ns : state->eval_time_ns;
 
-        if (atomic_load(&ruler->stop) || has_rule(&ruler->set, group, &group->rules[i]))
+        if (atomic_load(&ruler->stop) || has_rule(old_set, &ruler->set, group, &group->rules[i]))
             continue;
         if (!state->series_restored) /* The group has not been evaluated since it was loaded. */
             err = tide__rule_group_restore_series(state, &ruler->environment, NULL);
@@ -239,22 +251,23 @@ static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__gro
 
 /* Ends the rules and groups of old runs that the ruler no longer has. If this fails, their series
  * end after the lookback. */
-static void retire_rules(struct tide_ruler *ruler, struct tide__run *const *runs, size_t count)
+static void retire_rules(struct tide_ruler *ruler, const struct tide__rule_set *old_set,
+                         struct tide__run *const *runs)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t g = 0; g < count && err == TIDE_OK; g++) {
+    for (size_t g = 0; g < old_set->group_count && err == TIDE_OK; g++) {
         struct tide__run *run = runs[g];
         struct tide_diag diag = {{0}};
         bool adopted;
 
         if (run == NULL || !run->owned ||
-            (!run->loaded && has_all_rules(&ruler->set, run->state.group)))
+            (!run->loaded && has_all_rules(old_set, &ruler->set, run->state.group)))
             continue;
         /* A run that has had no turn yet may have series from before the previous reload. */
         if (!run->loaded && tide__run_read(ruler, run, &adopted, &diag) != TIDE_OK)
             return;
-        err = end_series(ruler, &run->state);
+        err = end_series(ruler, old_set, &run->state);
         retire_state(ruler, run);
     }
 }
@@ -383,7 +396,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
             ruler->options.report_rules(ruler->options.context,
                                         tide__rule_set_has_user_groups(&ruler->set));
         if (ruler->options.evaluates)
-            retire_rules(ruler, runs, set.group_count);
+            retire_rules(ruler, &set, runs);
         if (ruler->options.evaluates && files != NULL && runs != NULL)
             forget_states(ruler);
         tide__runs_free(runs, set.group_count);

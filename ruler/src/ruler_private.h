@@ -280,9 +280,6 @@ struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
 
 /* ---- orphaned_state.c: rules whose file or group was renamed ---- */
 
-/* Older states are not adopted. Prometheus restores alerts for as long by default. */
-#define TIDE__ORPHAN_AGE_NS_MAX (INT64_C(3600) * 1000000000)
-
 /* Frees the listed states. */
 void tide__orphans_clear(struct tide__orphans *orphans);
 /* Call this when the KV entry of a group has been read. Its rules get the states that they had in

@@ -341,6 +341,9 @@ static void test_alerts__a_firing_one_is_prolonged_at_half_of_its_time(void **st
     assert_false(tide__alert_prolong(&alert, 199, 100));
     assert_true(tide__alert_prolong(&alert, 200, 100));
     assert_int_equal(alert.valid_ns, 600);
+    alert.sent_ns = 0; /* A reload does that. */
+    assert_true(tide__alert_prolong(&alert, 400, 100));
+    assert_false(tide__alert_prolong(&alert, 801 + TIDE__ORPHAN_AGE_NS_MAX, 100));
     alert.state = TIDE__ALERT_INACTIVE;
     assert_false(tide__alert_prolong(&alert, 600, 100));
 }

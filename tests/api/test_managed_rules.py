@@ -131,6 +131,33 @@ class ManagedRules(Client):
         post("z", "h", "C")
         self.assertEqual(began("z/g", "z/h"), moved)
 
+    def test_an_alert_that_has_ended_does_not_come_back_with_a_second_move(self):
+        def write(value):
+            sample = v1_series({"__name__": "x"}, [(int(time.time() * 1000), value)])
+            self.assertEqual(self.tide.write(sample, tenant="a").status, 204)
+
+        def move(old, new):
+            self.call("DELETE", "/" + old)
+            self.until(lambda: not self.names("a"))
+            group = {"name": "g", "interval": "1s", "rules": [{"alert": "A", "expr": "x > 0", "for": "1h"}]}
+            self.assertEqual(self.call("POST", "/" + new, json.dumps(group)).status, 202)
+
+        def began():
+            return [alert["activeAt"] for alert in self.rules().get("A", {}).get("alerts", [])]
+
+        write(1.0)
+        move("none", "x")
+        first = wait_until(began)
+        move("x", "y")
+        self.assertEqual(wait_until(began), first)
+        write(0.0)
+        self.until(lambda: not began())
+        self.call("DELETE", "/y")
+        self.until(lambda: not self.names("a"))
+        write(1.0)
+        move("none", "z")
+        self.assertNotEqual(wait_until(began), first)
+
     def test_an_edited_group_shows_each_alert_under_its_rule(self):
         """Until its next evaluation, the stored state has the old rules."""
         self.evaluate([{"alert": name, "expr": "vector(1)"} for name in "AB"])

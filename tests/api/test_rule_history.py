@@ -137,6 +137,40 @@ class History(unittest.TestCase):
         self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2)
         self.assertEqual(len({alert["startsAt"] for alert in self.manager.told("High")}), 1)
 
+    def test_a_group_that_comes_back_after_hours_has_no_alerts(self):
+        clock = Clock(PASSED_TIME)
+        self.addCleanup(clock.close)
+        rules = group("alert: Long, expr: vector(1), for: 1h")
+        self.start(rules, env=clock.env)
+        self.until(self.alerts)
+        before = self.alerts()
+        self.rules("a.yml")
+        self.reload()
+        clock.move(3 * 3600)
+        self.rules("a.yml", rules)
+        self.reload()
+        self.until(lambda: self.alerts() not in ([], before))
+        self.assertEqual([state for _, state, _ in self.alerts()], ["pending"])
+
+    def test_a_rule_that_is_edited_while_its_file_is_renamed_has_no_stale_marker(self):
+        self.start(group("record: r, expr: vector(1)"))
+        self.until(lambda: self.stored("r"))
+        self.rules("b.yml", group("record: r, expr: vector(2)"))
+        self.reload()
+        self.until(lambda: 2 in self.stored("r").values())
+        last = max(at for at, value in self.stored("r").items() if value == 1)
+        self.assertTrue(self.tide.query("r", last + 0.01))
+
+    def test_an_objective_counts_its_events_as_late_as_other_rules_run(self):
+        self.start(more=", query_offset: 3m, backfill_window: 10m, slo_files: ['%s/*.slo']")
+        now = time.time()
+        self.write("requests", [now - age for age in range(900, 0, -15)], 1)
+        (self.folder / "a.slo").write_text("service: s\nslos: [{name: a, objective: 99, total: requests, errors: e}]")
+        self.reload()
+        self.until(lambda: len(self.stored("slo:sli_total:increase1m")) >= 6)
+        self.tide.await_idle()
+        self.assertLess(max(self.stored("slo:sli_total:increase1m")), time.time() - 180)
+
     def test_an_edited_rule_catches_up_without_replacing_results_in_blocks(self):
         """The state of a group is behind its results after a kill or a restore. Here a client writes those results
         while no rule runs."""

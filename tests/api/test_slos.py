@@ -124,6 +124,17 @@ class Objectives(unittest.TestCase):
             },
         )
 
+    def test_classic_and_native_histograms_count_together(self):
+        slow = "{{schema:0 count:90 sum:360 offset:2 buckets:[90]}}"
+        series = {
+            **{name % 'pod="old"': "0+10x8" for name in ("d_count{%s}", 'd_bucket{%s,le="1"}')},
+            'd{pod="old"}': "%s+%sx8" % (slow, slow),  # An instance with both forms counts once.
+            'd{pod="new"}': "%s+%sx8" % (slow, slow),
+            'd{pod="idle"}': slow + "x8",
+        }
+        expected = {"slo:sli_error:ratio_rate5m": 0.9, "slo:sli_total:increase1m": 100}
+        self.check_rules({"mixed": {"latency": "d", "below": "1s"}}, series, "7m", expected)
+
     def test_other_queries_than_counts_get_their_whole_window(self):
         """All requests come in two minutes, and a fifth of them fail."""
         errors, total = "sum(rate(errors[{{.window}}]))", "sum(rate(requests[{{.window}}]))"

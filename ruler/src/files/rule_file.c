@@ -7,6 +7,7 @@
 #include "tide/base/ascii.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/regex.h"
 #include "tide/base/text.h"
 #include "tide/promql/parse.h"
@@ -490,7 +491,9 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         .name = from.name,
         .is_logql = r->defaults->is_logql,
         .interval_ms = from.interval_ms > 0 ? from.interval_ms : r->defaults->interval_ms,
-        .offset_ms = from.offset_ms,
+        /* The offset of a generated group is only its least one: its user cannot change it. */
+        .offset_ms = r->defaults->is_slo ? tide_max_i64(from.offset_ms, r->defaults->offset_ms)
+                                         : from.offset_ms,
         .is_aligned = from.is_aligned || from.phase_ms >= 0,
         .phase_ms = from.phase_ms >= 0 ? from.phase_ms : 0,
         .limit = from.limit,
