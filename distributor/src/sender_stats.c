@@ -12,10 +12,15 @@
 #define SENDERS_MAX 256
 #define AGENT_BYTES_MAX 100
 
+/* A sender that is silent for so long gives way to new ones, since pods change their addresses. */
+#define SILENT_MS 3600000
+#define DEMOTION_INTERVAL_MS 60000
+
 struct tide__sender_stats {
     pthread_mutex_t lock; /* Guards the lists; taken alone. */
     /* By tide__sender.is_unverified, so that strangers cannot displace the senders of a tenant. */
     struct tide_top_k *top[2];
+    int64_t demotion_ms; /* When silent senders are next looked for, by tide_clock_mono_ms(). */
 };
 
 /* The key of a sender is its address, and after it its User-Agent. */
@@ -65,6 +70,19 @@ static uint64_t rejected_items(const struct tide__sent *sent)
     return count;
 }
 
+static void demote_silent_locked(struct tide__sender_stats *senders)
+{
+    const int64_t before_ms = tide_clock_wall_ms() - SILENT_MS;
+    struct tide_slice owner, key;
+    const struct record *record;
+
+    for (size_t i = 0; i < 2; i++)
+        for (size_t n = 0; (record = tide_top_k_at(senders->top[i], n, &owner, &key)) != NULL; n++)
+            if (record->last_ms < before_ms)
+                tide_top_k_demote(senders->top[i], n);
+    senders->demotion_ms = tide_clock_mono_ms() + DEMOTION_INTERVAL_MS;
+}
+
 static void add(struct record *record, const struct tide__sender *sender,
                 const struct tide__sent *sent, int64_t now_ms)
 {
@@ -106,6 +124,8 @@ void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tid
     if (len < 0 || (size_t)len >= sizeof(name))
         return;
     pthread_mutex_lock(&senders->lock);
+    if (tide_clock_mono_ms() >= senders->demotion_ms)
+        demote_silent_locked(senders);
     record = tide_top_k_add(senders->top[sender->is_unverified], sender->tenant, key, weight);
     if (record != NULL) { /* Without memory this sender is missing in the list. */
         record->address_len = sender->address.len;

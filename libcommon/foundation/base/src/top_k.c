@@ -137,3 +137,9 @@ const void *tide_top_k_at(const struct tide_top_k *top, size_t n, struct tide_sl
     *key = key_of(&top->entries[n]);
     return top->values + n * top->value_bytes;
 }
+
+void tide_top_k_demote(struct tide_top_k *top, size_t n)
+{
+    TIDE_ASSERT(n < top->count);
+    top->entries[n].weight = 0;
+}

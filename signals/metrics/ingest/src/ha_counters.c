@@ -1,12 +1,16 @@
 /* Counts the samples that each HA replica has sent, for /metrics. */
 #include "ha_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/search.h"
 
 /* Replicas beyond this number are counted in the total alone. */
 #define SENDERS_MAX 1000u
+/* A replica that is silent for so long is forgotten, because names may change with each rollout. */
+#define SILENT_MS 3600000
+#define EXPIRY_INTERVAL_MS 60000
 
 TIDE_COUNTER(
     samples_left_out, "tide_ingester_ha_deduplicated_samples_total", "",
@@ -15,6 +19,7 @@ TIDE_COUNTER(
 struct tide__ha_counter {
     uint64_t key;
     uint64_t received;
+    int64_t received_ms; /* By tide_clock_mono_ms(). */
     char *labels;
 };
 
@@ -84,11 +89,29 @@ static struct tide__ha_counter *find_locked(struct tide__ha_counters *counts,
     return item;
 }
 
+static void expire_locked(struct tide__ha_counters *counts, int64_t now_ms)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < counts->count; i++) {
+        if (now_ms - counts->items[i].received_ms < SILENT_MS)
+            counts->items[kept++] = counts->items[i];
+        else
+            tide_mem_free(counts->items[i].labels);
+    }
+    counts->count = kept;
+    counts->expiry_ms = now_ms + EXPIRY_INTERVAL_MS;
+}
+
 void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_push *push,
                            size_t duplicates)
 {
+    const int64_t now_ms = tide_clock_mono_ms();
+
     tide_metric_add(&samples_left_out, (int64_t)duplicates);
     pthread_mutex_lock(&counts->lock);
+    if (now_ms >= counts->expiry_ms)
+        expire_locked(counts, now_ms);
     for (uint32_t i = 0; i < push->ha_replica_count; i++) {
         const struct tide_push_ha_replica *s = &push->ha_replicas[i];
         const bool last = i + 1 == push->ha_replica_count;
@@ -97,6 +120,7 @@ void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_p
 
         if (count == NULL)
             continue;
+        count->received_ms = now_ms;
         count->received += (last ? push->sample_count : s[1].first_sample) - s->first_sample;
         count->received +=
             (last ? push->histogram_count : s[1].first_histogram) - s->first_histogram;

@@ -161,6 +161,7 @@ struct tide__ha_counters {
     pthread_mutex_t lock;           /* Guards the others. No other lock is taken under it. */
     struct tide__ha_counter *items; /* By rising key. */
     size_t count, capacity;
+    int64_t expiry_ms; /* When silent replicas are next looked for, by tide_clock_mono_ms(). */
 };
 void tide__ha_counters_init(struct tide__ha_counters *counts);
 void tide__ha_counters_deinit(struct tide__ha_counters *counts);

@@ -191,6 +191,7 @@ static bool is_flushed(void *context, uint32_t replica, int64_t ts_ms)
     if (!tide__ha_is_flushed(&flushed->tenant->tables[TABLE_HA], flushed->ref, replica, ts_ms))
         return false;
     tide__ha_warn_if_preferred(flushed->tenant, flushed->ref, replica, ts_ms);
+    tide__ha_warn_if_gaps_are_lost(flushed->tenant, flushed->ref, ts_ms);
     return true;
 }
 

@@ -34,5 +34,7 @@ void *tide_top_k_add(struct tide_top_k *top, struct tide_slice owner, struct tid
  * and key, which are valid until the next call of tide_top_k_add(). */
 const void *tide_top_k_at(const struct tide_top_k *top, size_t n, struct tide_slice *owner,
                           struct tide_slice *key);
+/* Sets the weight of the nth key to 0, so that it is replaced first. */
+void tide_top_k_demote(struct tide_top_k *top, size_t n);
 
 #endif
