@@ -1,4 +1,5 @@
 """Data of all signals for the tests of tiered storage."""
+import contextlib
 import os
 import time
 
@@ -58,6 +59,16 @@ def await_cold(node, tenant="a", hot=0):
     stats = node.block_stats(tenant)
     assert stats.get("coldBlocks") == stats["blocks"] - hot > 0, stats
     return stats["coldBlocks"]
+
+
+@contextlib.contextmanager
+def unmounted(folder):
+    """Puts an empty folder in the place of a store. It fails at the end if anything was written there."""
+    os.rename(folder, folder + ".volume")
+    os.mkdir(folder)
+    yield
+    os.rmdir(folder)
+    os.rename(folder + ".volume", folder)
 
 
 def names(store):

@@ -239,17 +239,9 @@ static bool any_open(const struct migration *migration)
     return any;
 }
 
-/* Implements tide_mover.before_store. The new store may be a folder that is not mounted. */
-static enum tide_err check_newest(void *context, struct tide_diag *diag)
-{
-    const struct migration *migration = context;
-
-    return tide__ownership_check(migration->ingester, TIER_HOT, diag);
-}
-
 static enum tide_err count(struct migration *migration, struct pass *pass, struct tide_diag *diag)
 {
-    enum tide_err err = check_newest(migration, diag);
+    enum tide_err err = tide__ownership_check(migration->ingester, TIER_HOT, diag);
 
     if (err == TIDE_OK && !migration->on_ingesters)
         err = tide_objects_list(migration->newest, "", see_listed, pass, diag);
@@ -540,8 +532,6 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
                                            .stop = &migration->stop};
     /* Tiering frees space, so its mover may use the reserve of the disk. */
     migration->tiering = (struct tiering){.ingester = ingester, .mover = migration->mover};
-    migration->mover.before_store = check_newest;
-    migration->mover.context = migration;
     err = tide_worker_new(turn, migration, 1, &migration->worker);
     tide_worker_watch(migration->worker, "moves between stores");
     return err;

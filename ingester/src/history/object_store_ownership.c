@@ -4,6 +4,7 @@
 #include "history_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/random.h"
 #include "tide/object/claim.h"
 #include "tide/object/migration.h"
@@ -126,6 +127,26 @@ static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found
     return err;
 }
 
+/* A store can have manifests and the WAL archive long before its first block. So the file
+ * `cold-mark` remembers the folder in which the claim was last seen, and its empty mount point is
+ * not claimed again. Returns whether the file names the folder. If not, `remembers` makes it. */
+static bool is_known_folder(const struct tide_ingester *ingester, struct tide_objects *cold,
+                            bool remembers)
+{
+    char folder[TIDE_OBJECT_PATH_BYTES], line[32], known[TIDE__TEXT_BYTES];
+
+    if (!tide_objects_folder(cold, folder))
+        return false;
+    snprintf(line, sizeof(line), "folder %016llx\n",
+             (unsigned long long)tide_hash64(tide_slice_str(folder), 0));
+    if (tide__text_read(ingester->data_dir, "cold-mark", known, NULL) == TIDE_OK &&
+        tide_slice_starts(tide_slice_str(known), tide_slice_str(line)))
+        return true;
+    if (remembers) /* On a full disk, the next check tries again. */
+        (void)!tide__text_write(ingester->data_dir, "cold-mark", line, NULL);
+    return false;
+}
+
 /* Only one node claims the store, so that no other uses a directory that they do not share. */
 static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
 {
@@ -141,8 +162,14 @@ static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag
     if (cold == NULL)
         return tide_diag_err(diag, TIDE_ERR_IO, "tiering.store is not set");
     err = tide_objects_check_claim(cold, &claim, &store_id, &why);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        /* Otherwise the folder may be another one than was just checked. */
+        if (generation == tide_objects_generation(ingester->options.objects))
+            (void)is_known_folder(ingester, cold, true);
         return TIDE_OK;
+    }
+    if (err == TIDE_ERR_NOT_FOUND && is_known_folder(ingester, cold, false))
+        return tide_diag_err(diag, TIDE_ERR_IO, "tiering.store: %s", why.text);
     if (err == TIDE_ERR_NOT_FOUND)
         err = find_cold_block(ingester, &was_used);
     if (err != TIDE_OK || was_used)

@@ -4,6 +4,8 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/object/claim.h"
+#include "tide/object/migration.h"
 
 /* An edit is tried so often, because flushes and compactions change the catalog meanwhile. */
 #define EDIT_TRIES 10u
@@ -38,6 +40,20 @@ static void remove_expired(void *blocks, const struct shard_state *state)
     tide__catalog_expire(blocks, &state->settings, &expiry);
 }
 
+/* An undelete that takes a mount point for the store would use up its tombstones for nothing. */
+static enum tide_err check_stores(struct attempt *attempt, struct tide_slice missing_block)
+{
+    const enum tier tier = tide__tier_of(missing_block);
+    uint64_t store_id;
+    struct tide_objects *previous =
+        tide_objects_previous(attempt->ingester->options.objects, &store_id);
+    const enum tide_err err = tide__ownership_check(attempt->ingester, tier, attempt->diag);
+
+    if (err != TIDE_OK || tier != TIER_HOT || previous == NULL)
+        return err;
+    return tide_objects_check_mounted(previous, attempt->diag);
+}
+
 /* Collects the wanted blocks that still exist, and that the retention would not remove again. */
 static enum tide_err find_restorable(struct attempt *attempt, struct catalog *out)
 {
@@ -55,6 +71,8 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
         bool exists = true;
 
         err = tide__block_exists(attempt->ingester, name, &exists, attempt->diag);
+        if (err == TIDE_OK && !exists)
+            err = check_stores(attempt, name);
         if (!exists)
             attempt->result.missing_blocks += tide__catalog_remove(out, name);
     }

@@ -3,6 +3,8 @@
  * They all use the one that the cluster remembers; the others do no harm. */
 #include "tide/object/claim.h"
 
+#include "object_private.h"
+
 #include "tide/base/file.h"
 
 #include <inttypes.h>
@@ -107,22 +109,37 @@ static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag
     return err;
 }
 
-enum tide_err tide_objects_check_mounted(struct tide_objects *objects, struct tide_diag *diag)
+/* Fails for a folder without an object that has one of the prefixes, whose list ends with NULL. */
+static enum tide_err check_folder_has(struct tide_objects *objects, const char *const *prefixes,
+                                      struct tide_diag *diag)
 {
-    /* The claim is found soonest. A store that a cluster has left has only its manifests. */
-    static const char *const prefixes[] = {PREFIX, "store/", TIDE_OBJECTS_BACKUPS};
     char folder[TIDE_OBJECT_PATH_BYTES];
     bool has_any = false;
     enum tide_err err = TIDE_OK;
 
     if (!tide_objects_folder(objects, folder))
         return TIDE_OK;
-    for (size_t i = 0; err == TIDE_OK && !has_any && i < sizeof(prefixes) / sizeof(*prefixes); i++)
-        err = tide_objects_list(objects, prefixes[i], note_any, &has_any, diag);
+    for (; err == TIDE_OK && !has_any && *prefixes != NULL; prefixes++)
+        err = tide_objects_list(objects, *prefixes, note_any, &has_any, diag);
     if (err == TIDE_OK && !has_any)
-        return tide_diag_err(diag, TIDE_ERR_IO, "the object store %s is empty; is it mounted?",
-                             folder);
+        return tide_diag_err(diag, TIDE_ERR_IO,
+                             "the object store %s lacks its identity; is it mounted?", folder);
     return err;
+}
+
+enum tide_err tide_objects_check_mounted(struct tide_objects *objects, struct tide_diag *diag)
+{
+    /* The claim is found soonest. A store that a cluster has left has only its manifests. */
+    static const char *const prefixes[] = {PREFIX, "store/", TIDE_OBJECTS_BACKUPS, NULL};
+
+    return check_folder_has(objects, prefixes, diag);
+}
+
+enum tide_err tide__folder_check_claimed(struct tide_objects *objects, struct tide_diag *diag)
+{
+    static const char *const prefixes[] = {PREFIX, NULL};
+
+    return check_folder_has(objects, prefixes, diag);
 }
 
 enum tide_err tide_objects_check_claim(struct tide_objects *objects,

@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/object/claim.h"
 #include "tide/signal/block_name.h"
 
 #include <pthread.h>
@@ -116,16 +117,31 @@ static bool resolve(struct tide_objects *store, const char *name, struct tide_bl
            tide_block_name_target(tide_slice_str(name), target);
 }
 
+/* A put would create its folders in an empty mount point, where the object is hidden later. */
+static enum tide_err check_claimed(struct tide_objects *objects, const char *name,
+                                   struct tide_diag *diag)
+{
+    struct tide_objects_claim claim;
+
+    return tide_objects_parse_claim(name, &claim) ? TIDE_OK
+                                                  : tide__folder_check_claimed(objects, diag);
+}
+
 static enum tide_err lazy_put(struct tide_objects *objects, const char *name, const char *path,
                               struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
     struct tide_block_name target;
-    const enum tide_err err = use_writable(objects, &store, diag);
+    enum tide_err err = use_writable(objects, &store, diag);
 
     if (store == NULL)
         return err;
-    return store->kind->put(store, resolve(store, name, &target) ? target.text : name, path, diag);
+    err = check_claimed(objects, name, diag);
+    if (err == TIDE_OK)
+        err =
+            store->kind->put(store, resolve(store, name, &target) ? target.text : name, path, diag);
+    return err == TIDE_OK ? check_claimed(objects, name, diag)
+                          : err; /* It may have gone meanwhile. */
 }
 
 static enum tide_err lazy_copy(struct tide_objects *objects, const char *from, const char *to,

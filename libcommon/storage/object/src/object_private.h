@@ -15,4 +15,9 @@ enum tide_err tide__folder_open(const char *path, bool make, struct tide_objects
 enum tide_err tide__bucket_open(const struct tide_objects_options *options,
                                 struct tide_objects **out, struct tide_diag *diag);
 
+/* Returns TIDE_OK unless a store from tide_objects_lazy() is a folder without any claim. Errors
+ * with diag: TIDE_ERR_IO, it is one; those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__folder_check_claimed(struct tide_objects *objects,
+                                                           struct tide_diag *diag);
+
 #endif

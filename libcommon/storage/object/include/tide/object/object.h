@@ -74,7 +74,9 @@ TIDE_CHECK_RESULT enum tide_err tide_objects_open(const struct tide_objects_opti
  * unavailable.
  *
  * Unless it is TIDE_OBJECTS_CLUSTER, it has no objects for links (tide/signal/block_name.h): put
- * and get use the target, a copy to a link does nothing, and removing a link leaves the target. */
+ * and get use the target, a copy to a link does nothing, and removing a link leaves the target.
+ *
+ * A put into a folder without a claim (claim.h) fails with TIDE_ERR_IO, unless it is the claim. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_lazy(struct tide_objects **out);
 /* Sets the address and all other options of a store from tide_objects_lazy(). If url is NULL, the
  * store has no address. Calls in progress finish with the old store. `unproven` is always on.
