@@ -233,9 +233,13 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     atomic_store(&ingester->shard_count, shard_count);
     atomic_store(&ingester->complete_count, shard_count);
     err = tide__shards_open(ingester, diag);
-    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++)
-        if (tide__shard_settings_differ(ingester->shards[i]))
-            tide__shard_settings_propose(ingester->shards[i]);
+    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
+        if (!tide__shard_settings_differ(ingester->shards[i]))
+            continue;
+        /* What a shorter retention would delete depends on how long the process was down. */
+        tide__clock_propose(ingester->shards[i], 0);
+        tide__shard_settings_propose(ingester->shards[i]);
+    }
     return err;
 }
 

@@ -172,9 +172,8 @@ class Servers(WithClock):
         tide.await_idle()
         tide.stop()
         self.clock.move(3 * DAY)
-        tide.start().await_idle()
         pathlib.Path(tide.config_path).write_text("retention: 2d\n")
-        self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+        tide.start()
         tide.wait_for_log('unless it is reverted" tenant=anonymous')
 
 

@@ -23,7 +23,7 @@ from clocks import PASSED_TIME, Clock
 from object_store import KEYS, Proxy, Server, change_answer, say
 from tail import Tail
 from tidemark import V2, Tidemark, histogram, v1_series, v2_request
-from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
+from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, unmounted, write
 from traces import MS, Span
 from waiting import answered, eventually, wait_until
 
@@ -527,14 +527,6 @@ class Folder(Case):
 
     settings = tiers.SETTINGS + "shards: 1\n"
 
-    @contextlib.contextmanager
-    def unmounted(self, folder):
-        os.rename(folder, folder + ".volume")
-        os.mkdir(folder)
-        yield
-        os.rmdir(folder)  # It fails if anything was written there.
-        os.rename(folder + ".volume", folder)
-
     def migrate(self, node, suffix="-2"):
         self.store += suffix
         self.reload(node, self.config(RARELY))
@@ -546,7 +538,7 @@ class Folder(Case):
         admin(node, "tsdb/delete_series?match[]=m{n='1'}")
         node.await_idle()
         before = counts(node, NOW_MS)
-        with self.unmounted(self.store):
+        with unmounted(self.store):
             node.request("POST", "/api/v1/admin/await_idle?timeout=1")  # This makes a collection due.
             self.assertIn("is it mounted?", node.wait_for_log("failed to delete covered segments"))
         write(node, NOW_MS + 5000)
@@ -565,7 +557,7 @@ class Folder(Case):
         node.start()
         while not node.metrics().get("tide_ingester_archive_replayed_bytes_total"):
             self.assertTrue(node.alive())  # Any pause might miss the replay.
-        with self.unmounted(self.store):
+        with unmounted(self.store):
             time.sleep(1)
         eventually(node.await_idle)
         self.assertEqual(node.query("sum(count_over_time(m[1h]))", NOW_MS / 1000 + 1, "a")[0]["value"][1], "60000")
@@ -580,7 +572,7 @@ class Folder(Case):
         node.wait_for_log("failed to migrate a block")
         node.stop()
         hidden.rename(blocks)
-        with self.unmounted(self.store):
+        with unmounted(self.store):
             node.start()
             self.assertIn("is it mounted?", node.wait_for_log("failed to determine which blocks must be migrated"))
         node.wait_for_log("migration is complete")
@@ -651,6 +643,26 @@ class Reader(Case):
         self.assertEqual(
             (counts(reader), counts(reader, NOW_MS), counts(reader, NOW_MS + 5000)), (*history.EXPECTED, ALL)
         )
+
+    def test_old_items_after_each_flush_do_not_keep_the_flushed_ones_in_its_heads(self):
+        self.settings = tiers.SETTINGS + "shards: 1\nquery: {timeout: 1s}\n"
+        node = self.start()
+        node.await_idle()
+        reader = self.start("read_only: true")
+        times = []
+        while not times or reader.metrics()["tide_traces_head_spans"] > COUNT:
+            self.assertLess(len(times), 16)
+            times += [NOW_MS + 5000 * len(times), OLD_MS + 5000 * len(times)]
+            write(node, times[-2])
+            node.await_idle()
+            reader.await_idle()
+            flush(node)
+            write(node, times[-1])
+            node.await_idle()
+            reader.await_idle()
+            time.sleep(1.3)  # It keeps flushed items for as long as a query may take.
+            reader.await_idle()
+        self.assertEqual([counts(reader, ms) for ms in times], [ALL] * len(times))
 
     def test_a_takeover_brings_back_nothing_that_was_purged_while_it_was_away(self):
         node = self.start()
@@ -764,6 +776,11 @@ class ColdTier(Case):
         node.wait_for_log("migration is complete")
         admin(node, "tsdb/delete_series?match[]=m")
         flush(node)
+        node.stop()
+        with unmounted(self.store):  # The next process does not know at first what is there.
+            node.start().wait_for("/-/ready")
+            flush(node)
+            node.request("POST", "/api/v1/admin/await_idle?timeout=2")
         for _ in range(2):  # Each time, garbage is collected.
             node.await_idle()
         admin(node, "compact?wait=true")

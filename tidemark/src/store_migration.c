@@ -139,7 +139,8 @@ enum tide_err store_migration_check_requested(const struct tide_cluster_map *map
                            tide_settings_get(settings, key)))
             changed_key = location_keys[i];
     }
-    if (command != NULL && command->force && !is_requested)
+    if (command != NULL && command->force &&
+        tide_settings_get(command->settings, TIDE_SLICE("blocks.store")).len == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--force gives up the blocks that the new store lacks, so name that "
                              "store with it: blocks.store=...");

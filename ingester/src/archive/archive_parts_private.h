@@ -118,6 +118,7 @@ struct replayed {
 struct truncation {
     struct signal_coverage seen; /* The last coverage that it has noticed. */
     int64_t due_ms;              /* When it acts on that, by tide_clock_mono_ms(). 0: it has. */
+    uint32_t held_flushes;       /* So many in a row have dropped far less than they cover. */
     struct replayed *replayed;
     size_t count, capacity;
 };
@@ -176,6 +177,8 @@ TIDE_CHECK_RESULT enum tide_err
 tide__target_note_done(struct target *target, const struct segment *segment, uint8_t signals);
 /* Makes a target replay a period again, from a segment on. */
 void tide__target_repeat(struct target *target, struct period_id period, uint32_t first);
+/* Makes a target replay some signals of all periods again. */
+void tide__target_repeat_signals(struct target *target, uint8_t signals);
 /* Forgets its progress in the periods that a listing lacks. */
 void tide__target_forget_unlisted(struct target *target, const struct archive_listing *listing);
 /* What the records with keys of a target reach up to. All zeros: there are none. */

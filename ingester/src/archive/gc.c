@@ -262,15 +262,18 @@ static enum tide_err set_floor(struct tide_ingester *ingester, uint32_t shard, u
     return err == TIDE_ERR_NOT_LEADER ? TIDE_OK : err;
 }
 
-/* Returns the lowest index of the records with some keys in the periods that are left. */
+/* Returns the lowest index of the records with some keys in the periods that are left, or 0 if that
+ * is not known. */
 static uint64_t first_index(const struct archive_listing *listing,
                             const struct tide_shard_range *range)
 {
-    uint64_t index = UINT64_MAX;
+    uint64_t index = listing->store == NULL ? 0 : UINT64_MAX;
 
     for (size_t i = 0; i < listing->count; i++) {
         const struct period *period = &listing->periods[i];
 
+        if (!period->is_summarized)
+            return 0;
         for (size_t k = 0; period->summary != NULL && k < period->summary->n_totals; k++) {
             const struct extent total = tide__extent_from_message(period->summary->totals[k]);
 
@@ -295,7 +298,8 @@ static enum tide_err raise_floor(const struct collection *collection, uint32_t s
     if (state == NULL)
         return err;
     for (enum tier tier = 0; tier < TIERS; tier++)
-        index = tide_min_u64(index, first_index(&collection->listings[tier], &state->range));
+        if (!tide__tier_is_private(collection->ingester, tier))
+            index = tide_min_u64(index, first_index(&collection->listings[tier], &state->range));
     is_higher = index > tide__state_summary(state).archive_floor;
     tide__state_unref(state);
     return is_higher ? set_floor(collection->ingester, shard, index) : TIDE_OK;

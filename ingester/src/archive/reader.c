@@ -12,6 +12,12 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
+/* Heads drop flushed items by their time. So one old item that arrives after each flush would keep
+ * all of them there. If it is older by this much, so many times in a row, they are replayed anew.
+ */
+#define HELD_MS INT64_C(3600000)
+#define HELD_FLUSHES_MAX 3u
+
 /* Drops the items of a signal before a time from the heads. It drops nothing if clients have
  * written to them, because only this installation has those items. */
 static enum tide_err truncate_heads(struct tide_ingester *ingester, const struct target *target,
@@ -204,6 +210,40 @@ static int64_t flushed_before(struct truncation *truncation)
     return before_ms;
 }
 
+/* Empties the heads of a signal. The replay then brings back only what is not flushed. */
+static enum tide_err restart_signal(struct tide_ingester *ingester, struct target *target,
+                                    enum tide_signal_id signal)
+{
+    struct backlog backlog;
+    enum tide_err err;
+
+    tide__backlog_copy(target->state, signal, false, &backlog);
+    if (backlog.has_client_writes)
+        return TIDE_OK;
+    target->incomplete[signal] = TIDE__TIMES_ALL;
+    target->has_recent = target->has_recent && signal != TIDE_SIGNAL_METRICS;
+    err = tide__target_report(ingester, target, target->incomplete, target->has_recent, NULL);
+    tide__target_repeat_signals(target, (uint8_t)(1u << signal));
+    return err == TIDE_OK ? truncate_heads(ingester, target, signal, INT64_MAX) : err;
+}
+
+static enum tide_err drop_flushed(struct tide_ingester *ingester, struct target *target,
+                                  enum tide_signal_id signal)
+{
+    struct truncation *truncation = &target->truncations[signal];
+    const int64_t before_ms = flushed_before(truncation);
+    const int64_t covered_ms = tide_min_i64(truncation->seen.cut_ms, tide_clock_wall_ms());
+    const bool is_held = covered_ms > INT64_MIN + HELD_MS && before_ms < covered_ms - HELD_MS;
+
+    if (truncation->seen.index == 0)
+        return TIDE_OK;
+    truncation->held_flushes = is_held ? truncation->held_flushes + 1 : 0;
+    if (truncation->held_flushes < HELD_FLUSHES_MAX)
+        return truncate_heads(ingester, target, signal, before_ms);
+    truncation->held_flushes = 0;
+    return restart_signal(ingester, target, signal);
+}
+
 enum tide_err tide__reader_truncate(struct tide_ingester *ingester, struct target *target)
 {
     enum tide_err err = TIDE_OK;
@@ -211,7 +251,6 @@ enum tide_err tide__reader_truncate(struct tide_ingester *ingester, struct targe
     for (enum tide_signal_id signal = 0; err == TIDE_OK && signal < TIDE_SIGNALS; signal++) {
         struct truncation *truncation = &target->truncations[signal];
         const struct signal_coverage *flushed = &target->coverage.of[signal];
-        int64_t before_ms;
 
         if (truncation->due_ms == 0 && (flushed->index != truncation->seen.index ||
                                         flushed->cut_ms != truncation->seen.cut_ms)) {
@@ -222,9 +261,7 @@ enum tide_err tide__reader_truncate(struct tide_ingester *ingester, struct targe
         if (truncation->due_ms == 0 || tide_clock_mono_ms() < truncation->due_ms)
             continue;
         TIDE_CODE_PROBE("archive: a reader drops flushed items");
-        before_ms = flushed_before(truncation);
-        if (truncation->seen.index != 0)
-            err = truncate_heads(ingester, target, signal, before_ms);
+        err = drop_flushed(ingester, target, signal);
         if (err == TIDE_OK)
             truncation->due_ms = 0;
     }

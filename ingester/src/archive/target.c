@@ -210,6 +210,13 @@ void tide__target_repeat(struct target *target, struct period_id period, uint32_
         progress->done.len = first;
 }
 
+void tide__target_repeat_signals(struct target *target, uint8_t signals)
+{
+    TIDE_MAP_EACH (struct progress, progress, &target->periods)
+        for (size_t i = 0; i < progress->done.len; i++)
+            progress->done.ptr[i] &= (uint8_t)~signals;
+}
+
 void tide__target_forget_unlisted(struct target *target, const struct archive_listing *listing)
 {
     TIDE_MAP_EACH (struct progress, progress, &target->periods) {

@@ -269,9 +269,6 @@ static void collect_garbage(struct archive *archive)
     archive->collected_check = tide_max_u64(archive->collected_check, tide_idle_check());
     if (tide__archive_tier(ingester) == TIERS)
         tide__archive_release_tombstones(ingester);
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        if (tide__tier_is_private(ingester, tier))
-            tide__listing_deinit(&archive->listings[tier]);
     /* The cold store may have segments from the time before the hot one became a bucket. It comes
      * first, because they keep the floor down. */
     for (enum tier tier = TIERS; tier-- > 0;) {

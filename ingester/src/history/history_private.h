@@ -629,6 +629,11 @@ void tide__gc_note_published(const struct history *published, enum tier tier, bo
 struct sweep {
     struct tide_ingester *ingester;
     enum tier tier;
+    /* It is called each second of the listing, which takes minutes if the store has weeks of the
+     * WAL archive. */
+    void (*meanwhile)(void *context);
+    void *context;
+    int64_t meanwhile_ms; /* When that is due, by tide_clock_mono_ms(). */
     struct store_listing listing;
     struct tide_buf unlisted; /* Old objects that their shard lacked. A NUL follows each name. */
     uint64_t missing, unreferenced; /* Counted by tide__sweep_shard(). */

@@ -13,6 +13,7 @@
 
 /* Limit for the names of unlisted objects in memory. Further ones are not counted. */
 #define UNLISTED_BYTES_MAX ((size_t)16 << 20)
+#define MEANWHILE_MS 1000
 
 /* ---- Listing ---- */
 
@@ -33,6 +34,10 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     uint32_t shard;
 
     (void)size;
+    if (tide_clock_mono_ms() >= sweep->meanwhile_ms) {
+        sweep->meanwhile(sweep->context);
+        sweep->meanwhile_ms = tide_clock_mono_ms() + MEANWHILE_MS;
+    }
     if (!tide_block_name_shard(name, &shard) || tide__tier_of(tide_slice_str(name)) != sweep->tier)
         return true;
     sweep->err = tide_mem_grow((void **)&listing->hashes, &listing->capacity, listing->count + 1,
@@ -50,9 +55,10 @@ enum tide_err tide__sweep_begin(struct sweep *sweep, const _Atomic bool *stop,
 {
     struct store_listing *listing = &sweep->listing;
     struct tide_objects *store = tide__tier_store(sweep->ingester, sweep->tier);
-    const enum tide_err err =
-        store == NULL ? TIDE_ERR_CANCELED : tide_objects_list(store, "", see_object, sweep, diag);
+    enum tide_err err;
 
+    sweep->meanwhile_ms = tide_clock_mono_ms() + MEANWHILE_MS;
+    err = store == NULL ? TIDE_ERR_CANCELED : tide_objects_list(store, "", see_object, sweep, diag);
     tide_sort(listing->hashes, listing->count, sizeof(*listing->hashes), tide_compare_u64);
     listing->links = tide__links_new(sweep->ingester, stop);
     return err == TIDE_OK ? sweep->err : err;

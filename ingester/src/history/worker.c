@@ -16,6 +16,7 @@
 #include "tide/base/metrics.h"
 
 #define POLL_MS 1000
+#define COLD_WARNING_MS 600000
 /* How often a store and the manifests of a shard are looked at while nothing changes. */
 #define CHECK_MS 60000
 /* The same for a store that cannot be used. */
@@ -178,6 +179,7 @@ static void report_hot_store(struct tide_ingester *ingester, enum tide_err err,
 /* A folder may be mounted or unmounted at any time, so a store is checked again and again. */
 static enum tide_err check_store(struct tier_worker *worker, struct tide_diag *diag)
 {
+    static struct tide_log_limit cold_warnings;
     struct tide_diag cause = {{0}};
     const enum tide_err err = tide__ownership_check(worker->ingester, worker->tier, &cause);
 
@@ -187,8 +189,12 @@ static enum tide_err check_store(struct tier_worker *worker, struct tide_diag *d
     if (worker->tier == TIER_HOT && err != TIDE_ERR_CANCELED)
         report_hot_store(worker->ingester, err, &cause);
     if (worker->tier == TIER_COLD && err != TIDE_OK && err != TIDE_ERR_CANCELED &&
-        err != TIDE_ERR_NOT_LEADER)
+        err != TIDE_ERR_NOT_LEADER) {
         tide_metric_add(&failures, 1);
+        if (tide_log_is_due(&cold_warnings, COLD_WARNING_MS))
+            tide_log(TIDE_LOG_WARN, "ingester", "the cold store is unavailable", "error=%s",
+                     cause.text);
+    }
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
@@ -456,10 +462,19 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
     atomic_store(&worker->fenced_count, fenced_count);
 }
 
+/* A shard that has no visit uploads nothing if it is new here, and gets no manifest. */
+static void visit_without_sweep(void *worker)
+{
+    visit_shards(worker, NULL);
+}
+
 static void sweep_store(struct tier_worker *worker)
 {
     struct tide_ingester *ingester = worker->ingester;
-    struct sweep sweep = {.ingester = ingester, .tier = worker->tier};
+    struct sweep sweep = {.ingester = ingester,
+                          .tier = worker->tier,
+                          .meanwhile = visit_without_sweep,
+                          .context = worker};
     struct tide_diag diag = {{0}};
     const enum tide_err err = tide__sweep_begin(&sweep, &ingester->history->stop, &diag);
 
