@@ -197,8 +197,14 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
 enum tide_err tide__catalog_announce(struct tide_ingester *ingester, uint32_t shard,
                                      uint64_t upload, uint64_t bytes, struct tide_diag *diag)
 {
-    const enum tide_err err = tide__history_announce(ingester, shard, upload, bytes);
+    struct tide_objects *store = tide__tier_store(ingester, TIER_HOT);
+    enum tide_err err;
 
+    /* A folder takes no block without its claim, and a new one gets that only now. */
+    if (store != NULL && !tide_objects_is_remote(store) &&
+        tide__ownership_check(ingester, TIER_HOT, diag) != TIDE_OK)
+        return TIDE_ERR_UNAVAILABLE;
+    err = tide__history_announce(ingester, shard, upload, bytes);
     if (err == TIDE_OK)
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u: %s", shard, tide_err_text(err));

@@ -64,7 +64,13 @@ static void test_lazy__serves_from_the_moment_it_can(void **state)
     assert_non_null(strstr(diag.text, "key"));
     assert_int_equal(tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = mounted}),
                      TIDE_OK);
-    assert_int_not_equal(access(mounted, F_OK), 0); /* Made by the first object only. */
+    make_file(temp);
+    diag.text[0] = 0;
+    assert_int_equal(tide_objects_put(objects, "a", temp, &diag), TIDE_ERR_IO);
+    assert_non_null(strstr(diag.text, "is it mounted?"));
+    assert_int_not_equal(access(mounted, F_OK), 0); /* Made by the claim only. */
+    assert_int_equal(tide_objects_claim(objects, &(struct tide_objects_claim){1, 7}, temp, &diag),
+                     TIDE_OK);
     make_file(temp);
     assert_int_equal(tide_objects_put(objects, "a", temp, &diag), TIDE_OK);
     assert_int_equal(tide_objects_get(objects, "a", &blob, &diag), TIDE_OK);

@@ -12,10 +12,23 @@
 #include <string.h>
 
 #include "tide/base/file.h"
+#include "tide/object/claim.h"
 #include "tide/object/migration.h"
 
 static char folder[64], before[96], after[96], temp[96];
 static struct tide_objects *migration;
+
+static void claim(const char *url)
+{
+    struct tide_objects *store;
+
+    assert_int_equal(tide_objects_lazy(&store), TIDE_OK);
+    assert_int_equal(tide_objects_lazy_set(store, &(struct tide_objects_options){.url = url}),
+                     TIDE_OK);
+    assert_int_equal(tide_objects_claim(store, &(struct tide_objects_claim){1, 7}, temp, NULL),
+                     TIDE_OK);
+    tide_objects_close(store);
+}
 
 static int setup(void **state)
 {
@@ -25,6 +38,8 @@ static int setup(void **state)
     snprintf(before, sizeof(before), "%s/before", folder);
     snprintf(after, sizeof(after), "%s/after", folder);
     snprintf(temp, sizeof(temp), "%s/temp", folder);
+    claim(before);
+    claim(after);
     assert_int_equal(tide_objects_migration(&migration), TIDE_OK);
     return 0;
 }
@@ -74,7 +89,7 @@ static size_t listed(void)
 {
     size_t objects = 0;
 
-    assert_int_equal(tide_objects_list(migration, "", count, &objects, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_list(migration, "a/", count, &objects, NULL), TIDE_OK);
     return objects;
 }
 
