@@ -167,6 +167,10 @@ class Import(ImportCase):
             self.assertIn("sent %d samples" % sent, self.call(tide, *blocks, "--tenant", tenant))
             self.assertIn("compared %d samples" % sent, self.call(tide, *blocks, "--tenant", tenant, "--verify"))
             self.assertEqual(value("count_over_time(temperature[1d])", tenant), 720)
+        for label, block in ("a", five_minutes), ("b", hourly):  # These have the same times, but other series.
+            self.call(tide, block, "--tenant", "two", "--label", "from=" + label)
+        reply = tide.get("/api/v1/query", "two", query='temperature{from="b"}', time=END - HOUR - 1200)
+        self.assertIn("resolution of 1h", str(reply.json().get("warnings")))
         # A second import changes no result.
         self.assertIn("hides the raw samples", self.call(tide, hourly, "--tenant", "1h"))
         for tenant in "raw", "5m", "1h":

@@ -412,13 +412,37 @@ static bool has_downsampled_task(const struct import_plan *plan)
     return false;
 }
 
+/* A block without its meta.json may be another replica, or have the raw samples of a downsampled
+ * block. What is imported in its place would double or hide its samples after a repair. */
+static enum tide_err check_unknown_blocks(const struct tide_import_options *options,
+                                          const struct import_plan *plan, struct tide_diag *diag)
+{
+    if (options->dry_run || options->verify ||
+        (options->replica_labels.count == 0 && !has_downsampled_task(plan)))
+        return TIDE_OK;
+    for (size_t i = 0; i < plan->location_count; i++) {
+        const struct tide_tsdb_folders *folders = &plan->locations[i].folders;
+
+        for (const struct tide_tsdb_folder *f = folders->items; f < folders->items + folders->count;
+             f++)
+            if (!f->is_deleted && f->damage.text[0] != '\0')
+                return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                                     "%s: with replicas or downsampled data, all blocks must be "
+                                     "known; repair this one, or move it away",
+                                     f->path);
+    }
+    return TIDE_OK;
+}
+
 enum tide_err tide__import_plan_make(const struct tide_import_options *options,
                                      struct import_plan *plan, struct tide_diag *diag)
 {
-    const enum tide_err err = options->path_count > 0 ? plan_blocks(options, plan, diag)
-                                                      : plan_remote(options, plan, diag);
+    enum tide_err err = options->path_count > 0 ? plan_blocks(options, plan, diag)
+                                                : plan_remote(options, plan, diag);
     double all = 0;
 
+    if (err == TIDE_OK)
+        err = check_unknown_blocks(options, plan, diag);
     tide_sort(plan->tasks, plan->task_count, sizeof(*plan->tasks), compare_tasks);
     for (size_t i = 0; i < plan->task_count; i++)
         all += plan->tasks[i].share;

@@ -22,18 +22,22 @@
  *   A failed scrape leaves a stale marker. That is dropped if another replica continues the series.
  *
  * Downsampled series are small, and are read whole. Each window is taken from the block that has
- * the most samples in it, unless a raw block has the series and covers its time.
+ * the most samples in it, unless a raw block has the series and covers its time. Histograms stay
+ * with a block while it has their windows, because their values after a reset differ between
+ * blocks.
  *
  * The result depends only on the blocks of the task. Therefore a later run can skip the series that
  * an earlier one has stored, and --verify can repeat the choice.
  *
  * Whatever cannot be read counts as damage: it is printed and skipped, and the journal no longer
  * advances. That includes a reader without memory, because a corrupt chunk can ask for any amount,
- * and must not stop the whole import. */
+ * and must not stop the whole import. But if a later run might read a replica that has failed, the
+ * task ends there. That run would choose other timestamps, and both would be stored. */
 #include "import_private.h"
 
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
+#include "tide/promql/histograms.h"
 
 /* A bad chunk costs only the rest of its series, but a block with more failures is given up. */
 #define FAILURES_MAX 100u
@@ -63,6 +67,7 @@ struct merge {
     struct cursor **current; /* Those that have the current series. */
     size_t count, current_count;
     uint64_t series_total, series_unreported; /* These count the series of all cursors together. */
+    bool is_abandoned;                        /* The rest of the task is left to a later run. */
     /* For a task with a resolution: the windows of the current series in one block, and in all. */
     struct tide_tsdb_windows block_windows, windows;
 
@@ -74,12 +79,28 @@ struct merge {
 
 /* ---- One block ---- */
 
+static bool has_other_replica(const struct merge *m, const struct cursor *c)
+{
+    for (size_t i = 0; i < m->count; i++)
+        if (m->reading->task->blocks[i]->replica != c->block->replica)
+            return true;
+    return false;
+}
+
 static void report(struct merge *m, struct cursor *c, enum tide_err err,
                    const struct tide_diag *why)
 {
     struct tide_buf lost = {0};
 
     m->reading->is_damaged = true;
+    if (err != TIDE_ERR_CORRUPT && !m->is_abandoned && has_other_replica(m, c)) {
+        m->is_abandoned = true;
+        fprintf(
+            stderr,
+            "tidemark import: %s cannot be read, so its time is not imported from other replicas "
+            "either; run the command again, without this block if it is lost\n",
+            c->block->folder->path);
+    }
     c->failures = err == TIDE_ERR_UNAVAILABLE || c->reader == NULL ? FAILURES_MAX : c->failures + 1;
     if (c->block->failures++ >= FAILURES_PRINTED_MAX && c->failures < FAILURES_MAX)
         return;
@@ -263,7 +284,7 @@ static enum tide_err merge_samples(struct merge *m, struct tide_diag *diag)
     m->last_ms = -2 * TIDE_IMPORT_TIME_MS_MAX;
     m->last_replica = m->current[0]->block->replica;
     m->last_is_stale = false;
-    while (err == TIDE_OK) {
+    while (err == TIDE_OK && !m->is_abandoned) {
         struct cursor *c = NULL;
 
         for (size_t i = 0; i < m->current_count; i++)
@@ -336,14 +357,31 @@ static enum tide_err gather_windows(struct merge *m, struct cursor *c)
     return err;
 }
 
+/* Lets a window go on from one of another replica. Its first value was derived from the window
+ * before it in its own block, which may have ended lower. That would look like a counter reset. */
+static void continue_from(const struct tide_tsdb_window *before, struct tide_tsdb_window *w,
+                          struct tide_arena *arena)
+{
+    if (w->last_histogram == NULL && before->last_histogram == NULL) {
+        if (w->first < before->last && before->last <= w->max)
+            w->first = before->last;
+    } else if (w->last_histogram != NULL && before->last_histogram != NULL &&
+               tide_histograms_is_reset(before->last_histogram, w->first_histogram, arena) &&
+               !tide_histograms_is_reset(before->last_histogram, w->last_histogram, arena)) {
+        w->first_histogram = before->last_histogram;
+    }
+}
+
 /* Merges the windows from `first_new` on into those before them. Both are sorted. Of two for the
  * same time, the one with more samples stays, and otherwise the earlier one. */
-static enum tide_err merge_windows(struct tide_tsdb_windows *windows, size_t first_new)
+static enum tide_err merge_windows(struct tide_tsdb_windows *windows, size_t first_new,
+                                   struct tide_arena *arena)
 {
     const struct tide_tsdb_window *a = windows->items, *const a_end = a + first_new;
     const struct tide_tsdb_window *b = a_end, *const b_end = windows->items + windows->count;
     struct tide_tsdb_window *merged;
     size_t count = 0;
+    bool took_a = true;
 
     if (a == a_end || b == b_end)
         return TIDE_OK;
@@ -355,8 +393,15 @@ static enum tide_err merge_windows(struct tide_tsdb_windows *windows, size_t fir
             a < a_end ? tide_floor_div(a->time_ms, windows->resolution_ms) : INT64_MAX;
         const int64_t at_b =
             b < b_end ? tide_floor_div(b->time_ms, windows->resolution_ms) : INT64_MAX;
+        bool takes_a = at_a < at_b;
 
-        merged[count++] = at_a < at_b || (at_a == at_b && a->count >= b->count) ? *a : *b;
+        if (at_a == at_b)
+            takes_a = a->last_histogram != NULL && count > 0 ? took_a : a->count >= b->count;
+        merged[count] = takes_a ? *a : *b;
+        if (count > 0 && takes_a != took_a)
+            continue_from(&merged[count - 1], &merged[count], arena);
+        count++;
+        took_a = takes_a;
         a += at_a <= at_b;
         b += at_b <= at_a;
     }
@@ -381,7 +426,7 @@ static enum tide_err read_windows(struct merge *m, struct tide_diag *diag)
             continue;
         err = gather_windows(m, m->current[i]);
         if (err == TIDE_OK)
-            err = merge_windows(&m->windows, first_new);
+            err = merge_windows(&m->windows, first_new, m->block_windows.arena);
     }
     for (size_t i = 0; err == TIDE_OK && i < m->windows.count; i++) {
         const struct tide_tsdb_window *w = &m->windows.items[i];
@@ -391,7 +436,9 @@ static enum tide_err read_windows(struct merge *m, struct tide_diag *diag)
         if (all.count++ == 0)
             all.items = w;
     }
-    return err == TIDE_OK && all.count > 0 ? m->sink->windows(m->sink, &all, diag) : err;
+    return err == TIDE_OK && all.count > 0 && !m->is_abandoned
+               ? m->sink->windows(m->sink, &all, diag)
+               : err;
 }
 
 /* ---- All series ---- */
@@ -464,7 +511,7 @@ enum tide_err tide__import_read_blocks(struct import_reading *reading, struct im
     }
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         open_cursor(&m, &m.cursors[i], reading->task->blocks[i]);
-    while (err == TIDE_OK && find_current(&m)) {
+    while (err == TIDE_OK && !m.is_abandoned && find_current(&m)) {
         /* After a failure, positions are no longer those of the earlier run. */
         if (reading->position >= reading->skip || reading->is_damaged)
             err = read_series(&m, diag);

@@ -390,6 +390,8 @@ static enum tide_err store_list(void *context, const struct tide_backup_listing 
     return tide_buf_ok(out);
 }
 
+bool keeps_firsts;
+
 /* Keeps the maxima of a block's series, as samples of the tenant "max". */
 static enum tide_err keep_maxima(struct tide_block *block, struct tide_batch *batch)
 {
@@ -400,7 +402,8 @@ static enum tide_err keep_maxima(struct tide_block *block, struct tide_batch *ba
     enum tide_err err = tide_block_select(block, &all, NULL, &stored_set);
 
     if (err == TIDE_OK)
-        err = tide_downsampled_set(stored_set, TIDE_DOWNSAMPLE_MAX, &set);
+        err = tide_downsampled_set(
+            stored_set, keeps_firsts ? TIDE_DOWNSAMPLE_FIRST : TIDE_DOWNSAMPLE_MAX, &set);
     for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
         struct server_series *series;
         struct tide_labels labels;

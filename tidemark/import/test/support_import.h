@@ -51,6 +51,8 @@ const struct server_series *server_find(const struct server *server, const char 
 const char *stored(const char *name);
 /* Does the same for the maxima in the downsampled blocks that the target has got. */
 const char *stored_maxima(const char *name);
+/* While this is set, the target keeps the first samples of windows in place of their maxima. */
+extern bool keeps_firsts;
 void server_clear(struct server *server);
 
 /* ---- Blocks ---- */

@@ -4,6 +4,8 @@
 #include "support_labels.h"
 #include "support_random.h"
 
+#include <unistd.h>
+
 #define REPLICA_A "\"replica\":\"a\""
 #define REPLICA_B "\"replica\":\"b\""
 
@@ -118,6 +120,27 @@ static void test_merge__takes_each_window_from_the_replica_with_most_samples(voi
     assert_string_equal(stored_maxima("m"), "300=1 600=2 900=2 1200=1");
 }
 
+static void test_merge__makes_no_counter_reset_between_replicas(void **state)
+{
+    int code;
+
+    (void)state;
+    block_write((struct block){.end_s = 600,
+                               .resolution_s = 300,
+                               .labels = REPLICA_A,
+                               .series = SERIES("m", "10=1 290=5 310=6")});
+    block_write((struct block){.end_s = 600,
+                               .resolution_s = 300,
+                               .labels = REPLICA_B,
+                               .series = SERIES("m", "15=2 315=3 325=8 335=10")});
+    keeps_firsts = true;
+    code = run_import();
+    keeps_firsts = false;
+    assert_int_equal(code, 0);
+    assert_string_equal(stored_maxima("m"),
+                        "10=1 315=5"); /* 3 would be less than the 5 before it. */
+}
+
 /* The windows take twice the buffer of one of 16 threads. */
 static void test_merge__sorts_more_downsampled_data_than_fits_into_memory(void **state)
 {
@@ -155,6 +178,37 @@ static void test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one(
     assert_int_equal(run_import(), 3);
     assert_string_equal(stored_maxima("both"), "300=9 900=9");
     expect_output("1 blocks could not be read completely");
+}
+
+static void test_merge__leaves_the_time_of_a_missing_replica_to_the_next_run(void **state)
+{
+    char index[160], away[160];
+
+    (void)state;
+    snprintf(index, sizeof(index), "%s/index",
+             block_write((struct block){
+                 .end_s = 100, .labels = REPLICA_A, .series = SERIES("m", "0=1 16=1 32=1")}));
+    snprintf(away, sizeof(away), "%.150s.away", index);
+    block_write(
+        (struct block){.end_s = 100, .labels = REPLICA_B, .series = SERIES("m", "8=2 24=2")});
+    assert_int_equal(rename(index, away), 0);
+    assert_int_equal(run_import(), 3);
+    assert_int_equal(rename(away, index), 0);
+    assert_int_equal(run_import(), 0);
+    assert_string_equal(stored("m"), "0=1 16=1 32=1");
+}
+
+static void test_merge__imports_no_downsampled_data_beside_an_unknown_block(void **state)
+{
+    const char *raw_path;
+    char meta[160];
+
+    (void)state;
+    write_raw_and_downsampled(&raw_path);
+    snprintf(meta, sizeof(meta), "%s/meta.json", raw_path);
+    assert_int_equal(truncate(meta, 0), 0);
+    assert_int_equal(run_import(), 1);
+    assert_int_equal(target.request_count, 0);
 }
 
 static void test_merge__reports_samples_outside_the_times_of_their_block(void **state)
@@ -210,8 +264,11 @@ int main(void)
         IMPORT_TEST(test_merge__keeps_the_interval_of_replicas_with_random_outages),
         IMPORT_TEST(test_merge__uses_downsampled_data_only_where_no_raw_block_has_the_series),
         IMPORT_TEST(test_merge__takes_each_window_from_the_replica_with_most_samples),
+        IMPORT_TEST(test_merge__makes_no_counter_reset_between_replicas),
         IMPORT_TEST(test_merge__sorts_more_downsampled_data_than_fits_into_memory),
         IMPORT_TEST(test_merge__does_not_replace_a_damaged_block_with_a_downsampled_one),
+        IMPORT_TEST(test_merge__leaves_the_time_of_a_missing_replica_to_the_next_run),
+        IMPORT_TEST(test_merge__imports_no_downsampled_data_beside_an_unknown_block),
         IMPORT_TEST(test_merge__reports_samples_outside_the_times_of_their_block),
         IMPORT_TEST(test_merge__reads_each_series_of_a_divided_block_once),
         IMPORT_TEST(test_merge__selects_before_it_adds_labels_and_relabels),

@@ -15,7 +15,7 @@
 /* The inputs of one block. */
 struct selected {
     size_t first;     /* Where they begin among all inputs. */
-    uint64_t digest;  /* The sum of the fingerprints of their series. */
+    uint64_t digest;  /* The sum of the fingerprints of the series of the first one. */
     uint64_t *hashes; /* Owns the fingerprints and keys of the first input. May be NULL. */
 };
 
@@ -161,17 +161,19 @@ static unsigned aggregates_of(const struct tide_select *select,
 }
 
 /* Returns whether a finer resolution of the same samples is read, too: a restore lists them
- * separately. */
-static bool has_finer_resolution(const struct tide__block_list *list,
-                                 const struct tide_block_entry *downsampled)
+ * separately. Imported blocks can have the same times, but other series. */
+static bool has_finer_resolution(const struct selection *s, size_t i)
 {
+    const struct tide__block_list *list = &s->query.list;
+    const struct tide_block_entry *downsampled = &list->blocks[i];
     const struct tide_block_entry *other = downsampled, *end = list->blocks + list->block_count;
 
     while (other > list->blocks && other[-1].min_ms == downsampled->min_ms)
         other--;
     for (; other < end && other->min_ms == downsampled->min_ms; other++) {
         if (other->shard == downsampled->shard && other->max_ms == downsampled->max_ms &&
-            tide_level_resolution_ms(other->level) > 0 && other->level < downsampled->level)
+            tide_level_resolution_ms(other->level) > 0 && other->level < downsampled->level &&
+            s->blocks[other - list->blocks].digest == s->blocks[i].digest)
             return true;
     }
     return false;
@@ -206,14 +208,13 @@ static bool wants_time(const struct tide_select *select, int64_t first_ms, int64
 static void report_resolution(const struct selection *s, size_t i,
                               const struct tide_merge_input *input)
 {
-    const struct tide__block_list *list = &s->query.list;
     const struct tide_downsample_hints *use = &s->select.downsample;
     const struct tide_window_edges *windows = &use->windows;
     unsigned bit = 0;
     int64_t first_ms;
 
     if (use->resolutions_read == NULL || input->resolution_ms <= use->resolution_max_ms ||
-        input->set->count == 0 || has_finer_resolution(list, &list->blocks[i]))
+        input->set->count == 0 || has_finer_resolution(s, i))
         return;
     for (size_t k = 0; k < TIDE_RESOLUTIONS; k++)
         if (input->resolution_ms == tide_resolutions_ms[k])
@@ -254,9 +255,11 @@ static uint64_t *hashes_room(struct selection *s, size_t i, const struct tide_me
 static enum tide_err input_prepare(struct selection *s, size_t i, struct tide_merge_input *input)
 {
     struct tide__block_query *a = &s->query;
+    const bool needs_digest =
+        input == &s->inputs[s->blocks[i].first] && (a->parallel || input->resolution_ms > 0);
 
     return input_hashes(a, input, hashes_room(s, i, input),
-                        a->parallel ? &s->blocks[i].digest : NULL);
+                        needs_digest ? &s->blocks[i].digest : NULL);
 }
 
 /* Loads the first labels of a block, unless the next block of its shard has the same series. The
