@@ -148,8 +148,14 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     run->state.loaded_ms = tide_clock_wall_ms();
     /* It is unknown which alerts the previous ruler sent, so all alerts are sent again. */
     for (size_t i = 0; i < group->rule_count; i++)
-        for (size_t k = 0; k < run->state.rules[i].alerts.count; k++)
-            run->state.rules[i].alerts.list[k].sent_ns = 0;
+        for (size_t k = 0; k < run->state.rules[i].alerts.count; k++) {
+            struct tide__alert *alert = &run->state.rules[i].alerts.list[k];
+
+            alert->sent_ns = 0;
+            /* It has expired while its rule was away, so only an evaluation may send it again. */
+            if ((run->is_new || adopted) && alert->valid_ns < run->state.loaded_ms * NS_MS)
+                alert->valid_ns = 0;
+        }
     plan_backfill(ruler, &run->state);
     if (adopted) /* The API shows the alerts of the stored state. */
         err = tide__run_save(ruler, run, diag);

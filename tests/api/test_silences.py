@@ -137,6 +137,8 @@ class Silences(unittest.TestCase):
         self.assertEqual(self.silenced(), {"a"})
         eventually(lambda: self.assertEqual((self.ids("a"), self.ids("b")), ([made["id"]], [])))
         eventually(lambda: self.call("b", "DELETE", PATH + "/" + made["id"], status=404))
+        for i in range(150):  # Changes that are done do not hold up further ones.
+            self.call("b", "DELETE", PATH + "/00000000-0000-0000-0000-%012d" % i, status=404)
         cluster.nodes["r1"].kill()
         eventually(lambda: self.call("a", "DELETE", PATH + "/" + made["id"]))
         self.assertEqual(self.silenced(), set())

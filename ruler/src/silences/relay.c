@@ -16,9 +16,10 @@
 
 #define ABOUT_STATUS "notifications"
 #define THREADS 4
-/* Further calls are accepted when they are repeated. */
-#define JOBS_MAX 256u
-#define TENANT_JOBS_MAX 64u
+/* Further calls are accepted when they are repeated. Changes that are done count for KEEP_MS, so a
+ * tenant has room for all that a script can make in that time. */
+#define JOBS_BYTES_MAX ((size_t)8 << 20)
+#define TENANT_JOBS_BYTES_MAX ((size_t)2 << 20)
 #define TENANT_RUNNING_MAX 2u
 #define CALL_MS (TIDE__SILENCE_TIMEOUT_MS + 3000)
 /* A change is remembered for longer than it is repeated, so that it is made once. */
@@ -112,17 +113,23 @@ static bool read_call(struct tide_slice message, uint64_t ruler_id, struct tide_
 static void add_locked(struct tide__silence_relay *relay, struct tide_slice message)
 {
     struct tide__silence_call call;
-    size_t own = 0, running = 0;
+    size_t all_bytes = 0, own_bytes = 0, running = 0;
     struct job *job;
 
     if (!read_call(message, relay->ruler->id, &call))
         return;
-    TIDE_MAP_EACH (const struct job, other, &relay->jobs)
+    TIDE_MAP_EACH (const struct job, other, &relay->jobs) {
+        const size_t bytes =
+            sizeof(*other) + other->node.key.len + (other->state == DONE ? other->response.len : 0);
+
+        all_bytes += bytes;
         if (tide_slice_eq(other->call.tenant, call.tenant)) {
-            own++;
+            own_bytes += bytes;
             running += other->state != DONE;
         }
-    if (relay->jobs.count >= JOBS_MAX || own >= TENANT_JOBS_MAX || running >= TENANT_RUNNING_MAX)
+    }
+    if (all_bytes >= JOBS_BYTES_MAX || own_bytes >= TENANT_JOBS_BYTES_MAX ||
+        running >= TENANT_RUNNING_MAX)
         return;
     job = tide_map_add(&relay->jobs, message, sizeof(*job));
     if (job == NULL)

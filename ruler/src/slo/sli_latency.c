@@ -117,19 +117,22 @@ static enum tide_err make_queries(const struct tide_selector *from, double secon
     threshold[tide_number_format(seconds, threshold)] = '\0';
     /* Each series has its own nearest bucket, because layouts change with deployments. The events
      * of a series without one are not counted at all. Likewise each series is classic or native by
-     * itself. The fraction of a native one without events is NaN, which would spoil the sum. */
-    errors = tide_arena_printf(
-        arena,
-        "sum%s(rate(%s[{{.window}}]) - max without (le) (rate(%s[{{.window}}])) or "
-        "histogram_count(rate(%s[{{.window}}])) == 0 or "
-        "histogram_count(rate(%s[{{.window}}])) * "
-        "(1 - histogram_fraction(-Inf, %s, rate(%s[{{.window}}]))))",
-        by, count, buckets, native, native, threshold, native);
+     * itself, and native once only that form goes on. The fraction of a native one without events
+     * is NaN, which would spoil the sum. */
+    errors =
+        tide_arena_printf(arena,
+                          "sum%s(rate(%s[{{.window}}]) - max without (le) (rate(%s[{{.window}}])) "
+                          "unless (%s unless %s) or "
+                          "histogram_count(rate(%s[{{.window}}])) == 0 or "
+                          "histogram_count(rate(%s[{{.window}}])) * "
+                          "(1 - histogram_fraction(-Inf, %s, rate(%s[{{.window}}]))))",
+                          by, count, buckets, native, count, native, native, threshold, native);
     total = tide_arena_printf(
         arena,
-        "sum%s(rate(%s[{{.window}}]) and max without (le) (rate(%s[{{.window}}])) or "
+        "sum%s(rate(%s[{{.window}}]) and max without (le) (rate(%s[{{.window}}])) "
+        "unless (%s unless %s) or "
         "histogram_count(rate(%s[{{.window}}])))",
-        by, count, buckets, native);
+        by, count, buckets, native, count, native);
     /* A quantile that lies in the bucket +Inf is the highest finite bound. So this makes a
      * histogram whose only event is there, with a further bucket at 0. */
     bucket =
