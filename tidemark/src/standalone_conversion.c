@@ -29,6 +29,10 @@ static enum tide_err store_open(const struct tide_config *shared, struct block_s
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "other ingesters may not see the directory in blocks.store: let the "
                              "standalone process migrate its blocks to the default store or to S3");
+    if (shared->cold_store.url != NULL && strstr(shared->cold_store.url, "://") == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "other ingesters may not see the directory in tiering.store: move its "
+                             "objects to S3 (docs/how-to/tiering.md)");
     snprintf(path, sizeof(path), "%s/blocks", shared->data_dir);
     if (out->is_local)
         options.url = path;
@@ -44,14 +48,14 @@ static enum tide_err store_check(const struct tide_config *config,
     struct tide_diag cause = {{0}};
     struct tide_config shared;
     uint64_t found;
-    enum tide_err err = store_standalone_check_settled(config->data_dir, diag);
+    enum tide_err err =
+        tide_config_with_settings(config, tide_buf_view(&config->cluster_settings), &shared, diag);
 
-    if (err == TIDE_OK)
-        err = tide_config_with_settings(config, tide_buf_view(&config->cluster_settings), &shared,
-                                        diag);
     if (err != TIDE_OK)
         return err;
     err = store_open(&shared, out, diag);
+    if (err == TIDE_OK)
+        err = store_standalone_check_settled(&shared, diag);
     tide_config_deinit(&shared);
     if (err != TIDE_OK)
         return err;

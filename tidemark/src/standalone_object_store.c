@@ -159,13 +159,29 @@ enum tide_err store_standalone_migrated(const char *data_dir, struct store_locat
     return save(data_dir, locations, diag);
 }
 
-enum tide_err store_standalone_check_settled(const char *data_dir, struct tide_diag *diag)
+enum tide_err store_standalone_check_settled(const struct tide_config *config,
+                                             struct tide_diag *diag)
 {
     struct store_locations locations = {{0}, {0}};
-    enum tide_err err = load(data_dir, &locations, diag);
+    struct tide_config own = *config; /* Borrows all strings. */
+    struct tide_buf wanted = {0};
+    enum tide_err err;
+
+    own.blocks_store_is_default = strcmp(config->blocks_store, TIDE_OBJECTS_CLUSTER) == 0;
+    settings_of(&own, &wanted);
+    err = tide_buf_ok(&wanted);
+    if (err == TIDE_OK)
+        err = load(config->data_dir, &locations, diag);
 
     if (err == TIDE_OK && locations.previous.len > 0)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "its block store migration is not complete");
+    /* The claim does not show this, since a process leaves it in the stores that it has used. */
+    if (err == TIDE_OK && locations.store.len > 0 && !same(&wanted, &locations.store))
+        err =
+            tide_diag_err(diag, TIDE_ERR_INVALID,
+                          "blocks.store is not the store that has its blocks: see %s/blocks-store",
+                          config->data_dir);
+    tide_buf_deinit(&wanted);
     store_locations_deinit(&locations);
     return err;
 }

@@ -26,8 +26,9 @@ TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct tide_config
 TIDE_CHECK_RESULT enum tide_err store_standalone_migrated(const char *data_dir,
                                                           struct store_locations *locations,
                                                           struct tide_diag *diag);
-/* Checks that no migration is under way. Errors with diag: TIDE_ERR_INVALID; those of files. */
-TIDE_CHECK_RESULT enum tide_err store_standalone_check_settled(const char *data_dir,
+/* Checks that no migration is under way, and that the configuration of a cluster, which must have a
+ * store, names the one in use. Errors with diag: TIDE_ERR_INVALID; those of files. */
+TIDE_CHECK_RESULT enum tide_err store_standalone_check_settled(const struct tide_config *config,
                                                                struct tide_diag *diag);
 
 #endif

@@ -136,6 +136,15 @@ uint32_t tide_cluster_nodes_missing_for_drain(const struct tide_cluster_map *map
     return is_draining && active < map->replication ? map->replication - active : 0;
 }
 
+/* While blocks leave the ingesters' disks, they are not repaired there. So a new ingester does not
+ * make up for a lost one, although its reports say that it lacks nothing. */
+static bool is_migrating_from_disks(const struct tide_cluster_map *map)
+{
+    return tide_slice_eq(
+        tide_settings_get(tide_buf_view(&map->previous_store), TIDE_SLICE("blocks.store")),
+        TIDE_SLICE("cluster"));
+}
+
 bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = status->map;
@@ -168,6 +177,8 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, late, "lagging replicas");
     problem_add(&problems, under_replicated, "replicas with missing blocks");
     problem_add(&problems, unchecked, "replicas that have not checked their blocks");
+    problem_add(&problems, is_migrating_from_disks(map),
+                "migration of blocks from the ingesters' disks");
     problem_add(&problems, moving, "shards being moved");
     problem_add(&problems, is_control_group_changing(status), "control group being moved");
     problem_add(&problems, map->is_splitting || map->planned_split != 0, "shards being split");
@@ -325,6 +336,10 @@ enum tide_err tide_replication_ready(const struct tide_cluster_status *status, u
     if (status->known->control_leader == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "is not ready: the control group has no leader");
+    if (is_migrating_from_disks(map))
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "is not ready: it has no copies of the blocks that are being migrated "
+                             "from the other ingesters' disks");
     if (waiting == 0)
         return TIDE_OK;
     return tide_diag_err(

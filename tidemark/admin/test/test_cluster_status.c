@@ -383,6 +383,23 @@ static void test_cluster_status__a_new_node_expects_missing_replicas(void **stat
     assert_waits(NULL);
 }
 
+static void test_cluster_status__a_migration_from_the_disks_holds_up_replacements(void **state)
+{
+    struct tide_diag diag = {""};
+
+    (void)state;
+    map.previous_store_id = 7;
+    tide_buf_str(&map.previous_store, "blocks.store=/before\n");
+    assert_true(tide_cluster_is_stable(&status, NULL));
+    assert_waits(NULL);
+    map.previous_store.len = 0;
+    tide_buf_str(&map.previous_store, "blocks.store=cluster\n");
+    assert_false(tide_cluster_is_stable(&status, &diag));
+    assert_non_null(strstr(diag.text, "migration"));
+    assert_waits("being migrated");
+    tide_buf_deinit(&map.previous_store);
+}
+
 static void test_cluster_status__readiness_names_a_disk_that_is_too_small(void **state)
 {
     struct tide_diag diag = {""};
@@ -469,6 +486,8 @@ int main(void)
             test_cluster_status__a_node_is_ready_when_its_replicas_follow, start, stop),
         cmocka_unit_test_setup_teardown(
             test_cluster_status__tells_how_many_blocks_the_new_store_lacks, start, stop),
+        cmocka_unit_test_setup_teardown(
+            test_cluster_status__a_migration_from_the_disks_holds_up_replacements, start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__json_names_nodes_shards_and_alarms,
                                         start, stop),
     };
