@@ -652,7 +652,7 @@ class Reader(Case):
         times = []
         while not times or reader.metrics()["tide_traces_head_spans"] > COUNT:
             self.assertLess(len(times), 16)
-            times += [NOW_MS + 5000 * len(times), OLD_MS + 5000 * len(times)]
+            times += [NOW_MS - 7_200_000 + 5000 * len(times), OLD_MS + 5000 * len(times)]
             write(node, times[-2])
             node.await_idle()
             reader.await_idle()

@@ -13,7 +13,8 @@
 #include "tide/base/mem.h"
 
 /* Heads drop flushed items by their time. So one old item that arrives after each flush would keep
- * all of them there. If it is older by this much, so many times in a row, they are replayed anew.
+ * all of them there. If it is older by this much, so many times in a row, all items of that age are
+ * dropped, and the unflushed ones are replayed again.
  */
 #define HELD_MS INT64_C(3600000)
 #define HELD_FLUSHES_MAX 3u
@@ -210,21 +211,24 @@ static int64_t flushed_before(struct truncation *truncation)
     return before_ms;
 }
 
-/* Empties the heads of a signal. The replay then brings back only what is not flushed. */
-static enum tide_err restart_signal(struct tide_ingester *ingester, struct target *target,
-                                    enum tide_signal_id signal)
+/* Drops the items of a signal before a time, flushed or not. The replay then brings back those that
+ * are not. Newer items stay, because running queries would not know that they have gone. */
+static enum tide_err replay_older(struct tide_ingester *ingester, struct target *target,
+                                  enum tide_signal_id signal, int64_t before_ms)
 {
+    struct time_range *incomplete = &target->incomplete[signal];
     struct backlog backlog;
     enum tide_err err;
 
     tide__backlog_copy(target->state, signal, false, &backlog);
     if (backlog.has_client_writes)
         return TIDE_OK;
-    target->incomplete[signal] = TIDE__TIMES_ALL;
-    target->has_recent = target->has_recent && signal != TIDE_SIGNAL_METRICS;
+    /* INT64_MIN would say that the shard has not listed the archive yet. */
+    incomplete->min_ms = tide_min_i64(incomplete->min_ms, INT64_MIN + 1);
+    incomplete->max_ms = tide_max_i64(incomplete->max_ms, before_ms);
     err = tide__target_report(ingester, target, target->incomplete, target->has_recent, NULL);
     tide__target_repeat_signals(target, (uint8_t)(1u << signal));
-    return err == TIDE_OK ? truncate_heads(ingester, target, signal, INT64_MAX) : err;
+    return err == TIDE_OK ? truncate_heads(ingester, target, signal, before_ms) : err;
 }
 
 static enum tide_err drop_flushed(struct tide_ingester *ingester, struct target *target,
@@ -241,7 +245,7 @@ static enum tide_err drop_flushed(struct tide_ingester *ingester, struct target 
     if (truncation->held_flushes < HELD_FLUSHES_MAX)
         return truncate_heads(ingester, target, signal, before_ms);
     truncation->held_flushes = 0;
-    return restart_signal(ingester, target, signal);
+    return replay_older(ingester, target, signal, covered_ms - HELD_MS);
 }
 
 enum tide_err tide__reader_truncate(struct tide_ingester *ingester, struct target *target)
