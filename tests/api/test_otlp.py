@@ -586,6 +586,13 @@ class Deltas(unittest.TestCase):
         self.assertEqual(self.export(one(NOW - 1, "known") + one(NOW - 1, "new")), b"")
         self.assertEqual([s["value"][1] for s in self.tide.query("lost_total", NOW)], ["2"])
 
+    def test_a_deletion_warns_if_it_ends_a_sum(self):
+        self.export_changes(NOW - 4, 1)
+        self.assertEqual(
+            self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=changes_total").status, 204
+        )
+        self.tide.wait_for_log("its next point begins a new sum")
+
     def test_a_sum_begins_anew(self):
         """After a stale marker, and before a histogram has too many buckets."""
         stale = fixed(3, (NOW - 3) * 10**9)

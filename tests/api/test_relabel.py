@@ -69,6 +69,15 @@ class Relabel(unittest.TestCase):
             reply = self.tide.request("POST", "/-/reload")
             self.assertIn(b"write_relabel_configs: tenant team, rule 1: 'regex' is invalid: missing )", reply.body)
 
+    def test_the_metadata_of_a_histogram_belongs_to_its_family(self):
+        with Tidemark(config=config(RULES)) as tide:
+            series = [
+                ({"__name__": "old_h" + end}, [(int(time.time() * 1000), 1.0)], [], (3, "Help.", ""))
+                for end in ("_sum", "_count")
+            ]
+            self.assertEqual(tide.write(v2_request(series), content_type=V2, tenant="team").status, 204)
+            self.assertEqual(set(tide.get("/api/v1/metadata", tenant="team").json()["data"]), {"h"})
+
     def test_limits_of_labels_apply_after_the_rules(self):
         rules = [{"regex": "extra.*", "action": "labeldrop"}, RULES[0]]
         extras = [{"extra": "x" * 100000}, {"extra" + "x" * 2000: "v"}, {"extra%d" % i: "v" for i in range(300)}]

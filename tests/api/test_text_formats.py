@@ -235,6 +235,14 @@ class Lines(unittest.TestCase):
         # Other protocols replace nothing.
         self.post("/api/v1/import/prometheus", "valve_open 8 %d" % at, 400, tenant="valve")
 
+    def test_lines_of_one_series_may_differ_in_their_text(self):
+        at = self.now_ms - 5000
+        for _ in range(3):
+            self.post("/write?precision=ms", "c,a=1,b=2 v=1 %d\nc,b=2,a=1 v=2 %d" % (at, at), tenant="texts")
+            self.assertEqual(self.held("texts"), {"c_v a=1 b=2": ("2", at)})
+        reply = self.post("/metrics/job/j", 'q{job="backup"} 1\nq{job="restore"} 2\n', 400, tenant="texts")
+        self.assertIn(b"line 2", reply.body)
+
     def test_a_bad_field_costs_only_itself(self):
         reply = self.post("/write", "room heat=None,light=3", 400, tenant="fields")
         self.assertIn("partial write: line 1", reply.json()["error"])

@@ -328,7 +328,7 @@ static enum tide_err stage_metadata(struct tide__stager *s, const struct tide_wr
     struct tide_metadata metadata = item->metadata;
 
     if (item->kind == TIDE_WRITE_SERIES && s->rules.count > 0) {
-        metadata.metric = s->new_metric;
+        metadata.metric = tide_write_family(s->new_metric, metadata.kind);
         if (metadata.metric.len == 0)
             return TIDE_OK;
     }

@@ -147,6 +147,31 @@ struct staged_sample {
     uint32_t fraction_ns;
 };
 
+/* Returns a hash of the series of a sample. Lines with different texts may belong to one series,
+ * for example if a label is dropped. Their shard reports that as a conflict, so only the pass that
+ * replaces values has to read their labels. */
+static struct tide_hash128 series_key(struct tide__lines *lines,
+                                      const struct tide__line_sample *sample)
+{
+    const struct tide__stager *s = lines->s;
+    struct tide_labels labels = {lines->pairs, 0};
+    const char *why = NULL;
+    size_t count;
+
+    if (!s->body->replaces)
+        return sample->key;
+    tide_arena_reset(lines->arena);
+    if (lines->labels(lines, sample->series, &count, &why) != TIDE_OK)
+        return sample->key;
+    add_request_labels(lines->head, lines->pairs, &count);
+    if (tide_text_series_validate(lines->pairs, &count, &s->limits) != NULL)
+        return sample->key;
+    labels.count = count;
+    if (tide_tenant_relabel_apply(&s->rules, labels, lines->arena, &labels) != TIDE_OK)
+        return sample->key;
+    return tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
+}
+
 /* Keeps only one value if the request has had a sample of this series and millisecond
  * already, and returns true then. Otherwise remembers the sample, which must be staged next. */
 static bool deduplicate(struct tide__lines *lines, const struct tide__line_sample *sample,
@@ -154,12 +179,13 @@ static bool deduplicate(struct tide__lines *lines, const struct tide__line_sampl
 {
     struct tide_push_builder *builder = &tide__stager_stage(lines->s, shard)->builder;
     const struct tide_slice time = {(const uint8_t *)&sample->ts_ms, sizeof(sample->ts_ms)};
-    struct tide_hash128 key = tide_hash128(time, sample->key.lo);
+    const struct tide_hash128 series = series_key(lines, sample);
+    struct tide_hash128 key = tide_hash128(time, series.lo);
     struct staged_sample staged = {builder->sample_count, sample->fraction_ns}, *earlier;
     uint32_t at;
     bool differs;
 
-    key.hi ^= sample->key.hi;
+    key.hi ^= series.hi;
     if (lines->staged.failed || builder->values.failed)
         return false;
     if (!tide__ref_cache_get(lines->staged_indexes, key, &shard, &at)) {

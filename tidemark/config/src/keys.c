@@ -160,7 +160,8 @@ static const struct config_key keys[] = {
      .tenant = "ha.replica_label", .also_known_as = "ha_replica_label"},
     {"ha.cluster_label", CONFIG_STRING, AT(defaults.ha_cluster_label), NULL,
      CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY,
-     .help = "If set, only series that also have this label, such as `cluster`, are deduplicated.",
+     .help = "If set, only series that also have this label, such as `cluster`, are deduplicated. "
+"A tenant with its own `ha.replica_label` does not inherit it.",
      .tenant = "ha.cluster_label", .also_known_as = "ha_cluster_label"},
 
     /* ---- log ---- */

@@ -78,6 +78,19 @@ static void warn_of_replicas(const struct tenant *tenant, uint32_t ref)
                  "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
 }
 
+/* Warns if a series that is removed has a sum of deltas. Its older samples may stay in blocks. */
+static void warn_of_sum(const struct tenant *tenant, uint32_t ref)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide__series_table_find(&tenant->tables[TABLE_DELTAS], ref) != NULL &&
+        tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
+        tide_log(
+            TIDE_LOG_WARN, "ingester",
+            "deleted all unflushed points of a series of deltas; its next point begins a new sum",
+            "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
+}
+
 static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
 {
     const struct tide_tombstone *t = d->t;
@@ -89,6 +102,8 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
     tide_head_extent(d->head, ref, &extent);
     if ((is_touched(&extent, t) && is_covered(&extent, t)) ||
         (d->tenant != NULL && tide__idle_ends_within(d->tenant, ref, t->min_ms, t->max_ms))) {
+        if (d->tenant != NULL)
+            warn_of_sum(d->tenant, ref);
         d->removed[d->removed_count++] = ref;
         return d->removed_count == tide_knobs.deletion_slice_series ? remove_series(d) : TIDE_OK;
     }

@@ -101,8 +101,7 @@ bool tide__write_metadata_v2(const struct tide_write_scanner *scanner, struct ti
     return true;
 }
 
-struct tide_slice tide__write_family_v2(const struct tide_write_scanner *scanner,
-                                        enum tide_metric_kind kind)
+struct tide_slice tide_write_family(struct tide_slice metric, enum tide_metric_kind kind)
 {
     /* All series of a histogram or summary belong to one family, whose name lacks these endings. */
     static const struct {
@@ -113,6 +112,24 @@ struct tide_slice tide__write_family_v2(const struct tide_write_scanner *scanner
                    {"_sum", true, true, false},
                    {"_gcount", false, false, true},
                    {"_gsum", false, false, true}};
+
+    for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
+        struct tide_slice ending = tide_slice_str(endings[i].ending);
+        bool applies = (kind == TIDE_KIND_HISTOGRAM && endings[i].histogram) ||
+                       (kind == TIDE_KIND_SUMMARY && endings[i].summary) ||
+                       (kind == TIDE_KIND_GAUGE_HISTOGRAM && endings[i].gauge_histogram);
+
+        if (applies && metric.len > ending.len && tide_slice_ends(metric, ending)) {
+            metric.len -= ending.len;
+            break;
+        }
+    }
+    return metric;
+}
+
+struct tide_slice tide__write_family_v2(const struct tide_write_scanner *scanner,
+                                        enum tide_metric_kind kind)
+{
     const struct write_refs *refs = &scanner->refs;
     struct tide_slice metric = {0};
 
@@ -129,16 +146,5 @@ struct tide_slice tide__write_family_v2(const struct tide_write_scanner *scanner
             value->is_utf8)
             metric = (struct tide_slice){value->ptr, value->len};
     }
-    for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
-        struct tide_slice ending = tide_slice_str(endings[i].ending);
-        bool applies = (kind == TIDE_KIND_HISTOGRAM && endings[i].histogram) ||
-                       (kind == TIDE_KIND_SUMMARY && endings[i].summary) ||
-                       (kind == TIDE_KIND_GAUGE_HISTOGRAM && endings[i].gauge_histogram);
-
-        if (applies && metric.len > ending.len && tide_slice_ends(metric, ending)) {
-            metric.len -= ending.len;
-            break;
-        }
-    }
-    return metric;
+    return tide_write_family(metric, kind);
 }

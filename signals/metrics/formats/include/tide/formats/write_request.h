@@ -105,6 +105,8 @@ TIDE_CHECK_RESULT enum tide_err tide_write_reread(struct tide_write_scanner *sca
 TIDE_CHECK_RESULT enum tide_err tide_write_labels(struct tide_write_scanner *scanner,
                                                   const struct tide_write_item *item,
                                                   struct tide_labels *out, struct tide_diag *diag);
+/* Returns the name of the family that a series of version 2.0 belongs to: a part of `metric`. */
+struct tide_slice tide_write_family(struct tide_slice metric, enum tide_metric_kind kind);
 /* Returns the value of one label of the item just read, as it was sent. Returns an empty slice if
  * the item does not have it, or if its labels are malformed. */
 struct tide_slice tide_write_label(const struct tide_write_scanner *scanner,
