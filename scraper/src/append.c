@@ -228,6 +228,14 @@ static enum tide_err set_labels(struct tide__appender *a, uint64_t key, struct t
     return *series == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
+static bool has_all(struct tide_labels labels, struct tide_labels wanted)
+{
+    for (size_t i = 0; i < wanted.count; i++)
+        if (!tide_slice_eq(tide_labels_get(labels, wanted.pairs[i].name), wanted.pairs[i].value))
+            return false;
+    return true;
+}
+
 static enum tide_err find_series(struct tide__appender *a, struct tide_slice text,
                                  struct tide__cached_series **out)
 {
@@ -245,6 +253,8 @@ static enum tide_err find_series(struct tide__appender *a, struct tide_slice tex
         err = make_labels(a, text, &labels);
     if (err != TIDE_OK)
         return err;
+    if (*out == NULL && labels.count > 0 && !a->in.state->lacks_target_labels)
+        a->in.state->lacks_target_labels = !has_all(labels, a->in.target);
     if (*out == NULL)
         a->added += labels.count > 0 && !exceeds(a->kept + 1, a->in.job->samples_max);
     return set_labels(a, key, labels, a->in.job->external_labels, out);
@@ -349,6 +359,8 @@ enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_ex
         a->too_old++;
         return TIDE_OK;
     }
+    if (has_time && s->is_tracked && time_of(a, item) > a->in.state->newest_ms)
+        a->in.state->newest_ms = time_of(a, item);
     if (histogram != NULL)
         err = append_histogram(a, s, item, *histogram);
     else
@@ -650,6 +662,8 @@ void tide__scrape_state_deinit(struct tide__scrape_state *state)
 {
     tide__packed_cache_deinit(&state->series);
     tide_buf_deinit(&state->exemplars);
+    state->newest_ms = 0;
+    state->lacks_target_labels = false;
 }
 
 void tide__appender_deinit(struct tide__appender *a)

@@ -13,7 +13,9 @@
 struct tide__scrape_state {
     struct tide__packed_cache series;
     struct tide_buf
-        exemplars; /* Sorted hashes of those in the last scrape, which are not repeated. */
+        exemplars;     /* Sorted hashes of those in the last scrape, which are not repeated. */
+    int64_t newest_ms; /* The newest own timestamp of a series that gets a stale marker, or 0. */
+    bool lacks_target_labels; /* Some series has been without a label of the target. */
 };
 void tide__scrape_state_deinit(struct tide__scrape_state *state);
 

@@ -14,6 +14,9 @@
  * slot. That compresses best, and two scrapers that take the same slot write the same samples. */
 #define TOLERANCE_PART 10
 #define TOLERANCE_MS_MIN 500
+/* A removed target may be too large to be read from the store. Its failures pause the reads for all
+ * others, so it is given up after so many. */
+#define FAILED_READS_MAX 3u
 /* If a timeout is noticed so much too late, this process was not running. */
 #define STALL_MS 1000
 /* Responses that are not parsed yet may take this part of scraper.max_scrape_memory. */
@@ -72,9 +75,15 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
     if (now_ms - t->slot_ms >= interval_ms || now_ms - t->slot_ms < -tolerance_ms)
         t->slot_ms = tide__slot_at(t, now_ms);
     is_own = tide__owns_locked(s, t->job, t->hash, t->slot_ms);
-    if (is_end && (!is_own || now_ms - t->ended_ms > 2 * interval_ms + TIDE__MARKER_MS_MAX)) {
+    if (is_end && t->failed_reads >= FAILED_READS_MAX) {
+        tide__warn_of_lost_markers("failed_read");
+        tide__target_free_locked(s, t);
+        return NULL;
+    }
+    if (is_end &&
+        (!is_own || now_ms - t->ended_ms > 2 * t->end_interval_ms + TIDE__MARKER_MS_MAX)) {
         /* At the first attempt, a new owner still has the target, and writes its markers. */
-        if (t->last_ms != 0 && t->slot_ms > t->ended_ms + interval_ms)
+        if (t->last_ms != 0 && t->slot_ms > t->ended_ms + t->end_interval_ms)
             tide__warn_of_lost_markers("outage");
         tide__target_free_locked(s, t);
         return NULL;
@@ -83,10 +92,16 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
         tide__target_reset_locked(s, t);
         t->was_foreign = true;
     }
-    if (tide__target_is_removed(t) && !is_end)
+    if (tide__target_is_removed(t) && !is_end) {
+        /* A reload may have replaced it by a target whose first scrape is further away. */
         t->ended_ms = t->slot_ms;
-    else if (is_own)
+        t->failed_reads = 0;
+        t->end_interval_ms = tide_max_i64(
+            interval_ms, pool != NULL && pool->job != t->job ? pool->job->settings.interval_ms : 0);
+    } else if (is_own && (!is_end || t->end_interval_ms == interval_ms ||
+                          t->slot_ms >= t->ended_ms + t->end_interval_ms)) {
         scrape = tide_mem_new(sizeof(*scrape));
+    }
     if (scrape == NULL) {
         tide__target_schedule_locked(s, t);
         return NULL;

@@ -91,6 +91,7 @@ struct tide__target {
     int64_t slot_ms;           /* The time of its next scrape, by the wall clock. */
     int64_t due_ms;            /* The same by the monotonic clock. */
     int64_t ended_ms;          /* The first slot after its removal, or 0. */
+    int64_t end_interval_ms;   /* From then on: the longer of its own and that of its job. */
     bool was_foreign;          /* Another scraper had its last slot. */
     int64_t last_ms;           /* The timestamp of the last scrape here, or 0. */
     double last_duration_s;
@@ -100,7 +101,8 @@ struct tide__target {
 
     /* For the thread that has its scrape. */
     struct tide__scrape_state state;
-    bool was_large; /* Its last response had to be parsed as a large one. */
+    uint32_t failed_reads; /* Of the store, for its stale markers. */
+    bool was_large;        /* Its last response had to be parsed as a large one. */
 };
 
 /* A removed target stays until its stale markers are written. */

@@ -138,9 +138,8 @@ static void set_peer_locked(struct tide_scraper *s, const Scraper__Claims *claim
     peer->id = id;
     peer->leave_ms = claims->leave_ms;
     peer->backlog_ms = INT64_MAX;
-    /* Markers wait for this backlog, and rules for them. That of another tenant has no bearing. */
-    if (claims->progress != NULL && claims->progress->queued_ms >= TIDE__SPILL_MS &&
-        tide_slice_eq(tide_proto_slice(claims->progress->tenant), s->options.tenant))
+    /* Markers wait for this backlog, and rules for them. */
+    if (claims->progress != NULL && claims->progress->queued_ms >= TIDE__SPILL_MS)
         peer->backlog_ms = tide_clock_mono_ms() - claims->progress->queued_ms;
     peer->claim_count = claims->n_claims;
     for (size_t i = 0; i < claims->n_claims; i++) {
@@ -156,7 +155,10 @@ static void read_peer_locked(struct tide_scraper *s, struct tide_slice response)
     const Scraper__Claims *claims =
         arena == NULL ? NULL : tide__claims_response_read(response, arena);
 
-    if (claims != NULL)
+    /* A scraper of another tenant is no peer, even if it has the same jobs. */
+    if (claims != NULL &&
+        (claims->progress == NULL ||
+         tide_slice_eq(tide_proto_slice(claims->progress->tenant), s->options.tenant)))
         set_peer_locked(s, claims);
     tide_arena_free(arena);
 }

@@ -79,7 +79,7 @@ void tide__warn_of_lost_markers(const char *cause)
 
 /* A read of the series that a target may have ended at ts_ms. */
 struct stored_read {
-    const struct tide__target *target; /* Only its hash and its interval are used. */
+    const struct tide__target *target; /* Only its hash and its intervals are used. */
     struct tide_labels labels;
     int64_t ts_ms;
     int64_t previous_ms; /* The cache knows the series up to this time. 0: it knows none. */
@@ -114,13 +114,13 @@ static enum tide_err read_stored(const struct tide_scraper *s, struct stored_rea
         tide_arena_new_array(arena, read->labels.count, sizeof(*matchers));
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + read->timeout_ms,
                                        .memory_bytes_max = s->options.buffer_bytes_max};
-    struct tide_select select = {.tenant = s->options.tenant,
-                                 .matchers = matchers,
-                                 .any_order = true,
-                                 .mint_ms = read->previous_ms > 0
-                                                ? read->previous_ms + 1
-                                                : read->ts_ms - 2 * interval_ms - TAKEOVER_MS,
-                                 .maxt_ms = read->ts_ms + 2 * interval_ms};
+    struct tide_select select = {
+        .tenant = s->options.tenant,
+        .matchers = matchers,
+        .any_order = true,
+        .mint_ms = read->previous_ms > 0 ? read->previous_ms + 1
+                                         : read->ts_ms - 2 * interval_ms - TAKEOVER_MS,
+        .maxt_ms = read->ts_ms + 2 * tide_max_i64(interval_ms, read->target->end_interval_ms)};
     enum tide_err err = matchers == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = 0; i < read->labels.count && err == TIDE_OK; i++) {
@@ -180,7 +180,7 @@ static bool may_read_removed(const struct tide__scrape *scrape)
     const int64_t now_ms = tide_clock_mono_ms();
     /* The read ends two intervals after the markers, so later samples may still wait. */
     const int64_t since_end_ms =
-        tide_clock_wall_ms() - (scrape->ts_ms + 2 * scrape->target->settings.interval_ms);
+        tide_clock_wall_ms() - (scrape->ts_ms + 2 * scrape->target->end_interval_ms);
     int64_t behind_ms;
     bool is_written;
 
@@ -198,6 +198,19 @@ static enum tide_err visit_removed(void *appender, struct tide_labels labels, bo
     return tide__append_stored(appender, labels, needs_marker);
 }
 
+/* The read finds series by the labels of their target. */
+static void warn_of_unread_series(const struct tide__job *job)
+{
+    static struct tide_log_limits warnings;
+
+    if (tide_log_is_due_for(&warnings, job->name, WARNING_INTERVAL_MS))
+        tide_log(
+            TIDE_LOG_WARN, "scraper",
+            "a removed target has series without its labels; if another target continues them, "
+            "their stale markers hide them for up to an interval",
+            "job=%.*s", TIDE_SLICE_ARGS(job->name));
+}
+
 enum tide_err tide__markers_of_removed(const struct tide__scrape *scrape, struct tide__appender *a,
                                        struct tide_arena *arena)
 {
@@ -212,9 +225,16 @@ enum tide_err tide__markers_of_removed(const struct tide__scrape *scrape, struct
 
     if (!may_read_removed(scrape))
         return TIDE_ERR_UNAVAILABLE;
+    /* Its own samples may have later times than their scrape. */
+    read.previous_ms =
+        tide_max_i64(read.previous_ms, tide_min_i64(a->in.state->newest_ms, scrape->ts_ms - 1));
     err = read_stored(scrape->scraper, &read, arena);
-    if (err != TIDE_OK)
+    if (err != TIDE_OK) {
         atomic_store(&scrape->scraper->read_after_ms, tide_clock_mono_ms() + REMOVED_PAUSE_MS);
+        scrape->target->failed_reads++;
+    } else if (a->in.state->lacks_target_labels) {
+        warn_of_unread_series(scrape->job);
+    }
     return err;
 }
 

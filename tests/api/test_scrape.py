@@ -208,6 +208,25 @@ class Scrapes(Test):
         self.assertEqual(self.tide.configure().status, 200)
         self.expect(lambda: self.tide.query('{job="j"}', start + 250), [])
 
+    def test_a_longer_interval_leaves_no_gap(self):
+        paths = ["longer%d" % n for n in range(10)]
+        self.server.scripts.update(dict.fromkeys(paths, "x 1\n"))
+        self.start(self.server.job("j", *paths, scrape_interval="1s"))
+        wait_until(lambda: len(self.tide.now("up")) == len(paths))
+        start = time.time()
+        self.assertEqual(self.tide.configure(self.server.job("j", *paths, scrape_interval="5s")).status, 200)
+        wait_until(lambda: len(self.tide.query("timestamp(up) > %f" % (start + 5), time.time())) == len(paths))
+        gaps = self.tide.get("/api/v1/query_range", query="count(up) < 10", start=start, end=start + 10, step=0.05)
+        self.assertEqual(gaps.json()["data"]["result"], [])
+
+    def test_a_removed_target_marks_series_with_timestamps_and_with_other_labels(self):
+        self.server.scripts["stamps"] = lambda _: 'x 1 %d\ny{job="other"} 1\n' % (time.time() * 1000 + 1)
+        self.start(self.server.job("stamps", track_timestamps_staleness=True, honor_labels=True))
+        wait_until(lambda: self.tide.now("x"))
+        self.assertEqual(self.tide.configure().status, 200)
+        self.expect(lambda: self.tide.query('{__name__=~"x|y"}', time.time()), [])
+        self.tide.wait_for_log("has series without its labels")
+
     def test_a_stop_writes_all_scrapes_and_no_markers(self):
         self.start(self.server.job("a", scrape_interval="2s"))
         wait_until(lambda: self.server.requests["a", "tidemark"])

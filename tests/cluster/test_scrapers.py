@@ -43,6 +43,13 @@ class Scrapers(unittest.TestCase):
             lost.append(sum(steps) - len(steps))
         return max(lost)
 
+    def test_a_scraper_of_another_tenant_takes_no_targets(self):
+        self.scrapers[0].stop()
+        self.scrapers[0].args += ["--set", "scraper.tenant=other"]
+        self.scrapers[0].start()
+        for tenant in "other", None:
+            wait_until(lambda: len(self.querier.query("up[%ds]" % (2 * INTERVAL_S), time.time(), tenant)) == len(NAMES))
+
     def test_failover(self):
         def check_shared():
             owners = collections.Counter(one["scraper"] for one in targets_of(self.querier) if one["health"] == "up")

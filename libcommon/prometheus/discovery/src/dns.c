@@ -106,6 +106,31 @@ enum tide_err tide__dns_read(struct tide__provider *p, struct tide_slice respons
     return ok ? TIDE_OK : tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed DNS response");
 }
 
+static bool is_absent(int why)
+{
+    return why == HOST_NOT_FOUND || why == NO_DATA;
+}
+
+/* Works like res_nsearch(). That may report a name as absent although the server has not answered
+ * for one of the search domains, so each of them is asked again in this case. */
+static int search(struct __res_state *state, const char *name, int type, uint8_t *response)
+{
+    int len = res_nsearch(state, name, ns_c_in, type, response, (int)RESPONSE_BYTES_MAX);
+
+    if (tide_slice_ends(tide_slice_str(name), TIDE_SLICE(".")))
+        return len;
+    for (char **domain = state->dnsrch; len < 0 && is_absent(state->res_h_errno); domain++) {
+        if (*domain != NULL && (*domain)[0] == '.') /* The root. */
+            continue;
+        /* The list ends with NULL, which stands for the name itself. */
+        len = res_nquerydomain(state, name, *domain, ns_c_in, type, response,
+                               (int)RESPONSE_BYTES_MAX);
+        if (*domain == NULL)
+            break;
+    }
+    return len;
+}
+
 enum tide_err tide__dns_refresh(struct tide__provider *p, struct tide_diag *diag)
 {
     const char *name =
@@ -121,13 +146,12 @@ enum tide_err tide__dns_refresh(struct tide__provider *p, struct tide_diag *diag
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "cannot read /etc/resolv.conf");
     state.retrans = TRY_S;
     state.retry = TRIES;
-    len = res_nsearch(&state, name, ns_c_in, type_of(&p->spec)->code, response,
-                      (int)RESPONSE_BYTES_MAX);
+    len = search(&state, name, type_of(&p->spec)->code, response);
     why = state.res_h_errno;
     res_nclose(&state);
     if (len >= 0)
         err = tide__dns_read(p, (struct tide_slice){response, (size_t)len}, diag);
-    else if (why != HOST_NOT_FOUND && why != NO_DATA)
+    else if (!is_absent(why))
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "cannot look up the name: %s",
                             hstrerror(why));
     return err == TIDE_OK ? tide__provider_put(p, p->spec.location) : err;
