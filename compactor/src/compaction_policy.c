@@ -156,12 +156,13 @@ static uint64_t range_bytes_max(const struct planner *p, unsigned level)
     return options->bytes_max;
 }
 
-/* Returns true if the blocks of a range should be merged into one. */
-static bool is_due(const struct planner *p, const struct run *run, unsigned level, int64_t range)
+/* Returns true if it is time to merge blocks of a range into one, whatever their size. */
+static bool has_waited(const struct planner *p, const struct run *run, unsigned level,
+                       int64_t range)
 {
     const int64_t length_ms = range_ms[level], now_ms = p->options->now_ms;
 
-    if (run->end - run->first < 2 || run->bytes > range_bytes_max(p, level))
+    if (run->end - run->first < 2)
         return false;
     if (p->options->all)
         return true;
@@ -169,6 +170,12 @@ static bool is_due(const struct planner *p, const struct run *run, unsigned leve
         return false;
     return run->bytes - run->bytes_largest >= run->bytes / REWRITE_DIVISOR ||
            p->options->mono_ms - run->seen_ms >= wait_ms(range, length_ms, now_ms);
+}
+
+/* Returns true if the blocks of a range should be merged into one. */
+static bool is_due(const struct planner *p, const struct run *run, unsigned level, int64_t range)
+{
+    return run->bytes <= range_bytes_max(p, level) && has_waited(p, run, level, range);
 }
 
 /* Moves the blocks for which is_so() is true to the front. Returns the index of the first other
@@ -253,7 +260,9 @@ static bool fits(const struct planner *p, const struct run *run, unsigned level)
 }
 
 /* Plans a block range that is too large for one block: as many consecutive days as fit become one.
- * No day is divided, because only one block of a day can be downsampled. */
+ * No day is divided, because only one block of a day can be downsampled. For the same reason, days
+ * that a late block connects may exceed the limit as a single one may: they would never count as
+ * downsampled, and so never expire. */
 static void plan_large(struct planner *p, size_t first, size_t end)
 {
     const int64_t block_range = p->blocks[first].ranges[BLOCK_RANGES - 1];
@@ -269,7 +278,8 @@ static void plan_large(struct planner *p, size_t first, size_t end)
                 break;
             run = longer;
         }
-        if (fits(p, &run, BLOCK_RANGES) && is_due(p, &run, BLOCK_RANGES, block_range))
+        if (fits(p, &run, p->options->downsamples ? DAYS : BLOCK_RANGES) &&
+            has_waited(p, &run, BLOCK_RANGES, block_range))
             merge_add(p, first, run.end, false);
         else
             plan_rest(p, part(p, first, run.end, is_in_one_day), run.end);

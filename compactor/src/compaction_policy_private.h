@@ -46,6 +46,7 @@ struct tide__plan_options {
     /* The blocks of one day become one up to this size, even above bytes_max. */
     uint64_t day_bytes_max;
     size_t blocks_max; /* Most blocks in one merge, at least 2. */
+    bool downsamples;  /* Overlapping blocks then keep each other from expiring. */
     bool size_tiered;  /* See tide_block_ops.is_size_tiered. */
     bool unshares;     /* Shared blocks do not wait. */
 };

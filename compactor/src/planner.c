@@ -548,10 +548,11 @@ static void shared_plan(const struct tide__planner *planner, struct tenant_plan 
 /* ---- All tenants ---- */
 
 /* Returns the options for one tenant. If its total size is limited, its blocks must be small,
- * because only whole blocks are dropped. */
+ * because only whole blocks are dropped. But the blocks of a day must become one to be downsampled.
+ */
 static struct tide__plan_options options_of(const struct tide_compactor_options *compactor,
                                             const struct tide__plan_options *options,
-                                            const struct tide_block_entry *block)
+                                            const struct tide_block_entry *block, bool downsamples)
 {
     const uint64_t bytes_max =
         compactor->tenant_bytes_max == NULL
@@ -559,10 +560,11 @@ static struct tide__plan_options options_of(const struct tide_compactor_options 
             : compactor->tenant_bytes_max(compactor->context, block->tenant, block->signal);
     struct tide__plan_options own = *options;
 
-    if (bytes_max > 0) {
+    own.downsamples = downsamples;
+    if (bytes_max > 0)
         own.bytes_max = tide_min_u64(own.bytes_max, bytes_max / TENANT_BLOCKS_MIN);
+    if (bytes_max > 0 && !downsamples)
         own.day_bytes_max = tide_min_u64(own.day_bytes_max, bytes_max / TENANT_BLOCKS_MIN);
-    }
     return own;
 }
 
@@ -611,10 +613,11 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
         work->blocks == NULL)
         err = TIDE_ERR_NO_MEMORY;
     while (err == TIDE_OK && tenant.end < planner->block_count) {
-        struct tide__plan_options own =
-            options_of(compactor, options, &planner->blocks[tenant.end].entry);
+        const struct tide_block_entry *first = &planner->blocks[tenant.end].entry;
         const struct tide_block_ops *ops =
-            tide_signals_block_ops(&compactor->signals, planner->blocks[tenant.end].entry.signal);
+            tide_signals_block_ops(&compactor->signals, first->signal);
+        struct tide__plan_options own = options_of(
+            compactor, options, first, downsamples && ops != NULL && ops->can_downsample != NULL);
 
         tenant_next(planner, work, &tenant);
         if (ops == NULL)

@@ -114,9 +114,10 @@ static bool step(struct store *s)
     assert_int_equal(result.bytes, plan.next_bytes);
     assert_true(merged >= 1);
     assert_true(merged <= s->options.blocks_max);
-    assert_true(merged == 1 || result.bytes <= s->options.bytes_max ||
-                (result.bytes <= s->options.day_bytes_max &&
-                 result.min_ms / TIDE__DAY_MS == result.max_ms / TIDE__DAY_MS));
+    assert_true(
+        merged == 1 || result.bytes <= s->options.bytes_max ||
+        (result.bytes <= s->options.day_bytes_max &&
+         (s->options.downsamples || result.min_ms / TIDE__DAY_MS == result.max_ms / TIDE__DAY_MS)));
     /* A merge of a single block splits it, or erases deleted samples. */
     assert_true(!plan.next_erases || merged == 1);
     assert_true(plan.next_erases || merged > 1 ||
@@ -208,6 +209,26 @@ static void test_policy__a_day_becomes_one_block_above_the_bound_of_others(void 
     assert_int_equal(s->merges, 14);
     for (size_t i = 0; i < s->count; i++)
         assert_int_equal(s->blocks[i].max_ms - s->blocks[i].min_ms, TIDE__DAY_MS - 1);
+    test_free(s);
+}
+
+static void test_policy__days_that_a_late_block_connects_become_one_to_be_downsampled(void **state)
+{
+    struct store *s = store_new(10);
+
+    (void)state;
+    s->options.now_ms = START_MS + 2 * WEEKS_MS;
+    s->options.all = true;
+    s->options.bytes_max = 10;
+    s->options.day_bytes_max = 80;
+    for (int64_t day = 0; day < 5; day++)
+        bring(s, START_MS + day * TIDE__DAY_MS, START_MS + (day + 1) * TIDE__DAY_MS - 1, 10);
+    bring(s, START_MS + 1, START_MS + 2 * TIDE__DAY_MS + 1, 1);
+    run(s);
+    assert_int_equal(s->count, 6);
+    s->options.downsamples = true;
+    run(s);
+    assert_int_equal(s->count, 3);
     test_free(s);
 }
 
@@ -485,6 +506,7 @@ int main(void)
         cmocka_unit_test(test_policy__makes_one_block_a_range_when_told),
         cmocka_unit_test(test_policy__keeps_results_within_their_bound),
         cmocka_unit_test(test_policy__a_day_becomes_one_block_above_the_bound_of_others),
+        cmocka_unit_test(test_policy__days_that_a_late_block_connects_become_one_to_be_downsampled),
         cmocka_unit_test(test_policy__splits_before_it_merges),
         cmocka_unit_test(test_policy__leaves_what_is_alone),
         cmocka_unit_test(test_policy__writes_what_comes_in_time_twice),
