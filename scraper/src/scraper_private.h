@@ -91,7 +91,7 @@ struct tide__target {
     int64_t slot_ms;           /* The time of its next scrape, by the wall clock. */
     int64_t due_ms;            /* The same by the monotonic clock. */
     int64_t ended_ms;          /* The first slot after its removal, or 0. */
-    int64_t end_interval_ms;   /* From then on: the longer of its own and that of its job. */
+    int64_t end_interval_ms;   /* Its markers wait this long for a successor's first scrape. */
     bool was_foreign;          /* Another scraper had its last slot. */
     int64_t last_ms;           /* The timestamp of the last scrape here, or 0. */
     double last_duration_s;
@@ -101,7 +101,7 @@ struct tide__target {
 
     /* For the thread that has its scrape. */
     struct tide__scrape_state state;
-    uint32_t failed_reads; /* Of the store, for its stale markers. */
+    uint32_t failed_reads; /* So many reads of the store for its markers have failed. */
     bool was_large;        /* Its last response had to be parsed as a large one. */
 };
 
