@@ -121,6 +121,21 @@ class Parts(unittest.TestCase):
         for query in OTHERS:
             self.ask(query)
 
+    def test_a_selector_is_not_taken_for_the_scan_of_an_equal_range(self):
+        """Only blocks have summaries of windows."""
+        for node in self.alone, self.querier:
+            self.assertEqual(node.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        for function in "max", "min", "avg":
+            self.ask(function + "_over_time(load[20m]) - on (instance) load")
+
+    def test_a_stored_tenant_label_has_another_name_across_tenants(self):
+        body = v1_series({"__name__": "stored", "__tenant_id__": "z"}, [(START_MS, 1.0)])
+        self.assertEqual(self.cluster.distributors[0].write(body, tenant="b").status, 204)
+        name = "original___tenant_id__"
+        self.assertEqual(len(self.querier.query('stored{%s="z"}' % name, START_MS / 1000, TENANTS)), 1)
+        self.assertIn(name, self.querier.get("/api/v1/labels", TENANTS, start=0).json()["data"])
+        self.assertEqual(self.querier.get("/api/v1/label/%s/values" % name, TENANTS, start=0).json()["data"], ["z"])
+
     def test_the_optimizer_shows_its_rules_and_can_be_turned_off(self):
         for optimize, rules, series in (("true", ["dynamic_filter", "broadcast_join"], 15), ("false", None, 65)):
             params = {"query": JOIN, "time": START_MS // 1000 + 600, "optimize": optimize}

@@ -18,8 +18,14 @@ static bool take_metadata(void *context, const union tide_source_response *respo
 
 static int compare_metadata(const void *a, const void *b)
 {
-    return tide_slice_cmp(((const struct tide_metadata *)a)->metric,
-                          ((const struct tide_metadata *)b)->metric);
+    const struct tide_metadata *x = a, *y = b;
+    int order = tide_slice_cmp(x->metric, y->metric);
+
+    if (order == 0)
+        order = (int)x->kind - (int)y->kind;
+    if (order == 0)
+        order = tide_slice_cmp(x->help, y->help);
+    return order != 0 ? order : tide_slice_cmp(x->unit, y->unit);
 }
 
 static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metric)
@@ -30,7 +36,7 @@ static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metri
     uint64_t metrics = 0;
     size_t i = 0, written = 0;
 
-    tide__list_sort(list, compare_metadata, false);
+    tide__list_sort(list, compare_metadata, true); /* Several tenants may have the same. */
     items = list->items;
     tide__response_begin(&response, list->call);
     tide_json_object_begin(json);

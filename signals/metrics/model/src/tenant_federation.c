@@ -54,9 +54,15 @@ static enum tide_err choose(const struct tide_select *select, struct tenants *ou
     out->matchers = tide_mem_array(select->matcher_count + 1, sizeof(*out->matchers));
     if (out->matchers == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < select->matcher_count; i++)
-        if (!tide_slice_eq(select->matchers[i].name, LABEL))
-            out->matchers[out->matcher_count++] = select->matchers[i];
+    for (size_t i = 0; i < select->matcher_count; i++) {
+        struct tide_matcher matcher = select->matchers[i];
+
+        if (tide_slice_eq(matcher.name, LABEL))
+            continue;
+        if (tide_slice_eq(matcher.name, ORIGINAL_LABEL))
+            matcher.name = LABEL;
+        out->matchers[out->matcher_count++] = matcher;
+    }
     return TIDE_OK;
 }
 
@@ -226,6 +232,9 @@ static bool pass_text(void *context, const union tide_source_response *response)
     struct relay *relay = context;
 
     atomic_store_explicit(&relay->any, true, memory_order_relaxed);
+    if (tide_slice_eq(response->text, LABEL))
+        return relay->sink->take(relay->sink->context,
+                                 &(union tide_source_response){.text = ORIGINAL_LABEL});
     return relay->sink->take(relay->sink->context, response);
 }
 
@@ -264,6 +273,9 @@ static enum tide_err request_one(const struct tide_source *source,
         sink = (struct tide_response_sink){relay, add_name};
     } else if (for_names) {
         sink = (struct tide_response_sink){relay, pass_text};
+    } else if (request->kind == TIDE_REQUEST_LABELS &&
+               tide_slice_eq(request->name, ORIGINAL_LABEL)) {
+        inner.name = LABEL;
     } else if (request->kind == TIDE_REQUEST_EXEMPLARS) {
         sink = (struct tide_response_sink){relay, pass_exemplar};
     }

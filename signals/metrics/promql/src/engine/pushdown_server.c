@@ -230,6 +230,9 @@ static struct tide__node *find_node(struct tide__node *node, struct tide_hash128
 {
     struct tide__node *found = NULL;
 
+    /* The scan of a range has the hash of an instant selector, but reads summaries of windows. */
+    if (node->op == TIDE__PLAN_RANGE)
+        return NULL;
     if (node->expr->type != TIDE_PROMQL_VECTOR || !tide_hash128_eq(node->hash, hash)) {
         for (uint32_t i = 0; found == NULL && i < node->input_count; i++)
             found = find_node(node->inputs[i], hash);
