@@ -293,6 +293,25 @@ enum tide_err tide__managed_check(const struct tide_ruler *ruler,
     return err;
 }
 
+/* A restore names the author that a group had. Otherwise the group would get the rights of the
+ * administrator. The last parameter counts, because a body may look like a form with such a one. */
+static enum tide_err read_former_author(const struct tide_http_exchange *upload,
+                                        struct tide_slice *author, struct tide_diag *diag)
+{
+    const struct tide_identity *client = tide_http_identity(upload);
+    struct tide_slice named;
+    size_t at = 0;
+
+    while (tide_http_param_next(upload, "author", &at, &named))
+        *author = named;
+    if (!tide_http_param(upload, "author", &named) || client == NULL ||
+        (tide_identity_has_right(client, TIDE_RIGHT_ADMIN) &&
+         tide_identity_has_all_tenants(client)))
+        return tide_http_params_check(upload, diag);
+    return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                         "only an administrator of all tenants may name the author");
+}
+
 /* Records who uploads a group that reads other tenants, if that client may do so. */
 static enum tide_err set_author(struct tide_ruler *ruler, const struct tide_http_exchange *upload,
                                 const struct tide__group *group, Ruler__Managed *out,
@@ -305,6 +324,8 @@ static enum tide_err set_author(struct tide_ruler *ruler, const struct tide_http
     err = tide__sources_check_upload(group, &ruler->environment, tide_http_identity(upload),
                                      &author, diag);
     tide__ruler_read_end(ruler);
+    if (err == TIDE_OK)
+        err = read_former_author(upload, &author, diag);
     out->author = tide_proto_bytes(author);
     return err;
 }

@@ -492,6 +492,15 @@ class Https(Folder):
         with self.assertRaises(OSError):
             self.ask(tide, client="stranger")
 
+    def test_a_file_that_ends_before_its_users_opens_nothing(self):
+        required = "  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
+        tide = self.launch(
+            required + "users:\n  - {username: dashboards, certificate: grafana, tenants: [a], rights: [read]}\n"
+        )
+        self.path("web.yaml", "tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + required)
+        tide.wait_for_log("requires a restart")
+        self.assertEqual(self.ask(tide, client="printer")[0], 401)
+
     def test_grpc_uses_the_same_certificates(self):
         address = "127.0.0.1:%d" % free_port()
         self.launch(

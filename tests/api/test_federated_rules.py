@@ -1,11 +1,14 @@
 """Rule groups with source_tenants read other tenants, for as long as their author may."""
 import json
+import os
+import subprocess
+import tempfile
 import unittest
 
 import logs
 from alertmanager import Alertmanager
 from test_auth import KEY, NOW, Folder, bearer, jwt, user
-from tidemark import V1, Tidemark, snappy, v1_series
+from tidemark import PROGRAM, V1, Tidemark, snappy, v1_series
 from waiting import eventually, wait_until
 
 ENABLED = "ruler: {tenant_federation: true}"
@@ -117,6 +120,40 @@ class Test(Folder):
         # The same text with another author is another group.
         self.assertEqual(self.upload(group(["a", "b"])).status, 202)
         self.expect_rule("ok")
+
+    def test_a_restore_keeps_the_author_and_goes_on_after_a_refusal(self):
+        def command(*words):
+            url = "http://127.0.0.1:%d" % self.server.port
+            env = dict(os.environ, TIDEMARK_TOKEN="root")
+            return subprocess.run(
+                [PROGRAM, *words, self.backups, "--url", url], env=env, capture_output=True, text=True
+            )
+
+        self.backups = self.enterContext(tempfile.TemporaryDirectory())
+        self.path("key", KEY.decode())
+        self.server = self.tide(
+            self.set_users(user("ann", ["read", "rules"], ["team", "a", "b"])), config=ENABLED
+        ).start()
+        self.refused(
+            self.call("POST", "/config/v1/rules/n?author=root", json.dumps(group(["a"])), "ann"), "administrator"
+        )
+        self.assertEqual(self.upload(group(["a", "b"]), "ann").status, 202)
+        for tenant in "a", "z":
+            self.assertEqual(
+                self.call("POST", "/config/v1/rules/n", json.dumps(group([tenant])), tenant=tenant).status, 202
+            )
+        self.assertEqual(command("backup", "--to").returncode, 0)
+
+        self.server = self.tide(self.set_users("")).start()
+        done = command("restore", "--from")
+        self.assertEqual(
+            (done.returncode, "and 2 rule groups" in done.stdout, "tenant_federation" in done.stderr),
+            (1, True, True),
+            done,
+        )
+        self.server = self.tide(self.set_users(""), config=ENABLED).start()
+        self.assertEqual(command("restore", "--from").returncode, 0)
+        self.expect_rule("err", 'user "ann" is not in the web configuration')
 
     def test_a_group_without_an_author_stops_when_there_are_users(self):
         self.path("key", KEY.decode())

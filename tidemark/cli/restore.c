@@ -402,6 +402,18 @@ static enum tide_err tenant_client_open(const struct flags *flags, struct tide_s
     return tide_client_new(&options, &out->http, diag);
 }
 
+/* Prints and counts a group or dashboard that the server has refused, so that the others go on.
+ * Returns any other result as it is. */
+static enum tide_err note_refusal(enum tide_err err, size_t *refused, struct tide_diag *diag)
+{
+    if (err != TIDE_ERR_INVALID)
+        return err;
+    fprintf(stderr, "tidemark restore: %s\n", diag->text);
+    diag->text[0] = '\0';
+    (*refused)++;
+    return TIDE_OK;
+}
+
 /* Creates a group of rules, unless there is one with its name. */
 static enum tide_err restore_group(const struct flags *flags, const Ruler__Managed *group,
                                    bool *created, struct tide_diag *diag)
@@ -424,10 +436,16 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
         err = tide_client_get(client.http, (const char *)path.ptr, NULL, &answer, diag);
     *created = err == TIDE_OK && answer.status == 404;
     if (*created) {
-        path.ptr[namespace_end] = '\0';
+        path.len = namespace_end;
+        tide_buf_str(&path, "?author=");
+        tide_buf_percent_encoded(&path, tide_proto_slice(group->author));
+        tide_buf_byte(&path, '\0');
+        err = tide_buf_ok(&path);
+    }
+    if (*created && err == TIDE_OK)
         err = tide_client_post(client.http, (const char *)path.ptr, tide_proto_slice(group->text),
                                NULL, &answer, diag);
-    }
+    *created = *created && err == TIDE_OK && answer.status <= 299;
     if (err == TIDE_OK && answer.status > 299)
         err = tide_diag_err(
             diag, TIDE_ERR_INVALID, "rule group \"%.*s\": the server responded with status %ld: %s",
@@ -438,7 +456,7 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
 }
 
 static enum tide_err restore_rules(const struct restore *restore, const struct flags *flags,
-                                   size_t *created, struct tide_diag *diag)
+                                   size_t *created, size_t *refused, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -452,7 +470,7 @@ static enum tide_err restore_rules(const struct restore *restore, const struct f
             return tide_diag_err(diag, err, "failed to decode a rule group in the backup");
         if (flags->tenant == NULL ||
             tide_slice_eq(tide_proto_slice(group->tenant), tide_slice_str(flags->tenant)))
-            err = restore_group(flags, group, &is_new, diag);
+            err = note_refusal(restore_group(flags, group, &is_new, diag), refused, diag);
         *created += is_new;
     }
     return err;
@@ -490,7 +508,7 @@ static enum tide_err restore_dashboard(const struct flags *flags,
 }
 
 static enum tide_err restore_dashboards(const struct restore *restore, const struct flags *flags,
-                                        size_t *created, struct tide_diag *diag)
+                                        size_t *created, size_t *refused, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -504,7 +522,7 @@ static enum tide_err restore_dashboards(const struct restore *restore, const str
             return tide_diag_err(diag, err, "failed to decode a dashboard in the backup");
         if (flags->tenant == NULL ||
             tide_slice_eq(tide_proto_slice(dashboard->tenant), tide_slice_str(flags->tenant)))
-            err = restore_dashboard(flags, dashboard, &is_new, diag);
+            err = note_refusal(restore_dashboard(flags, dashboard, &is_new, diag), refused, diag);
         *created += is_new;
     }
     return err;
@@ -577,15 +595,19 @@ static enum tide_err restore_rules_and_dashboards(const struct restore *restore,
                                                   struct summary *summary, struct tide_diag *diag)
 {
     const Backup__Backup *backup = restore->backup;
+    size_t refused = 0;
     enum tide_err err = TIDE_OK;
 
     /* The states come before the groups, so that their first evaluation finds their alerts. */
     for (size_t i = 0; err == TIDE_OK && flags->as == NULL && i < backup->n_rule_states; i++)
         err = restore_rule_state(restore, backup->rule_states[i], diag);
     if (err == TIDE_OK && flags->as == NULL)
-        err = restore_rules(restore, flags, &summary->groups, diag);
+        err = restore_rules(restore, flags, &summary->groups, &refused, diag);
     if (err == TIDE_OK)
-        err = restore_dashboards(restore, flags, &summary->dashboards, diag);
+        err = restore_dashboards(restore, flags, &summary->dashboards, &refused, diag);
+    if (err == TIDE_OK && refused > 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the server has refused %zu rule groups or dashboards", refused);
     return err;
 }
 

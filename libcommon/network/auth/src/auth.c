@@ -221,11 +221,22 @@ static struct state *current(struct tide_auth *auth)
     return state;
 }
 
+static bool has_identities(const struct state *state)
+{
+    return state->users.count > 0 || state->settings.jwt_count > 0;
+}
+
 /* Returns whether the settings keep strangers out: by users, or by certificates of clients. */
 static bool requires_auth(const struct state *state)
 {
-    return state->users.count > 0 || state->settings.jwt_count > 0 ||
-           (state->tls.ctx != NULL && tide__tls_needs_client(&state->tls));
+    return has_identities(state) || (state->tls.ctx != NULL && tide__tls_needs_client(&state->tls));
+}
+
+/* Without identities, each certificate of the authority has all rights. */
+static bool opens_access(const struct state *before, const struct state *after)
+{
+    return (requires_auth(before) && !requires_auth(after)) ||
+           (has_identities(before) && !has_identities(after));
 }
 
 /* Reads the file. After an error the old settings stay in force. They also do if the file has
@@ -241,8 +252,7 @@ static enum tide_err load_locked(struct tide_auth *auth, struct tide_diag *diag)
         return TIDE_ERR_NO_MEMORY;
     err = state_new(auth, auth->path, files, &state, diag);
     TIDE_ASSERT(err != TIDE_OK || state != NULL);
-    if (err == TIDE_OK && auth->state != NULL && requires_auth(auth->state) &&
-        !requires_auth(state)) {
+    if (err == TIDE_OK && auth->state != NULL && opens_access(auth->state, state)) {
         state_unref(state);
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "%s: the file no longer has users or requires client certificates: "
