@@ -44,6 +44,21 @@ static void test_log_time__goes_with_a_clock_that_is_right(void **state)
     assert_true(time.newest_ms == real_ms);
 }
 
+static void test_log_time__a_drift_hides_no_jump(void **state)
+{
+    struct shard_time time;
+    int64_t real_ms;
+
+    (void)state;
+    begin(&time, &real_ms);
+    pass(&time, &real_ms, 1, 2);
+    tide__time_forget_drift(&time, real_ms + MINUTE_MS + 3);
+    assert_int_equal(time.ahead_ms, 2);
+    tide__time_forget_drift(&time, real_ms + YEAR_MS);
+    tide__time_update(&time, real_ms + YEAR_MS, 0);
+    assert_true(time.ahead_ms == YEAR_MS);
+}
+
 static void test_log_time__a_jump_ahead_counts_after_an_hour(void **state)
 {
     struct shard_time time;
@@ -237,6 +252,7 @@ int main(void)
         TEST(before_there_was_a_tidemark_is_behind),
         TEST(clocks_at_the_ends_of_their_range_do_no_harm),
         TEST(against_all_readings_of_the_last_hour),
+        TEST(a_drift_hides_no_jump),
         TEST(most_clocks_have_to_agree),
         TEST(a_pause_ends_when_an_hour_has_passed),
     };

@@ -74,8 +74,13 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
 {
     struct tide_objects *store = tide__replay_store(ingester);
     struct archive_listing listing = {.count = 0};
-    enum tide_err err = store == NULL ? TIDE_OK : tide__listing_update(&listing, store, diag);
+    enum tide_err err = TIDE_OK;
 
+    /* A new folder has no claim before its first check, and looks like a mount point. */
+    if (store != NULL && !tide_objects_is_remote(store))
+        err = tide__ownership_check(ingester, tide__archive_tier(ingester), diag);
+    if (store != NULL && err == TIDE_OK)
+        err = tide__listing_update(&listing, store, diag);
     check->count = 0;
     for (size_t i = 0; err == TIDE_OK && i < listing.count; i++) {
         struct period *period = &listing.periods[i];

@@ -6,6 +6,7 @@
 #include "object_private.h"
 
 #include "tide/base/file.h"
+#include "tide/signal/block_name.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -94,12 +95,20 @@ enum tide_err tide_objects_holds_backups(struct tide_objects *objects, bool *hol
     return tide_objects_list(objects, TIDE_OBJECTS_REPOSITORY, note_any, holds, diag);
 }
 
+/* The tenant "backups" has its blocks in the same folder. */
+static bool note_backup(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    uint32_t shard;
+
+    return tide_block_name_shard(name, &shard) || note_any(context, name, size, modified_ms);
+}
+
 /* A store without an identity may be a repository of backups, whose blocks look like ours. */
 static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag *diag)
 {
     bool has_backups = false;
     const enum tide_err err =
-        tide_objects_list(objects, TIDE_OBJECTS_BACKUPS, note_any, &has_backups, diag);
+        tide_objects_list(objects, TIDE_OBJECTS_BACKUPS, note_backup, &has_backups, diag);
 
     if (err == TIDE_OK && has_backups)
         return tide_diag_err(
