@@ -162,26 +162,22 @@ enum tide_err store_standalone_migrated(const char *data_dir, struct store_locat
 enum tide_err store_standalone_check_settled(const struct tide_config *config,
                                              struct tide_diag *diag)
 {
+    const bool is_default = strcmp(config->blocks_store, TIDE_OBJECTS_CLUSTER) == 0;
     struct store_locations locations = {{0}, {0}};
-    struct tide_config own = *config; /* Borrows all strings. */
-    struct tide_buf wanted = {0};
-    enum tide_err err;
-
-    own.blocks_store_is_default = strcmp(config->blocks_store, TIDE_OBJECTS_CLUSTER) == 0;
-    settings_of(&own, &wanted);
-    err = tide_buf_ok(&wanted);
-    if (err == TIDE_OK)
-        err = load(config->data_dir, &locations, diag);
+    enum tide_err err = load(config->data_dir, &locations, diag);
+    const struct tide_slice used =
+        tide_settings_get(tide_buf_view(&locations.store), TIDE_SLICE("blocks.store"));
 
     if (err == TIDE_OK && locations.previous.len > 0)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "its block store migration is not complete");
-    /* The claim does not show this, since a process leaves it in the stores that it has used. */
-    if (err == TIDE_OK && locations.store.len > 0 && !same(&wanted, &locations.store))
+    /* The claim does not show this, since a process leaves it in the stores that it has used. The
+     * endpoint may differ, because other machines may need another name for it. */
+    if (err == TIDE_OK && locations.store.len > 0 &&
+        !tide_slice_eq(used, tide_slice_str(is_default ? "" : config->blocks_store)))
         err =
             tide_diag_err(diag, TIDE_ERR_INVALID,
                           "blocks.store is not the store that has its blocks: see %s/blocks-store",
                           config->data_dir);
-    tide_buf_deinit(&wanted);
     store_locations_deinit(&locations);
     return err;
 }

@@ -136,13 +136,18 @@ uint32_t tide_cluster_nodes_missing_for_drain(const struct tide_cluster_map *map
     return is_draining && active < map->replication ? map->replication - active : 0;
 }
 
-/* While blocks leave the ingesters' disks, they are not repaired there. So a new ingester does not
- * make up for a lost one, although its reports say that it lacks nothing. */
-static bool is_migrating_from_disks(const struct tide_cluster_map *map)
+static bool has_blocks_on_disks(const struct tide_buf *settings)
 {
-    return tide_slice_eq(
-        tide_settings_get(tide_buf_view(&map->previous_store), TIDE_SLICE("blocks.store")),
-        TIDE_SLICE("cluster"));
+    return tide_slice_eq(tide_settings_get(tide_buf_view(settings), TIDE_SLICE("blocks.store")),
+                         TIDE_SLICE("cluster"));
+}
+
+/* While blocks migrate from or to the ingesters' disks, they are not repaired there. So a new
+ * ingester does not make up for a lost one, although its reports say that it lacks nothing. */
+static bool is_repair_paused(const struct tide_cluster_map *map)
+{
+    return map->previous_store_id != 0 &&
+           (has_blocks_on_disks(&map->previous_store) || has_blocks_on_disks(&map->settings));
 }
 
 bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag)
@@ -177,8 +182,8 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, late, "lagging replicas");
     problem_add(&problems, under_replicated, "replicas with missing blocks");
     problem_add(&problems, unchecked, "replicas that have not checked their blocks");
-    problem_add(&problems, is_migrating_from_disks(map),
-                "migration of blocks from the ingesters' disks");
+    problem_add(&problems, is_repair_paused(map),
+                "migration of blocks from or to the ingesters' disks");
     problem_add(&problems, moving, "shards being moved");
     problem_add(&problems, is_control_group_changing(status), "control group being moved");
     problem_add(&problems, map->is_splitting || map->planned_split != 0, "shards being split");
@@ -336,10 +341,10 @@ enum tide_err tide_replication_ready(const struct tide_cluster_status *status, u
     if (status->known->control_leader == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "is not ready: the control group has no leader");
-    if (is_migrating_from_disks(map))
+    if (is_repair_paused(map))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "is not ready: it has no copies of the blocks that are being migrated "
-                             "from the other ingesters' disks");
+                             "is not ready: it gets no copies of blocks while these are being "
+                             "migrated from or to the ingesters' disks");
     if (waiting == 0)
         return TIDE_OK;
     return tide_diag_err(

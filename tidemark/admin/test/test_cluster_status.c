@@ -397,6 +397,10 @@ static void test_cluster_status__a_migration_from_the_disks_holds_up_replacement
     assert_false(tide_cluster_is_stable(&status, &diag));
     assert_non_null(strstr(diag.text, "migration"));
     assert_waits("being migrated");
+    map.previous_store.len = map.settings.len = 0;
+    tide_buf_str(&map.previous_store, "blocks.store=/before\n");
+    tide_buf_str(&map.settings, "blocks.store=cluster\n");
+    assert_waits("being migrated");
     tide_buf_deinit(&map.previous_store);
 }
 

@@ -49,7 +49,7 @@ TIDE_CHECK_RESULT enum tide_err tide_blocks_ready(const struct tide_cluster_map 
 /* Returns TIDE_OK if the cluster has made up for any node that the new `node` replaces: each shard
  * has all its replicas with their blocks, or one on each usable node. Only reports since the new
  * node joined count. A shard without a quorum cannot be repaired, and only clears *is_complete.
- * Nothing is made up for during a migration from the ingesters' disks.
+ * Nothing is made up for during a migration from or to the ingesters' disks.
  * Pure. Errors with diag: TIDE_ERR_UNAVAILABLE. */
 TIDE_CHECK_RESULT enum tide_err tide_replication_ready(const struct tide_cluster_status *status,
                                                        uint32_t node, uint64_t joined_ms_ago,
