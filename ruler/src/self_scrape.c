@@ -6,6 +6,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 #include "tide/base/worker.h"
 #include "tide/formats/exposition.h"
 #include "tide/formats/text_labels.h"
@@ -15,6 +16,8 @@
 
 /* No metric has more labels, with those that are added here. */
 #define LABELS_MAX 32u
+#define WARNING_INTERVAL_MS 3600000
+#define QUOTE_BYTES_MAX 100u
 
 TIDE_COUNTER(rounds_stored, "tide_self_scrapes_total", "outcome=\"stored\"",
              "Scrapes of this process's own metrics, by outcome.");
@@ -59,6 +62,23 @@ static enum tide_err add_sample(struct tide_self_scrape *own, const struct tide_
                              (struct tide_labels){pairs, count}, tide_value(bits), NULL);
 }
 
+/* Some labels come from clients, who must not be able to make a whole round fail. */
+static enum tide_err add_or_skip(struct tide_self_scrape *own, const struct tide__appender *store,
+                                 const struct tide_exposition_item *item, struct tide_arena *arena)
+{
+    static struct tide_log_limit warnings;
+    const enum tide_err err = add_sample(own, store, item->series, item->bits, arena);
+
+    if (err != TIDE_ERR_INVALID && err != TIDE_ERR_EXISTS)
+        return err;
+    if (tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "left out a metric of this process whose labels are invalid or repeated",
+                 "series=%.*s",
+                 TIDE_SLICE_ARGS(tide_slice_cut_utf8(item->series, QUOTE_BYTES_MAX)));
+    return TIDE_OK;
+}
+
 static enum tide_err add_all(struct tide_self_scrape *own, const struct tide__appender *store)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -77,7 +97,7 @@ static enum tide_err add_all(struct tide_self_scrape *own, const struct tide__ap
     while (err == TIDE_OK) {
         err = tide_exposition_next(&in, &item, &why);
         if (err == TIDE_OK && !item.is_metadata)
-            err = add_sample(own, store, item.series, item.bits, arena);
+            err = add_or_skip(own, store, &item, arena);
     }
     tide_buf_deinit(&in.help);
     tide_buf_deinit(&text);

@@ -60,6 +60,15 @@ class OwnMetrics(unittest.TestCase):
             self.assertTrue(up(tide))
             self.assertEqual(tide.query("forged", time.time(), tenant=OWN_TENANT), [])
 
+    def test_the_labels_of_a_client_cost_only_their_series(self):
+        with Tidemark(config="self_scrape: {interval: 1s}\nha: {replica_label: replica}") as tide:
+            for replica in "a\tb", "a\\tb", "\1" * 1100:
+                body = v1_series({"__name__": "x", "replica": replica}, [(int(time.time() * 1000), 1.0)])
+                self.assertEqual(tide.write(body).status, 204)
+            wait_until(lambda: tide.query("tide_ingester_ha_replica_samples_total", time.time(), OWN_TENANT))
+            tide.wait_for_log("left out a metric")
+            self.assertEqual(tide.metrics()['tide_self_scrapes_total{outcome="failed"}'], 0)
+
     def test_the_series_end_with_the_process(self):
         with Tidemark(args=OFTEN) as tide:
             wait_until(lambda: up(tide))

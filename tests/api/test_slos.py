@@ -135,13 +135,14 @@ class Objectives(unittest.TestCase):
         expected = {"slo:sli_error:ratio_rate5m": 0.9, "slo:sli_total:increase1m": 100}
         self.check_rules({"mixed": {"latency": "d", "below": "1s"}}, series, "7m", expected)
 
-    def test_a_series_that_has_become_native_counts_as_such(self):
+    def test_a_series_that_has_become_native_counts_with_both_forms(self):
         slow = "{{schema:0 count:90 sum:360 offset:2 buckets:[90]}}"
         series = {
             **{name: "0+10x5 stale" for name in ("d_count", 'd_bucket{le="1"}')},
             "d": "_x6 %s+%sx8" % (slow, slow),
         }
-        self.check_rules({"new": {"latency": "d", "below": "1s"}}, series, "12m", {"slo:sli_error:ratio_rate30m": 1})
+        expected = {"slo:sli_error:ratio_rate5m": 1, "0.9 < slo:sli_error:ratio_rate30m < bool 0.95": 1}
+        self.check_rules({"new": {"latency": "d", "below": "1s"}}, series, "12m", expected)
 
     def test_other_queries_than_counts_get_their_whole_window(self):
         """All requests come in two minutes, and a fifth of them fail."""

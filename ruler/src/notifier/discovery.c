@@ -2,11 +2,14 @@
 
 #include "labels_private.h"
 
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
 
 #include <pthread.h>
+
+#define WARNING_INTERVAL_MS 3600000
 
 /* Kubernetes reports changes one by one. */
 #define DEBOUNCE_MS 200
@@ -77,12 +80,25 @@ static char *url_of(struct tide_arena *arena, struct tide_labels labels)
         TIDE_SLICE_ARGS(tide_labels_get(labels, TIDE_SLICE("__alerts_path__"))));
 }
 
-static bool has_url(const struct collection *c, const char *url)
+static const struct tide__alertmanager_target *find_url(const struct collection *c, const char *url)
 {
     for (size_t i = 0; i < c->count; i++)
         if (strcmp(c->targets[i].url, url) == 0)
-            return true;
-    return false;
+            return &c->targets[i];
+    return NULL;
+}
+
+/* The notifier has one queue for each URL. */
+static void warn_of_second_entry(const char *url)
+{
+    static struct tide_log_limit warnings;
+
+    if (tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
+        tide_log(
+            TIDE_LOG_WARN, "ruler",
+            "two entries name the same Alertmanager; only the credentials and the relabeling of "
+            "the first are used",
+            "url=%s", url);
 }
 
 static enum tide_err add_target(void *context, struct tide_labels target, struct tide_arena *arena)
@@ -109,9 +125,12 @@ static enum tide_err add_target(void *context, struct tide_labels target, struct
         return TIDE_ERR_NO_MEMORY;
     if (err != TIDE_OK || c->count == TIDE__ALERTMANAGERS_MAX) {
         show_url(&c->dropped, url);
-    } else if (!has_url(c, url)) {
+    } else if (find_url(c, url) == NULL) {
         show_url(&c->active, url);
         c->targets[c->count++] = (struct tide__alertmanager_target){url, c->settings, c->config};
+    } else if (find_url(c, url)->config != c->config) {
+        show_url(&c->dropped, url);
+        warn_of_second_entry(url);
     }
     return TIDE_OK;
 }

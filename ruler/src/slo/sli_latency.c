@@ -103,36 +103,38 @@ static const char *buckets_of(const struct tide_selector *from, double seconds,
     return made;
 }
 
+/* Ends the native term of a sum. It takes the classic rate, and the native and classic selectors.
+ */
+#define NATIVE_END "unless (%s unless (%s unless %s)), \"sli_form\", \"native\", \"\", \"\"))"
+
 static enum tide_err make_queries(const struct tide_selector *from, double seconds, const char *by,
                                   struct tide_arena *arena, struct tide__sli *out)
 {
     const char *native = selector_of(from, "", TIDE_SLICE(""), arena);
     const char *count = selector_of(from, "_count", TIDE_SLICE(""), arena);
     const char *buckets = buckets_of(from, seconds, arena);
-    const char *errors, *total, *bucket;
+    const char *good, *events, *errors, *total, *bucket;
     char threshold[TIDE_NUMBER_TEXT_MAX + 1];
 
     if (native == NULL || count == NULL || buckets == NULL)
         return TIDE_ERR_NO_MEMORY;
     threshold[tide_number_format(seconds, threshold)] = '\0';
     /* Each series has its own nearest bucket, because layouts change with deployments. The events
-     * of a series without one are not counted at all. Likewise each series is classic or native by
-     * itself, and native once only that form goes on. The fraction of a native one without events
-     * is NaN, which would spoil the sum. */
-    errors =
-        tide_arena_printf(arena,
-                          "sum%s(rate(%s[{{.window}}]) - max without (le) (rate(%s[{{.window}}])) "
-                          "unless (%s unless %s) or "
-                          "histogram_count(rate(%s[{{.window}}])) == 0 or "
-                          "histogram_count(rate(%s[{{.window}}])) * "
-                          "(1 - histogram_fraction(-Inf, %s, rate(%s[{{.window}}]))))",
-                          by, count, buckets, native, count, native, native, threshold, native);
-    total = tide_arena_printf(
+     * of a series without one are not counted at all. A series with both forms counts as classic.
+     * Once only the native one goes on, that is added, for which it needs other labels. The
+     * fraction of a native one without events is NaN, which would spoil the sum. */
+    good = tide_arena_printf(arena, "max without (le) (rate(%s[{{.window}}]))", buckets);
+    events = tide_arena_printf(arena, "histogram_count(rate(%s[{{.window}}]))", native);
+    if (good == NULL || events == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    errors = tide_arena_printf(
         arena,
-        "sum%s(rate(%s[{{.window}}]) and max without (le) (rate(%s[{{.window}}])) "
-        "unless (%s unless %s) or "
-        "histogram_count(rate(%s[{{.window}}])))",
-        by, count, buckets, native, count, native);
+        "sum%s(rate(%s[{{.window}}]) - %s or label_replace((%s == 0 or "
+        "%s * (1 - histogram_fraction(-Inf, %s, rate(%s[{{.window}}])))) " NATIVE_END,
+        by, count, good, events, events, threshold, native, good, native, count);
+    total = tide_arena_printf(arena,
+                              "sum%s(rate(%s[{{.window}}]) and %s or label_replace(%s " NATIVE_END,
+                              by, count, good, events, good, native, count);
     /* A quantile that lies in the bucket +Inf is the highest finite bound. So this makes a
      * histogram whose only event is there, with a further bucket at 0. */
     bucket =

@@ -31,7 +31,8 @@ TIDE_HISTOGRAM_SECONDS(fsync_seconds, "tide_raft_log_write_duration_seconds", ""
 TIDE_COUNTER(bytes_total, "tide_raft_log_payload_bytes_total", "",
              "Payload bytes synced to the Raft log.");
 TIDE_COUNTER(entries_total, "tide_raft_log_entries_total", "", "Entries synced to the Raft log.");
-TIDE_COUNTER(failures_total, "tide_raft_log_failures_total", "", "Failed writes to the Raft log.");
+TIDE_COUNTER(failures_total, "tide_raft_log_failures_total", "",
+             "Failed writes to the Raft log, and failed attempts to reopen it.");
 TIDE_GAUGE(file_bytes, "tide_raft_log_file_bytes", "",
            "Size of the Raft log segments, including deleted entries.");
 
@@ -216,8 +217,10 @@ static void try_recover_locked(struct tide__wal *wal)
         TIDE_ASSERT(err != TIDE_ERR_CORRUPT);
     }
     pthread_mutex_lock(&wal->lock);
-    if (err != TIDE_OK)
+    if (err != TIDE_OK) {
+        tide_metric_add(&failures_total, 1); /* Its alert must not end while the log is closed. */
         return;
+    }
     wal->broken = false;
     pthread_mutex_unlock(&wal->lock);
     TIDE_CODE_PROBE("wal: it is reopened");
