@@ -60,24 +60,6 @@ void tide__target_schedule_locked(struct tide_scraper *s, struct tide__target *t
         tide_http_client_loop_wake(s->http);
 }
 
-/* Returns the interval of the target that has replaced a removed one, if that is longer, or else
- * its own. Only a pool with mixed intervals has to be searched. */
-static int64_t successor_interval_locked(const struct tide_scraper *s,
-                                         const struct tide__pool *pool,
-                                         const struct tide__target *t)
-{
-    int64_t interval_ms = t->settings.interval_ms;
-
-    if (pool == NULL || pool->interval_ms_max <= interval_ms)
-        return interval_ms;
-    if (pool->job->settings.interval_ms > t->job->settings.interval_ms)
-        return pool->interval_ms_max;
-    TIDE_MAP_EACH (const struct tide__target, other, &s->targets)
-        if (other->hash == t->hash && !tide__target_is_removed(other))
-            interval_ms = tide_max_i64(interval_ms, other->settings.interval_ms);
-    return interval_ms;
-}
-
 /* Returns the scrape for a target that is due. NULL: there is none here in this slot, and the
  * target was scheduled again or freed. */
 static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide__target *t)
@@ -111,9 +93,13 @@ static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide
         t->was_foreign = true;
     }
     if (tide__target_is_removed(t) && !is_end) {
+        /* A new target may replace it, and have a longer interval. */
+        const int64_t successor_ms =
+            pool == NULL ? 0 : pool->first_scrapes_ms - tide_clock_mono_ms();
+
         t->ended_ms = t->slot_ms;
         t->failed_reads = 0;
-        t->end_interval_ms = successor_interval_locked(s, pool, t);
+        t->end_interval_ms = successor_ms > interval_ms ? successor_ms + interval_ms : interval_ms;
     } else if (is_own && (!is_end || t->end_interval_ms == interval_ms ||
                           t->slot_ms >= t->ended_ms + t->end_interval_ms)) {
         scrape = tide_mem_new(sizeof(*scrape));

@@ -54,7 +54,7 @@ struct tide__pool {
     struct tide__claim claim;
     struct tide_discovery_status status; /* At the last sync, like the next field. */
     struct tide__target_counts counts;
-    int64_t interval_ms_max; /* The longest that any of its targets has had. */
+    int64_t first_scrapes_ms; /* By this monotonic time, all its targets have been due once. */
 
     /* For target_sync.c, under the sync_lock. */
     struct tide__feed *feed; /* NULL until the next sync. */

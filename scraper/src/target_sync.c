@@ -232,8 +232,8 @@ static void finding_attach_locked(struct tide_scraper *s, struct tide__pool *poo
     tide_list_push_back(&t->findings, &finding->in_target);
     target_set_job_locked(t, pool->job);
     t->ended_ms = 0;
-    if (t->settings.interval_ms > pool->interval_ms_max)
-        pool->interval_ms_max = t->settings.interval_ms;
+    if (t->last_ms == 0 && t->due_ms > pool->first_scrapes_ms)
+        pool->first_scrapes_ms = t->due_ms;
 }
 
 /* Adds the finding of a target that would take `bytes`, for which its owner has no room. */
