@@ -57,6 +57,10 @@ static void test_log_time__a_drift_hides_no_jump(void **state)
     tide__time_forget_drift(&time, real_ms + YEAR_MS);
     tide__time_update(&time, real_ms + YEAR_MS, 0);
     assert_true(time.ahead_ms == YEAR_MS);
+    tide__time_forget_drift(&time, real_ms + YEAR_MS + MINUTE_MS);
+    assert_true(time.ahead_ms == YEAR_MS);
+    tide__time_forget_drift(&time, real_ms + 2 * YEAR_MS);
+    assert_int_equal(time.ahead_ms, 0);
 }
 
 static void test_log_time__a_jump_ahead_counts_after_an_hour(void **state)

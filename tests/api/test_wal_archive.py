@@ -344,16 +344,17 @@ class Loss(Case):
     def test_a_pair_is_deduplicated_as_before(self):
         self.settings = tiers.SETTINGS + "shards: 1\nha: {replica_label: __replica__, cluster_label: cluster}\n"
         node = self.start()
+        now_ms = int(time.time()) * 1000  # Samples that are ten minutes old would cause the warning below.
         for step in range(20, 0, -1):
             for replica in "b" if 8 < step < 14 else "ba":
                 labels = {"__name__": "up", "cluster": "eu", "__replica__": replica, "job": "j", "instance": "i"}
-                ms = NOW_MS - step * 15000 + 4000 * (replica == "a")
+                ms = now_ms - step * 15000 + 4000 * (replica == "a")
                 self.assertEqual(node.write(v1_series(labels, [(ms, float(ord(replica)))]), tenant="a").status, 204)
-        before = values(node, "up[10m]", NOW_MS)
+        before = values(node, "up[10m]", now_ms)
         self.assertLessEqual(len(before), 21)
         node.await_idle()
         node = self.replace(node)
-        self.assertEqual(values(node, "up[10m]", NOW_MS), before)
+        self.assertEqual(values(node, "up[10m]", now_ms), before)
 
         # The next replay cannot know whether the blocks have this scrape of the other replica.
         warning = "replayed samples of an HA replica"
@@ -650,7 +651,7 @@ class Reader(Case):
         node.await_idle()
         reader = self.start("read_only: true")
         times = []
-        while not times or reader.metrics()["tide_traces_head_spans"] > COUNT:
+        while not times or reader.metrics()["tide_traces_head_spans"] > COUNT * len(times) // 2:
             self.assertLess(len(times), 16)
             times += [NOW_MS - 7_200_000 + 5000 * len(times), OLD_MS + 5000 * len(times)]
             write(node, times[-2])

@@ -70,7 +70,7 @@ int64_t tide__rollback_since_ms(enum tier tier, int64_t manifest_ms, int64_t now
 }
 
 static enum tide_err read_totals(struct rollback_check *check, struct tide_ingester *ingester,
-                                 struct tide_diag *diag)
+                                 enum tier tier, struct tide_diag *diag)
 {
     struct tide_objects *store = tide__replay_store(ingester);
     struct archive_listing listing = {.count = 0};
@@ -78,7 +78,7 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
 
     /* A new folder has no claim before its first check, and looks like a mount point. */
     if (store != NULL && !tide_objects_is_remote(store))
-        err = tide__ownership_check(ingester, tide__archive_tier(ingester), diag);
+        err = tide__ownership_check(ingester, tier, diag);
     if (store != NULL && err == TIDE_OK)
         err = tide__listing_update(&listing, store, diag);
     check->count = 0;
@@ -121,7 +121,7 @@ static enum tide_err update_totals(struct rollback_check *check, const struct ne
     check->generation = generation;
     check->epoch = writer->epoch;
     check->since_ms = since_ms - TIDE_WRITER_HEARTBEAT_MS; /* That includes the other shards. */
-    err = read_totals(check, writer->ingester, &why);
+    err = read_totals(check, writer->ingester, writer->tier, &why);
     check->is_read = err == TIDE_OK;
     if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
         return err;

@@ -58,8 +58,8 @@ void tide__time_update(struct shard_time *time, int64_t clock_ms, int64_t passed
 
 void tide__time_forget_drift(struct shard_time *time, int64_t clock_ms)
 {
-    if (time->ahead_ms > 0 && time->ahead_ms <= DIFFERENCE_MS_MAX &&
-        clock_ms > time->now_ms + TIDE__TIME_STEP_MS_MAX + DIFFERENCE_MS_MAX)
+    if (time->ahead_ms > 0 &&
+        clock_ms > time->now_ms + time->ahead_ms + TIDE__TIME_STEP_MS_MAX + DIFFERENCE_MS_MAX)
         time->ahead_ms = time->held_ms = 0;
 }
 

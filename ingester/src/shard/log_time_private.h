@@ -41,7 +41,7 @@ struct shard_time {
 void tide__time_update(struct shard_time *time, int64_t clock_ms, int64_t passed_ms);
 
 /* Call it before tide__time_update(). If the reading is far ahead, it begins a jump of its own.
- * Otherwise a drift of milliseconds would hide that jump in ahead_ms for up to an hour. */
+ * Otherwise a drift or a smaller jump would hide that jump in ahead_ms for up to an hour. */
 void tide__time_forget_drift(struct shard_time *time, int64_t clock_ms);
 
 /* Begins a grace period of TIDE__TIME_HELD_MS. */
