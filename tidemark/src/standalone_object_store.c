@@ -159,25 +159,32 @@ enum tide_err store_standalone_migrated(const char *data_dir, struct store_locat
     return save(data_dir, locations, diag);
 }
 
+static bool has_value(struct tide_slice settings, const char *key, const char *value)
+{
+    return tide_slice_eq(tide_settings_get(settings, tide_slice_str(key)), tide_slice_str(value));
+}
+
 enum tide_err store_standalone_check_settled(const struct tide_config *config,
                                              struct tide_diag *diag)
 {
     const bool is_default = strcmp(config->blocks_store, TIDE_OBJECTS_CLUSTER) == 0;
     struct store_locations locations = {{0}, {0}};
     enum tide_err err = load(config->data_dir, &locations, diag);
-    const struct tide_slice used =
-        tide_settings_get(tide_buf_view(&locations.store), TIDE_SLICE("blocks.store"));
+    const struct tide_slice used = tide_buf_view(&locations.store);
+    const bool has_endpoint =
+        strstr(config->blocks_store, "://") != NULL && config->s3.endpoint != NULL;
 
     if (err == TIDE_OK && locations.previous.len > 0)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "its block store migration is not complete");
-    /* The claim does not show this, since a process leaves it in the stores that it has used. The
-     * endpoint may differ, because other machines may need another name for it. */
+    /* The claim does not show this, since a process leaves it in the stores that it has used. */
     if (err == TIDE_OK && locations.store.len > 0 &&
-        !tide_slice_eq(used, tide_slice_str(is_default ? "" : config->blocks_store)))
-        err =
-            tide_diag_err(diag, TIDE_ERR_INVALID,
-                          "blocks.store is not the store that has its blocks: see %s/blocks-store",
-                          config->data_dir);
+        (!has_value(used, "blocks.store", is_default ? "" : config->blocks_store) ||
+         !has_value(used, "blocks.s3.endpoint", has_endpoint ? config->s3.endpoint : "")))
+        err = tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "blocks.store is not the store that has its blocks: see %s/blocks-store. For another "
+            "name of its endpoint, run the standalone process with that first",
+            config->data_dir);
     store_locations_deinit(&locations);
     return err;
 }
