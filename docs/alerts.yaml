@@ -12,11 +12,6 @@ groups:
         expr: histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))
       - record: tidemark:query_failures:ratio5m
         expr: sum(rate(tide_querier_requests_total{outcome="failed"}[5m])) / sum(rate(tide_querier_requests_total[5m]))
-      - alert: TidemarkOwnMetricsMissing
-        expr: absent(tide_build_info)
-        for: 2m
-        labels: {severity: critical}
-        annotations: {summary: "Tidemark's own metrics are not stored, so its other alerts cannot fire", runbook: "docs/reference/alerts.md#tidemarkownmetricsmissing"}
       - alert: TidemarkBackupTooOld
         expr: |
           time() - max({__name__=~"tide_backup_last_success_timestamp_seconds|tide_backup_schedule_start_timestamp_seconds"} > 0)
