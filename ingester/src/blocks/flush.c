@@ -137,7 +137,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     const int64_t start_ns = tide_clock_mono_ns();
     uint64_t seal;
     bool may_be_published = false;
-    enum tide_err err = tide__history_check_store(shard->ingester, diag);
+    enum tide_err err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
 
     m.dir = flusher->dir;
     m.stop = &flusher->stop;
@@ -156,7 +156,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = tide__flush_upload(&m, diag);
     if (err == TIDE_OK && m.count > 0)
-        err = tide__history_check_store(shard->ingester, diag);
+        err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
     if (err == TIDE_OK && (tide_clock_mono_ns() - start_ns) / 1000000 > TIDE_BLOCK_PUBLISH_MS)
         err = tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     if (err == TIDE_OK) {
@@ -581,7 +581,7 @@ static bool is_flushed(struct tide_shard *shard, const struct tide_signal *signa
 static enum tide_err await_all_items(struct tide_ingester *ingester, uint32_t id,
                                      struct tide_diag *diag)
 {
-    enum tide_err err = tide__history_check_store(ingester, diag);
+    enum tide_err err = tide__history_check_store(ingester, TIER_HOT, diag);
 
     if (err == TIDE_OK)
         err = tide__history_check_current(ingester, TIER_HOT, id, diag);

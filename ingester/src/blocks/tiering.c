@@ -246,7 +246,7 @@ static enum tide_err move(struct tiering *tiering, const struct due_block *block
         (ingester->replicas != NULL && tide__map_is_splitting(ingester, block->shard)))
         return TIDE_ERR_CONFLICT;
     snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->node.key));
-    err = tide__ownership_check(ingester, TIER_COLD, diag);
+    err = tide__history_check_store(ingester, TIER_COLD, diag);
     if (err == TIDE_OK)
         err = tide__history_check_writer(ingester, TIER_COLD, block->shard, diag);
     tide__block_lookup(ingester, block->shard, name.text, &record);

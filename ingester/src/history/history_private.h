@@ -668,9 +668,10 @@ TIDE_CHECK_RESULT enum tide_err tide__history_start(struct tide_ingester *ingest
 void tide__history_stop(struct tide_ingester *ingester);
 void tide__history_free(struct tide_ingester *ingester);
 
-/* Checks the hot store with tide__ownership_check(), and logs when flushes pause and resume. */
+/* Checks a store with tide__ownership_check(), and logs when flushes pause and resume. Whoever adds
+ * blocks calls this, so that manifests follow at once even if the last check has failed. */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_store(struct tide_ingester *ingester,
-                                                          struct tide_diag *diag);
+                                                          enum tier tier, struct tide_diag *diag);
 /* Checks that a shard may add blocks to a tier. The first call of a leader compares the shard with
  * the store. Errors with diag: TIDE_ERR_FENCED, it is fenced;
  * TIDE_ERR_FORBIDDEN, the store is read-only; those of tide__writer_step(). */

@@ -198,9 +198,10 @@ static enum tide_err check_store(struct tier_worker *worker, struct tide_diag *d
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
-enum tide_err tide__history_check_store(struct tide_ingester *ingester, struct tide_diag *diag)
+enum tide_err tide__history_check_store(struct tide_ingester *ingester, enum tier tier,
+                                        struct tide_diag *diag)
 {
-    return check_store(&ingester->history->tiers[TIER_HOT], diag);
+    return check_store(&ingester->history->tiers[tier], diag);
 }
 
 /* ---- One shard ---- */
@@ -217,7 +218,7 @@ static enum tide_err attach_if_new(struct tide_ingester *ingester, uint32_t id,
     if (atomic_load(&adoption.state->is_attaching)) {
         /* An empty mount point must not be taken for a store without manifests. */
         if (tide__tier_store(ingester, TIER_HOT) != NULL || ingester->replicas == NULL)
-            err = tide__history_check_store(ingester, diag);
+            err = tide__history_check_store(ingester, TIER_HOT, diag);
         if (err == TIDE_OK)
             err = tide__attach(adoption, diag);
     }
