@@ -311,6 +311,18 @@ enum tide_err tide__append_exemplar(struct tide__appender *a,
     return err == TIDE_OK && !is_too_old(a, item) ? append_exemplar(a, s, item) : err;
 }
 
+/* Clients fill small gaps with empty buckets, and a classic histogram may have many. */
+static uint64_t populated_buckets(const struct tide_histogram *h)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < h->positive_count; i++)
+        count += h->positive[i] != 0;
+    for (size_t i = 0; i < h->negative_count; i++)
+        count += h->negative[i] != 0;
+    return count;
+}
+
 /* Merges buckets until the histogram is within the limits of the job. */
 static enum tide_err append_histogram(struct tide__appender *a, const struct tide__cached_series *s,
                                       const struct tide_exposition_item *item,
@@ -321,7 +333,7 @@ static enum tide_err append_histogram(struct tide__appender *a, const struct tid
 
     tide_arena_reset(a->arena);
     while (h.schema > job->schema_max ||
-           exceeds((uint64_t)h.positive_count + h.negative_count, job->buckets_max)) {
+           (job->buckets_max > 0 && exceeds(populated_buckets(&h), job->buckets_max))) {
         const struct tide_histogram fine = h, coarse = {.reset = h.reset,
                                                         .schema = h.schema - 1,
                                                         .zero_threshold = h.zero_threshold};

@@ -257,7 +257,7 @@ static void set_credentials(struct tide__attempt *a, const struct tide_http_clie
     set_pem(a, CURLOPT_SSLKEY_BLOB, &c->tls.key);
     if (c->oauth2 != NULL) {
         add_header(a, FORMAT(a, "Authorization: Bearer %s", terminated(a, a->oauth2.token)));
-    } else if (tide_secret_is_set(&c->username)) {
+    } else if (tide_secret_is_set(&c->username) || tide_secret_is_set(&c->password)) {
         SET(a, CURLOPT_USERNAME, terminated(a, c->username.text));
         SET(a, CURLOPT_PASSWORD, terminated(a, c->password.text));
     } else if (tide_secret_is_set(&c->credentials)) {

@@ -81,7 +81,7 @@ static bool write_request(struct tide__token_lookup *lookup)
         if (text == NULL)
             return false;
         form = tide_slice_str(text);
-        lookup->config.username.text.len = 0;
+        lookup->config.username.text.len = lookup->config.password.text.len = 0;
     }
     lookup->request =
         (struct tide_http_client_request){.method = "POST",
