@@ -211,6 +211,13 @@ class LogPush(unittest.TestCase):
         self.assertIn('204 the field "time" is not a time', sender["lastError"])
         self.assertEqual(len(self.lines("a", "noon")), 1)
 
+    def test_a_document_keeps_its_time_and_labels_despite_durations_dots_and_a_byte_order_mark(self):
+        line = "\ufeff" + json.dumps({"time": 1500000000, "ts": str(NOW), "log.origin": {"file.name": "a.go"}})
+        path = "/api/v1/import/logs?extra_label=app=odd&label_fields=log.origin.file.name"
+        self.assertEqual(logs.post(self.tide, path, line.encode()).status, 204)
+        ((ns, _, labels),) = self.entries("odd")
+        self.assertEqual((ns, labels.get("log_origin_file_name")), (NOW, "a.go"))
+
     def test_resource_attributes_can_become_labels(self):
         self.export(otlp_body("host", (NOW, "x"), attributes={"host.name": "h", "os.type": "linux"}))
         self.assertEqual(logs.lines(self.tide, '{host_name="h", os_type=""}', NOW, NOW + 1), ["x"])

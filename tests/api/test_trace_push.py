@@ -173,6 +173,7 @@ class TracePush(unittest.TestCase):
             reply = post([{**full, "id": "3"}, {**least, **wrong}])
             self.assertEqual((reply.status, b"span 2" in reply.body), (400, True), reply)
         self.assertEqual([span.span_id for span in traces.trace(self.tide, 7, "zipkin")], [2, 3])
+        self.assertEqual(post([{**full, "id": "4", "duration": -3}]).status, 202)
         self.assertEqual([post(least).status, post([1]).status, post([least], PROTOBUF).status], [400, 400, 415])
 
     def test_thrift_is_mapped_as_by_the_collector(self):

@@ -29,26 +29,29 @@ static bool next_line(const struct tide__logs_batch *batch, struct tide_slice *r
 static const struct tide_json_value *parse_object(struct tide__logs_batch *batch,
                                                   struct tide_slice line)
 {
+    const struct tide_slice byte_order_mark = TIDE_SLICE("\xef\xbb\xbf");
     const struct tide_json_value *root = NULL;
 
+    if (tide_slice_starts(line, byte_order_mark))
+        line = tide_slice_from(line, byte_order_mark.len);
     if (tide_slice_starts(tide_slice_trim(line), TIDE_SLICE("{")) &&
         tide_json_read(batch->base.json, line, &root, NULL) == TIDE_ERR_NO_MEMORY)
         tide__bulk_fail(&batch->base, TIDE_ERR_NO_MEMORY);
     return root;
 }
 
-/* Returns a field of a document, or NULL. A dot is a part of a key, or leads into an object. */
+/* Returns a field of a document, or NULL. A dot is a part of a key, or leads into an object. The
+ * depth of the document bounds the recursion, which visits each object at most once. */
 static const struct tide_json_value *find_field(const struct tide_json_value *object,
                                                 struct tide_slice path)
 {
-    while (object != NULL && path.len > 0) {
-        const struct tide_json_value *value = tide_json_member(object, path);
+    const struct tide_json_value *value = path.len > 0 ? tide_json_member(object, path) : NULL;
 
-        if (value != NULL || memchr(path.ptr, '.', path.len) == NULL)
-            return value;
-        object = tide_json_member(object, tide_slice_split(&path, '.'));
-    }
-    return NULL;
+    for (size_t dot = 0; value == NULL && object != NULL && dot < path.len; dot++)
+        if (path.ptr[dot] == '.')
+            value = find_field(tide_json_member(object, (struct tide_slice){path.ptr, dot}),
+                               tide_slice_from(path, dot + 1));
+    return value;
 }
 
 /* Reads seconds, milliseconds, microseconds or nanoseconds since 1970. The unit is the one with
@@ -102,6 +105,13 @@ static bool guess_time(struct tide__logs_batch *batch, const struct tide_json_va
     struct tide__client_errors *errors = &batch->base.outcome->client_errors;
     const char *unreadable = NULL;
 
+    /* A number may be a duration in nanoseconds, so a text in any of the fields goes first. */
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const struct tide_json_value *value = tide_json_member(document, tide_slice_str(names[i]));
+
+        if (tide_json_is(value, TIDE_JSON_STRING) && read_time(value, false, out_ns))
+            return true;
+    }
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         const struct tide_json_value *value = tide_json_member(document, tide_slice_str(names[i]));
 

@@ -153,6 +153,7 @@ static const struct tide_span_resource *read_span(struct tide__traces_batch *bat
     struct tide_span_scope *scope = tide__bulk_alloc(&batch->base, sizeof(*scope));
     struct tide_span span = {
         .resource = resource, .scope = scope, .name = text_of(batch, json, "name")};
+    const struct tide_json_value *duration_us;
 
     if (resource == NULL || resource->attributes.len == 0 ||
         !tide_slice_eq(resource->service, service)) {
@@ -166,7 +167,10 @@ static const struct tide_span_resource *read_span(struct tide__traces_batch *bat
     span.id = id_of(batch, json, "id", 16).lo;
     span.parent_id = id_of(batch, json, "parentId", 16).lo;
     span.start_ns = time_of(batch, json, "timestamp");
-    span.duration_ns = time_of(batch, json, "duration");
+    duration_us = member(batch, json, "duration", TIDE_JSON_INTEGER);
+    if (duration_us != NULL &&
+        duration_us->as.integer > 0) /* The sender's clock may have stepped. */
+        span.duration_ns = tide__traces_nanoseconds(batch, duration_us->as.integer);
     (void)tide__traces_set_field(&kind, &span, scope);
     read_tags(batch, member(batch, json, "tags", TIDE_JSON_OBJECT), &span, scope);
     add_attribute(batch, "peer.service", string_of(text_of(batch, remote, "serviceName")));
