@@ -14,7 +14,7 @@ import object_store
 import tiers
 import traces
 from clocks import MINUTE, PASSED_TIME, Clock
-from history import take_over
+from history import command, take_over
 from moving import hours_pass
 from noise import write_noise
 from tidemark import Tidemark, block_paths
@@ -105,6 +105,21 @@ class Tiering(unittest.TestCase):
         self.assertEqual(names(cold), first)
         purge(tide)
         self.assertEqual(len(first - names(cold)), 1)
+
+    def test_the_cold_sources_of_a_lost_block_take_its_place(self):
+        cold = self.folder()
+        tide, hot = self.start()
+        self.reload(tide, tiers.config(cold))
+        await_cold(tide)
+        self.reload(tide, tiers.config(cold, "after: 300d"))
+        write(tide, OLD_MS + 5000)
+        admin(tide, "compact?wait=true")
+        admin(tide, "tsdb/delete_series?match[]=m{n='1'}")
+        (lost,) = [name for name in names(hot) if name.count(".") == 1 and name.split("-")[2] == "1"]
+        os.remove(hot + "/" + lost)
+        self.assertEqual(command(tide, "lost-blocks", "--forget", lost)[0], 0)
+        purge(tide)
+        self.assertEqual(counts(tide), (COUNT - 1, COUNT, COUNT))
 
     def test_another_or_an_empty_store_is_not_used(self):
         cold, empty, backup = self.folder(), self.folder(), self.folder()

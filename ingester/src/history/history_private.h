@@ -721,6 +721,11 @@ struct undelete_result {
 TIDE_CHECK_RESULT enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
                                                const struct undelete *request,
                                                struct undelete_result *out, struct tide_diag *diag);
+/* Replaces a lost block of the local disks by the cold blocks that it was compacted from, which
+ * would be deleted without it. Sets *count to their number; if that is 0, nothing has changed. */
+TIDE_CHECK_RESULT enum tide_err
+tide__replace_by_cold_sources(struct tide_ingester *ingester, uint32_t shard,
+                              struct tide_slice lost, uint64_t *count, struct tide_diag *diag);
 /* Has the marked blocks of a tenant deleted now; an empty tenant stands for all. Sets blocks and
  * bytes of the result to those that were restorable. */
 TIDE_CHECK_RESULT enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard,

@@ -19,7 +19,8 @@ struct attempt {
     struct shard_state *state;
     const struct undelete *request;
     const struct history *before;
-    struct history *after; /* A copy of `before`, which is changed. */
+    struct history *after;  /* A copy of `before`, which is changed. */
+    struct tide_slice lost; /* The name of a block that is being given up. */
     struct undelete_result result;
     struct tide_diag *diag;
 };
@@ -147,7 +148,43 @@ static void skip_readers(const struct attempt *attempt, uint32_t shard)
     tide__state_unref(state);
 }
 
-/* ---- Both ---- */
+/* ---- Lost blocks ---- */
+
+/* Implements merge.exists. Only marked blocks in the cold store are sure to stay until the edit. */
+static enum tide_err is_usable(void *context, struct tide_slice name, bool *out)
+{
+    const struct attempt *attempt = context;
+
+    *out = tide__catalog_has(&attempt->before->live, name) && !tide_slice_eq(name, attempt->lost);
+    if (!tide__catalog_has(&attempt->before->marked, name) || tide__tier_of(name) != TIER_COLD)
+        return TIDE_OK;
+    return tide__block_exists(attempt->ingester, name, out, attempt->diag);
+}
+
+/* Does what a repair would: it merges the history with an empty one. */
+static enum tide_err replace_lost(struct attempt *attempt)
+{
+    const struct history nothing = {.kv = {0}};
+    struct merge merge = {.own = &nothing,
+                          .foreign = attempt->before,
+                          .tier = TIER_HOT,
+                          .checks_all = true,
+                          .exists = is_usable,
+                          .context = attempt};
+    const enum tide_err err = tide__merge(&merge);
+
+    if (err == TIDE_OK) {
+        const struct history unchanged = *attempt->after;
+
+        *attempt->after = merge.merged;
+        merge.merged = unchanged;
+        attempt->result.blocks = merge.added.count;
+    }
+    tide__merge_deinit(&merge);
+    return err;
+}
+
+/* ---- All edits ---- */
 
 static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
                               enum tide_err (*change)(struct attempt *attempt))
@@ -231,6 +268,24 @@ enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard, struct
     tide__history_purge_manifests(ingester, shard);
     tide__history_sweep_soon(ingester); /* Only a sweep deletes shared blocks. */
     return TIDE_OK;
+}
+
+enum tide_err tide__replace_by_cold_sources(struct tide_ingester *ingester, uint32_t shard,
+                                            struct tide_slice lost, uint64_t *count,
+                                            struct tide_diag *diag)
+{
+    struct attempt attempt = {.ingester = ingester,
+                              .request = &(struct undelete){.is_dry_run = false},
+                              .lost = lost,
+                              .diag = diag};
+    enum tide_err err = TIDE_OK;
+
+    /* A shard that is fenced or read-only deletes nothing. */
+    if (tide__tier_of(lost) == TIER_HOT && tide__tier_is_private(ingester, TIER_HOT) &&
+        tide__tier_store(ingester, TIER_COLD) != NULL)
+        err = edit(&attempt, shard, replace_lost);
+    *count = err == TIDE_OK ? attempt.result.blocks : 0;
+    return err == TIDE_ERR_FENCED || err == TIDE_ERR_FORBIDDEN ? TIDE_OK : err;
 }
 
 /* ---- Unreferenced objects ---- */
