@@ -128,6 +128,26 @@ class RepairedStore(unittest.TestCase):
             node.await_idle()
             self.assertEqual(counts(node), ALL)
 
+    def test_a_parent_without_its_newest_manifests_gets_its_half_of_the_newest_blocks(self):
+        folder = pathlib.Path(self.hot, "store/manifests/0")
+        with self.cluster(tiers.SETTINGS + self.hot_config, 1) as cluster:
+            (node,) = cluster.nodes.values()
+            node.await_idle()
+            before = set(folder.iterdir())
+            write(node, OLD_MS)
+            flush(node)
+            write(node, NOW_MS)
+            node.await_idle()
+            wait_until(lambda: cluster.cli("split", "0", "--wait", check=False)[0] == 0)
+            node.await_idle()
+            node.kill()
+            for path in set(folder.iterdir()) - before:
+                path.unlink()
+            epoch = self.repair(node)
+        with Tidemark(config=tiers.SETTINGS + self.hot_config, args=history.take_over(epoch)) as node:
+            eventually(node.await_idle)
+            self.assertEqual(counts(node), ALL)
+
     def test_a_new_cluster_repairs_and_takes_over_the_cold_store(self):
         with self.cluster(tiers.config(self.cold), count=1) as old:
             write(old.queriers[0], OLD_MS)

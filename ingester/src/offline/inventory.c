@@ -467,6 +467,11 @@ static enum tide_err read_manifests(struct inventory *inventory, struct tide_dia
     enum tide_err err = tide_manifests_list_chosen(
         inventory->store, choice, TIDE_MANIFEST_ALL_SHARDS, &inventory->manifests, diag);
 
+    /* Otherwise the blocks of a flush since the first listing would seem to be missing. */
+    if (err == TIDE_OK && inventory->writer.may_be_running) {
+        tide_map_clear(&inventory->blocks, tide_mem_free);
+        err = list_stores(inventory, diag);
+    }
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SHARDS_MAX; id++) {
         inventory->shards[id].manifests = tide_manifests_of_shard(&inventory->manifests, id);
         if (inventory->shards[id].manifests.count > 0)

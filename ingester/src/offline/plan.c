@@ -125,23 +125,30 @@ static enum tide_err add_part(struct inventory *inventory, uint32_t id,
 }
 
 /* Returns whether a shard may be missing a block. One that has lost all of its manifests may also
- * have had a part of any block of its ancestors, and of its own ones that a child lists. */
+ * have had a part of any block of its ancestors, and of its own ones that a child lists. One that
+ * has lost only its newest manifests may still lack one of the latter. */
 static bool may_lack(const struct inventory *inventory, uint32_t id,
                      const struct stored_block *block)
 {
+    const struct inventory_shard *shard = &inventory->shards[id];
+    const struct tide_slice name = tide_slice_str(block->name);
     uint32_t origin = 0;
 
     (void)tide_block_name_shard(block->name, &origin);
     if (inventory->is_of_ingester) /* Each shard has its own name for a file there. */
         return id == origin && !block->is_listed;
+    if (id == origin && shard->is_damaged && !tide__catalog_has(&shard->base.live, name) &&
+        !tide__catalog_has(&shard->base.marked, name))
+        return true;
     return descends_from(&inventory->routing, id, origin) &&
-           (!block->is_listed || !inventory->shards[id].has_base);
+           (!block->is_listed || !shard->has_base);
 }
 
 static bool is_wanted(const struct inventory *inventory, const struct stored_block *block)
 {
     for (uint32_t id = 0; block->is_listed && id < inventory->routing.shard_count; id++)
-        if (!inventory->shards[id].has_base && may_lack(inventory, id, block))
+        if ((!inventory->shards[id].has_base || inventory->shards[id].is_damaged) &&
+            may_lack(inventory, id, block))
             return true;
     return !block->is_listed;
 }
