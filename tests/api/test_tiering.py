@@ -117,6 +117,8 @@ class Tiering(unittest.TestCase):
         admin(tide, "tsdb/delete_series?match[]=m{n='1'}")
         (lost,) = [name for name in names(hot) if name.count(".") == 1 and name.split("-")[2] == "1"]
         os.remove(hot + "/" + lost)
+        with tiers.unmounted(cold):
+            self.assertIn("is it mounted?", command(tide, "lost-blocks", "--forget", lost)[1])
         self.assertEqual(command(tide, "lost-blocks", "--forget", lost)[0], 0)
         purge(tide)
         self.assertEqual(counts(tide), (COUNT - 1, COUNT, COUNT))

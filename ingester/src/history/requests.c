@@ -150,15 +150,19 @@ static void skip_readers(const struct attempt *attempt, uint32_t shard)
 
 /* ---- Lost blocks ---- */
 
-/* Implements merge.exists. Only marked blocks in the cold store are sure to stay until the edit. */
+/* Implements merge.exists. Of the marked blocks, only the cold sources of a hot block are sure to
+ * stay until the edit. */
 static enum tide_err is_usable(void *context, struct tide_slice name, bool *out)
 {
-    const struct attempt *attempt = context;
+    struct attempt *attempt = context;
+    const struct block *marked = tide__catalog_block(&attempt->before->marked, name);
+    enum tide_err err;
 
-    *out = tide__catalog_has(&attempt->before->live, name) && !tide_slice_eq(name, attempt->lost);
-    if (!tide__catalog_has(&attempt->before->marked, name) || tide__tier_of(name) != TIER_COLD)
+    *out = marked == NULL && !tide_slice_eq(name, attempt->lost);
+    if (marked == NULL || marked->mark.reason != MARK_COMPACTED || tide__tier_of(name) != TIER_COLD)
         return TIDE_OK;
-    return tide__block_exists(attempt->ingester, name, out, attempt->diag);
+    err = tide__block_exists(attempt->ingester, name, out, attempt->diag);
+    return err == TIDE_OK && !*out ? check_stores(attempt, name) : err;
 }
 
 /* Does what a repair would: it merges the history with an empty one. */
@@ -171,8 +175,14 @@ static enum tide_err replace_lost(struct attempt *attempt)
                           .checks_all = true,
                           .exists = is_usable,
                           .context = attempt};
-    const enum tide_err err = tide__merge(&merge);
+    const struct catalog *marked = &attempt->before->marked;
+    enum tide_err err = tide__merge(&merge);
 
+    /* A merge leaves these out, but a node that was down still needs them to delete its copies. */
+    for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
+        if (marked->list[i]->mark.state == MARK_DELETED)
+            err = tide__catalog_put(&merge.merged.marked, &marked->list[i]->entry,
+                                    marked->list[i]->mark);
     if (err == TIDE_OK) {
         const struct history unchanged = *attempt->after;
 

@@ -124,6 +124,26 @@ static enum tide_err add_part(struct inventory *inventory, uint32_t id,
     return err;
 }
 
+/* Returns whether a shard may have made a block that only its child lists, after its base. A base
+ * from after the split knows that block, and lacks it only if the shard has rewritten its part. */
+static bool may_have_flushed_since(const struct inventory *inventory, uint32_t id,
+                                   const struct stored_block *block)
+{
+    const struct inventory_shard *shard = &inventory->shards[id];
+    const struct tide_slice name = tide_slice_str(block->name);
+    struct tide_shard_range range = tide_routing_range(&inventory->routing, id);
+
+    if (!shard->is_damaged || shard->description == NULL ||
+        shard->description->range->last == range.last ||
+        tide__catalog_has(&shard->base.live, name) || tide__catalog_has(&shard->base.marked, name))
+        return false;
+    /* A block from before an earlier split has keys that the base had given away already. */
+    range.last = shard->description->range->last;
+    return !block->has_entry ||
+           tide_keys_contain(tide_shard_range_keys(&range, tide_tenant_hash(block->entry.tenant)),
+                             block->entry.keys);
+}
+
 /* Returns whether a shard may be missing a block. One that has lost all of its manifests may also
  * have had a part of any block of its ancestors, and of its own ones that a child lists. One that
  * has lost only its newest manifests may still lack one of the latter. */
@@ -131,15 +151,13 @@ static bool may_lack(const struct inventory *inventory, uint32_t id,
                      const struct stored_block *block)
 {
     const struct inventory_shard *shard = &inventory->shards[id];
-    const struct tide_slice name = tide_slice_str(block->name);
     uint32_t origin = 0;
 
     (void)tide_block_name_shard(block->name, &origin);
     if (inventory->is_of_ingester) /* Each shard has its own name for a file there. */
         return id == origin && !block->is_listed;
-    if (id == origin && shard->is_damaged && !tide__catalog_has(&shard->base.live, name) &&
-        !tide__catalog_has(&shard->base.marked, name))
-        return true;
+    if (id == origin && block->is_listed && shard->has_base)
+        return may_have_flushed_since(inventory, id, block);
     return descends_from(&inventory->routing, id, origin) &&
            (!block->is_listed || !shard->has_base);
 }
