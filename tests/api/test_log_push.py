@@ -217,6 +217,9 @@ class LogPush(unittest.TestCase):
         self.assertEqual(logs.post(self.tide, path, line.encode()).status, 204)
         ((ns, _, labels),) = self.entries("odd")
         self.assertEqual((ns, labels.get("log_origin_file_name")), (NOW, "a.go"))
+        local = json.dumps({"timestamp": NOW, "time": "2020-01-01 07:00:00"})
+        self.assertEqual(logs.post(self.tide, "/api/v1/import/logs?extra_label=app=zone", local).status, 204)
+        self.assertEqual([ns for ns, _, _ in self.entries("zone")], [NOW])
 
     def test_resource_attributes_can_become_labels(self):
         self.export(otlp_body("host", (NOW, "x"), attributes={"host.name": "h", "os.type": "linux"}))

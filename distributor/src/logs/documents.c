@@ -101,18 +101,17 @@ static bool read_time(const struct tide_json_value *value, bool is_known, int64_
 static bool guess_time(struct tide__logs_batch *batch, const struct tide_json_value *document,
                        int64_t *out_ns)
 {
-    static const char *const names[] = {"timestamp", "time", "ts", "timereported"};
+    /* A number in `time` may be a duration in nanoseconds, so it is tried last. */
+    static const char *const text_first[] = {"timestamp", "time", "ts", "timereported"};
+    static const char *const number_last[] = {"timestamp", "ts", "timereported", "time"};
+    const char *const *names =
+        tide_json_is(tide_json_member(document, TIDE_SLICE("time")), TIDE_JSON_STRING)
+            ? text_first
+            : number_last;
     struct tide__client_errors *errors = &batch->base.outcome->client_errors;
     const char *unreadable = NULL;
 
-    /* A number may be a duration in nanoseconds, so a text in any of the fields goes first. */
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        const struct tide_json_value *value = tide_json_member(document, tide_slice_str(names[i]));
-
-        if (tide_json_is(value, TIDE_JSON_STRING) && read_time(value, false, out_ns))
-            return true;
-    }
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < sizeof(text_first) / sizeof(text_first[0]); i++) {
         const struct tide_json_value *value = tide_json_member(document, tide_slice_str(names[i]));
 
         if (read_time(value, false, out_ns))
