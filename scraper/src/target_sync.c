@@ -422,9 +422,8 @@ static void publish(struct tide_scraper *s, struct tide__pool *pool,
                  "job=%.*s targets=%zu", TIDE_SLICE_ARGS(pool->job->name),
                  pool->next_counts.refused);
     pthread_mutex_lock(&s->lock);
-    /* After a reload, a provider that is new may still find the outdated targets. So may one
-     * that has failed at once, as after a change of its credentials during an outage. */
-    if (!status->is_pending && (status->error.text[0] == '\0' || pool->findings.count > 0))
+    /* After a reload, a provider that is new may still find the outdated targets. */
+    if (!status->is_pending)
         free_outdated_locked(s, pool);
     update_claim(&pool->claim, !status->is_pending && status->error.text[0] == '\0');
     pool->status = *status;

@@ -422,21 +422,10 @@ class Discovery(Test):
         self.expect(state, ([], [], {"b": 0}))
         self.assertEqual(self.tide.stop(), 0)
 
-    def test_targets_stay_if_the_credentials_of_a_failing_discovery_change(self):
-        def job(password):
-            config = {"url": "http://%s/sd" % self.server.address, "basic_auth": {"password": password}}
-            return {"job_name": "j", "http_sd_configs": [config]}
-
-        def respond(request):
-            is_known = request.headers.get("Authorization") == "Basic OnA="  # No user, and the password "p".
-            return json.dumps([{"targets": ["127.0.0.2:1"]}]) if is_known else None
-
-        self.scripts["sd"] = respond
-        self.start(job("p"))
-        wait_until(lambda: targets_of(self.tide))
-        self.tide.configure(job("q"))
-        wait_until(lambda: self.tide.metrics()["tide_scraper_jobs_with_failing_discovery"])
-        self.assertEqual(len(targets_of(self.tide)), 1)
+    def test_a_password_is_sent_without_a_user(self):
+        self.scripts["p"] = lambda request: "x 1\n" if request.headers.get("Authorization") == "Basic OnA=" else None
+        self.start(self.server.job("p", basic_auth={"password": "p"}))
+        self.expect(lambda: self.tide.now("up"), {"p": 1})
 
     def test_empty_buckets_do_not_count_towards_the_limit(self):
         buckets = "".join('h_bucket{le="%s"} 1\n' % le for le in [*range(30), "+Inf"])
