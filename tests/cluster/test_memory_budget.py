@@ -3,15 +3,16 @@ rest. The kernel must kill no process, each refusal must say why, and writes and
 import concurrent.futures
 import http.client
 import random
+import struct
 import time
 import unittest
 
 import logs
 import traces
-from cluster import Cluster
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from control_group import MemoryGroup
 from long_mode import LONG
-from tidemark import snappy, v1_series
+from tidemark import histogram, snappy, v1_series
 from waiting import answered, wait_until
 
 LIMIT_BYTES = 256 << 20
@@ -102,6 +103,26 @@ class MemoryBudget(unittest.TestCase):
 
 
 class LargeRequests(unittest.TestCase):
+    def test_a_large_entry_reaches_all_replicas(self):
+        draw = random.Random(1)
+
+        def series(n):
+            counts = struct.unpack("<160I", draw.randbytes(640))
+            buckets = [(0, [count / 7 for count in counts])]
+            sample = histogram(1000 * NOW, sum(counts) / 7, 1.0, positive=buckets, integers=False)
+            return v1_series({"__name__": "h", "n": str(n)}, [], histograms=[sample])
+
+        body = snappy(b"".join(map(series, range(20000))))  # 26 MiB, which hardly compress.
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            cluster.wait_settled()
+            late = cluster.ingesters[0]
+            late.kill()
+            self.assertEqual(answered(lambda: cluster.distributors[0].write(body, compress=False)).status, 204)
+            late.launch()
+            cluster.wait_settled()
+            cluster.compare_digests()
+            self.assertEqual(cluster.queriers[0].query("count(h)", NOW)[0]["value"][1], "20000")
+
     def test_requests_within_all_limits_do_not_kill_a_small_distributor(self):
         cluster, group = Cluster(1, 1, 0, replication=1), MemoryGroup("distributor", 160 << 20)
         self.addCleanup(group.close)

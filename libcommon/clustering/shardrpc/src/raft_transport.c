@@ -91,7 +91,9 @@ static bool gather_locked(struct peer *peer, struct tide_slice frame)
     struct batch *batch = peer->last;
     size_t before;
 
-    if (peer->queued >= QUEUE_BYTES_MAX || frame.len > QUEUE_BYTES_MAX - peer->queued)
+    /* The last frame may exceed the limit, because one entry can be larger than the whole queue. If
+     * it were always dropped, its group could commit nothing more. */
+    if (peer->queued >= QUEUE_BYTES_MAX)
         return false;
     if (batch == NULL || batch->bytes.len + frame.len > tide_knobs.raft_transport_batch_bytes) {
         batch = tide_mem_new(sizeof(*batch));

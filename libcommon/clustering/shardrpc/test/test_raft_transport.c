@@ -87,8 +87,9 @@ static void send_frame(struct node *node, uint32_t to, uint64_t number, size_t l
     struct tide_buf frame = {0};
 
     tide_buf_u64(&frame, number);
-    if (len > frame.len)
-        tide_buf_add(&frame, noise, len - frame.len);
+    while (len > frame.len && !frame.failed)
+        tide_buf_add(&frame, noise,
+                     len - frame.len < sizeof(noise) ? len - frame.len : sizeof(noise));
     node->transport.send(node->transport.context, to, &frame);
     assert_null(frame.ptr);
 }
@@ -183,6 +184,8 @@ static void test_raft_transport__carry_large_frames_whole(void **state)
     send_frame(&a, 2, 100003, 1 << 20);
     wait_count(&b.received, 3);
     assert_int_equal(atomic_load(&b.bytes), (4 << 20) + 8);
+    send_frame(&a, 2, 100004, 33 << 20); /* It is larger than the queue, and than any push. */
+    wait_count(&b.received, 4);
     assert_int_equal(atomic_load(&b.wrong), 0);
     node_stop(&a);
     node_stop(&b);

@@ -24,7 +24,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_rpc_new(struct tide_rpc_env *env,
 TIDE_CHECK_RESULT enum tide_err tide_raft_rpc_serve(struct tide_rpc_server *server,
                                                     struct tide_raft_rpc *peers);
 /* Makes this process the given node of the view's cluster. Returns the transport, which lives as
- * long as peers. At most 16 MiB wait for one node; frames over that are dropped, and so is what
+ * long as peers. Once 16 MiB wait for one node, further frames are dropped, and so is what
  * waits when a connection breaks. */
 struct tide_raft_transport tide_raft_rpc_transport(struct tide_raft_rpc *peers, uint32_t node);
 /* Gets what the wall clock of another node shows now. Nodes that exchange frames send it once a
