@@ -108,6 +108,20 @@ class Faults(unittest.TestCase):
                 self.assertEqual(len(self.proxy.seen("PUT")) - before, 2)
         self.assertGreaterEqual(self.store.metric("tide_object_s3_retries_total"), 10)
 
+    def test_a_404_of_a_gateway_is_no_missing_object(self):
+        no_route = say(404, b"404 page not found")
+        content, answer = self.put("object", PART // 2)
+        self.ok(answer)
+        self.ok(self.put("missing-not", 1)[1])
+        self.proxy.next("HEAD", say(404), say(404))
+        self.proxy.next("GET", no_route, None, no_route)  # Two listings, and then the read.
+        self.check("object", content)
+        self.proxy.next("DELETE", no_route)
+        self.ok(self.store.remove("object"))
+        self.assertEqual(list(self.store.objects()), ["missing-not"])
+        self.proxy.next("HEAD", say(404))  # Some stores send no more than that.
+        self.assertEqual(self.store.open("missing").status, "NOT_FOUND")
+
     def test_a_copy_does_not_trust_status_200(self):
         content, answer = self.put("object", PART // 2)
         self.ok(answer)

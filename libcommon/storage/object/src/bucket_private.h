@@ -195,9 +195,10 @@ struct tide__bucket_response {
     char etag[TIDE__ETAG_BYTES_MAX + 1]; /* As received, with quotes; "" if there was none. */
     char header[2048];                   /* The value of wanted_header. */
     int status;
-    bool etag_is_digest; /* False if the server encrypted the object with its own key. */
-    uint8_t md5[16];     /* Digest of the request's body. */
-    bool repeated;       /* An earlier try may have been carried out. */
+    bool etag_is_digest;      /* False if the server encrypted the object with its own key. */
+    uint8_t md5[16];          /* Digest of the request's body. */
+    bool repeated;            /* An earlier try may have been carried out. */
+    bool may_be_from_gateway; /* It has status 404, and nothing shows that the store has sent it. */
 };
 
 /* Sends a request, and repeats it until it gets a response, the deadline passes, or repeating

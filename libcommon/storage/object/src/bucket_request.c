@@ -317,6 +317,20 @@ static enum tide_err judge_response(const struct tide__bucket_request *request,
     return TIDE_OK;
 }
 
+/* Returns whether an error is sure to come from the object store, and not from a gateway. */
+static bool is_from_store(struct tide_http_client *client,
+                          const struct tide_http_client_response *http)
+{
+    static const char *const request_ids[] = {"x-amz-request-id", "x-ms-request-id",
+                                              "x-guploader-uploadid"};
+    char code[64];
+
+    for (size_t i = 0; i < sizeof(request_ids) / sizeof(request_ids[0]); i++)
+        if (tide_http_client_header(client, request_ids[i])[0] != '\0')
+            return true;
+    return tide__xml_element(http->error_body, "Error/Code", code, sizeof(code));
+}
+
 /* Returns whether the server refused the keys because they have expired. Source: Amazon S3 API
  * Reference, "Error responses". */
 static bool keys_expired(const char *method, const struct tide_http_client_response *http)
@@ -407,6 +421,7 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
             snprintf(response->header, sizeof(response->header), "%s",
                      tide_http_client_header(client, request->wanted_header));
         err = judge_response(request, client, &http, again, diag);
+        response->may_be_from_gateway = http.status == 404 && !is_from_store(client, &http);
         if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
             *again = tide__credentials_refused(prepared->bucket, keys);
         if (!*again)
@@ -417,6 +432,35 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
         request->into->len = len_before;
     release_client(prepared->bucket, client);
     return err;
+}
+
+/* Implements tide_objects_sink. The context has a name, which becomes NULL if it is the first. */
+static bool match_first(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    const char **wanted = context;
+
+    (void)size, (void)modified_ms;
+    if (strcmp(name, *wanted) == 0)
+        *wanted = NULL;
+    return false;
+}
+
+/* A gateway that has no route to the store responds with 404, too. Callers would take data for lost
+ * or deleted, so a listing must confirm that the object is missing. */
+static enum tide_err confirm_missing(const struct prepared *prepared, bool *again,
+                                     struct tide_diag *diag)
+{
+    struct tide_objects *objects = &prepared->bucket->objects;
+    const char *missing = prepared->request->name;
+    const enum tide_err err = objects->kind->list(objects, missing, match_first, &missing, NULL);
+
+    if (err == TIDE_OK && missing != NULL)
+        return TIDE_ERR_NOT_FOUND;
+    if (err != TIDE_OK && err != TIDE_ERR_IO && err != TIDE_ERR_UNAVAILABLE)
+        return err;
+    *again = true;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "HTTP 404, which no listing confirms: it may come from a proxy");
 }
 
 static enum tide_err try_with_keys(const struct prepared *prepared,
@@ -433,6 +477,9 @@ static enum tide_err try_with_keys(const struct prepared *prepared,
         return is_canceled(prepared) ? TIDE_ERR_CANCELED : err;
     err = try_once(prepared, keys, response, again, diag);
     tide__credentials_release(bucket, keys);
+    if (err == TIDE_ERR_NOT_FOUND && response->may_be_from_gateway &&
+        prepared->request->name != NULL)
+        err = confirm_missing(prepared, again, diag);
     return err;
 }
 

@@ -45,6 +45,8 @@ static const char *sim_tide_http_client_header(struct tide_http_client *client, 
 {
     if (strcmp(name, "Content-Range") == 0)
         return client->response.content_range;
+    if (strcmp(name, "x-amz-request-id") == 0) /* Only the bucket's client asks for it. */
+        return "1";
     for (size_t at = 0; at < client->headers.len;) {
         const char *line = (const char *)client->headers.ptr + at;
 
