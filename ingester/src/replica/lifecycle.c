@@ -197,6 +197,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
 {
     struct tide_raft_group_stats stats;
     struct tide_shard *shard;
+    uint64_t checkpoint = 0;
     char dir[4096];
     enum tide_err err;
 
@@ -217,6 +218,8 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     shard->replica = replica;
     tide__shard_path(shard, "", dir, sizeof(dir));
     err = tide_file_mkdirs(dir, diag);
+    if (err == TIDE_OK)
+        err = tide__checkpoint_newest(shard, &checkpoint, diag);
     if (err != TIDE_OK) {
         tide__shard_free(shard);
         return err;
@@ -233,7 +236,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     slot->held = replica;
     slot->checked = true;
     tide_raft_group_stats(shard->group, &stats);
-    if (tide__checkpoint_check(shard, stats.last_index, diag) != TIDE_OK) {
+    if (tide__checkpoint_check(shard, checkpoint, stats.last_index, diag) != TIDE_OK) {
         /* It must not vote, because it has lost entries that it has acknowledged. */
         tide_log(TIDE_LOG_ERROR, "ingester",
                  "replacing a replica: its log does not match its checkpoint", "shard=%u error=%s",

@@ -30,11 +30,14 @@ static enum tide_err shard_open(struct tide_shard *shard, struct shard_state *fi
     struct tide_raft_group_options group = {.id = shard->id + 1, .app = tide__shard_app(shard)};
     struct tide_raft_group_stats stats;
     struct tide_buf descriptor = {0};
+    uint64_t checkpoint = 0;
     char dir[4096];
     enum tide_err err;
 
     tide__shard_path(shard, "", dir, sizeof(dir));
     err = tide_file_mkdirs(dir, diag);
+    if (err == TIDE_OK)
+        err = tide__checkpoint_newest(shard, &checkpoint, diag);
     if (err == TIDE_OK && first_state != NULL)
         err = tide__first_state_save(shard, first_state, &descriptor, diag);
     group.descriptor = tide_buf_view(&descriptor);
@@ -44,7 +47,7 @@ static enum tide_err shard_open(struct tide_shard *shard, struct shard_state *fi
     if (err != TIDE_OK)
         return err;
     tide_raft_group_stats(shard->group, &stats);
-    err = tide__checkpoint_check(shard, stats.last_index, diag);
+    err = tide__checkpoint_check(shard, checkpoint, stats.last_index, diag);
     if (err != TIDE_OK)
         return err;
     tide__checkpoint_cleanup(shard, false);

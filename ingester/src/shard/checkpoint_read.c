@@ -350,34 +350,45 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
     return TIDE_OK;
 }
 
-enum tide_err tide__checkpoint_check(const struct tide_shard *shard, uint64_t last_index,
-                                     struct tide_diag *diag)
+enum tide_err tide__checkpoint_newest(const struct tide_shard *shard, uint64_t *out,
+                                      struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_OK;
     char path[4096];
     DIR *dir;
     const struct dirent *entry;
 
+    *out = 0;
     tide__shard_path(shard, "", path, sizeof(path));
     dir = opendir(path);
     if (dir == NULL)
         return tide_diag_err(diag, TIDE_ERR_IO, "cannot open %s", path);
-    while (err == TIDE_OK && (entry = readdir(dir)) != NULL) {
+    while ((entry = readdir(dir)) != NULL) {
         struct tide_slice name = tide_slice_str(entry->d_name);
         int64_t index;
 
         if (!tide_slice_starts(name, TIDE_SLICE(TIDE__CHECKPOINT_PREFIX)))
             continue;
-        name = (struct tide_slice){name.ptr + sizeof(TIDE__CHECKPOINT_PREFIX) - 1,
-                                   name.len - (sizeof(TIDE__CHECKPOINT_PREFIX) - 1)};
-        if (tide_number_parse_i64(name, &index) && index >= 0 && (uint64_t)index > last_index)
-            err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                                "shard %u: the Raft log ends at %llu, but %s%s exists: the log was "
-                                "lost or belongs to another directory",
-                                shard->id, (unsigned long long)last_index, path, entry->d_name);
+        name = tide_slice_str(entry->d_name + sizeof(TIDE__CHECKPOINT_PREFIX) - 1);
+        if (tide_number_parse_i64(name, &index) && index >= 0 && (uint64_t)index > *out)
+            *out = (uint64_t)index;
     }
     closedir(dir);
-    return err;
+    return TIDE_OK;
+}
+
+enum tide_err tide__checkpoint_check(const struct tide_shard *shard, uint64_t newest,
+                                     uint64_t last_index, struct tide_diag *diag)
+{
+    char name[TIDE__CHECKPOINT_NAME_BYTES], path[4096];
+
+    if (newest <= last_index)
+        return TIDE_OK;
+    tide__checkpoint_name(newest, name);
+    tide__shard_path(shard, name, path, sizeof(path));
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "shard %u: the Raft log ends at %llu, but %s exists: the log was lost or "
+                         "belongs to another directory",
+                         shard->id, (unsigned long long)last_index, path);
 }
 
 /* Removes the fragments that the checkpoint at index does not have; 0: all. There may be thousands,

@@ -1002,10 +1002,15 @@ TIDE_CHECK_RESULT enum tide_err tide__descriptor_read(struct tide_slice bytes,
 /* Implements tide_raft_app.restore; context is the shard. */
 enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tide_slice descriptor,
                                        struct tide_diag *diag);
-/* Returns TIDE_ERR_CORRUPT if there is a checkpoint that is newer than the end of the log: then the
- * log has lost entries. Must run before the sweep, which would delete the file. */
+/* Gets the highest index of the checkpoints in the shard's directory, or 0. Call it before the
+ * group is opened, so that a failure can be retried. Errors with diag: TIDE_ERR_IO. */
+TIDE_CHECK_RESULT enum tide_err tide__checkpoint_newest(const struct tide_shard *shard,
+                                                        uint64_t *out, struct tide_diag *diag);
+/* Returns TIDE_ERR_CORRUPT if that checkpoint is newer than the end of the log: then the log has
+ * lost entries. Must run before the sweep, which would delete the file. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_check(const struct tide_shard *shard,
-                                                       uint64_t last_index, struct tide_diag *diag);
+                                                       uint64_t newest, uint64_t last_index,
+                                                       struct tide_diag *diag);
 #define TIDE__FETCHED_PREFIX "fetched-"
 /* Writes the path of a fetched checkpoint, which it has until the log names it. */
 void tide__fetched_path(const struct tide_shard *shard, uint64_t index, char *path,
