@@ -745,6 +745,41 @@ static void test_pushdown__are_declined_if_a_block_cannot_be_read(void **state)
     world_deinit(&w);
 }
 
+/* The old and the new series of each job match, and most pairs are in two shards. */
+static void test_pushdown__joins_series_whose_type_or_unit_has_changed(void **state)
+{
+    static const char *const labels[] = {"__type__", "__unit__"};
+    static const char *const queries[] = {"m - m offset 10m", "sum(m unless m offset 10m)",
+                                          "sum(m) + sum(m - m offset 10m)",
+                                          "rate(m[2m]) / rate(m[2m] offset 10m)"};
+
+    (void)state;
+    for (size_t l = 0; l < sizeof(labels) / sizeof(labels[0]); l++) {
+        struct support_source *src = support_source_new();
+        struct world w;
+
+        for (int64_t i = 0; i < 16; i++) {
+            char text[64];
+            struct support_series *s;
+
+            (void)snprintf(text, sizeof(text),
+                           i % 2 ? "m{job=\"%d\", %s=\"new\"}" : "m{job=\"%d\"}", (int)i / 2,
+                           labels[l]);
+            s = support_source_series(src, text);
+            for (int64_t t = i % 2 * 70; t < i % 2 * 70 + 50; t++)
+                support_series_append(s, t * 15000, (double)(t * i));
+        }
+        qsort(src->series, src->count, sizeof(*src->series), by_labels);
+        world_init(&w, src, 3);
+        for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
+            struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
+
+            assert_true(expect_same(&w, &params));
+        }
+        world_deinit(&w);
+    }
+}
+
 /* Each allocation on either side fails once. */
 static void test_pushdown__survive_each_failed_allocation(void **state)
 {
@@ -958,6 +993,7 @@ int main(void)
         cmocka_unit_test(test_pushdown__of_a_failed_batch_are_sent_again),
         cmocka_unit_test(test_pushdown__of_a_batch_all_leave_out_a_lost_shard),
         cmocka_unit_test(test_pushdown__are_declined_if_a_block_cannot_be_read),
+        cmocka_unit_test(test_pushdown__joins_series_whose_type_or_unit_has_changed),
         cmocka_unit_test(test_pushdown__survive_each_failed_allocation),
         cmocka_unit_test(test_pushdown__rejects_truncated_responses),
         cmocka_unit_test(test_pushdown__use_start_timestamps_as_the_querier_does),

@@ -244,6 +244,28 @@ static struct tide__node *find_node(struct tide__node *node, struct tide_hash128
     return found;
 }
 
+/* Returns whether a pushed-down node joins a metric with itself. All other joins are broadcast. */
+static bool has_self_join(const struct tide__node *node)
+{
+    bool has = node->op == TIDE__PLAN_JOIN && !tide__has_pass(node, TIDE_PASS_BROADCAST_JOIN);
+
+    for (uint32_t i = 0; !has && i < node->input_count; i++)
+        has = has_self_join(node->inputs[i]);
+    return has;
+}
+
+/* Looks at all targets before the first is evaluated, because they share their selections. */
+static bool serves_self_join(const struct serving *a)
+{
+    for (size_t i = 0; i < a->request->count; i++) {
+        const struct tide__node *node = find_node(a->query->plan.root, a->request->targets[i].node);
+
+        if (node != NULL && has_self_join(node))
+            return true;
+    }
+    return false;
+}
+
 /* Evaluates a node with the filters and the broadcast of its target. */
 static enum tide_err evaluate_node(struct serving *a, struct tide__node *node)
 {
@@ -386,6 +408,7 @@ static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
         tide__query_end(a->query, err, diag);
         return err;
     }
+    a->query->storage.serves_self_join = serves_self_join(a);
     if (eval->settings.explains)
         err = tide__query_run(a->query);
     for (a->target = 0; err == TIDE_OK && a->target < a->request->count; a->target++)

@@ -78,7 +78,8 @@ static bool is_same_metric(const struct tide_selector *a, const struct tide_sele
 }
 
 /* Joins match all labels but the metric name, unless the query says otherwise. If both sides have
- * the same series of one metric, each series meets only itself. */
+ * the same series of one metric, each series meets only itself. Joins also ignore __type__ and
+ * __unit__, so an ingester declines if it has such series: see tide__storage.serves_self_join. */
 static void find_need_of_join(const struct placer *p, struct tide__node *node)
 {
     const struct tide_binary *binary = &node->expr->u.binary;

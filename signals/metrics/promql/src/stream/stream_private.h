@@ -34,6 +34,10 @@ struct tide__storage {
     const struct tide_source *source;
     struct tide__set_entry *sets; /* The newest first. */
     uint32_t refuted_guard;       /* tide__guard_id() of a guard that has failed, or 0. */
+    /* An ingester joins a metric with itself, which is right if each series meets only itself. A
+     * join ignores __type__ and __unit__, so a series with one of them may have a partner in
+     * another shard, and fails the selection with TIDE_ERR_TOO_LARGE. */
+    bool serves_self_join;
     /* Downsampled data may have been read in place of raw samples. Where it is used depends on the
      * steps that are evaluated together, so the result must not be cached. */
     bool reads_downsampled;
