@@ -10,13 +10,17 @@ from tidemark import v1_series
 from waiting import answered, eventually, wait_until
 
 
+def has_replica(shard, node):
+    return any(str(replica["node"]) == node for replica in shard["replicas"])
+
+
 class Recover(unittest.TestCase):
-    def dry_run(self, cluster, code, text, *lost):
+    def dry_run(self, cluster, code, text, *lost, through=None):
         """Repeats the command, because a node that stalls for three seconds counts as unreachable. Returns its
         output."""
 
         def check():
-            found, said = cluster.cli("recover", *lost, check=False)
+            found, said = cluster.cli("recover", *lost, check=False, through=through)
             self.assertEqual((found, text in said), (code, True), said)
             return said
 
@@ -97,6 +101,37 @@ class Recover(unittest.TestCase):
             for tenant in ("old", "new"):
                 result = eventually(lambda: cluster.queriers[0].query('{job="j"}[5s]', now, tenant))
                 self.assertEqual({s["metric"]["__name__"]: [at for at, _ in s["values"]] for s in result}, expected)
+
+    def test_a_survivor_that_the_other_does_not_know(self):
+        with Cluster(
+            distributors=1, queriers=1, shards=2, more="  dead_node_timeout: 3s\n" + ONLY_LOAD_OF_TEST
+        ) as cluster:
+            stale, *others = cluster.ingesters
+            replaced, *lost = [str(cluster.number_of(node)) for node in cluster.ingesters]
+            cluster.wait_settled()
+            stale.kill()
+            newer = cluster.add("i4", "ingester").launch()
+            cluster.wait_status(lambda status: len(status["nodes"]) == 4)
+            number = str(cluster.number_of(newer))
+            cluster.wait_status(lambda status: not any(has_replica(shard, replaced) for shard in status["shards"]))
+            with Load(cluster, writers=1, series=50, samples_per_second=2000) as load:
+                load.wait_for_progress(10)
+            eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
+            for node in others:
+                node.kill()
+            stale.launch()
+            cluster.add("i5", "ingester").launch()  # It is empty, and so no obstacle.
+            found, said = cluster.cli("recover", "--force", *lost, check=False, through=[stale])
+            self.assertEqual(found, 1, said)
+            self.dry_run(cluster, 1, "node %s (%s) has newer data" % (number, newer.rpc), *lost, through=[stale])
+
+            stale.kill()
+            stale.args += ["--seeds", newer.rpc]
+            stale.launch()
+            wait_until(
+                lambda: "is recovered" in cluster.cli("recover", "--force", *lost, check=False, through=[stale])[1]
+            )
+            eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
 
     def test_during_a_split(self):
         with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:

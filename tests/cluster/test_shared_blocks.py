@@ -116,6 +116,31 @@ class SharedBlocks(unittest.TestCase):
         self.assertLess(names(second) & before, before)
         self.check()
 
+    def test_a_replacement_is_not_ready_during_a_migration(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        self.start()
+        lost = self.cluster.ingesters[0]
+        number = str(self.cluster.number_of(lost))
+        open(store + "/t", "w").close()  # No block can be copied.
+        self.cluster.cli("set", "blocks.store=" + store)
+        lost.kill()
+        wait_until(lambda: self.cluster.cli("decommission", number, "--force", check=False)[0] == 0)
+        new = self.cluster.add("i4", "ingester")
+
+        def waits():
+            reply = new.wait_for("/-/healthy").request("GET", "/-/ready")
+            self.assertIn(b"while these are being migrated", reply.body)
+
+        new.launch()
+        self.cluster.wait_status(lambda status: "under-replicated" not in status["reason"])
+        eventually(waits)
+        new.kill()
+        new.launch()
+        eventually(waits)
+        os.remove(store + "/t")
+        new.wait_for("/-/ready")
+        self.check()
+
     def test_deletion_and_restore_with_s3(self):
         server = self.enterContext(contextlib.closing(object_store.Server()))
         proxy = self.enterContext(contextlib.closing(object_store.Proxy(server.port)))

@@ -363,9 +363,9 @@ class Cluster:
 
     # ---- Asking and ordering ----
 
-    def cli(self, *words, check=True, timeout=2 * TIMEOUT_S):
-        """Runs `tidemark cluster …`. Returns (exit code, output)."""
-        addresses = ",".join(node.rpc for node in self.ingesters if node.alive())
+    def cli(self, *words, check=True, timeout=2 * TIMEOUT_S, through=None):
+        """Runs `tidemark cluster …` through these ingesters, or all that run. Returns (exit code, output)."""
+        addresses = ",".join(node.rpc for node in through or self.ingesters if node.alive())
         command = [PROGRAM, "cluster", *words, "--address", addresses]
         if self.tls:
             command += [

@@ -605,14 +605,14 @@ void node_map_changed(struct node *self)
 }
 
 /* Returns whether this node may be the replacement of a lost one: it has joined an existing
- * cluster, in this process or without getting a replica since. */
+ * cluster, and has never been complete or has no replica. */
 static bool may_be_replacement(const struct node *self, const struct tide_cluster_map *map,
                                const Cluster__Report *here)
 {
     const struct tide_cluster_node *in_map = tide_cluster_map_node(map, self->identity.node);
 
     return in_map != NULL && in_map->token != 0 && in_map->state == TIDE_NODE_ACTIVE &&
-           (self->identity.is_new || here->n_shards == 0);
+           (self->identity.is_joining || here->n_shards == 0);
 }
 
 static enum tide_err replication_ready(struct node *self, bool *is_complete, struct tide_diag *diag)
@@ -652,8 +652,8 @@ static enum tide_err blocks_ready(struct node *self, const struct tide_cluster_m
     err = tide_blocks_ready(map, self->identity.node, here, &is_complete, diag);
     if (err == TIDE_OK && may_be_replacement(self, map, here))
         err = replication_ready(self, &all_placed, diag);
-    if (err == TIDE_OK && is_complete && all_placed)
-        atomic_store(&self->was_complete, true);
+    if (err == TIDE_OK && is_complete && all_placed && !atomic_exchange(&self->was_complete, true))
+        tide_control_finish_joining(self->control);
     return err;
 }
 

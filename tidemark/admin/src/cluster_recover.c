@@ -51,8 +51,8 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
         printf(
             "\nNothing was changed. With --force, each of these replicas becomes the only member "
             "of its Raft group.\n"
-            "- Only the nodes in the newest map at --address were asked. A survivor that has been "
-            "down does not know those that joined later, so give the addresses of all survivors.\n"
+            "- A survivor that has been down does not know the nodes that have joined since. They "
+            "are found only if they run.\n"
             "- Samples that only the lost nodes had are lost, usually the most recent ones.\n"
             "- A shard that is created again has only the blocks that are in a bucket, in a shared "
             "directory, or on the remaining disks.\n"

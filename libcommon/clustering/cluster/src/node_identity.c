@@ -102,8 +102,22 @@ void tide__identity_cleanup(const char *dir)
 {
     char path[TIDE__PATH_BYTES];
 
-    path_of(dir, "cluster.joining", path);
-    (void)unlink(path); /* It may not exist, and if it stays it does no harm. */
     path_of(dir, "cluster.founding", path);
-    (void)unlink(path);
+    (void)unlink(path); /* It may not exist, and if it stays it does no harm. */
+}
+
+bool tide__identity_is_joining(const char *dir)
+{
+    char path[TIDE__PATH_BYTES];
+
+    path_of(dir, "cluster.joining", path);
+    return access(path, F_OK) == 0;
+}
+
+void tide__identity_finish_joining(const char *dir)
+{
+    char path[TIDE__PATH_BYTES];
+
+    path_of(dir, "cluster.joining", path);
+    (void)unlink(path); /* If it stays, the next start only checks more before it is ready. */
 }

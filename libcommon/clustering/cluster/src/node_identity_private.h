@@ -17,11 +17,14 @@ TIDE_CHECK_RESULT enum tide_err tide__identity_load(const char *dir, struct tide
                                                     struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err
 tide__identity_save(const char *dir, const struct tide__identity *identity, struct tide_diag *diag);
-/* Returns the token that this node joins with. It is drawn once and kept in the directory until the
- * node has an identity. */
+/* Returns the token that this node joins with. It is drawn once and kept in the directory until
+ * tide__identity_finish_joining(). */
 TIDE_CHECK_RESULT enum tide_err tide__identity_token(const char *dir, uint64_t *out,
                                                      struct tide_diag *diag);
-/* Deletes the files that were needed only until the node had an identity. */
+/* Deletes the file that was needed only until the node had an identity. */
 void tide__identity_cleanup(const char *dir);
+/* Returns whether the directory still has the token with which the node has joined. */
+bool tide__identity_is_joining(const char *dir);
+void tide__identity_finish_joining(const char *dir);
 
 #endif

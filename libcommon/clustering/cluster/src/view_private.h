@@ -54,6 +54,10 @@ void tide__cluster_view_relay(struct tide_cluster_view *view, uint64_t *relayed,
  * cluster, or else one that this process hears from, or itself if it is one. NULL: there is none.
  * It lives as long as the view. */
 struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *view);
+/* Returns a connection to whichever process has the address, or NULL if there is no memory. It
+ * lives as long as the view. */
+struct tide_rpc_channel *tide__cluster_view_channel_at(struct tide_cluster_view *view,
+                                                       const char *address);
 
 /* ---- broadcast.c ---- */
 

@@ -35,6 +35,12 @@ struct tide_rpc_channel *tide__view_channel(struct tide_cluster_view *view, uint
     return in_map == NULL ? NULL : tide_rpc_channels_get(view->channels, in_map->address, node);
 }
 
+struct tide_rpc_channel *tide__cluster_view_channel_at(struct tide_cluster_view *view,
+                                                       const char *address)
+{
+    return tide_rpc_channels_get(view->channels, address, 0);
+}
+
 struct tide_rpc_channel *tide_cluster_view_proxied_channel(struct tide_cluster_view *view,
                                                            uint32_t node)
 {

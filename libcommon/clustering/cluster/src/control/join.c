@@ -756,8 +756,14 @@ static enum tide_err find_map(struct joiner *joiner, struct tide_node_identity *
     memcpy(out->cluster_id, map->cluster_id, sizeof(out->cluster_id));
     out->node = control->identity.node;
     out->seed = map->identity_seed;
+    out->is_joining = tide__identity_is_joining(control->data_dir);
     tide_cluster_view_release(control->view, map);
     return err;
+}
+
+void tide_control_finish_joining(struct tide_control *control)
+{
+    tide__identity_finish_joining(control->data_dir);
 }
 
 enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool *stop,
@@ -767,7 +773,6 @@ enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool
     enum tide_err err = joiner_init(&joiner);
 
     pthread_mutex_lock(&control->lock);
-    out->is_new = control->state != CLUSTER__HELLO__STATE__MEMBER;
     control->joining = true;
     pthread_mutex_unlock(&control->lock);
     while (err == TIDE_OK && control->state != CLUSTER__HELLO__STATE__MEMBER) {

@@ -18,6 +18,8 @@
 #define POLL_MS 50
 /* How long all nodes together may take to open their replicas. */
 #define OPEN_MS 10000
+/* An ingester gives no status until it has missed the control leader for some seconds. */
+#define STATUS_MS 10000
 
 /* ---- Handling requests ---- */
 
@@ -431,6 +433,64 @@ static enum tide_err check_lost(const struct planner *planner, struct tide_diag 
     return TIDE_OK;
 }
 
+static bool has_address(const struct tide_cluster_map *map, const char *address)
+{
+    for (uint32_t i = 0; i < map->node_count; i++)
+        if (map->nodes[i].state != TIDE_NODE_REMOVED && strcmp(map->nodes[i].address, address) == 0)
+            return true;
+    return false;
+}
+
+/* Checks that the ingester at an address that the map lacks is no member of the cluster. It may be
+ * an empty one that waits to join, or one that was decommissioned. */
+static enum tide_err check_no_member(const struct planner *planner, const char *address,
+                                     struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = planner->map;
+    struct tide_rpc_channel *channel = tide__cluster_view_channel_at(planner->view, address);
+    struct tide_arena *arena = tide_arena_new(0);
+    const Cluster__Hello *hello;
+    enum tide_err err = TIDE_OK;
+
+    if (channel == NULL || arena == NULL) {
+        tide_arena_free(arena);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    hello = tide__ask_hello(channel, address, arena, NULL);
+    if (hello == NULL)
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                            "the ingester %s has contacted a survivor and may have newer data, but "
+                            "does not respond: try again, or stop it if it has no data",
+                            address);
+    else if (hello->state == CLUSTER__HELLO__STATE__MEMBER &&
+             memcmp(hello->cluster_id.data, map->cluster_id, sizeof(map->cluster_id)) == 0 &&
+             tide_cluster_map_node(map, hello->node) == NULL)
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                            "node %u (%s) has newer data, but has joined while those at --address "
+                            "were down: add it to their --seeds, restart them, and try again",
+                            hello->node, address);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* A survivor that was down has an old map, which lacks the nodes that have joined since. It cannot
+ * find them, but they watch it, and so its status lists them as processes. */
+static enum tide_err check_map_is_complete(const struct planner *planner, struct tide_diag *diag)
+{
+    struct tide_cluster_status status = {0};
+    enum tide_err err = tide_cluster_status(planner->view, STATUS_MS, &status, diag);
+
+    for (size_t i = 0; err == TIDE_OK && i < status.known->n_processes; i++) {
+        const Cluster__Process *process = status.known->processes[i];
+
+        if (process->id != 0 && tide__has_role(process->roles, "ingester") &&
+            !has_address(planner->map, process->address))
+            err = check_no_member(planner, process->address, diag);
+    }
+    tide_cluster_status_deinit(&status);
+    return err;
+}
+
 enum tide_err tide_recovery_plan(struct tide_cluster_view *view, const uint32_t *lost,
                                  uint32_t lost_count, struct tide_recovery *out,
                                  struct tide_diag *diag)
@@ -449,6 +509,8 @@ enum tide_err tide_recovery_plan(struct tide_cluster_view *view, const uint32_t 
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
     out->steps = tide_mem_array(map->shard_count + 1, sizeof(*out->steps));
     err = out->steps == NULL ? TIDE_ERR_NO_MEMORY : check_lost(&planner, diag);
+    if (err == TIDE_OK)
+        err = check_map_is_complete(&planner, diag);
     if (err == TIDE_OK)
         err = plan_shard(&planner, TIDE_CLUSTER_CONTROL, &map->control, diag);
     for (uint32_t i = 0; err == TIDE_OK && i < map->shard_count; i++)

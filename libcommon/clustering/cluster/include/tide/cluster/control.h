@@ -103,7 +103,9 @@ struct tide_node_identity {
     uint8_t cluster_id[16];
     uint32_t node;
     uint64_t seed; /* Seeds the hash that identifies series. */
-    bool is_new;   /* The node had no identity when this process started. */
+    /* It has joined an existing cluster, and no process has called tide_control_finish_joining().
+     */
+    bool is_joining;
 };
 /* Blocks until this node has an identity and a map, or *stop is set (TIDE_ERR_CANCELED). Every few
  * seconds it logs what it waits for. Errors with diag: TIDE_ERR_INVALID: the directory belongs to
@@ -113,6 +115,8 @@ TIDE_CHECK_RESULT enum tide_err tide_control_join(struct tide_control *control,
                                                   const _Atomic bool *stop,
                                                   struct tide_node_identity *out,
                                                   struct tide_diag *diag);
+/* Notes in the data directory that the node has got its replicas and their blocks. Threads: any. */
+void tide_control_finish_joining(struct tide_control *control);
 /* Starts the threads of control. They open group 0 on node as soon as the map has a replica of it
  * here, and give every new map to the view. */
 TIDE_CHECK_RESULT enum tide_err tide_control_start(struct tide_control *control,
@@ -187,7 +191,7 @@ struct tide_recovery {
 /* Finds the shards that have no quorum without the nodes in `lost`, and the most recent surviving
  * replica of each. Nothing is changed. The caller calls tide_recovery_deinit(). Errors with diag:
  * TIDE_ERR_INVALID, one of these nodes responds, or is not in the map; TIDE_ERR_UNAVAILABLE,
- * another node does not respond, and may have newer data. */
+ * another node may have newer data, and does not respond or is missing from the view's map. */
 TIDE_CHECK_RESULT enum tide_err tide_recovery_plan(struct tide_cluster_view *view,
                                                    const uint32_t *lost, uint32_t lost_count,
                                                    struct tide_recovery *out,
