@@ -359,9 +359,11 @@ OPERATIONS = {
         ),
         Operation("/api/v1/format_query", "Format a query", data(STRING), "query!"),
         Operation("/api/v1/parse_query", "The syntax tree of a query", data(record(type=STRING)), "query!"),
-        Operation("/api/v1/series", "Label sets", data(array(LABELS)), "match[]! start end limit" + PARTIAL),
+        Operation("/api/v1/series", "Label sets", data(array(LABELS)), "match[]! start end limit browse" + PARTIAL),
         Operation("/api/v1/labels", "Label names", data(STRINGS), "match[] start end limit" + PARTIAL),
-        Operation("/api/v1/label/{name}/values", "Label values", data(STRINGS), "match[] start end limit" + PARTIAL),
+        Operation(
+            "/api/v1/label/{name}/values", "Label values", data(STRINGS), "match[] start end limit browse" + PARTIAL
+        ),
         Operation(
             "/api/v1/metadata",
             "Metadata by metric",

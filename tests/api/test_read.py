@@ -13,7 +13,7 @@ import urllib.request
 
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from tidemark import STALE_BITS, Tidemark, crc32c, field_bytes, field_varint, free_port, histogram, snappy, v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 EQ, NEQ, RE, NRE = range(4)
 SAMPLES, STREAMED = 0, 1
@@ -476,6 +476,23 @@ class ThroughPrometheus(unittest.TestCase):
             json.dumps(series["metric"], sort_keys=True): [(t, "%.12g" % float(v)) for t, v in series["values"]]
             for series in reply["data"]["result"]
         }
+
+
+class MetricUsage(unittest.TestCase):
+    def test_the_variables_of_dashboards_use_their_metrics(self):
+        names = ("of_values", "of_series", "browsed", "searched")
+        with Tidemark() as tide:
+            tide.write(b"".join(v1_series({"__name__": name, "a": "b"}, [(1000, 1.0)]) for name in names))
+            tide.get("/api/v1/label/a/values", match="of_values")
+            tide.get("/api/v1/series", match="of_series")
+            tide.get("/api/v1/series", browse="1", match="browsed")
+            tide.get("/api/v1/label/__name__/values", match='{__name__=~"search.*"}')
+
+            def used():
+                metrics = tide.get("/api/v1/status/unused_metrics").json()["data"]["metrics"]
+                return {one["name"] for one in metrics if "lastQuery" in one}
+
+            self.assertEqual(wait_until(used), set(names[:2]))  # Usage is stored once a minute.
 
 
 if __name__ == "__main__":

@@ -144,7 +144,7 @@ function Metric({
     async (signal) => {
       const { data: series } = await get<Labels[]>(
         "series",
-        { "match[]": selector, start: present() - RANGE, limit: SERIES_MAX },
+        { "match[]": selector, start: present() - RANGE, limit: SERIES_MAX, browse: 1 },
         signal,
       );
       return { count: series.length, labels: labelsOf(series) };

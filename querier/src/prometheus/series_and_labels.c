@@ -1,5 +1,6 @@
 /* The calls over series and labels. Each takes any number of match[] selectors and responds with
  * all that they select together. */
+#include "metric_usage_private.h"
 #include "series_list_private.h"
 
 #include "tide/base/hex.h"
@@ -42,6 +43,22 @@ void tide__selection_end(struct selection *selection)
     tide_promql_release(&selection->query);
 }
 
+/* The variables of dashboards read metrics only through these calls. Editors search metrics with
+ * regular expressions, so only a metric that is named counts as used. */
+static void record_use(struct call *call, const struct tide_select *select)
+{
+    for (size_t i = 0; !call->is_browsing && i < select->matcher_count; i++) {
+        const struct tide_matcher *matcher = &select->matchers[i];
+
+        if (matcher->op != TIDE_MATCH_EQ ||
+            !tide_slice_eq(matcher->name, TIDE_SLICE(TIDE_LABEL_METRIC)))
+            continue;
+        tide__metric_usage_record(call->querier->options.usage, call->tenant, select->matchers,
+                                  select->matcher_count);
+        return;
+    }
+}
+
 /* ---- series ---- */
 
 /* Adds the series of a selection. Copies their labels, because the set is freed before the response
@@ -56,6 +73,8 @@ static enum tide_err gather_series(struct series_list *series, const struct tide
 
     if (err != TIDE_OK)
         return err;
+    if (set->count > 0)
+        record_use(call, select);
     /* One more shows whether the response is truncated. */
     err =
         tide__series_list_add(series, set, limit > 0 && limit < set->count ? (size_t)limit + 1 : 0);
@@ -111,6 +130,8 @@ void tide__handle_series(void *context, struct tide_http_exchange *x)
     err = tide__param_range(&call, false, &start_ms, &end_ms);
     if (err == TIDE_OK)
         err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
+    if (err == TIDE_OK)
+        err = tide_http_api_param_bool(x, "browse", &call.is_browsing, &call.diag);
     if (err == TIDE_OK)
         err = tide__call_partial(&call);
     if (err == TIDE_OK) {
@@ -170,6 +191,8 @@ static enum tide_err gather_strings(struct tide_slice name, int64_t start_ms, in
                                                              .name = name,
                                                              .text_limit = text_limit},
                                tide__take_text);
+        if (err == TIDE_OK && name.len > 0 && strings->count > 0)
+            record_use(strings->call, &selection.select);
         tide__selection_end(&selection);
     }
     return err;
@@ -184,6 +207,8 @@ static void respond_strings(struct call *call, struct tide_slice name)
 
     if (err == TIDE_OK)
         err = tide_http_api_param_limit(call->x, "limit", &limit, &call->diag);
+    if (err == TIDE_OK)
+        err = tide_http_api_param_bool(call->x, "browse", &call->is_browsing, &call->diag);
     if (err == TIDE_OK)
         err = tide__call_partial(call);
     if (err == TIDE_OK) {

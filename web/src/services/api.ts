@@ -46,7 +46,7 @@ async function loadRequestMetrics(period: Period, signal: AbortSignal) {
   /* A later end than that of `up` would make a job that has just begun to be scraped look pushed. */
   const end = Math.min(period.end, lastComplete());
   const values = async (label: string, params: Params) =>
-    (await get<string[]>(`label/${label}/values`, params, signal)).data;
+    (await get<string[]>(`label/${label}/values`, { ...params, browse: 1 }, signal)).data;
   const ofRequests = { "match[]": selector, start: period.start - WINDOW_MAX, end: period.end };
   const [names, jobs, jobsWithRequests] = await Promise.all([
     values("__name__", ofRequests),

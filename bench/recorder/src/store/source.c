@@ -159,7 +159,7 @@ static void write_list_path(const struct source *source, struct tide_slice label
         tide_buf_slice(out, label);
     else
         tide_buf_percent_encoded(out, label);
-    tide_buf_printf(out, "%s?start=%.3f&end=%.3f", label.len > 0 ? "/values" : "",
+    tide_buf_printf(out, "%s?browse=1&start=%.3f&end=%.3f", label.len > 0 ? "/values" : "",
                     (double)(source->at_ms - SOURCE_LOOKBACK_MS) / 1000,
                     (double)source->at_ms / 1000);
     if (matchers != NULL) {
