@@ -212,6 +212,10 @@ class Stores(RecordTest):
             self.check_small_fleet(self.record(url, url, "--tenant=single"), senders=2)
             self.check_small_fleet(self.record(url, "--tenant=both"), senders=2)
             self.assertNotIn("replica", str(self.weights))
+            tide.write(b"".join(small_fleet(replica=name) for name in "abcd"), tenant="clusters")
+            summary = self.record(url, "--tenant=clusters")
+            self.assertEqual((summary["series"], summary["source_series"]), (14, 28))
+            self.assertIn("record each cluster by itself", str(summary["left_out"]))
 
             tide.write(b"".join(series("up", instance=name, replica=name) for name in "ab"), tenant="database")
             summary = self.record(url, "--tenant=single", "--tenant=database")

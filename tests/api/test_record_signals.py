@@ -67,6 +67,11 @@ class Signals(unittest.TestCase):
         summary = self.record(*files, "--lines-per-day", 4 * 86400)
         self.assertEqual([(log["lines"], log["bytes_per_s"]) for log in summary["logs"]], [(2, 1), (1, 3)])
 
+    def test_a_long_span_does_not_lower_the_rate(self):
+        long = export(0, startTimeUnixNano="1000000000")
+        summary = self.record("--spans", self.write("spans.json", long + "".join(map(export, range(1, 11)))))
+        self.assertEqual(summary["spans_per_s"], 2.2)
+
     def test_spans_are_read_in_each_form(self):
         requests = [protobuf_export(trace) for trace in range(3)]
         for name, content, spans in (

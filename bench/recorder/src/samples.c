@@ -40,18 +40,34 @@ bool tide__is_counter(const struct tide_recorded_series *series)
     return falls == 0 && rises >= UNNAMED_RISES_MIN;
 }
 
+/* Gets the newest distances between samples that are `stride` apart, sorted, and returns their
+ * number. */
+static size_t sorted_gaps(const int64_t *times_ms, size_t count, size_t stride,
+                          int64_t out_ms[GAPS_MAX])
+{
+    size_t gap_count = 0;
+
+    for (size_t i = count - 1; i >= stride && gap_count < GAPS_MAX; i--)
+        out_ms[gap_count++] = times_ms[i] - times_ms[i - stride];
+    tide_sort(out_ms, gap_count, sizeof(*out_ms), tide_compare_i64);
+    return gap_count;
+}
+
 int64_t tide__measure_interval(const int64_t *times_ms, size_t count)
 {
     int64_t gaps_ms[GAPS_MAX];
-    size_t gap_count = 0;
+    size_t gap_count;
     int64_t median_ms, unit_ms, rounded_ms;
 
     if (count < 2)
         return 0;
-    for (size_t i = count - 1; i > 0 && gap_count < GAPS_MAX; i--)
-        gaps_ms[gap_count++] = times_ms[i] - times_ms[i - 1];
-    tide_sort(gaps_ms, gap_count, sizeof(*gaps_ms), tide_compare_i64);
+    gap_count = sorted_gaps(times_ms, count, 1, gaps_ms);
     median_ms = gaps_ms[(gap_count - 1) / 2];
+    /* If two senders write one series, a short and a long gap alternate, and the median is either.
+     * Every second sample is regular then: the quartiles of those gaps agree. */
+    gap_count = sorted_gaps(times_ms, count, 2, gaps_ms);
+    if (gap_count >= 4 && gaps_ms[gap_count / 4] >= gaps_ms[3 * gap_count / 4] / 10 * 9)
+        median_ms = gaps_ms[gap_count / 2] / 2;
     /* People configure round intervals. The rest is jitter. */
     unit_ms = median_ms >= 4500 ? 1000 : median_ms >= 900 ? 100 : 50;
     rounded_ms = (median_ms + unit_ms / 2) / unit_ms * unit_ms;

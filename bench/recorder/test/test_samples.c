@@ -35,6 +35,8 @@ static void test_samples__have_an_interval_despite_jitter_and_gaps(void **state)
 {
     (void)state;
     assert_int_equal(tide__measure_interval(LIST(int64_t, 0, 15020, 29990, 90000, 105003)), 15000);
+    assert_int_equal(tide__measure_interval(LIST(int64_t, 0, 2000, 30000, 32000, 60000, 62000)),
+                     15000);
     assert_int_equal(tide__measure_interval(LIST(int64_t, 0, 251, 499)), 250);
     assert_int_equal(tide__measure_interval(LIST(int64_t, 0, 1)), TIDE_RECORDED_INTERVAL_MS_MIN);
     assert_int_equal(tide__measure_interval(LIST(int64_t, 5)), 0);

@@ -193,26 +193,41 @@ const char *tide_span_parts_visit(struct tide_slice request, tide_span_part_visi
     return visit_message(&walk, REQUEST, request);
 }
 
+struct counting {
+    struct tide_span_census census;
+    int64_t end_ns; /* The latest time of the current span; 0: there is no span. */
+};
+
+static void finish_span(struct counting *counting)
+{
+    struct tide_span_census *census = &counting->census;
+
+    if (counting->end_ns == 0)
+        return;
+    if (census->span_count == 0 || counting->end_ns < census->first_end_ns)
+        census->first_end_ns = counting->end_ns;
+    census->last_end_ns = tide_max_i64(census->last_end_ns, counting->end_ns);
+    census->span_count++;
+    counting->end_ns = 0;
+}
+
 static void count_span(void *context, const struct tide_span_part *part)
 {
-    struct tide_span_census *census = context;
-    int64_t start_ns;
+    struct counting *counting = context;
 
-    if (part->kind != TIDE_SPAN_PART_START)
-        return;
-    start_ns = (int64_t)tide_load_le64(part->bytes.ptr);
-    if (census->span_count == 0 || start_ns < census->first_start_ns)
-        census->first_start_ns = start_ns;
-    census->last_start_ns = tide_max_i64(census->last_start_ns, start_ns);
-    census->span_count++;
+    if (part->kind == TIDE_SPAN_PART_START)
+        finish_span(counting);
+    if (part->kind == TIDE_SPAN_PART_START || part->kind == TIDE_SPAN_PART_TIME)
+        counting->end_ns = tide_max_i64(counting->end_ns, (int64_t)tide_load_le64(part->bytes.ptr));
 }
 
 const char *tide_span_census_add(struct tide_span_census *census, struct tide_slice request)
 {
-    struct tide_span_census sum = *census;
-    const char *defect = tide_span_parts_visit(request, count_span, &sum);
+    struct counting counting = {.census = *census};
+    const char *defect = tide_span_parts_visit(request, count_span, &counting);
 
+    finish_span(&counting);
     if (defect == NULL)
-        *census = sum;
+        *census = counting.census;
     return defect;
 }

@@ -7,6 +7,9 @@
 #define DAY_S INT64_C(86400)
 /* A time of day that goes back by less than this is out of order, and not of the next day. */
 #define DISORDER_S INT64_C(3600)
+/* A jump of the time of day was none if the time is back within RETURN_S after so many lines. */
+#define STRAY_LINES_MAX 20
+#define RETURN_S 300
 #define DATE_BYTES 11u /* With the character that follows it. */
 #define CLOCK_BYTES 8u
 #define UNIX_SECONDS_DIGITS 10u
@@ -83,29 +86,67 @@ static enum form find_time(struct tide_slice line, int64_t *seconds)
     return FORM_COUNT;
 }
 
+/* The times of one form so far. */
+struct clock {
+    int64_t count, previous_s, duration_s;
+    /* The three fields above as they were before the latest jump of the time of day. The count is 0
+     * if there has been none. */
+    int64_t jump_count, jump_previous_s, jump_duration_s;
+};
+
+/* Returns how far the time of day has gone on, from -DISORDER_S to less than a day. */
+static int64_t step_of_day_s(int64_t from_s, int64_t to_s)
+{
+    const int64_t step_s = to_s - from_s;
+
+    return step_s < -DISORDER_S          ? step_s + DAY_S
+           : step_s > DAY_S - DISORDER_S ? step_s - DAY_S
+                                         : step_s;
+}
+
+/* A duration such as "took 00:00:03" looks like a time of day. The jumps to it and back would add a
+ * day, so they are undone if the time soon returns to where it was. */
+static void advance_time_of_day(struct clock *clock, int64_t seconds)
+{
+    const int64_t step_s = step_of_day_s(clock->previous_s, seconds);
+    const int64_t return_s = step_of_day_s(clock->jump_previous_s, seconds);
+    const bool may_return =
+        clock->jump_count > 0 && clock->count - clock->jump_count <= STRAY_LINES_MAX;
+
+    if (may_return && step_s > DISORDER_S && llabs(return_s) <= RETURN_S) {
+        clock->duration_s = clock->jump_duration_s + return_s;
+        clock->jump_count = 0;
+        return;
+    }
+    if (!may_return && step_s > DISORDER_S) {
+        clock->jump_count = clock->count;
+        clock->jump_previous_s = clock->previous_s;
+        clock->jump_duration_s = clock->duration_s;
+    }
+    clock->duration_s += step_s;
+}
+
 int64_t tide__lines_duration_s(struct tide_slice lines)
 {
-    struct {
-        int64_t count, previous_s, duration_s;
-    } forms[FORM_COUNT] = {{0}};
+    struct clock clocks[FORM_COUNT] = {{0}};
     enum form commonest = DATE_AND_TIME;
 
     while (lines.len > 0) {
-        int64_t seconds = 0, step_s;
+        int64_t seconds = 0;
         const enum form form = find_time(tide_slice_split(&lines, '\n'), &seconds);
+        struct clock *clock;
 
         if (form == FORM_COUNT)
             continue;
-        step_s = forms[form].count == 0 ? 0 : seconds - forms[form].previous_s;
-        if (form == TIME_OF_DAY && step_s < -DISORDER_S)
-            step_s += DAY_S;
-        else if (form == TIME_OF_DAY && step_s > DAY_S - DISORDER_S)
-            step_s -= DAY_S;
-        forms[form].duration_s += step_s;
-        forms[form].previous_s = seconds;
-        if (++forms[form].count > forms[commonest].count)
+        clock = &clocks[form];
+        if (clock->count > 0 && form == TIME_OF_DAY)
+            advance_time_of_day(clock, seconds);
+        else if (clock->count > 0)
+            clock->duration_s += seconds - clock->previous_s;
+        clock->previous_s = seconds;
+        if (++clock->count > clocks[commonest].count)
             commonest = form;
     }
     /* Some tools export the newest line first. */
-    return llabs(forms[commonest].duration_s);
+    return llabs(clocks[commonest].duration_s);
 }

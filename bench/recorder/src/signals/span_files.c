@@ -220,7 +220,7 @@ static enum tide_err finish_file(struct span_reader *reader, const struct span_f
     const bool needs_rate = reader->recorder->options->spans.per_s == 0;
     const struct tide_span_census *census = &file->census;
     const char *path = file->input.path;
-    const double seconds = (double)(census->last_start_ns - census->first_start_ns) / NS_PER_S;
+    const double seconds = (double)(census->last_end_ns - census->first_end_ns) / NS_PER_S;
     const char *reason = file->first_rejection != NULL ? file->first_rejection : file->end;
 
     if (census->span_count == 0)
@@ -229,7 +229,7 @@ static enum tide_err finish_file(struct span_reader *reader, const struct span_f
                              reason != NULL ? reason : "it is empty");
     if (needs_rate && seconds < 1)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the spans of %s start within one second, so their rate is unknown: "
+                             "the spans of %s end within one second, so their rate is unknown: "
                              "give it with --spans-per-second",
                              path);
     reader->span_count += census->span_count;

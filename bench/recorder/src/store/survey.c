@@ -277,8 +277,8 @@ static void drop_second_replicas(struct stores *stores)
 {
     struct recorder *recorder = stores->recorder;
     struct surveyed_target *targets = stores->targets;
-    uint64_t kept_series = 0, repeated_series = 0;
-    bool has_kept[2] = {false, false}; /* Without and with the replica label. */
+    uint64_t kept_series = 0, repeated_series = 0, further_series = 0;
+    size_t copies[2] = {0, 0}; /* So many have this address, without and with the replica label. */
     size_t kept = 0;
 
     tide_sort(targets, stores->target_count, sizeof(*targets), compare_replicas);
@@ -286,14 +286,16 @@ static void drop_second_replicas(struct stores *stores)
         const bool has_label = targets[i].replica.len > 0;
 
         if (kept > 0 && compare_addresses(&targets[kept - 1], &targets[i]) != 0)
-            has_kept[0] = has_kept[1] = false;
-        if (has_kept[has_label]) {
+            copies[0] = copies[1] = 0;
+        copies[has_label]++;
+        if (copies[has_label] == 1) {
+            kept_series += targets[i].series_count;
+            targets[kept++] = targets[i];
+        } else if (copies[has_label] == 2) {
             repeated_series += targets[i].series_count;
-            continue;
+        } else {
+            further_series += targets[i].series_count;
         }
-        has_kept[has_label] = true;
-        kept_series += targets[i].series_count;
-        targets[kept++] = targets[i];
     }
     stores->target_count = kept;
     recorder->recording.source_series += kept_series;
@@ -302,6 +304,14 @@ static void drop_second_replicas(struct stores *stores)
     else if (repeated_series > 0)
         tide__omit(recorder, "another replica or store has the same job and instance",
                    "%.0f series", (double)repeated_series);
+    if (further_series == 0)
+        return;
+    recorder->recording.source_series +=
+        further_series / (recorder->recording.sender_count == 2 ? 2 : 1);
+    tide__omit(
+        recorder,
+        "over two replicas or stores have the same job and instance: record each cluster by itself",
+        "%.0f series", (double)further_series);
 }
 
 static void deinit_replica(void *entry)

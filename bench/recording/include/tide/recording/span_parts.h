@@ -35,7 +35,8 @@ const char *tide_span_parts_visit(struct tide_slice request, tide_span_part_visi
 /* The spans of one or more requests. Zeroed at first. */
 struct tide_span_census {
     uint64_t span_count;
-    int64_t first_start_ns, last_start_ns;
+    /* A span is exported when it ends, so its start may be long before those of the others. */
+    int64_t first_end_ns, last_end_ns;
 };
 
 /* Adds the spans of a request. Returns the same as tide_span_parts_visit(), and adds nothing if
