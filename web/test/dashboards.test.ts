@@ -370,6 +370,9 @@ test("tables are joined and organized", () => {
     table([{ id: "joinByField", options: { byField: "pod", mode: "inner" } }], [USED, LIMITS])[0],
     "pod: b",
   );
+  const unsupported: string[] = [];
+  table([{ id: "joinByField", options: { byField: "kind" } }], [USED, LIMITS], undefined, unsupported);
+  assert.deepEqual(unsupported, ["transformation joinByField with repeated keys"]);
   assert.deepEqual(table([], [USED, LIMITS]), ["kind: x,x,y", "pod: a,b,c", "Value #A: 1,3,", "Value #B: ,4,5"]);
 });
 

@@ -66,9 +66,9 @@ test("lines and exemplars name their trace in many ways", () => {
   );
 });
 
-test("pages have each line once, also if more lines than a page have one time", async (t) => {
+test("pages have each line once, also if more lines than a page have one time, and some are equal", async (t) => {
   const times = [1, 2, 2, 2, 2, 2, 2, 2, 3, 4, 4, 5];
-  const stored = times.map((time, n) => [String(1700000000000000000n + BigInt(time)), `line ${n}`]);
+  const stored = times.map((time, n) => [String(1700000000000000000n + BigInt(time)), `line ${Math.floor(n / 4)}`]);
   t.mock.method(globalThis, "fetch", async (_: string, { body }: { body: URLSearchParams }) => {
     const bound = (name: string) => BigInt(body.get(name)!.padEnd(19, "0"));
     const found = stored.filter(([time]) => BigInt(time) >= bound("start") && BigInt(time) < bound("end"));

@@ -11,7 +11,7 @@ export interface Feed {
   /** Undefined until the server has answered. */
   entries?: Entry[];
   error?: unknown;
-  /** Why lines of a live tail may be missing. */
+  /** Why lines may be missing. */
   warnings?: string[];
   /** Loads the next page. It is missing while one is being loaded, and after the last. */
   more?(): void;
@@ -38,17 +38,18 @@ function useFeed(
 export function usePages(query: string, period: Bounds, direction: Direction, limit: number): Feed {
   return useFeed(
     (report, signal) => {
+      const warned = new Set<string>();
       const load = async (before: Entry[]) => {
         const more = (entries: Entry[]) => () => {
-          report({ entries });
+          report({ entries, warnings: [...warned] });
           void load(entries);
         };
         try {
-          const page = await nextLines(query, period, before, { limit, direction }, signal);
+          const page = await nextLines(query, period, before, { limit, direction }, signal, (text) => warned.add(text));
           const entries = [...before, ...page.entries];
-          report({ entries, done: page.done, more: page.done ? undefined : more(entries) });
+          report({ entries, warnings: [...warned], done: page.done, more: page.done ? undefined : more(entries) });
         } catch (error) {
-          report(before.length > 0 ? { entries: before, error, more: more(before) } : { error });
+          report(before.length > 0 ? { entries: before, warnings: [...warned], error, more: more(before) } : { error });
         }
       };
       if (query) showLoading(load([]));

@@ -1,11 +1,11 @@
 /* The Logs page. Its address has `query`, `direction`, `live`, `view`, `wrap`, `column`, and `context` with `stream`. */
 import { useEffect } from "preact/hooks";
 import { NewRuleButton } from "../alerts/button";
-import type { Series } from "../api";
+import { withWarnings, type Series } from "../api";
 import { laterEditor, QueryField } from "../field";
 import { bytesText, plural, seriesText } from "../format";
 import { logsHref, parseTraceId } from "../links";
-import { Empty, Problem, Stages, useFresh } from "../parts";
+import { Empty, Notes, Problem, Stages, useFresh } from "../parts";
 import { change, type Place } from "../place";
 import type { Period } from "../range";
 import { GraphResult } from "../results";
@@ -143,10 +143,10 @@ export function LogsPage({ place }: { place: Place }) {
     async (signal) => {
       if (!query || hasLines) return null;
       const step = chooseStep(period.end - period.start, POINTS);
-      return {
-        series: await querySeries("query_range", { query, ...period, step }, signal),
-        times: gridOf(period.start, period.end, step),
-      };
+      const { data, warnings } = await withWarnings((warn) =>
+        querySeries("query_range", { query, ...period, step }, signal, warn),
+      );
+      return { warnings, result: { series: data, times: gridOf(period.start, period.end, step) } };
     },
     [query],
     period,
@@ -196,7 +196,10 @@ export function LogsPage({ place }: { place: Place }) {
           <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without })} />
         )}
         <Problem error={error} what={live ? "The live tail has ended. Run starts it again." : undefined} />
-        {graph.data && <GraphResult {...graph.data} style="lines" expr={query} exemplars={[]} onZoom={time.zoom} />}
+        <Notes texts={graph.data?.warnings} />
+        {graph.data && (
+          <GraphResult {...graph.data.result} style="lines" expr={query} exemplars={[]} onZoom={time.zoom} />
+        )}
       </section>
       {hasLines && <Results place={place} query={query} time={time} direction={direction} live={live} feed={feed} />}
       {!query && (params.has("trace") ? <TraceLink place={place} period={period} /> : <Start period={period} />)}

@@ -37,21 +37,26 @@ function Download({ query, period, direction }: { query: string; period: Period;
   const [state, setState] = useState<{ text: string; busy?: boolean }>();
   const save = async (extension: string, format: (entries: Entry[]) => string) => {
     const all: Entry[] = [];
+    const problems = new Set<string>();
+    let done = false;
     try {
-      let done = false;
       while (!done && all.length < DOWNLOAD_MAX) {
         setState({ text: `${plural(all.length, "line")} …`, busy: true });
-        const page = await nextLines(query, period, all, { limit: DOWNLOAD_PAGE, direction });
+        const page = await nextLines(query, period, all, { limit: DOWNLOAD_PAGE, direction }, undefined, (text) =>
+          problems.add(text),
+        );
         all.push(...page.entries);
         done = page.done;
       }
-      download(`tidemark-logs.${extension}`, "text/plain", format(all));
-      setState({
-        text: done ? `Saved ${plural(all.length, "line")}.` : `Saved only the first ${countText(all.length)} lines.`,
-      });
     } catch (error) {
-      setState({ text: `Cannot download the lines: ${(error as Error).message}` });
+      if (all.length === 0) return setState({ text: `Cannot download the lines: ${(error as Error).message}` });
+      problems.add((error as Error).message);
     }
+    download(`tidemark-logs.${extension}`, "text/plain", format(all));
+    const saved = done
+      ? `Saved ${plural(all.length, "line")}.`
+      : `Saved only the first ${countText(all.length)} lines.`;
+    setState({ text: [saved, ...problems].join(" ") });
   };
   return (
     <>

@@ -66,6 +66,7 @@ export async function nextLines(
   before: Entry[],
   { limit, direction }: Required<LineOptions>,
   signal?: AbortSignal,
+  warn?: Warn,
 ): Promise<{ entries: Entry[]; done: boolean }> {
   const time = before.at(-1)?.time;
   const seen = new Set(
@@ -73,7 +74,7 @@ export async function nextLines(
   );
   const rest =
     time === undefined ? period : direction === "forward" ? { ...period, start: time } : { ...period, end: time + 1n };
-  const found = await queryLines(query, rest, { limit: limit + seen.size, direction }, signal);
+  const found = await queryLines(query, rest, { limit: limit + seen.size, direction }, signal, warn);
   const entries = found.filter((entry) => !seen.has(entry.key));
   return { entries, done: found.length < limit + seen.size || entries.length === 0 };
 }

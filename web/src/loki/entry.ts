@@ -51,11 +51,15 @@ export function sorted(entries: Entry[], direction: Direction): Entry[] {
 }
 
 export function entriesOf(streams: Stream[], direction: Direction): Entry[] {
+  const repeats = new Map<string, number>(); /* An event can be stored several times with one timestamp. */
   return sorted(
     streams.flatMap(({ stream, values }) =>
       values.map(([time, line, more]): Entry => {
         const labels = { ...more?.structuredMetadata, ...more?.parsed };
-        return { key: JSON.stringify([time, stream, labels, line]), time: BigInt(time), line, stream, labels };
+        const content = JSON.stringify([time, stream, labels, line]);
+        const repeat = repeats.get(content) ?? 0;
+        repeats.set(content, repeat + 1);
+        return { key: content + repeat, time: BigInt(time), line, stream, labels };
       }),
     ),
     direction,

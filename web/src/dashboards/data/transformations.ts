@@ -49,8 +49,7 @@ function joinByField(frames: Frame[], { byField, mode }: Json): Frame[] {
   const joined = frames.filter(keyField);
   if (joined.length === 0) return frames;
   const rows = joined.map((frame) => new Map(keyField(frame)!.values.map((key, row) => [key, row])));
-  if (mode === "outerTabular" && rows.some((one, n) => one.size < lengthOf(joined[n])))
-    throw new Unsupported("repeated keys");
+  if (rows.some((one, n) => one.size < lengthOf(joined[n]))) throw new Unsupported("repeated keys");
   const keys = [...new Set(rows.flatMap((one) => [...one.keys()]))]
     .filter((key) => mode !== "inner" || rows.every((one) => one.has(key)))
     .sort(compare);
