@@ -74,7 +74,10 @@ static int report_undelete(const struct counts *counts, bool of_deletions, bool 
            is_dry_run ? "would undelete" : "undeleted", counts->blocks, counts->bytes,
            is_dry_run ? "drop" : "dropped", counts->tombstones);
     if (of_deletions)
-        puts("data that was deleted before its flush does not come back");
+        puts("data that was deleted before its flush does not come back\n"
+             "--within does not count downtimes, so repeat the deletions from just before one");
+    else if (counts->blocks > 0)
+        puts("repeat deletions of lines or spans by their content, which miss expired ones");
     if (counts->expired > 0)
         printf("%lld blocks stay deleted, because the retention would remove them again\n",
                counts->expired);
