@@ -392,6 +392,10 @@ TIDE_CHECK_RESULT enum tide_err tide__histograms_truncate(struct tide_head *head
                                                           int64_t cut_ms);
 TIDE_CHECK_RESULT enum tide_err tide__ooo_truncate(struct tide_head *head, uint32_t ref,
                                                    int64_t cut_ms);
+/* Makes the out-of-order chunks of a series disjoint. In checkpoints of 0.3.0 they may overlap.
+ * Errors: TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ooo_merge_overlaps(struct tide_head *head,
+                                                         struct tide__ooo *ooo);
 /* Appends samples under the lock, to a series that has none at their times. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__append_again(struct tide_head *head, uint32_t ref,

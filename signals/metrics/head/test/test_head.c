@@ -1,3 +1,4 @@
+#include "head_private.h"
 #include "slab_pool_private.h"
 #include "support_model.h"
 
@@ -345,6 +346,58 @@ static void test_append__keeps_few_ooo_samples_in_little_memory(void **state)
         /* 320 bytes for each sample, and 16 in the table. */
         assert_in_range(stats.bytes_out_of_order, 1, 128 + (i / 32 + 1) * (320 + 16));
     }
+    tide_head_free(head);
+}
+
+/* Each rewritten chunk is an allocation, and the first pass makes about 1,000 chunks. */
+static void test_append__rewrites_only_the_chunks_around_an_ooo_sample(void **state)
+{
+    struct tide_head *head = new_head();
+    const uint32_t ref = add_series(head, 0, 0);
+
+    (void)state;
+    append(head, ref, START_MS + 7000000, 1);
+    for (int64_t i = 0; i < 100000; i++)
+        append(head, ref, START_MS + 10 * i, 1);
+    tide_test_mem_fail_nth(500);
+    for (int64_t i = 0; i < 1000; i++)
+        append(head, ref, START_MS + 10 * i + 5, 1);
+    assert_false(tide_test_mem_fired());
+    tide_test_mem_fail_nth(0);
+    for (int64_t i = 0; i < 2000; i++)
+        assert_int_not_equal(append_why(head, ref, START_MS + 5 * i, 2, INT64_MIN), TIDE_OK);
+    tide_head_free(head);
+}
+
+/* Version 0.3.0 has written such checkpoints. The first chunk spans the other two. */
+static void test_restore__merges_ooo_chunks_that_overlap(void **state)
+{
+    static const int64_t offsets_ms[3][2] = {{10, 90}, {20, 30}, {40, 50}};
+    struct tide_head *head = new_head(), *restored;
+    const uint32_t ref = add_series(head, 0, 0);
+    struct tide_reader reader;
+    struct tide_buf bytes;
+
+    (void)state;
+    append(head, ref, START_MS + 1000, 1);
+    append(head, ref, START_MS, 1);
+    for (size_t i = 0; i < 3; i++) {
+        const struct tide_sample samples[] = {{.ts_ms = START_MS + offsets_ms[i][0]},
+                                              {.ts_ms = START_MS + offsets_ms[i][1]}};
+        struct tide__ooo_chunk *chunk;
+
+        assert_int_equal(tide__ooo_encode(&head->segments, START_MS, samples, 2, &chunk), TIDE_OK);
+        assert_int_equal(tide__ooo_add_chunk(&head->ooo, tide__ooo_at(&head->ooo, ref), chunk),
+                         TIDE_OK);
+    }
+    bytes = model_checkpoint(head);
+    reader = tide_reader(tide_buf_view(&bytes));
+    assert_int_equal(tide_head_restore(&head->options, &reader, &restored, NULL), TIDE_OK);
+    for (size_t i = 0; i < 6; i++) /* Another value conflicts with each sample. */
+        assert_int_not_equal(
+            append_why(restored, ref, START_MS + offsets_ms[i / 2][i % 2], 2, INT64_MIN), TIDE_OK);
+    tide_buf_deinit(&bytes);
+    tide_head_free(restored);
     tide_head_free(head);
 }
 
@@ -929,6 +982,8 @@ int main(void)
         cmocka_unit_test(test_append__ends_alternation_of_short_chunks),
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
         cmocka_unit_test(test_append__keeps_few_ooo_samples_in_little_memory),
+        cmocka_unit_test(test_append__rewrites_only_the_chunks_around_an_ooo_sample),
+        cmocka_unit_test(test_restore__merges_ooo_chunks_that_overlap),
         cmocka_unit_test(test_truncate__lets_others_read_the_keys_meanwhile),
         cmocka_unit_test(test_truncate__gives_the_memory_back),
         cmocka_unit_test(test_truncate__frees_ooo_samples_and_labels_of_an_import),

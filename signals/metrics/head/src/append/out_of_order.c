@@ -111,34 +111,32 @@ static enum tide_err look_up(struct tide_head *head, const struct tide__record *
     return TIDE_OK;
 }
 
-/* Looks up ts_ms among the out-of-order samples of the series. */
-static enum tide_err look_up_ooo(struct tide_head *head, const struct tide__ooo *ooo, int64_t ts_ms,
-                                 struct lookup *out)
+/* Returns the index of the first out-of-order chunk that ends at ts_ms or later. */
+static size_t chunk_from(const struct tide__ooo *ooo, int64_t ts_ms)
 {
-    int64_t start_ms = tide__partition_start(head, ts_ms);
-    uint32_t offset = (uint32_t)(ts_ms - start_ms);
+    size_t low = 0, high = ooo->chunk_count;
+
+    TIDE_SEARCH(low, high, mid, ooo->chunks[mid]->start_ms + ooo->chunks[mid]->last < ts_ms);
+    return low;
+}
+
+/* Looks up ts_ms among the out-of-order samples of the series. */
+static enum tide_err look_up_ooo(const struct tide__ooo *ooo, int64_t ts_ms, struct lookup *out)
+{
     struct tide__ooo_place place = tide__ooo_seek(ooo, ts_ms);
     const struct tide_sample *sample = tide__ooo_next(ooo, &place);
+    const size_t at = chunk_from(ooo, ts_ms);
+    const struct tide__ooo_chunk *chunk = at < ooo->chunk_count ? ooo->chunks[at] : NULL;
     struct tide__scratch scratch;
-    enum tide_err err;
 
     if (sample != NULL && sample->ts_ms == ts_ms) {
         *out = (struct lookup){.found = true, .bits = sample->bits};
         return TIDE_OK;
     }
-    for (size_t i = tide__ooo_chunk_at(ooo, start_ms); i < ooo->chunk_count; i++) {
-        const struct tide__ooo_chunk *chunk = ooo->chunks[i];
-
-        if (chunk->start_ms != start_ms || chunk->first > offset)
-            break;
-        if (chunk->last < offset)
-            continue;
-        err = find_in_timed(&scratch, start_ms, chunk->count,
-                            (struct tide_slice){chunk->data, chunk->bytes}, ts_ms, out);
-        if (err != TIDE_OK || out->found)
-            return err;
-    }
-    return TIDE_OK;
+    if (chunk == NULL || chunk->start_ms + chunk->first > ts_ms)
+        return TIDE_OK;
+    return find_in_timed(&scratch, chunk->start_ms, chunk->count,
+                         (struct tide_slice){chunk->data, chunk->bytes}, ts_ms, out);
 }
 
 static enum tide_err decode_ooo(struct tide__scratch *scratch, const struct tide__ooo_chunk *chunk,
@@ -194,27 +192,86 @@ static void sort_in(struct tide__ooo *ooo, size_t added)
     }
 }
 
-/* Replaces the out-of-order chunks low … high-1 of one partition by chunks with their samples and
- * those of the run. */
-static enum tide_err rewrite(struct tide_head *head, struct tide__ooo *ooo, size_t low, size_t high,
-                             int64_t start_ms, const struct tide_sample *run, size_t run_count)
+/* Lets the chunks from index `added` on, which were appended, replace the chunks low … high-1. They
+ * take their places as far as possible, so that a long array need not be moved. */
+static enum tide_err replace_chunks(struct tide_head *head, struct tide__ooo *ooo, size_t low,
+                                    size_t high, size_t added)
 {
-    size_t total = run_count, n = 0, added;
+    const size_t swapped =
+        high - low < ooo->chunk_count - added ? high - low : ooo->chunk_count - added;
+    enum tide_err err;
+
+    for (size_t i = 0; i < swapped; i++) {
+        struct tide__ooo_chunk *old = ooo->chunks[low + i];
+
+        ooo->chunks[low + i] = ooo->chunks[added + i];
+        ooo->chunks[added + i] = old;
+    }
+    err = remove_chunks(head, ooo, added, added + swapped);
+    if (err == TIDE_OK)
+        err = remove_chunks(head, ooo, low + swapped, high);
+    if (err == TIDE_OK)
+        sort_in(ooo, added - (high - low - swapped));
+    return err;
+}
+
+/* Samples of one partition in rising order, and the out-of-order chunks low … high-1 of it that are
+ * merged with them. */
+struct merge {
+    int64_t start_ms;
+    const struct tide_sample *samples;
+    size_t count;
+    size_t low, high;
+    /* The samples are between those of a chunk. More are likely to follow, so the new chunks are
+     * not worth a place in the chunk file. */
+    bool is_interleaved;
+};
+
+/* Appends chunks with these samples. They get equal shares, so that each has room for more. */
+static enum tide_err encode_chunks(struct tide_head *head, struct tide__ooo *ooo,
+                                   const struct merge *merge, const struct tide_sample *all,
+                                   size_t total)
+{
+    const size_t parts = (total + head->options.chunk_samples - 1) / head->options.chunk_samples;
+
+    for (size_t i = 0; i < parts; i++) {
+        const size_t first = total * i / parts, end = total * (i + 1) / parts;
+        struct tide__ooo_chunk *chunk;
+        enum tide_err err =
+            tide__ooo_encode(&head->segments, merge->start_ms, all + first, end - first, &chunk);
+
+        if (err != TIDE_OK)
+            return err;
+        err = tide__ooo_add_chunk(&head->ooo, ooo, chunk);
+        if (err != TIDE_OK) {
+            tide_mem_free(chunk);
+            return err;
+        }
+        if (!merge->is_interleaved)
+            tide__map_later(head, TIDE__KIND_OOO, ooo->ref, chunk, tide__ooo_chunk_bytes(chunk));
+    }
+    return TIDE_OK;
+}
+
+static enum tide_err rewrite(struct tide_head *head, struct tide__ooo *ooo,
+                             const struct merge *merge)
+{
+    const size_t added = ooo->chunk_count;
+    size_t total = merge->count, n = 0;
     struct tide_sample *all;
     struct tide__scratch scratch;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = low; i < high; i++)
+    for (size_t i = merge->low; i < merge->high; i++)
         total += ooo->chunks[i]->count;
     all = tide_mem_array(total, sizeof(*all));
     if (all == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = low; i < high && err == TIDE_OK; i++) {
+    for (size_t i = merge->low; i < merge->high && err == TIDE_OK; i++) {
         err = decode_ooo(&scratch, ooo->chunks[i], all + n);
         n += ooo->chunks[i]->count;
     }
-    if (run_count > 0)
-        memcpy(all + n, run, run_count * sizeof(*run));
+    tide_copy(all + n, merge->samples, merge->count * sizeof(*all));
     if (err == TIDE_OK) {
         tide__ooo_sort(all, total);
         for (size_t i = 1; i < total && err == TIDE_OK; i++)
@@ -222,58 +279,82 @@ static enum tide_err rewrite(struct tide_head *head, struct tide__ooo *ooo, size
                 err = TIDE_ERR_CORRUPT; /* An intact head never has a sample twice. */
     }
     if (err == TIDE_OK)
-        err = remove_chunks(head, ooo, low, high);
-    added = ooo->chunk_count;
-    for (size_t i = 0; i < total && err == TIDE_OK; i += head->options.chunk_samples) {
-        size_t part =
-            total - i < head->options.chunk_samples ? total - i : head->options.chunk_samples;
-        struct tide__ooo_chunk *chunk;
-
-        err = tide__ooo_encode(&head->segments, start_ms, all + i, part, &chunk);
-        if (err != TIDE_OK)
-            break;
-        err = tide__ooo_add_chunk(&head->ooo, ooo, chunk);
-        if (err != TIDE_OK)
-            tide_mem_free(chunk);
-        else if (run_count > 0) /* Chunks that overlapped will probably be merged again soon. */
-            tide__map_later(head, TIDE__KIND_OOO, ooo->ref, chunk, tide__ooo_chunk_bytes(chunk));
-    }
-    sort_in(ooo, added);
+        err = encode_chunks(head, ooo, merge, all, total);
     tide_mem_free(all);
-    return err;
+    return err == TIDE_OK ? replace_chunks(head, ooo, merge->low, merge->high, added) : err;
 }
 
-/* Compresses a run of samples of one partition. Adds them to an existing chunk that has room, to
- * avoid many small chunks, or else creates a new one. */
+/* Returns whether there is such a chunk, and it can take the samples of a merge. */
+static bool has_room(const struct tide_head *head, const struct tide__ooo *ooo, size_t at,
+                     const struct merge *merge)
+{
+    return at < ooo->chunk_count && ooo->chunks[at]->start_ms == merge->start_ms &&
+           ooo->chunks[at]->count + merge->count <= head->options.chunk_samples;
+}
+
+/* Plans the merge of the first samples of a run: all that are in the same chunk, or in the same gap
+ * between two. The latter join a neighbour that has room, to avoid many small chunks. */
+static struct merge plan_merge(const struct tide_head *head, const struct tide__ooo *ooo,
+                               int64_t start_ms, const struct tide_sample *run, size_t run_count)
+{
+    const size_t at = chunk_from(ooo, run[0].ts_ms);
+    struct merge merge = {.start_ms = start_ms, .samples = run, .low = at, .high = at};
+    int64_t end_ms = INT64_MAX;
+
+    if (at < ooo->chunk_count) {
+        const struct tide__ooo_chunk *chunk = ooo->chunks[at];
+
+        merge.is_interleaved = chunk->start_ms + chunk->first <= run[0].ts_ms;
+        end_ms = chunk->start_ms + (merge.is_interleaved ? chunk->last : chunk->first);
+    }
+    /* No chunk has the first sample, so it is before end_ms. */
+    merge.count = 1;
+    while (merge.count < run_count && run[merge.count].ts_ms < end_ms)
+        merge.count++;
+    if (!merge.is_interleaved && at > 0 && has_room(head, ooo, at - 1, &merge))
+        merge.low--;
+    else if (merge.is_interleaved || has_room(head, ooo, at, &merge))
+        merge.high++;
+    return merge;
+}
+
+/* Compresses a run of samples of one partition. The chunks stay disjoint, so in any order a sample
+ * costs at most the rewrite of one chunk. */
 static enum tide_err compress_run(struct tide_head *head, struct tide__ooo *ooo, int64_t start_ms,
                                   const struct tide_sample *run, size_t run_count)
 {
-    size_t low = tide__ooo_chunk_at(ooo, start_ms), high = low, into, overlaps = 0;
-    uint32_t last = 0;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    while (high < ooo->chunk_count && ooo->chunks[high]->start_ms == start_ms)
-        high++;
-    into = high;
-    while (into > low && ooo->chunks[into - 1]->count + run_count > head->options.chunk_samples)
-        into--;
-    if (into > low) {
-        TIDE_CODE_PROBE("head: out-of-order samples join a chunk");
-        err = rewrite(head, ooo, into - 1, into, start_ms, run, run_count);
-    } else {
-        err = rewrite(head, ooo, low, low, start_ms, run, run_count);
+    for (size_t done = 0; err == TIDE_OK && done < run_count;) {
+        const struct merge merge = plan_merge(head, ooo, start_ms, run + done, run_count - done);
+
+        if (merge.high > merge.low)
+            TIDE_CODE_PROBE("head: out-of-order samples join a chunk");
+        err = rewrite(head, ooo, &merge);
+        done += merge.count;
     }
-    if (err != TIDE_OK)
-        return err;
-    for (high = low; high < ooo->chunk_count && ooo->chunks[high]->start_ms == start_ms; high++) {
-        if (high > low && ooo->chunks[high]->first <= last)
-            overlaps++;
-        if (ooo->chunks[high]->last > last)
-            last = ooo->chunks[high]->last;
+    return err;
+}
+
+enum tide_err tide__ooo_merge_overlaps(struct tide_head *head, struct tide__ooo *ooo)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t low = 0; err == TIDE_OK && low < ooo->chunk_count; low++) {
+        struct merge merge = {.start_ms = ooo->chunks[low]->start_ms, .low = low, .high = low + 1};
+        uint32_t last = ooo->chunks[low]->last;
+
+        for (; merge.high < ooo->chunk_count; merge.high++) {
+            const struct tide__ooo_chunk *next = ooo->chunks[merge.high];
+
+            if (next->start_ms != merge.start_ms || next->first > last)
+                break;
+            last = next->last > last ? next->last : last;
+        }
+        if (merge.high > low + 1)
+            err = rewrite(head, ooo, &merge);
     }
-    if (overlaps <= tide_knobs.head_ooo_overlaps_max)
-        return TIDE_OK;
-    return rewrite(head, ooo, low, high, start_ms, NULL, 0);
+    return err;
 }
 
 /* Copies the uncompressed out-of-order samples of a partition to run, at most
@@ -364,7 +445,7 @@ enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref, struct tide
     if (r->open.owner & TIDE__OOO) {
         ooo = tide__ooo_at(&head->ooo, ref);
         TIDE_ASSERT(ooo != NULL);
-        err = look_up_ooo(head, ooo, ts_ms, &lookup);
+        err = look_up_ooo(ooo, ts_ms, &lookup);
     }
     if (err == TIDE_OK && !lookup.found &&
         (ooo == NULL || ts_ms <= ooo->gap_low_ms || ts_ms >= ooo->gap_high_ms)) {
@@ -422,7 +503,7 @@ enum tide_err tide__sample_exists(struct tide_head *head, uint32_t ref,
         return TIDE_OK;
     }
     if (r->open.owner & TIDE__OOO)
-        err = look_up_ooo(head, tide__ooo_at(&head->ooo, ref), ts_ms, &lookup);
+        err = look_up_ooo(tide__ooo_at(&head->ooo, ref), ts_ms, &lookup);
     if (err == TIDE_OK && !lookup.found)
         err = look_up(head, r, ts_ms, &lookup);
     *exists = lookup.found;

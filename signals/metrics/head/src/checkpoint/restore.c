@@ -476,7 +476,7 @@ static enum tide_err read_ooo(struct input *in, struct tide_reader *r)
         err = read_ooo_chunk(in, r, ooo, newest_ms);
     if (err == TIDE_OK && ooo->count == 0 && ooo->chunk_count == 0)
         return TIDE_ERR_CORRUPT;
-    return err;
+    return err == TIDE_OK ? tide__ooo_merge_overlaps(head, ooo) : err;
 }
 
 /* ---- Histograms ---- */

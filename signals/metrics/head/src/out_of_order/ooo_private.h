@@ -27,7 +27,7 @@ struct tide__ooo {
      * only_leaf, which saves an allocation, and a cache miss for each sample. */
     struct tide__ooo_leaf **leaves;
     struct tide__ooo_leaf *only_leaf;
-    struct tide__ooo_chunk **chunks; /* Sorted by partition, then by first. */
+    struct tide__ooo_chunk **chunks; /* Sorted by time. No two overlap. */
     /* The series has no samples between these two times (both excluded), apart from out-of-order
      * ones. This saves most searches during a backfill. */
     int64_t gap_low_ms;

@@ -29,9 +29,6 @@
       "So many out-of-order samples of a series and partition are worth a chunk.")                 \
     X(head_ooo_run_samples_min, uint32_t, 8, 1, 2, "samples",                                      \
       "So many are compressed once samples of a neighbouring partition arrive.")                   \
-    X(head_ooo_overlaps_max, uint32_t, 8, 1, 3, "chunks",                                          \
-      "More overlapping out-of-order chunks are merged, which limits what a read decodes in "      \
-      "vain.")                                                                                     \
     X(head_presence_slice_series, uint32_t, 256, 1, 8, "series",                                   \
       "So many are searched for samples before writers get the lock.")                             \
     X(head_read_slice_samples, uint32_t, 200000, 1, 256, "samples",                                \
