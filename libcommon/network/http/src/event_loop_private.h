@@ -202,6 +202,8 @@ ssize_t tide__http_io_read(struct tide__http_conn *conn, void *to, size_t bytes_
 ssize_t tide__http_io_write(struct tide__http_conn *conn, struct tide_slice a, struct tide_slice b);
 /* Signals to the client that nothing more will be sent. */
 void tide__http_io_end(struct tide__http_conn *conn);
+/* Sets whether closing the socket resets the connection, also if the process is killed. */
+void tide__http_io_set_abortive_close(struct tide__http_conn *conn, bool is_abortive);
 void tide__http_io_close(struct tide__http_conn *conn);
 
 /* ---- tls.c ---- */

@@ -145,8 +145,9 @@ static void frame(struct tide_http_exchange *x, bool first)
         tide_buf_printf(&x->text, "%zx\r\n", x->sending.len);
 }
 
-static enum next next_piece(struct tide_http_exchange *x)
+static enum next next_piece(struct tide__http_conn *conn)
 {
+    struct tide_http_exchange *x = conn->x;
     const bool first = !x->begun;
     bool ended;
 
@@ -163,9 +164,13 @@ static enum next next_piece(struct tide_http_exchange *x)
         return NEXT_LATER;
     if (first)
         begin(x, true);
+    x->last = x->sending.len == 0 && x->complete;
+    /* In HTTP/1.0, which nginx uses by default, only a reset tells an incomplete response from a
+     * complete one (RFC 9112, section 8). */
+    if (x->head.is_1_0 && (first || x->last))
+        tide__http_io_set_abortive_close(conn, !x->last);
     if (x->sending.len == 0 && !x->complete)
         return NEXT_BROKEN;
-    x->last = x->sending.len == 0;
     frame(x, first);
     return NEXT_READY;
 }
@@ -182,8 +187,9 @@ static enum next next_of_head(struct tide_http_exchange *x)
     return NEXT_READY;
 }
 
-static enum next next_of(struct tide_http_exchange *x)
+static enum next next_of(struct tide__http_conn *conn)
 {
+    struct tide_http_exchange *x = conn->x;
     bool streams;
 
     tide_buf_deinit(&x->text);
@@ -194,7 +200,7 @@ static enum next next_of(struct tide_http_exchange *x)
     pthread_mutex_unlock(&x->lock);
     if (!streams)
         return next_whole(x);
-    return is_head(x) ? next_of_head(x) : next_piece(x);
+    return is_head(x) ? next_of_head(x) : next_piece(conn);
 }
 
 /* ---- Sending ---- */
@@ -229,7 +235,7 @@ enum tide__http_sent tide__http_send(struct tide__http_conn *conn)
         ssize_t put;
 
         if (x->text_at == x->text.len && x->sending_at == x->sending.len) {
-            const enum next next = next_of(x);
+            const enum next next = next_of(conn);
 
             if (next == NEXT_NONE)
                 return TIDE__HTTP_SENT_ALL;

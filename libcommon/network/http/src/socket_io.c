@@ -46,6 +46,14 @@ void tide__http_io_end(struct tide__http_conn *conn)
     shutdown(conn->fd, SHUT_WR);
 }
 
+void tide__http_io_set_abortive_close(struct tide__http_conn *conn, bool is_abortive)
+{
+    const struct linger linger = {.l_onoff = is_abortive, .l_linger = 0};
+
+    /* It fails only for a socket that is of no use any more. */
+    (void)setsockopt(conn->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger));
+}
+
 void tide__http_io_close(struct tide__http_conn *conn)
 {
     if (conn->tls != NULL)

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <errno.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -77,6 +78,22 @@ static void test_server__a_broken_stream_is_seen_as_broken(void **state)
     expect_alive();
 }
 
+static void test_server__resets_a_broken_stream_of_http_1_0(void **state)
+{
+    const int fd = client_connect(port);
+    static char bytes[200000];
+    ssize_t got;
+
+    (void)state;
+    client_send_str(fd, "GET /stream?bytes=200000&piece=1000&cut=1 HTTP/1.0\r\n\r\n");
+    do
+        got = recv(fd, bytes, sizeof(bytes), 0);
+    while (got > 0);
+    assert_int_equal(got, -1);
+    assert_int_equal(errno, ECONNRESET);
+    close(fd);
+}
+
 static void test_server__a_slow_reader_holds_the_writer_back(void **state)
 {
     int fd = client_connect(port);
@@ -92,6 +109,7 @@ static void test_server__a_slow_reader_holds_the_writer_back(void **state)
     sleep_ms(300);
     while ((got = recv(fd, bytes, sizeof(bytes), 0)) > 0)
         total += (size_t)got;
+    assert_int_equal(got, 0);
     assert_true(total > 8000000);
     assert_true(total < 8001000);
     assert_int_equal(stream_canceled, 0);
@@ -619,6 +637,7 @@ int main(int argc, char **argv)
         WITH_SERVER(test_server__notices_a_client_that_goes_during_a_query),
         WITH_SERVER(test_server__streams_answers_whole),
         WITH_SERVER(test_server__a_broken_stream_is_seen_as_broken),
+        WITH_SERVER(test_server__resets_a_broken_stream_of_http_1_0),
         WITH_SERVER(test_server__a_slow_reader_holds_the_writer_back),
         WITH_SERVER(test_server__a_stalled_reader_holds_no_writer),
         WITH_SERVER(test_server__stalled_readers_leave_all_threads_to_others),
