@@ -56,7 +56,7 @@ class Request(http.server.BaseHTTPRequestHandler):
             return 200, b"<ListBucketResult><IsTruncated>false</IsTruncated>%s</ListBucketResult>" % items.encode(), {}
         if self.command == "PUT":
             objects[key] = body
-            return 200, b"", {}
+            return 200, b"", {"ETag": '"1"'}
         if key not in objects:
             return 404, b"", {}
         if self.command == "DELETE":

@@ -122,6 +122,17 @@ class Faults(unittest.TestCase):
         self.proxy.next("HEAD", say(404))  # Some stores send no more than that.
         self.assertEqual(self.store.open("missing").status, "NOT_FOUND")
 
+    def test_a_200_of_a_gateway_is_no_success(self):
+        login = say(200, b"<html>Sign in</html>", **{"Content-Type": "text/html", "ETag": '"page"'})
+        self.proxy.next("PUT", login, say(200))
+        content, answer = self.put("object", PART // 2)
+        self.ok(answer)
+        self.proxy.next("HEAD", login)
+        self.check("object", content)
+        self.proxy.next("DELETE", login, say(200))
+        self.ok(self.store.remove("object"))
+        self.assertEqual(list(self.store.objects()), [])
+
     def test_a_copy_does_not_trust_status_200(self):
         content, answer = self.put("object", PART // 2)
         self.ok(answer)

@@ -198,7 +198,7 @@ struct tide__bucket_response {
     bool etag_is_digest;      /* False if the server encrypted the object with its own key. */
     uint8_t md5[16];          /* Digest of the request's body. */
     bool repeated;            /* An earlier try may have been carried out. */
-    bool may_be_from_gateway; /* It has status 404, and nothing shows that the store has sent it. */
+    bool may_be_from_gateway; /* Nothing shows that the store has sent it. */
 };
 
 /* Sends a request, and repeats it until it gets a response, the deadline passes, or repeating

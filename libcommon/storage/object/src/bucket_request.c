@@ -317,7 +317,7 @@ static enum tide_err judge_response(const struct tide__bucket_request *request,
     return TIDE_OK;
 }
 
-/* Returns whether an error is sure to come from the object store, and not from a gateway. */
+/* Returns whether a response is sure to come from the object store, and not from a gateway. */
 static bool is_from_store(struct tide_http_client *client,
                           const struct tide_http_client_response *http)
 {
@@ -329,6 +329,23 @@ static bool is_from_store(struct tide_http_client *client,
         if (tide_http_client_header(client, request_ids[i])[0] != '\0')
             return true;
     return tide__xml_element(http->error_body, "Error/Code", code, sizeof(code));
+}
+
+/* Judges a success that may come from a gateway, such as a login page. Otherwise an upload would
+ * count as stored, or the page as the content of an object. Some stores send no request id, but
+ * each has an ETag for an upload, unless it describes the result in the body. */
+static enum tide_err judge_origin(const struct tide__bucket_request *request,
+                                  struct tide_http_client *client, int status, bool *again,
+                                  struct tide_diag *diag)
+{
+    const bool lacks_etag = strcmp(request->method, "PUT") == 0 && request->into == NULL &&
+                            tide_http_client_header(client, "ETag")[0] == '\0';
+
+    *again = lacks_etag || tide_http_client_is_html(client);
+    return *again
+               ? tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "HTTP %d %s: it may come from a proxy",
+                               status, lacks_etag ? "without an ETag" : "with a web page")
+               : TIDE_OK;
 }
 
 /* Returns whether the server refused the keys because they have expired. Source: Amazon S3 API
@@ -421,7 +438,9 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
             snprintf(response->header, sizeof(response->header), "%s",
                      tide_http_client_header(client, request->wanted_header));
         err = judge_response(request, client, &http, again, diag);
-        response->may_be_from_gateway = http.status == 404 && !is_from_store(client, &http);
+        response->may_be_from_gateway = !is_from_store(client, &http);
+        if (err == TIDE_OK && response->may_be_from_gateway)
+            err = judge_origin(request, client, http.status, again, diag);
         if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
             *again = tide__credentials_refused(prepared->bucket, keys);
         if (!*again)
@@ -445,9 +464,19 @@ static bool match_first(void *context, const char *name, uint64_t size, int64_t 
     return false;
 }
 
+/* Returns whether a response says that an object is missing, in a way that gateways use, too. */
+static bool claims_missing(const struct tide__bucket_request *request, int status,
+                           enum tide_err err)
+{
+    const bool removes = strcmp(request->method, "DELETE") == 0 && request->query == NULL;
+
+    return request->name != NULL &&
+           (err == TIDE_ERR_NOT_FOUND ? status == 404 : err == TIDE_OK && removes && status == 200);
+}
+
 /* A gateway that has no route to the store responds with 404, too. Callers would take data for lost
  * or deleted, so a listing must confirm that the object is missing. */
-static enum tide_err confirm_missing(const struct prepared *prepared, bool *again,
+static enum tide_err confirm_missing(const struct prepared *prepared, int status, bool *again,
                                      struct tide_diag *diag)
 {
     struct tide_objects *objects = &prepared->bucket->objects;
@@ -460,7 +489,7 @@ static enum tide_err confirm_missing(const struct prepared *prepared, bool *agai
         return err;
     *again = true;
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                         "HTTP 404, which no listing confirms: it may come from a proxy");
+                         "HTTP %d, which no listing confirms: it may come from a proxy", status);
 }
 
 static enum tide_err try_with_keys(const struct prepared *prepared,
@@ -477,9 +506,8 @@ static enum tide_err try_with_keys(const struct prepared *prepared,
         return is_canceled(prepared) ? TIDE_ERR_CANCELED : err;
     err = try_once(prepared, keys, response, again, diag);
     tide__credentials_release(bucket, keys);
-    if (err == TIDE_ERR_NOT_FOUND && response->may_be_from_gateway &&
-        prepared->request->name != NULL)
-        err = confirm_missing(prepared, again, diag);
+    if (response->may_be_from_gateway && claims_missing(prepared->request, response->status, err))
+        err = confirm_missing(prepared, response->status, again, diag);
     return err;
 }
 

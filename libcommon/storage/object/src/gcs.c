@@ -241,7 +241,7 @@ static enum tide_err send_part(struct upload *upload, struct tide_diag *diag)
                                                  .accepts_308 = true};
     struct tide__bucket_response response;
     json_t *json;
-    bool matches;
+    bool has_checksum, matches;
     enum tide_err err;
 
     if (upload->part.len == 0)
@@ -250,6 +250,7 @@ static enum tide_err send_part(struct upload *upload, struct tide_diag *diag)
         snprintf(range, sizeof(range), "content-range: bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64,
                  upload->offset, upload->offset + upload->part.len - 1, upload->content->size);
     err = send_for_json(upload->bucket, request, &response, &json, diag);
+    has_checksum = text_of(json, "crc32c").len > 0;
     matches = tide_slice_eq(text_of(json, "crc32c"), tide_slice_str(upload->crc));
     json_decref(json);
     if (err != TIDE_OK)
@@ -258,6 +259,8 @@ static enum tide_err send_part(struct upload *upload, struct tide_diag *diag)
         return advance(upload, response.header, diag);
     if (matches)
         return TIDE_END;
+    if (!has_checksum) /* It may come from a proxy, and then an earlier object is still good. */
+        return failure(upload, "the response to the upload has no checksum", diag);
     (void)tide__bucket_backend.remove(&upload->bucket->objects, upload->name, NULL);
     return failure(upload, "the checksum of the uploaded data does not match", diag);
 }

@@ -88,6 +88,14 @@ TIDE_CHECK_RESULT enum tide_err tide_http_client_do(struct tide_http_client *cli
  * client's next request. Headers of "100 Continue" do not count. */
 const char *tide_http_client_header(struct tide_http_client *client, const char *name);
 
+/* Returns whether the last response was a web page. From an API that is the page of a proxy, such
+ * as its login, which often has status 200. */
+static inline bool tide_http_client_is_html(struct tide_http_client *client)
+{
+    return tide_slice_starts(tide_slice_str(tide_http_client_header(client, "Content-Type")),
+                             TIDE_SLICE("text/html"));
+}
+
 /* Appends a name or a value for the query of a URL, as Go's url.QueryEscape() does. */
 void tide_buf_query_escaped(struct tide_buf *out, struct tide_slice text);
 
