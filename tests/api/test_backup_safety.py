@@ -15,7 +15,7 @@ from backups import run
 from log_lifecycle import NOW, admin
 from noise import write_noise
 from seed import kernel_time
-from tidemark import Tidemark, block_paths, v1_series
+from tidemark import Client, Tidemark, block_paths, v1_series
 
 DAY = 86400
 QUIET = "self_scrape: {interval: 0s}\n"
@@ -81,6 +81,20 @@ class Damage(Case):
         self.assertIn(os.path.relpath(copies[0], self.place) + " is damaged", said)
         self.assertIn("verified 2 blocks of earlier backups, and repaired 1", said)
         self.assertIn("2 blocks are intact", self.restore(tide, "--check"))
+
+    def test_a_200_of_a_proxy_is_no_success(self):
+        source, _ = self.backed_up("a")
+        login = object_store.say(200, b"Sign in", **{"Content-Type": "text/html"})
+        for tide, command, path, fault, message in [
+            (self.start(), self.restore, "restore/block", login, "is a web page"),
+            (self.start(), self.restore, "restore/block", object_store.say(200), "status 200"),
+            (source, self.backup, "flush=true", object_store.say(200), "empty response"),
+        ]:
+            proxy = object_store.Proxy(tide.port)
+            self.addCleanup(proxy.close)
+            forward = object_store.change_answer(lambda *answer: answer)
+            proxy.always["POST"] = lambda *call: (fault if path in call[1].path else forward)(*call)
+            self.assertIn(message, command(Client("127.0.0.1", proxy.port), code=1))
 
     def test_backups_verify_the_copies_in_turn(self):
         tide, copies = self.backed_up("abc")

@@ -262,6 +262,7 @@ class Import(ImportCase):
         other.always["POST"] = object_store.say(200)
         self.assertIn("confirms no sample", self.call(other, GOLDEN / "xor2", status=1))
         self.assertIn("is empty", self.call(other, "--remote-read", url_of(other), *TIMES, status=1))
+        self.assertIn("not a stream", self.call(other, *TIMES, self.folder / "none", command="export", status=1))
 
     def test_resumes_neither_the_future_nor_for_another_user(self):
         tide, now = self.server(), int(time.time())

@@ -42,6 +42,8 @@ class Server:
                 )
                 self.send_response(status)
                 self.send_header("Retry-After", "1")
+                if self.path == "/api/v1/read":
+                    self.send_header("Content-Type", "application/x-streamed-protobuf")
                 self.send_header("Content-Length", str(len(body) + missing))
                 self.end_headers()
                 self.wfile.write(body)

@@ -72,7 +72,7 @@ static enum tide_err request(struct backup_client *client, const char *path,
                                &result, diag);
     connection_return(client, http);
     tide_buf_deinit(&url);
-    if (err != TIDE_OK || result.status == 200 || (out == NULL && result.status <= 299))
+    if (err != TIDE_OK || result.status == (out == NULL ? 204 : 200))
         return err;
     return tide_diag_err(diag,
                          result.status == 404   ? TIDE_ERR_NOT_FOUND

@@ -224,6 +224,9 @@ static int post(struct alertmanager *m, struct tide_slice body, struct tide_diag
     pthread_mutex_unlock(&m->lock);
     err = tide_http_client_do(m->client, &request, &response, why);
     tide_ruler_settings_free(settings);
+    if (err == TIDE_OK && response.status / 100 == 2 && tide_http_client_is_html(m->client))
+        err = tide_diag_err(why, TIDE_ERR_INVALID,
+                            "the response is a web page, perhaps the login of a proxy");
     return err == TIDE_OK ? response.status : 0;
 }
 

@@ -107,6 +107,8 @@ static enum tide_err request(struct session *s, const char *method, const char *
     if (r.url == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide_http_client_do(s->client, &r, &response, &why);
+    if (err == TIDE_OK && response.status == 200 && tide_http_client_is_html(s->client))
+        err = tide_diag_err(&why, TIDE_ERR_INVALID, "the response is a web page");
     if (err == TIDE_OK && response.status == 200 && out != NULL)
         err = tide_json_read(s->reader, tide_buf_view(&text), out, &why);
     tide_buf_deinit(&text);

@@ -252,6 +252,10 @@ static enum tide_err send_request(struct tide_client *client, const char *method
     if (err == TIDE_OK ? is_unavailable(response.status) : response.is_transport_error)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: %s", tide_log_url(options->url),
                              out->text);
+    if (err == TIDE_OK && response.status / 100 == 2 && tide_http_client_is_html(client->http))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%s: the response is a web page, perhaps the login of a proxy",
+                             tide_log_url(options->url));
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
 }
 

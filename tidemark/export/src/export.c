@@ -158,6 +158,9 @@ static enum tide_err export_slice(struct tide_export *export, struct tide_diag *
     if (err == TIDE_OK && answer.status != 200)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server returned status %ld: %s",
                             answer.status, answer.text);
+    if (err == TIDE_OK &&
+        strstr(tide_client_header(export->client, "Content-Type"), "x-streamed-protobuf") == NULL)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response is not a stream of chunks");
     if (err == TIDE_OK)
         err = end_slice(export, diag);
     tide_buf_deinit(&body);

@@ -61,6 +61,12 @@ void tide_client_free(struct tide_client *client)
     (void)client;
 }
 
+const char *tide_client_header(const struct tide_client *client, const char *name)
+{
+    (void)client, (void)name;
+    return "application/x-streamed-protobuf";
+}
+
 enum tide_err tide_client_get(struct tide_client *client, const char *path,
                               const struct tide_client_sink *sink, struct tide_client_answer *out,
                               struct tide_diag *diag)

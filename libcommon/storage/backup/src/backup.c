@@ -68,12 +68,17 @@ static enum tide_err list_shards(struct backup *backup, struct tide_backup_listi
                                  struct tide_diag *diag)
 {
     const struct tide_backup_store *store = backup->options->store;
+    enum tide_err err;
 
     if (backup->options->stop != NULL && *backup->options->stop)
         return tide_diag_err(diag, TIDE_ERR_CANCELED, "the backup was canceled");
     listing.tenant = backup->options->tenant;
     tide_buf_reset(&backup->response);
-    return store->list(store->context, &listing, &backup->response, diag);
+    err = store->list(store->context, &listing, &backup->response, diag);
+    /* It would be a valid message, but a store always says how many shards it has. */
+    if (err == TIDE_OK && backup->response.len == 0)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server sent an empty response");
+    return err;
 }
 
 /* Replaces the manifest by the store's current list of blocks. */
