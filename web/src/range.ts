@@ -37,6 +37,22 @@ export function rangeIn(params: URLSearchParams): TimeRange | null {
   return { range: parseDuration(params.get("range") ?? "") ?? 3600, end: parseTime(params.get("end") ?? "", true) };
 }
 
+/** Returns what is left of a period after the Unix time `last`, in the direction of reading. If that is still the whole period, because a
+ * range has whole seconds, it `skips` the second of `last`. Returns null if nothing is left then. */
+export function restOf(
+  { start, end }: Period,
+  last: number,
+  isForward: boolean,
+): { rest: TimeRange; skips: boolean } | null {
+  const second = Math.floor(last);
+  const skips = isForward ? second <= start : second + 1 >= end;
+  if (skips && end - start <= 1) return null;
+  return {
+    rest: isForward ? between(skips ? start + 1 : second, end) : between(start, skips ? end - 1 : second + 1),
+    skips,
+  };
+}
+
 /** Returns the range of whole seconds that contains two Unix times in seconds. */
 export function between(from: number, to: number): TimeRange {
   const end = Math.ceil(to);

@@ -1,7 +1,7 @@
 /* Tests the time range in addresses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { between, changedHref, keepRange, pageHref, rangeIn } from "../src/range";
+import { between, changedHref, keepRange, pageHref, rangeIn, restOf } from "../src/range";
 
 const paramsOf = (href: string) => new URLSearchParams(href.split("?")[1]);
 
@@ -21,4 +21,13 @@ test("a change keeps the other parameters", () => {
   const place = { page: "p", params: paramsOf("?a=1&b=2&c=3&c=4") };
   assert.equal(changedHref(place, { a: null, c: ["5", "6"], d: 0 }), "#p?b=2&c=5&c=6&d=0");
   assert.equal(changedHref(place, { a: "", b: undefined, c: [] }), "#p");
+});
+
+test("the rest of a period is always shorter", () => {
+  const period = { start: 100, end: 110 };
+  assert.deepEqual(restOf(period, 104.5, true), { rest: { range: 6, end: 110 }, skips: false });
+  assert.deepEqual(restOf(period, 104.5, false), { rest: { range: 5, end: 105 }, skips: false });
+  assert.deepEqual(restOf(period, 100.5, true), { rest: { range: 9, end: 110 }, skips: true });
+  assert.deepEqual(restOf(period, 109.5, false), { rest: { range: 9, end: 109 }, skips: true });
+  assert.equal(restOf({ start: 100, end: 101 }, 100.5, true), null);
 });

@@ -4,7 +4,7 @@ import { download } from "../export";
 import { countText, plural } from "../format";
 import { Choice, Empty, Notes, Problem } from "../parts";
 import { change, type Place } from "../place";
-import { between, changedHref, rangeParams, type Period } from "../range";
+import { changedHref, rangeParams, restOf, type Period } from "../range";
 import type { PageTime } from "../time";
 import { nextLines } from "../loki/api";
 import { jsonLinesOf, secondsOf, textOf, type Direction, type Entry } from "../loki/entry";
@@ -93,21 +93,24 @@ function End({ place, feed, time: { period }, direction }: ResultsProps) {
     watch.observe(host.current!);
     return () => watch.disconnect();
   }, [more]);
-  const last = secondsOf(entries.at(-1)!.time);
-  const rest = direction === "forward" ? between(last, period.end) : between(period.start, last + 1e-6);
+  const next = restOf(period, secondsOf(entries.at(-1)!.time), direction === "forward");
   return (
     <p class="more" ref={host}>
       {done ? `All ${plural(entries.length, "line")} of the range.` : `${plural(entries.length, "line")} so far. `}
       {!done &&
-        (isFull ? (
-          <a href={changedHref(place, rangeParams(rest))} onClick={() => scrollTo(0, 0)}>
-            Go on with the rest of the range
-          </a>
-        ) : (
-          <button type="button" onClick={more}>
-            {more ? "Load more" : "Loading …"}
-          </button>
-        ))}
+        isFull &&
+        (!next || next.skips) &&
+        "This second has more lines than fit here: add a filter, or download them. "}
+      {!done && isFull && next && (
+        <a href={changedHref(place, rangeParams(next.rest))} onClick={() => scrollTo(0, 0)}>
+          Go on with the rest of the range
+        </a>
+      )}
+      {!done && !isFull && (
+        <button type="button" onClick={more}>
+          {more ? "Load more" : "Loading …"}
+        </button>
+      )}
     </p>
   );
 }
