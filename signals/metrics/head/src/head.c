@@ -23,11 +23,18 @@ void tide__head_lock_read(struct tide_head *head)
     TIDE_ASSERT(rc == 0);
 }
 
+static void drop_chain_indexes(struct tide_head *head)
+{
+    tide_buf_deinit(&head->chain_ids);
+    tide_sparse_deinit(&head->chain_indexes);
+}
+
 void tide__head_lock_write(struct tide_head *head)
 {
     int rc = pthread_rwlock_wrlock(&head->lock);
 
     TIDE_ASSERT(rc == 0);
+    drop_chain_indexes(head);
 }
 
 void tide__head_unlock(struct tide_head *head)
@@ -116,6 +123,7 @@ void tide_head_free(struct tide_head *head)
     tide__histograms_deinit(&head->histograms, &head->mapping);
     tide__head_free_slab_pool(head, &head->slab_pool);
     tide__mapping_deinit(head);
+    drop_chain_indexes(head);
     tide__starts_deinit(&head->starts);
     tide__replica_table_free(head->replicas);
     tide__columns_deinit(&head->columns);

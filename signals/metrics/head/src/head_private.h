@@ -139,6 +139,10 @@ struct tide_head {
     uint64_t flushed_all;
     int64_t flushed_ms; /* All later moves contained only samples before this time. */
     struct tide__ooo_table ooo;
+    /* The long chains in which old samples are being looked up: the ids of each, the newest first,
+     * and by reference where they are. Both last until the lock is next taken for writing. */
+    struct tide_buf chain_ids;
+    struct tide_sparse_array chain_indexes;
     uint64_t open_samples;
     bool has_empty;              /* The index may have series without samples. */
     int64_t min_ms, max_ms;      /* INT64_MAX and INT64_MIN if there are no samples. */

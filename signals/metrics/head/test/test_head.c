@@ -369,6 +369,40 @@ static void test_append__rewrites_only_the_chunks_around_an_ooo_sample(void **st
     tide_head_free(head);
 }
 
+/* One call, so that the index of the chain is used. Only even times exist. */
+static void test_append__finds_old_samples_in_a_long_chain(void **state)
+{
+    enum { STORED = 30000, SENT = 4000 };
+    static uint32_t refs[SENT];
+    static int64_t times_ms[SENT];
+    static uint64_t bits[SENT];
+    struct tide_head *head = new_head();
+    const uint32_t series[2] = {add_series(head, 0, 0), add_series(head, 1, 1)};
+    struct tide_head_rejects rejects = {0};
+
+    (void)state;
+    for (int64_t i = 0; i < 2 * STORED; i++)
+        append(head, series[i % 2], START_MS + i / 2 * 2, 1);
+    for (int64_t i = 0; i < SENT; i++) {
+        refs[i] = series[i / 2 % 2];
+        times_ms[i] = START_MS + i * 7919 % (2 * STORED - 1);
+        bits[i] = tide_value_bits(2);
+    }
+    assert_int_equal(tide_head_append(head, refs, times_ms, bits, NULL, SENT,
+                                      &(struct tide_head_time_range){INT64_MIN, INT64_MAX},
+                                      &rejects),
+                     TIDE_OK);
+    assert_int_equal(head->chain_indexes.count, 2);
+    for (size_t i = 0, rejected = 0; i < SENT; i++) {
+        const bool conflicts = rejected < rejects.count && rejects.items[rejected].index == i;
+
+        assert_int_equal(conflicts, times_ms[i] % 2 == 0);
+        rejected += conflicts;
+    }
+    tide_mem_free(rejects.items);
+    tide_head_free(head);
+}
+
 /* Version 0.3.0 has written such checkpoints. The first chunk spans the other two. */
 static void test_restore__merges_ooo_chunks_that_overlap(void **state)
 {
@@ -983,6 +1017,7 @@ int main(void)
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
         cmocka_unit_test(test_append__keeps_few_ooo_samples_in_little_memory),
         cmocka_unit_test(test_append__rewrites_only_the_chunks_around_an_ooo_sample),
+        cmocka_unit_test(test_append__finds_old_samples_in_a_long_chain),
         cmocka_unit_test(test_restore__merges_ooo_chunks_that_overlap),
         cmocka_unit_test(test_truncate__lets_others_read_the_keys_meanwhile),
         cmocka_unit_test(test_truncate__gives_the_memory_back),

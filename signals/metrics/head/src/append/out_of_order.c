@@ -70,9 +70,58 @@ static enum tide_err find_in_timed(struct tide__scratch *scratch, int64_t start_
     return TIDE_OK;
 }
 
+/* The place of a chain among head->chain_ids. A chain leads only to older chunks, so without an
+ * index, a long series that is sent again would take quadratic time. */
+struct chain_index {
+    size_t first, end;
+};
+
+/* Makes the index of a chain, unless it has one. Without memory for it, searches are only slower.
+ */
+static void index_chain(struct tide_head *head, uint32_t ref, const struct tide__record *r)
+{
+    struct tide_buf *ids = &head->chain_ids;
+    struct chain_index *index;
+    struct tide__sealed *chunk;
+
+    if (ids->failed ||
+        tide_sparse_add(&head->chain_indexes, ref, sizeof(*index), (void **)&index) != TIDE_OK ||
+        index->end != 0)
+        return;
+    index->first = ids->len / sizeof(uint32_t);
+    for (uint32_t id = r->sealed; (chunk = tide__chain_at(head, r, id)) != NULL; id = chunk->older)
+        tide_buf_add(ids, &id, sizeof(id));
+    index->end = ids->len / sizeof(uint32_t);
+}
+
+static bool begins_after(const struct tide_head *head, uint32_t id, int64_t ts_ms)
+{
+    int64_t first_ms, last_ms;
+
+    tide__sealed_range(head, id, tide__slab_pool_at(&head->slab_pool, id), &first_ms, &last_ms);
+    return first_ms > ts_ms;
+}
+
+/* Returns the oldest indexed chunk that begins after ts_ms, or else the newest of the chain. Chunks
+ * that were sealed after the index was made are newer than all of it. */
+static uint32_t skip_chunks(const struct tide_head *head, uint32_t ref,
+                            const struct tide__record *r, int64_t ts_ms)
+{
+    const struct chain_index *index = tide_sparse_find(&head->chain_indexes, ref, sizeof(*index));
+    const uint32_t *ids = (const uint32_t *)(const void *)head->chain_ids.ptr;
+    size_t low, high;
+
+    if (index == NULL)
+        return r->sealed;
+    low = index->first;
+    high = index->end;
+    TIDE_SEARCH(low, high, mid, begins_after(head, ids[mid], ts_ms));
+    return low == index->first ? r->sealed : ids[low - 1];
+}
+
 /* Looks up ts_ms, which is before the newest sample, in the chunks that are not out of order. */
-static enum tide_err look_up(struct tide_head *head, const struct tide__record *r, int64_t ts_ms,
-                             struct lookup *out)
+static enum tide_err look_up(struct tide_head *head, uint32_t ref, const struct tide__record *r,
+                             int64_t ts_ms, struct lookup *out)
 {
     struct tide__scratch scratch;
     struct tide__sealed *chunk;
@@ -90,8 +139,10 @@ static enum tide_err look_up(struct tide_head *head, const struct tide__record *
                             false, ts_ms, out);
     }
     out->gap_high_ms = first_ms;
-    for (uint32_t id = r->sealed; (chunk = tide__chain_at(head, r, id)) != NULL;
-         id = chunk->older) {
+    for (uint32_t id = skip_chunks(head, ref, r, ts_ms), passed = 0;
+         (chunk = tide__chain_at(head, r, id)) != NULL; id = chunk->older, passed++) {
+        if (passed == tide_knobs.head_chain_walk_chunks)
+            index_chain(head, ref, r);
         tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
         if (ts_ms > last_ms) {
             out->gap_low_ms = last_ms;
@@ -449,7 +500,7 @@ enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref, struct tide
     }
     if (err == TIDE_OK && !lookup.found &&
         (ooo == NULL || ts_ms <= ooo->gap_low_ms || ts_ms >= ooo->gap_high_ms)) {
-        err = look_up(head, r, ts_ms, &lookup);
+        err = look_up(head, ref, r, ts_ms, &lookup);
         if (err == TIDE_OK && !lookup.found) {
             err = tide__ooo_get(&head->ooo, ref, &ooo);
             if (err == TIDE_OK) {
@@ -505,7 +556,7 @@ enum tide_err tide__sample_exists(struct tide_head *head, uint32_t ref,
     if (r->open.owner & TIDE__OOO)
         err = look_up_ooo(tide__ooo_at(&head->ooo, ref), ts_ms, &lookup);
     if (err == TIDE_OK && !lookup.found)
-        err = look_up(head, r, ts_ms, &lookup);
+        err = look_up(head, ref, r, ts_ms, &lookup);
     *exists = lookup.found;
     return err;
 }

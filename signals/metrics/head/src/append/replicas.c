@@ -199,8 +199,9 @@ static void note_changed(struct appending *a, const struct tide__replica *replic
             INT64_C(1000) * (replica->distances_s[0] + replica->distances_s[1]);
 
         min_ms = tide_max_i64(min_ms, last_ms - earlier_ms);
-    } else if (last_ms < ts_ms) {
-        /* Most of these are new series, which change nothing before their beginning. */
+    } else if (last_ms < ts_ms && (last_ms == INT64_MIN || last_ms > min_ms)) {
+        /* Most of these are new series, which change nothing before their beginning. That takes a
+         * walk through all chunks, so it is left out if the series is known to begin earlier. */
         struct tide_head_extent extent;
 
         tide__series_extent(a->head, replica->series, &extent);

@@ -206,10 +206,10 @@ static enum tide_err copy_starts(const struct tide__starts_table *table,
     if (frozen->starts == NULL || frozen->changes == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (uint32_t ref = 0; (starts = tide__starts_next(table, &ref)) != NULL; ref++) {
-        frozen->starts[frozen->start_count++] = (struct frozen_starts){ref, starts->count};
-        memcpy(&frozen->changes[changes], starts->changes,
-               starts->count * sizeof(*starts->changes));
-        changes += starts->count;
+        const size_t count = tide__starts_copy(starts, &frozen->changes[changes]);
+
+        frozen->starts[frozen->start_count++] = (struct frozen_starts){ref, count};
+        changes += count;
     }
     return TIDE_OK;
 }

@@ -52,7 +52,7 @@ enum tide_err tide_head_newest(struct tide_head *head, uint32_t ref, struct tide
         return TIDE_OK;
     out->is_there = true;
     if (starts != NULL)
-        out->start_ms = starts->changes[starts->count - 1].start_ms;
+        out->start_ms = tide__starts_at(starts, INT64_MAX);
     if (r->count > 0 && tide__open_last_ms(head, r) == out->ts_ms) {
         out->bits = r->open.last;
         out->has_value = out->bits != TIDE_STALE_BITS;

@@ -152,15 +152,8 @@ static const struct tide_window_edges *histogram_edges(const struct tide__reader
                                                        const struct tide__read_plan *plan,
                                                        int64_t first_ms, int64_t last_ms)
 {
-    const struct tide__starts *starts = plan->starts;
-
-    if (starts != NULL) {
-        size_t low = 0, high = starts->count;
-
-        TIDE_SEARCH(low, high, mid, starts->changes[mid].from_ms <= first_ms);
-        if (low < starts->count && starts->changes[low].from_ms <= last_ms)
-            return NULL;
-    }
+    if (plan->starts != NULL && tide__starts_next_change_ms(plan->starts, first_ms) <= last_ms)
+        return NULL;
     return plan->samples == plan->histogram_samples ? rd->edges : NULL;
 }
 

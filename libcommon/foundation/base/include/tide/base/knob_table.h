@@ -29,6 +29,10 @@
       "So many out-of-order samples of a series and partition are worth a chunk.")                 \
     X(head_ooo_run_samples_min, uint32_t, 8, 1, 2, "samples",                                      \
       "So many are compressed once samples of a neighbouring partition arrive.")                   \
+    X(head_chain_walk_chunks, uint32_t, 64, 1, 4, "chunks", \
+      "A search for an old sample that passes more builds an index for the next ones.") \
+    X(head_starts_leaf_changes, uint32_t, 512, 2, 8, "changes", \
+      "An older start timestamp moves at most so many later ones.") \
     X(head_presence_slice_series, uint32_t, 256, 1, 8, "series",                                   \
       "So many are searched for samples before writers get the lock.")                             \
     X(head_read_slice_samples, uint32_t, 200000, 1, 256, "samples",                                \
