@@ -6,6 +6,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/search.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -73,10 +74,8 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
     const bool is_float = change->index < push->sample_count;
     const double value = is_float ? tide_value(push->bits[change->index]) : 0;
     struct tide_histogram *h = NULL;
-    size_t at = 0;
+    const size_t at = tide_search_times(s->times_ms, s->count, change->ts_ms);
 
-    while (at < s->count && s->times_ms[at] < change->ts_ms)
-        at++;
     if (at == s->count || s->times_ms[at] != change->ts_ms)
         return TIDE_OK;
     if (!is_float) {
