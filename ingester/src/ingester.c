@@ -266,7 +266,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
                                              .segment_list = segment_list,
                                              .loop_threads = options->loop_threads,
                                              .disk_free_bytes_min = options->disk_free_bytes_min,
-                                             .queue_bytes_max = 32u << 20,
+                                             /* An item has a few bytes in front of its push. */
+                                             .queue_bytes_max = TIDE_PUSH_BYTES_MAX + 1024,
                                              .sync = true};
     enum tide_err err = check_new_member(ingester, diag);
 

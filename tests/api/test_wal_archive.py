@@ -290,6 +290,21 @@ class Loss(Case):
         self.assertEqual(node.query("count(flood)", NOW_MS / 1000, "b")[0]["value"][1], str(requests * series))
         self.assertEqual(values(node, '{__name__=~"point.*"}[1m]', NOW_MS, "b"), ["2"])
 
+    def test_a_write_that_is_too_large_with_its_labels_is_replayed(self):
+        def body(ms, buckets):
+            sample = histogram(ms, sum(buckets), 1.0, positive=[(0, buckets)], integers=False)
+            labels = ({"__name__": "h", "id": str(n).ljust(1000, "x")} for n in range(4000))
+            return b"".join(v1_series(each, [], histograms=[sample]) for each in labels)
+
+        self.settings = "shards: 1\n"
+        node = self.start()
+        for ms, buckets in (NOW_MS - 1000, [1.0]), (NOW_MS, [1 / (n + 3) for n in range(950)]):
+            flush(node)  # The series stay known, so the second push has no labels.
+            self.assertEqual(node.write(body(ms, buckets), tenant="b").status, 204)
+        node.await_idle()
+        found = self.replace(node).query("count(count_over_time(h[1m]) == 2)", NOW_MS / 1000, "b")
+        self.assertEqual([each["value"][1] for each in found], ["4000"])
+
     def test_what_a_limit_has_rejected_stays_out(self):
         self.settings = tiers.SETTINGS + "limits: {max_global_series_per_user: 2}\n"
         node = self.start()

@@ -13,8 +13,9 @@
 
 /* In place of a reference: the item is left out. No push has so many new series. */
 #define LEFT_OUT UINT32_MAX
-/* A replay adds labels to a record, and begins another push when they have this size. */
-#define LABEL_BYTES_MAX (TIDE_PUSH_BYTES_MAX / 8)
+/* A record may be as large as a push, and a replay adds labels to it. So it begins another push at
+ * this size. */
+#define IMPORTED_BYTES_MAX (TIDE_PUSH_BYTES_MAX / 8)
 
 /* ---- Copying a push ---- */
 
@@ -380,19 +381,30 @@ static uint32_t find_or_add(struct importing *importing, struct definition *defi
     return ref;
 }
 
+/* Counts an item of the record. Returns whether it belongs into the push that is being made. */
+static bool takes_next_item(struct importing *importing)
+{
+    const struct tide_push_builder *b = &importing->builder;
+    const uint64_t item = importing->item_count++;
+    const size_t bytes = b->series.len + b->refs.len + b->times.len + b->values.len +
+                         b->histogram_refs.len + b->histogram_times.len + b->histograms.len +
+                         b->exemplars.len + b->metadata.len;
+
+    if (importing->end_item == 0 && bytes >= IMPORTED_BYTES_MAX)
+        importing->end_item = item;
+    return item >= importing->request->next_item && importing->end_item == 0;
+}
+
 /* Implements translator.translate. */
 static uint32_t translate_archived(void *context, enum item_part part, uint32_t index, uint32_t ref,
                                    int64_t ts_ms)
 {
     struct importing *importing = context;
     struct tide_record_import *request = importing->request;
-    const uint64_t item = importing->item_count++;
     struct definition *definition;
 
     (void)index;
-    if (importing->end_item == 0 && importing->builder.series.len >= LABEL_BYTES_MAX)
-        importing->end_item = item;
-    if (item < request->next_item || importing->end_item != 0 || ts_ms < request->from_ms)
+    if (!takes_next_item(importing) || ts_ms < request->from_ms)
         return LEFT_OUT;
     definition = tide_sparse_find(&request->dictionary->items, ref - request->dictionary->ref_base,
                                   sizeof(*definition));
@@ -421,11 +433,12 @@ static enum tide_err import_record(void *context, struct tide_record_import *req
     for (size_t at = 0; at < importing.added.len; at += sizeof(struct definition *))
         (*(struct definition **)(void *)(importing.added.ptr + at))->added_ref = 0;
     tide_buf_deinit(&importing.added);
-    request->next_item = importing.end_item;
-    for (uint32_t i = 0; request->next_item == 0 && i < push.metadata_count; i++)
-        if (tide_keys_have(request->keys,
+    for (uint32_t i = 0; i < push.metadata_count; i++)
+        if (takes_next_item(&importing) &&
+            tide_keys_have(request->keys,
                            tide__metadata_key(context, push.tenant, push.metadata[i].metric)))
             tide_push_add_metadata(&importing.builder, &push.metadata[i]);
+    request->next_item = importing.end_item;
     request->overwrites = push.replaces && !push.raises && !push.generated;
     err = importing.err;
     if (err == TIDE_OK && !tide_push_builder_empty(&importing.builder))
