@@ -138,6 +138,7 @@ class SharedBlocks(unittest.TestCase):
         new.launch()
         eventually(waits)
         os.remove(store + "/t")
+        wait_until(lambda: not os.path.exists(new.data_dir + "/cluster.joining"))  # Without a probe.
         new.wait_for("/-/ready")
         self.check()
 

@@ -13,6 +13,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
+#include "tide/base/worker.h"
 #include "tide/cluster/conversion.h"
 #include "tide/cluster/declaration.h"
 #include "tide/ingest/ingest.h"
@@ -46,6 +47,7 @@
 #define STATUS_MS 800
 /* Pause after that has failed, so that such probes do not hold up those for liveness. */
 #define STATUS_RETRY_MS 1500
+#define JOIN_CHECK_MS 5000
 
 struct node {
     const struct tide_config *config;
@@ -72,6 +74,7 @@ struct node {
     bool control_started;
     _Atomic bool was_complete;       /* It has had all its blocks since it started. */
     _Atomic int64_t status_retry_ms; /* By tide_clock_mono_ms(). */
+    struct tide_worker *join_check;  /* NULL unless the node was joining at its start. */
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
     struct tide_compactor *compactor;
@@ -488,6 +491,15 @@ static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
     return TIDE_OK;
 }
 
+/* Implements tide_worker_fn. A join ends when the node is ready, also if nobody probes that. */
+static int64_t check_join(void *context)
+{
+    struct node *self = context;
+
+    (void)!node_ready(self, NULL);
+    return atomic_load(&self->was_complete) ? TIDE_WORKER_IDLE : JOIN_CHECK_MS;
+}
+
 enum tide_err node_open(const struct tide_config *config, struct cluster_settings *cluster_settings,
                         struct tide_rpc_env *env, struct tide_cluster_view *view,
                         struct tide_peerstore *blocks, const _Atomic bool *stop, struct node **out,
@@ -520,6 +532,8 @@ enum tide_err node_open(const struct tide_config *config, struct cluster_setting
     }
     if (err == TIDE_OK)
         err = start_compactor(self, diag);
+    if (err == TIDE_OK && self->identity.is_joining)
+        err = tide_worker_new(check_join, self, 1, &self->join_check);
     if (err != TIDE_OK) {
         node_close(self);
         return err;
@@ -534,6 +548,7 @@ void node_close(struct node *self)
 {
     if (self == NULL)
         return;
+    tide_worker_free(self->join_check);
     tide_alarms_free(self->alarms);
     if (self->compactor != NULL)
         tide_compactor_stop(self->compactor);
