@@ -116,6 +116,9 @@ class Faults(unittest.TestCase):
         self.proxy.next("HEAD", say(404), say(404))
         self.proxy.next("GET", no_route, None, no_route)  # Two listings, and then the read.
         self.check("object", content)
+        self.proxy.next("HEAD", say(404, **{"x-amz-request-id": "1"}))
+        self.proxy.next("GET", say(404, b"<Error><Code>NoSuchBucket</Code></Error>"))
+        self.check("object", content)
         self.proxy.next("DELETE", no_route)
         self.ok(self.store.remove("object"))
         self.assertEqual(list(self.store.objects()), ["missing-not"])
@@ -140,7 +143,7 @@ class Faults(unittest.TestCase):
         self.assertEqual(self.store.copy("object", "copy").status, "UNAVAILABLE")
         self.proxy.next("PUT", say(200, INTERNAL))
         self.ok(self.store.copy("object", "copy"))
-        self.assertEqual(self.proxy.seen("GET")[1:], [])  # One is the check of the bucket.
+        self.assertEqual([each for each in self.proxy.seen("GET") if "?list" not in each.path], [])
         self.check("copy", content)
 
     def test_a_large_object_is_copied_in_parts(self):

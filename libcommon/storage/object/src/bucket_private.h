@@ -199,6 +199,7 @@ struct tide__bucket_response {
     uint8_t md5[16];          /* Digest of the request's body. */
     bool repeated;            /* An earlier try may have been carried out. */
     bool may_be_from_gateway; /* Nothing shows that the store has sent it. */
+    bool has_error_code;
 };
 
 /* Sends a request, and repeats it until it gets a response, the deadline passes, or repeating

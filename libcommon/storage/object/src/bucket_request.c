@@ -318,17 +318,25 @@ static enum tide_err judge_response(const struct tide__bucket_request *request,
 }
 
 /* Returns whether a response is sure to come from the object store, and not from a gateway. */
-static bool is_from_store(struct tide_http_client *client,
-                          const struct tide_http_client_response *http)
+static bool is_from_store(struct tide_http_client *client)
 {
     static const char *const request_ids[] = {"x-amz-request-id", "x-ms-request-id",
                                               "x-guploader-uploadid"};
-    char code[64];
 
     for (size_t i = 0; i < sizeof(request_ids) / sizeof(request_ids[0]); i++)
         if (tide_http_client_header(client, request_ids[i])[0] != '\0')
             return true;
-    return tide__xml_element(http->error_body, "Error/Code", code, sizeof(code));
+    return false;
+}
+
+/* Returns whether an error says what has failed. That of a HEAD request has no body for it. */
+static bool has_error_code(struct tide_http_client *client,
+                           const struct tide_http_client_response *http)
+{
+    char code[64];
+
+    return tide__xml_element(http->error_body, "Error/Code", code, sizeof(code)) ||
+           strcmp(tide_http_client_header(client, "x-ms-error-code"), "BlobNotFound") == 0;
 }
 
 /* Judges a success that may come from a gateway, such as a login page. Otherwise an upload would
@@ -438,7 +446,8 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
             snprintf(response->header, sizeof(response->header), "%s",
                      tide_http_client_header(client, request->wanted_header));
         err = judge_response(request, client, &http, again, diag);
-        response->may_be_from_gateway = !is_from_store(client, &http);
+        response->may_be_from_gateway = !is_from_store(client);
+        response->has_error_code = has_error_code(client, &http);
         if (err == TIDE_OK && response->may_be_from_gateway)
             err = judge_origin(request, client, http.status, again, diag);
         if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
@@ -464,32 +473,41 @@ static bool match_first(void *context, const char *name, uint64_t size, int64_t 
     return false;
 }
 
-/* Returns whether a response says that an object is missing, in a way that gateways use, too. */
-static bool claims_missing(const struct tide__bucket_request *request, int status,
-                           enum tide_err err)
+/* Returns whether a response says that an object is missing, in a way that can have other causes.
+ */
+static bool is_doubtful(const struct tide__bucket_request *request,
+                        const struct tide__bucket_response *response, enum tide_err err)
 {
     const bool removes = strcmp(request->method, "DELETE") == 0 && request->query == NULL;
 
-    return request->name != NULL &&
-           (err == TIDE_ERR_NOT_FOUND ? status == 404 : err == TIDE_OK && removes && status == 200);
+    if (request->name == NULL)
+        return false;
+    if (err == TIDE_ERR_NOT_FOUND)
+        return response->status == 404 && !response->has_error_code;
+    return err == TIDE_OK && removes && response->status == 200 && response->may_be_from_gateway;
 }
 
-/* A gateway that has no route to the store responds with 404, too. Callers would take data for lost
- * or deleted, so a listing must confirm that the object is missing. */
-static enum tide_err confirm_missing(const struct prepared *prepared, int status, bool *again,
+/* A gateway that has no route to the store responds with 404, too, and so does a store that has
+ * started without its bucket. Callers would take data for lost or deleted, so a listing must
+ * confirm that the object is missing. A listing may lag, so for the store's own response it only
+ * has to work. */
+static enum tide_err confirm_missing(const struct prepared *prepared,
+                                     const struct tide__bucket_response *response, bool *again,
                                      struct tide_diag *diag)
 {
     struct tide_objects *objects = &prepared->bucket->objects;
     const char *missing = prepared->request->name;
     const enum tide_err err = objects->kind->list(objects, missing, match_first, &missing, NULL);
 
-    if (err == TIDE_OK && missing != NULL)
+    if (err == TIDE_OK && (missing != NULL || !response->may_be_from_gateway))
         return TIDE_ERR_NOT_FOUND;
     if (err != TIDE_OK && err != TIDE_ERR_IO && err != TIDE_ERR_UNAVAILABLE)
         return err;
     *again = true;
-    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                         "HTTP %d, which no listing confirms: it may come from a proxy", status);
+    return tide_diag_err(
+        diag, TIDE_ERR_UNAVAILABLE,
+        "HTTP %d, which no listing confirms: it may come from a proxy, or concern the bucket",
+        response->status);
 }
 
 static enum tide_err try_with_keys(const struct prepared *prepared,
@@ -506,8 +524,8 @@ static enum tide_err try_with_keys(const struct prepared *prepared,
         return is_canceled(prepared) ? TIDE_ERR_CANCELED : err;
     err = try_once(prepared, keys, response, again, diag);
     tide__credentials_release(bucket, keys);
-    if (response->may_be_from_gateway && claims_missing(prepared->request, response->status, err))
-        err = confirm_missing(prepared, response->status, again, diag);
+    if (is_doubtful(prepared->request, response, err))
+        err = confirm_missing(prepared, response, again, diag);
     return err;
 }
 
