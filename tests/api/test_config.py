@@ -134,6 +134,17 @@ class Config(unittest.TestCase):
         self.assertEqual(check("retention:\n")[0], 1)
         self.assertEqual(check("limits: {tenants: [{name: a, retention_selectors: }]}")[0], 1)
 
+    def test_a_second_document_is_named(self):
+        self.assertNotIn("document", check("---\nshards: 2\n---\n# Nothing.\n")[1])
+        for rest in "retention: 1y", "]":
+            code, said = check("shards: 2\n---\n" + rest)
+            self.assertEqual(code, 0, said)
+            self.assertRegex(said, "only the first YAML document.*line=3")
+        with tempfile.NamedTemporaryFile("w") as users:
+            users.write("{}\n---\nbasic_auth_users: {a: b}\n")
+            users.flush()
+            self.assert_refused("http: {web_config_file: %s}" % users.name, "only one YAML document")
+
     def test_merge_keys(self):
         tenants = "limits:\n  tenants:\n  - &small {name: a, max_global_series_per_user: %s}\n  - {<<: *small, name: b}\n  - {<<: *small, name: c, max_global_series_per_user: %s}\n"
         self.assertEqual(check(tenants % (5, 6))[0], 0, check(tenants % (5, 6))[1])

@@ -89,12 +89,12 @@ static enum tide_err ignore(struct tide_yaml *yaml, const struct yaml_node_s *no
     return TIDE_OK;
 }
 
-static enum tide_err note_key(struct reader *r, struct tide_slice key)
+static enum tide_err add_ignored(struct reader *r, struct tide_slice key)
 {
     struct tide_slice *ignored = &r->out->ignored_keys;
     const char *list;
 
-    if (!tide_comma_list_has(TIDE_SLICE(IGNORED_KEYS), key) || tide_comma_list_has(*ignored, key))
+    if (tide_comma_list_has(*ignored, key))
         return TIDE_OK;
     list = ignored->len == 0 ? tide_arena_printf(r->yaml.arena, "%.*s", TIDE_SLICE_ARGS(key))
                              : tide_arena_printf(r->yaml.arena, "%.*s,%.*s",
@@ -103,6 +103,11 @@ static enum tide_err note_key(struct reader *r, struct tide_slice key)
         return TIDE_ERR_NO_MEMORY;
     *ignored = tide_slice_str(list);
     return TIDE_OK;
+}
+
+static enum tide_err note_key(struct reader *r, struct tide_slice key)
+{
+    return tide_comma_list_has(TIDE_SLICE(IGNORED_KEYS), key) ? add_ignored(r, key) : TIDE_OK;
 }
 
 /* Records the keys of a valid mapping that have no effect. */
@@ -649,6 +654,8 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
         err = tide_yaml_open(&r.yaml, text, &root);
     if (err == TIDE_OK)
         err = defaults->is_managed ? read_managed(&r, root, out) : read_groups(&r, root, out);
+    if (err == TIDE_OK && r.yaml.ignored_line != 0)
+        err = add_ignored(&r, TIDE_SLICE("all after the first YAML document"));
     for (size_t i = 0; err == TIDE_OK && i < out->group_count; i++)
         out->groups[i].text_hash = text_hash;
     out->memory_bytes = tide_arena_bytes(r.yaml.arena) + r.other_bytes;

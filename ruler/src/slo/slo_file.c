@@ -595,7 +595,9 @@ enum tide_err tide__slo_file_convert(struct tide_slice text, struct tide_buf *kn
                                      struct tide_buf *out, struct tide_diag *diag)
 {
     struct slo_reader r = {
-        .yaml = {.diag = diag, .arena = tide_arena_new(0)}, .out = out, .known = known};
+        .yaml = {.diag = diag, .arena = tide_arena_new(0), .reads_all_documents = true},
+        .out = out,
+        .known = known};
     const struct yaml_node_s *root = NULL;
     enum tide_err err =
         r.yaml.arena == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&r.yaml, text, &root);

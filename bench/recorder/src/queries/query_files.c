@@ -23,7 +23,7 @@ static enum tide_err append(json_t *list, json_t *item)
 static enum tide_err read_resources(struct tide_slice text, tide_yaml_reader *read, json_t *list,
                                     struct tide_diag *diag)
 {
-    struct tide_yaml yaml = {.arena = tide_arena_new(0), .diag = diag};
+    struct tide_yaml yaml = {.arena = tide_arena_new(0), .diag = diag, .reads_all_documents = true};
     const struct yaml_node_s *root = NULL;
     enum tide_err err =
         yaml.arena == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&yaml, text, &root);

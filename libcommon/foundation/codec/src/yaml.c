@@ -1,6 +1,7 @@
 #include "yaml_compose_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
@@ -13,6 +14,7 @@
 /* Most times that a text may have "%TAG". Libyaml compares each such directive with all others
  * before it reports the first. */
 #define TAGS_MAX 1000
+#define WARNING_INTERVAL_MS 600000
 #define YEAR_MS (INT64_C(365) * 86400 * 1000)
 
 /* ---- Documents ---- */
@@ -44,10 +46,33 @@ static size_t count_tags(struct tide_slice text)
     return count;
 }
 
+/* Returns the line of the next content or mistake, or 0 if only empty documents follow. */
+static size_t next_content_line(yaml_parser_t *parser)
+{
+    for (;;) {
+        yaml_event_t event;
+        bool is_end, is_empty;
+        size_t line;
+
+        if (yaml_parser_parse(parser, &event) == 0)
+            return parser->problem_mark.line + 1;
+        is_end = event.type == YAML_STREAM_END_EVENT || event.type == YAML_NO_EVENT;
+        is_empty = event.type == YAML_DOCUMENT_START_EVENT ||
+                   event.type == YAML_DOCUMENT_END_EVENT ||
+                   (event.type == YAML_SCALAR_EVENT && event.data.scalar.length == 0);
+        line = event.start_mark.line + 1;
+        yaml_event_delete(&event);
+        if (!is_empty)
+            return is_end ? 0 : line;
+    }
+}
+
 enum tide_err tide_yaml_open(struct tide_yaml *yaml, struct tide_slice text,
                              const yaml_node_t **root)
 {
+    static struct tide_log_limits warnings;
     struct tide_yaml_parser *p = tide_mem_new(sizeof(*p));
+    enum tide_err err;
 
     *root = NULL;
     if (p == NULL || yaml_parser_initialize(&p->parser) == 0) {
@@ -63,7 +88,17 @@ enum tide_err tide_yaml_open(struct tide_yaml *yaml, struct tide_slice text,
     /* libyaml wants an address, also for no bytes. */
     yaml_parser_set_input_string(&p->parser, text.ptr != NULL ? text.ptr : (const uint8_t *)"",
                                  text.len);
-    return tide_yaml_next(yaml, root);
+    err = tide_yaml_next(yaml, root);
+    if (err != TIDE_OK || yaml->reads_all_documents)
+        return err;
+    /* That is no error, because Prometheus and earlier versions accept such files. */
+    yaml->ignored_line = next_content_line(&p->parser);
+    if (yaml->ignored_line != 0 && yaml->path != NULL &&
+        tide_log_is_due_for(&warnings, tide_slice_str(yaml->path), WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "config",
+                 "only the first YAML document of a file is read, and the rest has no effect",
+                 "file=%s line=%zu", yaml->path, yaml->ignored_line);
+    return TIDE_OK;
 }
 
 void tide_yaml_close(struct tide_yaml *yaml)

@@ -535,6 +535,9 @@ enum tide_err tide__settings_read(struct tide_slice text, struct tide_arena *are
     enum tide_err err = tide_yaml_open(&yaml, text, &root);
 
     *out = (struct tide__settings){0};
+    if (err == TIDE_OK && yaml.ignored_line != 0) /* It might have the users. */
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "%zu:1: the file must have only one YAML document", yaml.ignored_line);
     if (err == TIDE_OK)
         err = tide_yaml_keys(&yaml, root, keys, sizeof(keys) / sizeof(keys[0]), &sections);
     if (err == TIDE_OK)

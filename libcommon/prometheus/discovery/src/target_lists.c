@@ -83,13 +83,15 @@ enum tide_err tide_sd_yaml_static(struct tide_yaml *yaml, const struct yaml_node
     return err;
 }
 
-static enum tide_err read_yaml(struct tide__provider *p, struct tide_slice text,
-                               struct tide_diag *diag)
+static enum tide_err read_yaml(struct tide__provider *p, struct tide_slice file,
+                               struct tide_slice text, struct tide_diag *diag)
 {
     struct tide_yaml yaml = {.arena = p->labels.arena, .diag = diag};
     const struct yaml_node_s *root = NULL;
-    enum tide_err err = tide_yaml_open(&yaml, text, &root);
+    enum tide_err err;
 
+    yaml.path = tide_arena_printf(yaml.arena, "%.*s", TIDE_SLICE_ARGS(file));
+    err = yaml.path == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&yaml, text, &root);
     if (err == TIDE_OK)
         err = tide_yaml_each(&yaml, root, read_entry, &(struct list){.group = &p->group});
     tide_yaml_close(&yaml);
@@ -210,7 +212,7 @@ static enum tide_err put_list(struct tide__provider *p, struct tide_label origin
         return TIDE_OK;
     tide_buf_reset(&p->group);
     tide_labels_pack((struct tide_labels){&origin, 1}, &p->group);
-    err = (is_json ? read_json : read_yaml)(p, text, diag);
+    err = is_json ? read_json(p, text, diag) : read_yaml(p, origin.value, text, diag);
     if (err == TIDE_OK)
         err = tide__provider_put(p, origin.value);
     if (err == TIDE_OK) {

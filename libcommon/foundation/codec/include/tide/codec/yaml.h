@@ -35,6 +35,10 @@ struct tide_yaml {
     bool expand_env;
     bool allows_unset_env; /* A variable that is not set is empty, instead of an error. */
     bool skips_null; /* tide_yaml_keys() takes a key whose value is null as absent, as Go does. */
+    bool reads_all_documents; /* The caller goes on with tide_yaml_next(). */
+    /* Otherwise tide_yaml_open() sets this to the line at which a later document has content, or to
+     * 0. It logs a warning if there is a path; without one, that is up to the caller. */
+    size_t ignored_line;
     /* Returns what to do instead of a key that other programs have, or NULL for any other key.
      * tide_yaml_keys() accepts such a key only with an empty value. May be NULL. */
     const char *(*advice)(struct tide_slice key);
