@@ -351,6 +351,26 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
     return err == TIDE_OK ? note_change(ruler, diag) : err;
 }
 
+/* Returns TIDE_ERR_EXISTS if a group exists, and its upload has the parameter replace=false. */
+static enum tide_err check_replacement(struct tide_ruler *ruler, struct tide__managed_names names,
+                                       struct tide_slice group, struct tide_diag *diag)
+{
+    struct tide__managed_groups groups = {.count = 0};
+    struct tide_slice replaces;
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (names.upload == NULL || !tide_http_param(names.upload, "replace", &replaces) ||
+        !tide_slice_eq(replaces, TIDE_SLICE("false")))
+        return TIDE_OK;
+    names.name = group;
+    arena = tide_arena_new(0);
+    err = arena == NULL ? TIDE_ERR_NO_MEMORY
+                        : tide__managed_list(ruler, &names, arena, &groups, diag);
+    tide_arena_free(arena);
+    return err == TIDE_OK && groups.count > 0 ? TIDE_ERR_EXISTS : err;
+}
+
 enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__managed_names *names,
                                 struct tide_slice text, struct tide_diag *diag)
 {
@@ -367,8 +387,10 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
         group.name = tide_proto_bytes(parsed.groups->name);
         group.text = tide_proto_bytes(text);
         group.memory_bytes = parsed.memory_bytes;
-        err = check_room(ruler, &group, diag);
+        err = check_replacement(ruler, *names, parsed.groups->name, diag);
     }
+    if (err == TIDE_OK)
+        err = check_room(ruler, &group, diag);
     if (err == TIDE_OK) {
         tide__moved_alerts_keep(ruler, &group, parsed.groups);
         err = store(ruler, &group, diag);

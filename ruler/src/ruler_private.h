@@ -391,8 +391,8 @@ struct tide__managed_names {
 /* Stores a group in a namespace, in place of one with the same name. text is YAML from a client.
  * After success, diag has a warning for the client or is empty.
  * Errors with diag: TIDE_ERR_INVALID, which names the place of the error, or the limit;
- * TIDE_ERR_FORBIDDEN, the client may not read the source tenants;
- * those of the KV store. */
+ * TIDE_ERR_FORBIDDEN, the client may not read the source tenants; TIDE_ERR_EXISTS, the upload may
+ * not replace the group; those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
                                                   const struct tide__managed_names *names,
                                                   struct tide_slice text, struct tide_diag *diag);

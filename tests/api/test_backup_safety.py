@@ -286,7 +286,7 @@ class Selection(Case):
         self.restore(other, "--url", "http://127.0.0.1:%d" % proxy.port)
         paths = [urllib.parse.unquote(request.path) for request in proxy.seen("POST")]
         uploads = [path for path in paths if "restore/block" in path]
-        self.assertLess(paths.index("/config/v1/rules/n?author="), paths.index(uploads[0]))
+        self.assertLess(paths.index("/config/v1/rules/n?replace=false&author="), paths.index(uploads[0]))
         ends = [int(re.search(r"max_ms=(\d+)", path)[1]) for path in uploads]
         self.assertGreater(len(ends), 8)
         self.assertIn(ends[0], sorted(ends)[-4:])  # Four threads begin at once.

@@ -58,6 +58,15 @@ class ManagedRules(Client):
         self.until(lambda: self.tide.query("one", time.time(), tenant="a"))
         self.assertEqual(self.tide.query("timestamp(one) % 1", time.time(), tenant="a")[0]["value"][1], "0.25")
 
+    def test_no_group_is_lost_unasked(self):
+        group = "{name: %s, rules: [{record: one, expr: vector(1)}]}\n"
+        self.assertNotIn("warnings", self.call("POST", "/x", "---\n" + group % "g" + "---\n").json())
+        reply = self.call("POST", "/x", group % "g" + "---\n" + group % "h")
+        self.assertIn("all after the first YAML document", reply.json()["warnings"][0])
+        self.assertEqual(self.call("POST", "/x?replace=false", group % "g").status, 409)
+        self.assertEqual(self.call("POST", "/x?replace=false", group % "h").status, 202)
+        self.assertEqual(self.call("DELETE", "//x").status, 400)
+
     def test_groups_belong_to_a_tenant_and_stay(self):
         self.assertEqual(
             self.tide.get("/api/v1/status/buildinfo").json()["data"]["features"]["ruler_config_api"], "true"

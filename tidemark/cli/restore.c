@@ -437,7 +437,8 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
     *created = err == TIDE_OK && answer.status == 404;
     if (*created) {
         path.len = namespace_end;
-        tide_buf_str(&path, "?author=");
+        /* A proxy that decodes %2F makes an existing group look missing. */
+        tide_buf_str(&path, "?replace=false&author=");
         tide_buf_percent_encoded(&path, tide_proto_slice(group->author));
         tide_buf_byte(&path, '\0');
         err = tide_buf_ok(&path);
@@ -446,7 +447,7 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
         err = tide_client_post(client.http, (const char *)path.ptr, tide_proto_slice(group->text),
                                NULL, &answer, diag);
     *created = *created && err == TIDE_OK && answer.status <= 299;
-    if (err == TIDE_OK && answer.status > 299)
+    if (err == TIDE_OK && answer.status > 299 && answer.status != 409)
         err = tide_diag_err(
             diag, TIDE_ERR_INVALID, "rule group \"%.*s\": the server responded with status %ld: %s",
             TIDE_SLICE_ARGS(tide_proto_slice(group->name)), answer.status, answer.text);

@@ -174,6 +174,10 @@ void tide__handle_groups_delete(void *context, struct tide_http_exchange *x)
     struct names names = {.of.file = {0}};
     enum tide_err err = read_names(ruler, x, true, &names);
 
+    /* Without its namespace, the name of a group would be taken for a whole namespace. */
+    if (err == TIDE_OK &&
+        tide_slice_find(tide_http_raw_path(x), TIDE_SLICE("/rules//")) != SIZE_MAX)
+        err = tide_diag_err(&names.diag, TIDE_ERR_INVALID, "a name in the path is empty");
     if (err == TIDE_OK)
         err = tide__managed_remove(ruler, &names.of, &names.diag);
     respond_to_change(x, err, &names, "");

@@ -128,6 +128,13 @@ struct tide_slice tide_http_path(const struct tide_http_exchange *x)
     return x->path;
 }
 
+struct tide_slice tide_http_raw_path(const struct tide_http_exchange *x)
+{
+    struct tide_slice target = x->head.target;
+
+    return tide_slice_split(&target, '?');
+}
+
 struct tide_slice tide_http_query_string(const struct tide_http_exchange *x)
 {
     return x->query;

@@ -185,6 +185,8 @@ bool tide_http_origins_ok(const char *origins);
 struct tide_slice tide_http_method(const struct tide_http_exchange *x);
 /* Returns the path without prefix and query string. */
 struct tide_slice tide_http_path(const struct tide_http_exchange *x);
+/* Returns the path as it was sent, in which repeated slashes are not merged. */
+struct tide_slice tide_http_raw_path(const struct tide_http_exchange *x);
 /* Appends text with %XX decoded, and with '+' as a blank if plus_is_blank is set. Returns false if
  * it is malformed. With it a handler can distinguish a slash in a name (%2F) from one between
  * names. */
