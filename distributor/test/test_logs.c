@@ -325,6 +325,8 @@ static void test_logs__equal_lines_without_a_time_are_all_kept_in_order(void **s
     w.params.time_field = TIDE_SLICE("at");
     assert_int_equal(send_text(tide__logs_decode_lines, "{'time':1700000000}", 0), 400);
     expect_in_response("time_field");
+    assert_int_equal(send_text(tide__logs_decode_lines, "\x1f\x8b\x08", 0), 400);
+    expect_in_response("Content-Encoding");
 }
 
 static void test_logs__levels_are_found_in_fields_before_words(void **state)

@@ -9,7 +9,7 @@ import zlib
 import logs
 from logs import PUSH, S, otlp_body
 from rpc import Connection
-from tidemark import Tidemark, free_port, snappy, v1_series
+from tidemark import Tidemark, field_bytes, free_port, snappy, v1_series
 from waiting import answered, wait_until
 
 NOW = int(time.time()) * S
@@ -122,6 +122,8 @@ class LogPush(unittest.TestCase):
         )
         self.assertEqual((reply.status, reply.json()["partialSuccess"]["rejectedLogRecords"]), (200, "1"))
         self.assertIn("limits.max_future_skew", reply.json()["partialSuccess"]["errorMessage"])
+        metrics = field_bytes(1, field_bytes(2, field_bytes(2, field_bytes(1, "name_of_a_metric"))))
+        self.assertIn(b"for another path", logs.post(self.tide, "/v1/logs", metrics, PROTOBUF).body)
         self.assertEqual(self.lines("otel"), ["/otlp/v1/logs", "/v1/logs", "/api/v1/otlp/v1/logs", "grpc", "json"])
 
     def test_elasticsearch(self):

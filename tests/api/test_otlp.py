@@ -473,6 +473,7 @@ class Otlp(unittest.TestCase):
             (good[:-3], PROTOBUF, {}, 400),
             (b"\xff\xfe", PROTOBUF, {}, 400),
             (b"[1]", JSON, {}, 400),
+            (b'{"resourceLogs": []}', JSON, {}, 400),
             (b'{"resourceMetrics": [', JSON, {}, 400),
             (b'{"resourceMetrics": [' + b"{}," * 400000 + b"{}]}", JSON, {}, 413),
             (good, "text/plain", {}, 415),

@@ -188,11 +188,32 @@ static bool add_line(struct tide__logs_batch *batch, struct tide_slice line,
     return tide__logs_entry(batch, time_of(batch, line, document, params), line);
 }
 
+/* Returns whether a body begins with the magic number of gzip, Zstandard, LZ4, xz, zlib at its
+ * usual levels, or bzip2 at its default one. No text does. */
+static bool is_compressed(struct tide_slice body)
+{
+    static const char *const magics[] = {
+        "\x1f\x8b", "\x28\xb5\x2f\xfd", "\x04\x22\x4d\x18", "\xfd\x37\x7a\x58\x5a",
+        "\x78\x01", "\x78\x9c",         "BZh91AY&SY"};
+
+    for (size_t i = 0; i < sizeof(magics) / sizeof(magics[0]); i++)
+        if (tide_slice_starts(body, tide_slice_str(magics[i])))
+            return true;
+    return false;
+}
+
 void tide__logs_decode_lines(struct tide__logs_batch *batch, struct tide_slice body,
                              const struct tide__logs_params *params)
 {
     struct tide_slice line;
 
+    if (is_compressed(body)) {
+        tide__bulk_fail(
+            &batch->base,
+            tide_diag_err(batch->base.diag, TIDE_ERR_INVALID,
+                          "the body is compressed, but Content-Encoding does not say so"));
+        return;
+    }
     while (next_line(batch, &body, &line))
         (void)add_line(batch, line, parse_object(batch, line), params);
 }

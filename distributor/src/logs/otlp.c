@@ -139,6 +139,12 @@ static void read_record(struct tide__logs_batch *batch, struct tide_slice bytes)
         else if (field.number == TIDE__OTLP_FIELD_ERROR)
             tide__logs_problem(batch, "a field of the log record has an invalid JSON value");
     }
+    if (fields[TIME].bytes.len > 0) /* A metric has its name there, and a span its trace. */
+        tide__bulk_fail(
+            &batch->base,
+            tide_diag_err(
+                batch->base.diag, TIDE_ERR_INVALID,
+                "the time of a log record is no number: is the request for another path?"));
     time_ns = fields[TIME].integer != 0 ? fields[TIME].integer : fields[OBSERVED_TIME].integer;
     if (fields[TIME].integer != 0)
         add_number(batch, "observed_timestamp", fields[OBSERVED_TIME].integer);

@@ -398,6 +398,18 @@ static enum tide_err put_message(struct writer *w, const struct field *fields,
     return err;
 }
 
+/* Returns whether a request has only unknown fields, as one of another signal does. These are
+ * ignored, so it would count as a success. */
+static bool is_foreign(const struct field *fields, const struct tide_json_value *root)
+{
+    const struct tide_json_value *values[FIELDS_MAX] = {NULL};
+
+    if (root->type != TIDE_JSON_OBJECT)
+        return false;
+    find_values(fields, root, values);
+    return values[0] == NULL && root->span > 1;
+}
+
 static enum tide_err translate(struct tide_json_reader *reader, const struct field *fields,
                                struct tide_slice json, struct tide_buf *out, struct tide_diag *diag)
 {
@@ -407,6 +419,9 @@ static enum tide_err translate(struct tide_json_reader *reader, const struct fie
 
     if (err != TIDE_OK)
         return err;
+    if (is_foreign(fields, root))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the JSON body has no \"%s\": is it for another path?", fields->name);
     err = put_message(&w, fields, root);
     return err == TIDE_OK ? tide_buf_ok(out) : tide_diag_err(diag, err, "%s", w.fault.text);
 }
