@@ -359,6 +359,20 @@ test("the HTTPRoute and the Ingress lead each path to the same Service", async (
   );
 });
 
+test("the Ingress leads each write to the distributors", async () => {
+  const { paths } = (await render(outside)).find((o) => o.kind === "Ingress").spec.rules[0].http;
+  const prefixes = paths.filter(({ backend }) => backend.service.name.endsWith("-distributor")).map(({ path }) => path);
+  const endpoints = readFileSync(new URL("../../docs/reference/endpoints.md", import.meta.url), "utf8");
+  const rows = endpoints.split("\n").filter((row) => /POST[^|]*\| write \|/.test(row));
+  const written = rows.flatMap((row) => row.split("|")[1].match(/\/[^`]*/g));
+  assert.ok(written.includes("/api/v1/write"));
+  // A path that begins with the name of an index has no prefix.
+  assert.deepEqual(
+    written.filter((path) => !path.startsWith("/{") && !prefixes.some((prefix) => path.startsWith(prefix))),
+    [],
+  );
+});
+
 test("the queue of a scraper outlives its pod", async () => {
   const values = { prometheus: { files: { "prometheus.yml": "{}\n" } }, scraper: { persistence: { size: "9Gi" } } };
   const scrapers = (await render(values)).find((o) => o.kind === "StatefulSet" && o.metadata.name.endsWith("-scraper"));

@@ -1,6 +1,6 @@
 {{- $name := include "tidemark.fullname" . }}
 {{- $single := eq .Values.mode "single" }}
-{{- $writePaths := list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/v1/traces" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
+{{- $writePaths := list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/v1/traces" "/api/v2/spans" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
