@@ -15,6 +15,9 @@
 
 /* Series are read together if there are at least so many in a row. */
 #define TOGETHER_SERIES_MIN 4u
+/* A shorter range is not halved. A read decodes whole chunks, and for HA replicas also a margin
+ * around its range, so smaller parts would only repeat that work. */
+#define PART_MS_MIN 60000
 
 struct series {
     size_t number; /* Index in the set. */
@@ -144,11 +147,12 @@ static enum tide_err add_samples(struct adding *a, size_t number, int64_t min_ms
     struct tide_read_size size = {0};
     enum tide_err err = TIDE_OK;
 
-    if (first < last)
+    if (first < last || (part_ms > 0 && max_ms - min_ms >= PART_MS_MIN))
         err = a->set->ops->count(a->set, number, 1, min_ms, max_ms, &size, diag);
     if (err == TIDE_OK && size.bytes > tide_knobs.block_series_part_bytes) {
         const int64_t half_ms =
-            (last - (int64_t)(((uint64_t)last - (uint64_t)first) / 2)) * part_ms;
+            first < last ? (last - (int64_t)(((uint64_t)last - (uint64_t)first) / 2)) * part_ms
+                         : max_ms - (max_ms - min_ms) / 2;
 
         err = add_samples(a, number, min_ms, half_ms - 1, diag);
         return err == TIDE_OK ? add_samples(a, number, half_ms, max_ms, diag) : err;

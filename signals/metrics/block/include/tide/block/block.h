@@ -79,8 +79,8 @@ struct tide_block_set_options {
      * are then read together. */
     bool in_memory;
     /* If above 0, each series is counted first, and one that would take much memory is read in
-     * parts that end at multiples of this. The slice length of the block leaves its chunks as they
-     * are. */
+     * parts, which end at multiples of this unless they would still be too large. The slice length
+     * of the block leaves its chunks as they are. */
     int64_t part_ms;
     /* Gets the exemplars of a series for tide_block_builder_add_exemplars(), and returns their
      * number. May be NULL. */
