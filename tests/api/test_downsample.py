@@ -269,6 +269,37 @@ class Downsample(unittest.TestCase):
         self.assertEqual(tide.log().count("downsampled a block"), 1)
         self.assertEqual((self.status(tide)["blocks"], self.status(tide)["samples"]), (1, 3000))
 
+    def test_histograms_whose_sum_has_too_many_buckets_stay_single(self):
+        tide = self.start("shards: 1\nblocks: {downsample: true}\n")
+        write_noise(tide, self.first, 24, 5000)
+        spans = [[(first, [1] * 6000)] for first in (-6000, 0)]
+        wide = [histogram(self.first + 1000 + i, 6000, 1.0, schema=8, positive=each) for i, each in enumerate(spans)]
+        self.assertEqual(tide.write(v1_series({"__name__": "h"}, [], histograms=wide)).status, 204)
+        self.compact(tide)
+        self.assertIn(60, self.row_blocks(tide))
+
+    def test_a_slice_of_large_histograms_is_flushed_in_parts(self):
+        tide = self.start("shards: 1\nblocks: {downsample: true}\n")
+        large = [
+            histogram(self.first + 1 + 1000 * i, 1000 + i, 1.0, zero=(i, 0), positive=[(0, [1] * 1000)])
+            for i in range(700)
+        ]
+        self.assertEqual(tide.write(v1_series({"__name__": "h"}, [], histograms=large)).status, 204)
+        self.compact(tide)
+        found = tide.query("h[1h]", self.first / 1000 + 1000)[0]["histograms"]
+        self.assertEqual([int(each["count"]) for _, each in found], list(range(1000, 1700)))
+
+    def test_a_flush_ends_although_no_part_of_a_series_counts_less_than_the_whole(self):
+        """The chunks of many HA replicas overlap. Halving down to milliseconds would take hours."""
+        tide, first = self.start("shards: 1\nha: {replica_label: replica}\n"), self.first + 1000
+        large = [histogram(first + 420000 * i, 9000, 1.0, schema=8, positive=[(0, [1] * 9000)]) for i in range(16)]
+        small = [histogram(first + 60000 * i, 1, 1.0, schema=8, positive=[(0, [1])]) for i in range(115)]
+        for n in range(18):
+            body = v1_series({"__name__": "h", "replica": str(n)}, [], histograms=large if n % 2 else small)
+            self.assertEqual(tide.write(body).status, 204)
+        self.compact(tide)
+        self.assertEqual(tide.block_stats()["blocks"], 1)
+
     def test_hourly_data_can_be_kept_alone(self):
         """Without the key, the dense block range would get 5-minute data. The sparse one has a sample every hour."""
         config = (

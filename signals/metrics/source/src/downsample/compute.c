@@ -209,6 +209,8 @@ static void put_histogram_sum(struct maker *m, size_t first, size_t end, int64_t
     m->err = tide_histograms_sum(list, count, m->scratch, m->arena, &sum);
     if (m->err != TIDE_OK)
         return;
+    if (sum != NULL && tide_histogram_check(sum, NULL) != TIDE_OK)
+        sum = NULL; /* It has more buckets than a block can store. */
     if (sum != NULL)
         put(m, ts_ms, 0, sum, TIDE_DOWNSAMPLE_COUNT_BASE + (int64_t)count);
     for (size_t i = first; sum == NULL && i < end; i++) {
