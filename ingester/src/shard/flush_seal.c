@@ -16,9 +16,12 @@
 #include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
+#include "tide/base/log.h"
 #include "tide/mover/upload.h"
 
 #include <stdio.h>
+
+#define WARNING_INTERVAL_MS 60000
 
 /* ---- While a shard is sealed ---- */
 
@@ -196,6 +199,22 @@ static enum tide_err commit_heads(struct shard_state *state, const Store__Publis
     return err;
 }
 
+/* Logs that a catalog with this many blocks would be nearly full, or too full. */
+static void warn_of_block_count(const struct tide_shard *shard, size_t count)
+{
+    static struct tide_log_limit warnings, errors;
+    const bool is_full = count > TIDE__BLOCKS_MAX;
+
+    if (count > (size_t)TIDE__BLOCKS_MAX / 4 * 3 &&
+        tide_log_is_due(is_full ? &errors : &warnings, WARNING_INTERVAL_MS))
+        tide_log(is_full ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "ingester",
+                 is_full
+                     ? "a shard has too many blocks to flush: shorten retentions, or delete tenants"
+                     : "a shard will soon have too many blocks to flush: shorten retentions, or "
+                       "delete tenants",
+                 "shard=%u blocks=%zu limit=%u", shard->id, count, TIDE__BLOCKS_MAX);
+}
+
 enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish *publish,
                                   enum tide_err *outcome)
 {
@@ -204,6 +223,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
 
     if (err != TIDE_OK)
         return err;
+    warn_of_block_count(shard, state->blocks.count + publish->n_blocks);
     if (publish->seal == 0 || publish->seal != state->seal.index ||
         !tide__uploads_may_publish(&state->uploads, publish->upload) ||
         publish->n_blocks > TIDE__BLOCKS_MAX - state->blocks.count) {
