@@ -325,9 +325,10 @@ struct response cluster_request(struct sim_machine *machine, const struct reques
     struct tide_buf out = {0}, in = {0};
 
     /* In HTTP/1.0 a response has no chunks, and ends with the connection. */
-    tide_buf_printf(&out, "%s %s HTTP/1.0\r\nHost: localhost\r\nX-Scope-OrgID: %s\r\n",
-                    request->method == NULL ? "GET" : request->method, request->path,
-                    request->tenant);
+    tide_buf_printf(&out, "%s %s HTTP/1.0\r\nHost: localhost\r\n",
+                    request->method == NULL ? "GET" : request->method, request->path);
+    if (strstr(request->path, "/admin/blocks/") == NULL) /* These are for all tenants. */
+        tide_buf_printf(&out, "X-Scope-OrgID: %s\r\n", request->tenant);
     tide_buf_printf(&out, "Authorization: %s\r\n",
                     request->authorization == NULL ? "Bearer " SIM_TOKEN : request->authorization);
     tide_buf_printf(&out, "%sContent-Length: %zu\r\n\r\n",

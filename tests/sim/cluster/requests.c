@@ -7,6 +7,7 @@
 #define ATTEMPTS_MAX 1500
 
 static int64_t expected_since_us;
+static int64_t replaying_us; /* When a response last said that the cluster is replaying. */
 
 void requests_expect_service(bool is_expected)
 {
@@ -58,9 +59,15 @@ struct outcome requests_send(struct sim_machine *named, const struct request *re
         struct sim_machine *machine = choose_machine(named, request);
         const int64_t sent_us = sim_now();
         const struct response response = cluster_request(machine, request, timeout_us);
-        const int64_t since_us = start_us > expected_since_us ? start_us : expected_since_us;
         const char *failure = NULL;
+        int64_t since_us;
 
+        if (response.is_incomplete && machine != READER)
+            replaying_us = sim_now();
+        /* Remote read has no place for the warning, so it waits for the replay. */
+        if (strcmp(request->path, "/api/v1/read") == 0 && replaying_us > start_us)
+            start_us = replaying_us;
+        since_us = start_us > expected_since_us ? start_us : expected_since_us;
         if (response.is_incomplete && attempt < ATTEMPTS_MAX) /* A replay takes its time. */
             start_us = sim_now();
         else if (must_be_served(machine, request) && sim_now() - since_us >= OUTAGE_US_MAX)
