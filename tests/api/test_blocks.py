@@ -165,6 +165,9 @@ class Blocks(unittest.TestCase):
             ("tsdb/delete_series", b"match[]"),
             ("tsdb/delete_series?match[]={", b"match[]"),
             ("tsdb/delete_series?match[]=a&start=x", b"start"),
+            ("tsdb/delete_series?match[]=a&end=%d" % self.now, b"Unix seconds"),
+            ("tsdb/delete_series?match[]=a&start=-3600", b"Unix seconds"),
+            ("handover?dry_run=true", b"dry_run"),
             ("compact?wait=perhaps", b"perhaps"),
         ):
             response = self.tide.request("POST", "/api/v1/admin/" + path)

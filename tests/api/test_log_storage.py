@@ -80,6 +80,9 @@ class OneProcess(Lifecycle, unittest.TestCase):
         for query, params, text in (
             ('{app="a"}', {"start": ""}, b"start"),
             ('{app="a"', {}, b"parse error"),
+            ('{app="a", user=""}', {}, b"empty text"),
+            ('{app="a"} | json | __error__="" and user=""', {}, b"empty text"),
+            ('{app="a"} |= ""', {}, b"empty text"),
             ('rate({app="a"}[1m])', {}, b""),
             ('{app="a"}', {"start": 2, "end": 1}, b"after"),
             ('{app="a"}', {"end": NOW * 1000}, b"Unix seconds"),

@@ -26,6 +26,9 @@ void tide__deletion_handle(struct tide_querier *querier, struct tide_http_exchan
 /* Reads the parameters start and end of a deletion of lines or spans. */
 TIDE_CHECK_RESULT enum tide_err tide__deletion_read_range(struct deletion *deletion,
                                                           bool needs_start);
+/* Refuses a time parameter that is a number, but hardly Unix seconds: it would select far more than
+ * was meant. Errors: TIDE_ERR_INVALID, with the diag of the call. */
+TIDE_CHECK_RESULT enum tide_err tide__deletion_check_unit(struct call *call, const char *name);
 /* Comes before a search, which would miss the items of blocks that a shard adopts later. */
 TIDE_CHECK_RESULT enum tide_err tide__deletion_await_adoption(const struct deletion *deletion);
 /* Does what tide__call_retry() does, but only within the timeout of queries. */

@@ -79,6 +79,48 @@ static enum tide_err delete_matching(struct deletion *deletion, const struct tid
                                  &tombstone);
 }
 
+/* Returns whether a matcher selects what lacks its label. With __error__ that is the usual way to
+ * leave out lines that cannot be parsed. */
+static bool is_empty_match(const struct tide_matcher *matcher)
+{
+    return matcher->value.len == 0 && tide_matcher_matches_empty(matcher) &&
+           !tide_slice_starts(matcher->name, TIDE_SLICE("__error"));
+}
+
+/* The parser limits the depth of filters. */
+static bool has_empty_match(const struct tide_logql_filter *filter)
+{
+    if (filter->kind == TIDE_LOGQL_FILTER_AND || filter->kind == TIDE_LOGQL_FILTER_OR)
+        return has_empty_match(filter->lhs) || has_empty_match(filter->rhs);
+    return filter->kind == TIDE_LOGQL_FILTER_STRING && is_empty_match(filter->matcher);
+}
+
+static bool has_empty_term(const struct tide_logql_line_filter *filter)
+{
+    for (size_t i = 0; !filter->negated && i < filter->term_count; i++)
+        if (filter->terms[i].text.len == 0)
+            return true;
+    return false;
+}
+
+/* Returns whether a query looks for an empty text, as it does if a script lacks a variable. It then
+ * selects far more than was meant. */
+static bool has_empty_text(const struct tide_logql_log *log)
+{
+    for (size_t i = 0; i < log->matcher_count; i++)
+        if (is_empty_match(&log->matchers[i]))
+            return true;
+    for (size_t i = 0; i < log->stage_count; i++) {
+        const struct tide_logql_stage *stage = &log->stages[i];
+
+        if (stage->kind == TIDE_LOGQL_LINE_FILTER
+                ? has_empty_term(&stage->line_filter)
+                : stage->kind == TIDE_LOGQL_LABEL_FILTER && has_empty_match(stage->label_filter))
+            return true;
+    }
+    return false;
+}
+
 static enum tide_err serve(struct deletion *deletion)
 {
     struct call *call = deletion->call;
@@ -92,6 +134,10 @@ static enum tide_err serve(struct deletion *deletion)
         return tide_diag_err(&call->diag, TIDE_ERR_INVALID, "the parameter \"query\" is missing");
     err = tide_logql_parse_log(text, TIDE_LOGQL_ANY_MATCHERS, &call->limits, call->memory.arena,
                                &query, &call->diag);
+    if (err == TIDE_OK && has_empty_text(&query.root->u.log))
+        err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                            "the query looks for an empty text, perhaps of a missing variable; for "
+                            "lines without a label, write name!~\".+\"");
     if (err == TIDE_OK)
         err = delete_matching(deletion, &query.root->u.log);
     tide_logql_release(&query);

@@ -11,12 +11,20 @@
 #define DEADLINE_MS 3600000
 /* Later times are in the wrong unit: read as seconds, an end would include everything. */
 #define TIME_MS_MAX INT64_C(100000000000000)
+/* A negative number from here on is probably meant as a time before now. */
+#define RELATIVE_SECONDS_MIN (-1e9)
 /* A large deletion tries this often whether compaction has made room for its next tombstone. */
 #define ROOM_POLL_MS 1000
 
 static const char *const item_names[TIDE_SIGNALS] = {"samples", "lines", "spans"};
 
 /* ---- Parameters ---- */
+
+static enum tide_err invalid_time(struct call *call, const char *name)
+{
+    return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                         "invalid %s time: expected Unix seconds or RFC 3339", name);
+}
 
 /* Leaves *out_ms as it is if the parameter is missing. */
 static enum tide_err read_time(struct call *call, const char *name, int64_t *out_ms)
@@ -25,8 +33,18 @@ static enum tide_err read_time(struct call *call, const char *name, int64_t *out
 
     if (text.len == 0 || (tide_time_parse(text, out_ms) && *out_ms >= 0 && *out_ms <= TIME_MS_MAX))
         return TIDE_OK;
-    return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
-                         "invalid %s time: expected Unix seconds or RFC 3339", name);
+    return invalid_time(call, name);
+}
+
+enum tide_err tide__deletion_check_unit(struct call *call, const char *name)
+{
+    double seconds;
+
+    /* Go's zero time, which clients send for an open start, is long before the relative times. */
+    if (!tide_number_parse(tide__param_text(call, name), &seconds) ||
+        (seconds >= 0 ? seconds * 1000 <= (double)TIME_MS_MAX : seconds < RELATIVE_SECONDS_MIN))
+        return TIDE_OK;
+    return invalid_time(call, name);
 }
 
 enum tide_err tide__deletion_read_range(struct deletion *deletion, bool needs_start)

@@ -189,6 +189,10 @@ static enum tide_err serve(struct deletion *deletion)
     struct list list = {.call = call, .item_bytes = sizeof(struct selection)};
     enum tide_err err = tide__param_range(call, true, &scope->min_ms, &scope->max_ms);
 
+    if (err == TIDE_OK)
+        err = tide__deletion_check_unit(call, "start");
+    if (err == TIDE_OK)
+        err = tide__deletion_check_unit(call, "end");
     for (size_t at = 0, instructions = 0; err == TIDE_OK;) {
         struct selection selection;
 

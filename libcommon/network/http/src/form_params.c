@@ -237,8 +237,18 @@ static const char *param_fault(const struct tide_http_exchange *x, size_t i)
 
 void tide__http_params_restrict(struct tide_http_exchange *x)
 {
+    struct tide_slice value;
+
+    /* Any change would be made in earnest. */
+    if (tide__http_changes_something(x) && tide_http_param(x, "dry_run", &value) &&
+        !tide__http_param_is_declared(x, TIDE_SLICE("dry_run")))
+        tide__http_refuse(x, 400,
+                          "this endpoint does not take the parameter dry_run; nothing was changed");
     if (!destroys_data(x))
         return;
+    value = tide_http_header(x, "X-Scope-OrgID");
+    if (value.ptr != NULL && value.len == 0)
+        tide__http_refuse(x, 400, "the header X-Scope-OrgID is empty; nothing was changed");
     for (size_t i = 0; x->refused == 0 && i < x->param_count; i++) {
         const char *fault = param_fault(x, i);
 
