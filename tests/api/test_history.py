@@ -431,8 +431,12 @@ class History(unittest.TestCase):
         self.assertIn("deleted before its flush does not come back", output)
         self.assertEqual(counts(tide), ALL)
         delete()
-        for mistake in "tenat=b", "tenant=":  # Neither may be taken for all tenants.
+        for mistake in "tenat=b", "tenant=", "tenant=a,b":  # None may be taken for all tenants.
             self.assertEqual(tide.request("POST", "/api/v1/admin/blocks/purge?" + mistake).status, 400)
+        for path, tenant in ("blocks/purge", "b"), ("tsdb/delete_series?match[]=m", ""):
+            self.assertEqual(
+                tide.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": tenant}).status, 400
+            )
         self.assertEqual(command(tide, "purge", "--tenant", "")[0], 1)
         self.assertRegex(command(tide, "purge")[1], "purged [1-9]")
         self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted 0 blocks")

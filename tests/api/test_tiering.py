@@ -213,8 +213,8 @@ class Tiering(unittest.TestCase):
 
         cold, copy = self.old_copy()
         paths = [
-            "blocks/purge",
-            "blocks/undelete",
+            "blocks/purge?tenant=b",
+            "blocks/undelete?tenant=b",
             "tsdb/clean_tombstones",
             "tsdb/delete_series?match[]=m&dry_run=true",
         ]

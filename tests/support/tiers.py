@@ -44,7 +44,8 @@ def counts(node, ms=OLD_MS, tenant="a"):
 
 
 def admin(node, path, tenant="a"):
-    reply = answered(lambda: node.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": tenant}))
+    headers = {} if path.startswith("blocks/") else {"X-Scope-OrgID": tenant}  # These are for all tenants.
+    reply = answered(lambda: node.request("POST", "/api/v1/admin/" + path, headers=headers))
     assert reply.status in (200, 204), reply
 
 

@@ -10,6 +10,7 @@
 #include "tide/proto/proto.h"
 #include "tide/querier/querier.h"
 #include "tide/signal/block_name.h"
+#include "tide/tenant/tenant.h"
 
 #include "shard.pb-c.h"
 
@@ -316,11 +317,17 @@ static void edit_marks(const struct tide_blocks_api *api, struct tide_http_excha
     struct tide_diag diag = {""};
     struct tide_buf body = {0};
     struct tide_json json = tide_json(&body);
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    (void)tide_http_param(x, "tenant", &tenant);
+    if (tide_http_param(x, "tenant", &tenant))
+        err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
+    else if (tide_http_header(x, "X-Scope-OrgID").len > 0)
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID,
+                            "this call ignores X-Scope-OrgID: name the tenant with the parameter "
+                            "\"tenant\", or send no header for all");
     request.tenant = tide_proto_bytes(tenant);
-    err = ask_all(api, request, add_counts, &sum, &diag);
+    if (err == TIDE_OK)
+        err = ask_all(api, request, add_counts, &sum, &diag);
     /* Shards share the segments of the WAL archive, so all have to give up what one has deleted. */
     if (err == TIDE_OK && request.ask == SHARD__REQUEST__METHOD__PURGE && sum.tombstones > 0) {
         Shard__Request second = SHARD__REQUEST__INIT;
@@ -435,7 +442,7 @@ void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes
     const struct tide_http_route all[] = {
         {"GET", "/api/v1/admin/blocks/lost", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_lost, api, TIDE_HTTP_REFUSES},
-        {"POST", "/api/v1/admin/blocks/forget", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+        {"POST", "/api/v1/admin/blocks/forget?block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_forget, api, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/admin/blocks/unreferenced", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_unreferenced, api, TIDE_HTTP_REFUSES},
