@@ -41,6 +41,10 @@ class Reload(unittest.TestCase):
         self.made += 1
         return self.tide.write(v1_series({"__name__": "x%d" % self.made, "a": "v" * length}, [(self.at, 1.0)])).status
 
+    def test_an_emptied_file_is_refused(self):
+        self.configure("# Only the heading of a template.\n")
+        self.assertIn(b"the file is empty", self.tide.request("POST", "/-/reload").body)
+
     def test_a_signal_applies_limits_and_names_what_needs_a_restart(self):
         self.assertEqual(self.write_value_of(9), 204)
         self.configure(GOOD % (8, 101) + "blocks: {flush_delay: 2h}\nlimits: {tenants: [{name: a}]}\n")

@@ -85,7 +85,13 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
     if (err == TIDE_OK) {
         config.roles = process->config->roles; /* These need a restart. */
         config.ruler.prometheus_tenant = process->config->scraper_tenant;
-        err = check_same_place(process->config, &config, diag);
+        /* A failed template or a full disk leaves such a file, which would reset even the store. */
+        if ((process->config->has_keys_in_file || process->has_reloaded_keys) &&
+            !config.has_keys_in_file)
+            err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                                "the file is empty; to remove all keys, restart");
+        if (err == TIDE_OK)
+            err = check_same_place(process->config, &config, diag);
         if (err == TIDE_OK)
             err = process_load_jobs(&config, &jobs, diag);
         /* Its file is reloaded whenever it changes, so this needs no undoing, as the rules would.
@@ -103,6 +109,7 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
             tide_config_deinit(&config);
     }
     if (err == TIDE_OK) {
+        process->has_reloaded_keys = config.has_keys_in_file;
         apply(process, &config);
         report(process, &config);
         err = cluster_settings_reload(process->cluster_settings, &config);

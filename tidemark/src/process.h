@@ -32,9 +32,10 @@ struct process {
     const struct tide_config *config;      /* The configuration at the start. */
     const struct tide_config_flags *flags; /* For reading the configuration again. */
     pthread_mutex_t reload_lock;           /* One reload at a time. */
-    int64_t started_ms;                    /* By the wall clock. */
-    const _Atomic bool *stop;              /* Set by the first signal. */
-    int lock; /* File descriptor of the data directory's lock; -1: none. */
+    bool has_reloaded_keys;   /* A reload has found keys in the file. Guarded by reload_lock. */
+    int64_t started_ms;       /* By the wall clock. */
+    const _Atomic bool *stop; /* Set by the first signal. */
+    int lock;                 /* File descriptor of the data directory's lock; -1: none. */
     struct cluster_settings
         *cluster_settings;          /* The settings that a cluster shares, and the block store. */
     struct member *member;          /* NULL: there is no cluster. */

@@ -204,6 +204,7 @@ enum tide_err tide_config_load(const struct tide_config_flags *flags, struct tid
     out->ruler.expand_env = flags->expand_env;
     if (err == TIDE_OK && flags->config_path != NULL)
         err = tide__config_read_file(root, flags->config_path, flags->expand_env, diag);
+    out->has_keys_in_file = err == TIDE_OK && root->first != NULL;
     if (err == TIDE_OK)
         err = tide__config_flags_apply(flags, root, diag);
     if (err == TIDE_OK)

@@ -337,6 +337,12 @@ static enum tide_err expand_env(struct tide_yaml *yaml, const yaml_node_t *node,
             used = tide_slice_find(rest, TIDE_SLICE("}")) + 1;
             if (name == NULL)
                 return TIDE_ERR_NO_MEMORY;
+            /* The shell's syntax cannot be told from a negative number. */
+            if (value == NULL && rest.ptr[len + 2] == ':' && rest.ptr[len + 3] == '-')
+                tide_log(TIDE_LOG_WARN, "config",
+                         "the default of a variable begins with a minus sign; unlike in the shell, "
+                         "write ${NAME:default}",
+                         "variable=%s line=%zu", name, node->start_mark.line + 1);
             if (value != NULL)
                 tide_buf_str(out, value);
             else if (rest.ptr[len + 2] == ':')

@@ -156,6 +156,7 @@ struct tide_config { /* NOLINT(clang-analyzer-optin.performance.Padding): there 
 
     uint32_t roles; /* Bits of enum tide_config_role. */
     bool in_cluster;
+    bool has_keys_in_file;
     bool blocks_store_is_default;           /* blocks_store is the default directory in data_dir. */
     int64_t query_source_resolution_ms_max; /* query_max_source_resolution as a duration. */
     const char *join_tokens;                /* One per line. A secret. */
