@@ -103,6 +103,10 @@ static enum tide_err make_backup(struct backup *backup, const struct flags *flag
 
     if (backup->result.is_written)
         print_summary(backup);
+    if (backup->result.is_written && flags->tenant != NULL &&
+        backup->result.manifest->n_blocks == 0)
+        fprintf(stderr, "tidemark backup: the tenant %s has no data; is its name right?\n",
+                flags->tenant);
     return err;
 }
 
@@ -163,6 +167,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
     if (flags->repository.store.url == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the destination is missing: --to DIR or --to s3://BUCKET/PREFIX");
+    if (flags->keep.last == 0 && (flags->keep.weekly > 0 || flags->keep.monthly > 0))
+        fprintf(stderr, "tidemark backup: without --keep, all backups are kept\n");
     return flags->tenant == NULL
                ? TIDE_OK
                : tide_tenant_check("--tenant", tide_slice_str(flags->tenant), diag);

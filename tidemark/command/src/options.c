@@ -337,6 +337,19 @@ enum tide_err tide_options_read(const struct tide_options *options, int argc, ch
     return tide_options_parse(options, argc, argv, rest_count, &unknown, diag);
 }
 
+/* Returns whether later arguments have an option again. That is no error, because scripts override
+ * their defaults this way. */
+static bool is_repeated(const struct tide_options *options, const struct tide_option_row *row,
+                        int count, char **later)
+{
+    const char *value;
+
+    for (int i = 0; i < count && strcmp(later[i], "--") != 0; i++)
+        if (find_row(options, later[i], &value) == row)
+            return true;
+    return false;
+}
+
 enum tide_err tide_options_parse(const struct tide_options *options, int argc, char **argv,
                                  int *rest_count, const char **unknown, struct tide_diag *diag)
 {
@@ -348,7 +361,7 @@ enum tide_err tide_options_parse(const struct tide_options *options, int argc, c
     for (int i = 1; i < argc; i++) {
         const struct tide_option_row *row;
         struct tide_slice name, placeholder;
-        const char *value;
+        const char *value, *ignored;
 
         if (may_be_option && strcmp(argv[i], "--") == 0) {
             may_be_option = false;
@@ -373,11 +386,15 @@ enum tide_err tide_options_parse(const struct tide_options *options, int argc, c
             *(bool *)row->to = true;
             continue;
         }
-        if (value == NULL && i + 1 == argc)
+        /* An empty variable of a script leaves the next option in the place of the value. */
+        if (value == NULL && (i + 1 == argc || find_row(options, argv[i + 1], &ignored) != NULL))
             return tide_diag_err(diag, TIDE_ERR_INVALID, "%.*s needs a value",
                                  TIDE_SLICE_ARGS(name));
         if (value == NULL)
             value = argv[++i];
+        if (row->kind == TIDE_OPTION_TEXT && is_repeated(options, row, argc - i - 1, argv + i + 1))
+            fprintf(stderr, "tidemark: %.*s is repeated, and only the last one counts\n",
+                    TIDE_SLICE_ARGS(name));
         if (!read_value(row, value))
             return tide_diag_err(diag, TIDE_ERR_INVALID, "%.*s: \"%s\" is not %s",
                                  TIDE_SLICE_ARGS(name), value, example(row->kind));

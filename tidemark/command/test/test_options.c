@@ -87,8 +87,9 @@ static void test_options__separates_options_from_other_arguments(void **state)
 
 static void test_options__refuses_values_that_do_not_fit(void **state)
 {
-    static const char *const lines[] = {"--series 0", "--series 3G", "--series NaN", "--memory -1",
-                                        "--step 0s",  "--churn 2",   "--follow=no",  "--series"};
+    static const char *const lines[] = {"--series 0",  "--series 3G", "--series NaN",
+                                        "--memory -1", "--step 0s",   "--churn 2",
+                                        "--follow=no", "--series",    "--web-url --follow"};
 
     (void)state;
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++)
