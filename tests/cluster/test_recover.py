@@ -133,6 +133,52 @@ class Recover(unittest.TestCase):
             )
             eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
 
+    def test_a_stale_replica_of_the_cluster_map_undoes_no_move(self):
+        """The shard keeps its quorum on two nodes, to which it has moved while the survivor was down."""
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            stale, *others = cluster.ingesters
+            for name in "i4", "i5":
+                cluster.add(name, "ingester").launch()
+            cluster.wait_status(lambda status: len(status["nodes"]) == 5)
+            cluster.wait_settled()
+            numbers = [str(cluster.number_of(node)) for node in cluster.ingesters]
+            stale.kill()
+            for source, target in zip(numbers[:2], numbers[3:]):
+                wait_until(lambda: cluster.cli("move", "0", source, target, check=False)[0] == 0)
+                cluster.wait_status(lambda status: not has_replica(status["shards"][0], source))
+            with Load(cluster, writers=1, series=50, samples_per_second=2000) as load:
+                load.wait_for_progress(10)
+            for node in others:
+                node.kill()
+            stale.launch()
+            wait_until(lambda: "is recovered" in cluster.cli("recover", "--force", *numbers[1:3], check=False)[1])
+            cluster.wait_settled()
+            eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
+
+    def test_a_survivor_that_knows_no_other_gets_the_new_map(self):
+        with Cluster(
+            distributors=0, queriers=0, shards=2, more="  dead_node_timeout: 3s\n" + ONLY_LOAD_OF_TEST
+        ) as cluster:
+            stale, *others = cluster.ingesters
+            replaced, *lost = [str(cluster.number_of(node)) for node in cluster.ingesters]
+            cluster.wait_settled()
+            stale.kill()
+            newer = cluster.add("i4", "ingester").launch()
+            cluster.wait_status(lambda status: len(status["nodes"]) == 4)
+            cluster.wait_status(lambda status: not any(has_replica(shard, replaced) for shard in status["shards"]))
+            eventually(lambda: self.assertIn("opened a control group replica", newer.whole_log()))
+            for node in others:
+                node.kill()
+            stale.launch().wait_for("/-/healthy")
+            wait_until(
+                lambda: "is recovered" in cluster.cli("recover", "--force", *lost, check=False, through=[newer])[1]
+            )
+            eventually(
+                lambda: self.assertIn(
+                    newer.rpc, cluster.cli("status", check=False, through=[stale])[1].split("process")[0]
+                )
+            )
+
     def test_during_a_split(self):
         with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
             with Load(cluster, writers=1, series=50, samples_per_second=2000, tenant="t") as load:

@@ -2,6 +2,7 @@
  * node leads group 0. Only this thread proposes maps, so a leader never makes two decisions at
  * once. */
 #include "control_private.h"
+#include "map_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
@@ -42,6 +43,40 @@ TIDE_GAUGE(unreachable_nodes, "tide_cluster_unreachable_nodes", "",
            "Nodes from which the control leader receives no reports.");
 TIDE_GAUGE(moving_shards, "tide_cluster_moving_shards", "",
            "Shards with a joining or leaving replica, as seen by the control leader.");
+
+/* Returns whether a forced recovery has left group 0 with a minority of its replicas as voters. The
+ * lost ones soon are members again, but only learners. */
+static bool is_recovered(struct tide_control *control, const struct tide_cluster_map *map)
+{
+    struct tide_raft_log_end end;
+    uint32_t voters = 0;
+
+    if (tide_raft_log_end(control->node, 0, &end) != TIDE_OK)
+        return false;
+    for (uint32_t i = 0; i < end.members.count; i++)
+        voters += end.members.list[i].role == TIDE_RAFT_VOTER;
+    return 2 * voters <= map->control.replica_count;
+}
+
+/* Returns the map from which this leader goes on, or NULL. The log of a recovered group 0 may lack
+ * maps that the nodes already follow, and its own would take their replicas away again. So it
+ * commits the newest one first. A cluster that is restored from copies does go back to the map of
+ * its logs. */
+static struct tide_cluster_map *current_map(struct tide_control *control)
+{
+    const struct tide_cluster_map *newest = tide_cluster_view_map(control->view);
+    struct tide_cluster_map *map = tide__group0_map(control->group0);
+
+    if (map != NULL && newest != NULL && newest->version > map->version &&
+        tide__cluster_map_follows(map, newest) && is_recovered(control, map)) {
+        const enum tide_err err = tide__group0_propose(control->group0, map, newest);
+
+        tide_cluster_map_free(map);
+        map = err == TIDE_OK ? tide__group0_map(control->group0) : NULL;
+    }
+    tide_cluster_view_release(control->view, newest);
+    return map;
+}
 
 /* ---- Requests ---- */
 
@@ -100,7 +135,7 @@ static void audit_join(const struct tide__job *job, uint32_t node)
 static enum tide_err job_try(struct tide_control *control, const struct tide__job *job,
                              uint32_t *node, struct tide_cluster_map **map, struct tide_diag *diag)
 {
-    struct tide_cluster_map *now = tide__group0_map(control->group0), *next = NULL;
+    struct tide_cluster_map *now = current_map(control), *next = NULL;
     enum tide_err err;
 
     if (now == NULL)
@@ -255,7 +290,7 @@ static int64_t step(struct tide_control *control)
     struct tide__shared_report *kept[TIDE_CLUSTER_NODES_MAX];
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
     const uint64_t term = tide__group0_term(control->group0);
-    struct tide_cluster_map *map = tide__group0_map(control->group0), *next = NULL;
+    struct tide_cluster_map *map = current_map(control), *next = NULL;
     enum tide_err err;
     struct tide_placement_options options = control->placement;
     int64_t wait_ms = STEP_MS;

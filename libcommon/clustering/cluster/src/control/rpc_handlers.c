@@ -335,6 +335,18 @@ static enum tide_err status_make(struct tide_control *control, const struct tide
     return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
+/* An empty ingester at the address of a lost one has a map, too. But the survivors may not report
+ * to it, so its status would hide them. */
+static bool is_member(struct tide_control *control)
+{
+    bool has_joined;
+
+    pthread_mutex_lock(&control->lock);
+    has_joined = control->state == CLUSTER__HELLO__STATE__MEMBER;
+    pthread_mutex_unlock(&control->lock);
+    return has_joined;
+}
+
 /* Appends the status of the cluster if this node knows it. Errors: TIDE_ERR_NOT_LEADER: another
  * node knows it; those of status_make(). */
 static enum tide_err status_here(struct tide_control *control, struct tide_buf *out)
@@ -345,7 +357,7 @@ static enum tide_err status_here(struct tide_control *control, struct tide_buf *
 
     if (map != NULL) {
         err = status_make(control, map, control->identity.node, out);
-    } else if (tide__control_lost_quorum(control)) {
+    } else if (is_member(control) && tide__control_lost_quorum(control)) {
         seen = tide_cluster_view_map(control->view);
         err = seen == NULL ? TIDE_ERR_UNAVAILABLE : tide_cluster_map_copy(seen, &map);
         tide_cluster_view_release(control->view, seen);

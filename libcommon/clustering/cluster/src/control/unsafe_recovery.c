@@ -5,7 +5,11 @@
  * Of the replicas that are left, the one with the most advanced log is chosen (tide/raft/node.h).
  * It goes on as the only member of its group, and the cluster map brings it new ones. If it has
  * missed a split, it repeats that, and so also recovers a new shard of which nothing is left. Any
- * other shard without a replica is created again from its manifests. */
+ * other shard without a replica is created again from its manifests.
+ *
+ * The plan follows the newest map that the command finds. A survivor that was down has an older
+ * one, also in its log of group 0, and may know no node that is left. So all survivors get that map
+ * first, and the recovered group 0 goes on from it (reconcile.c). */
 #include "control_private.h"
 
 #include "tide/base/assert.h"
@@ -16,6 +20,8 @@
 /* Time limit for a response. Nodes that are alive respond much sooner. */
 #define REQUEST_TIMEOUT_MS 3000
 #define POLL_MS 50
+/* A view publishes a map within a second. */
+#define FOLLOW_MS 2000
 /* How long all nodes together may take to open their replicas. */
 #define OPEN_MS 10000
 /* An ingester gives no status until it has missed the control leader for some seconds. */
@@ -77,6 +83,20 @@ static enum tide_err add_epoch(const struct tide_control *control, uint32_t shar
     return err == TIDE_OK && own == NULL ? TIDE_ERR_BUSY : err;
 }
 
+static enum tide_err follow_map(const struct tide_control *control, struct tide_slice bytes,
+                                struct tide_diag *diag)
+{
+    struct tide_cluster_map *map;
+    enum tide_err err = tide_cluster_map_decode(bytes, &map, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    tide_cluster_view_offer(control->view, map);
+    err = tide__cluster_view_await(control->view, map->version, FOLLOW_MS);
+    tide_cluster_map_free(map);
+    return err;
+}
+
 static enum tide_err answer(const struct tide_control *control,
                             const Cluster__RecoverRequest *request, struct tide_buf *response,
                             struct tide_diag *diag)
@@ -85,8 +105,11 @@ static enum tide_err answer(const struct tide_control *control,
     uint64_t voters[TIDE_RAFT_MEMBERS_MAX];
     struct tide_raft_log_end end = {.replica = 0};
     Cluster__LogEnd message;
-    enum tide_err err;
+    enum tide_err err =
+        request->map.len == 0 ? TIDE_OK : follow_map(control, tide_proto_slice(request->map), diag);
 
+    if (err != TIDE_OK)
+        return err;
     if (request->alone != NULL) {
         end.replica = request->alone->replica;
         end.last_term = request->alone->last_term;
@@ -573,6 +596,40 @@ enum tide_err tide_recovery_replace_replicas(struct tide_cluster_view *view,
     return err;
 }
 
+/* Sends a request for group 0 together with the newest map. */
+static enum tide_err ask_with_map(struct tide_cluster_view *view, Cluster__RecoverRequest request,
+                                  struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    struct tide_buf bytes = {0};
+    enum tide_err err;
+
+    tide_cluster_map_encode(map, &bytes);
+    tide_cluster_view_release(view, map);
+    request.map = tide_proto_bytes(tide_buf_view(&bytes));
+    err = tide_buf_ok(&bytes);
+    if (err == TIDE_OK)
+        err = ask(view, &request, NULL, NULL, diag);
+    tide_buf_deinit(&bytes);
+    return err;
+}
+
+/* Sends the newest map to each node that responds. One that misses it holds up nobody else. */
+static void spread_map(struct tide_cluster_view *view)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    Cluster__RecoverRequest request = CLUSTER__RECOVER_REQUEST__INIT;
+
+    request.shard = TIDE_CLUSTER_CONTROL;
+    for (uint32_t i = 0; i < map->node_count; i++) {
+        request.node = map->nodes[i].id;
+        if (map->nodes[i].state != TIDE_NODE_REMOVED &&
+            tide_cluster_view_is_reachable(view, request.node))
+            (void)ask_with_map(view, request, NULL);
+    }
+    tide_cluster_view_release(view, map);
+}
+
 /* Has the replica go on alone from this end of its log. */
 static enum tide_err force_new_group(struct tide_cluster_view *view,
                                      const struct tide_recovery_step *step,
@@ -589,17 +646,21 @@ static enum tide_err force_new_group(struct tide_cluster_view *view,
     request.node = step->node;
     request.shard = step->shard;
     request.alone = &alone;
-    return ask(view, &request, NULL, NULL, diag);
+    return step->shard == TIDE_CLUSTER_CONTROL ? ask_with_map(view, request, diag)
+                                               : ask(view, &request, NULL, NULL, diag);
 }
 
 enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                 const struct tide_recovery_step *step, int64_t timeout_ms,
                                 struct tide_diag *diag)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
     bool is_new_group = step->method != TIDE_RECOVERY_SURVIVOR;
     struct tide_diag why = {""};
+    int64_t until_ms;
 
+    if (step->shard == TIDE_CLUSTER_CONTROL)
+        spread_map(view);
+    until_ms = tide_clock_mono_ms() + timeout_ms;
     /* The replica may still take a lost one for its leader, and store its last entries. */
     do {
         struct tide_raft_log_end end = {.replica = 0};
