@@ -155,6 +155,46 @@ class Recover(unittest.TestCase):
             cluster.wait_settled()
             eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
 
+    def move_behind_its_back(self, cluster, source):
+        """Moves shard 0 from one of the first three ingesters to a fourth while the first is down, and writes to it.
+        Returns the numbers of the four, and the load."""
+        cluster.add("i4", "ingester").launch()
+        cluster.wait_status(lambda status: len(status["nodes"]) == 4)
+        cluster.wait_settled()
+        numbers = [str(cluster.number_of(node)) for node in cluster.ingesters]
+        cluster.compare_digests()
+        cluster.ingesters[0].kill()
+        wait_until(lambda: cluster.cli("move", "0", numbers[source], numbers[3], check=False)[0] == 0)
+        cluster.wait_status(lambda status: not has_replica(status["shards"][0], numbers[source]))
+        with Load(cluster, writers=1, series=50, samples_per_second=2000) as load:
+            load.wait_for_progress(10)
+        return numbers, load
+
+    def test_a_node_without_replicas_in_a_stale_map_must_respond(self):
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            numbers, load = self.move_behind_its_back(cluster, 0)
+            stale, *others, newer = cluster.ingesters
+            eventually(
+                lambda: self.assertEqual(
+                    [each.get("lag", 0) for each in cluster.status()["shards"][0]["replicas"]], [0] * 3
+                )
+            )
+            for node in *others, newer:
+                node.kill()
+            stale.launch()
+            self.dry_run(cluster, 1, "node %s (%s) is unreachable" % (numbers[3], newer.rpc), *numbers[1:3])
+            newer.launch()
+            wait_until(lambda: "is recovered" in cluster.cli("recover", "--force", *numbers[1:3], check=False)[1])
+            eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
+
+    def test_a_replica_that_has_moved_away_is_no_part_of_a_quorum(self):
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            numbers, _ = self.move_behind_its_back(cluster, 1)
+            for node in cluster.ingesters[2:]:
+                node.kill()
+            cluster.ingesters[0].launch()
+            self.dry_run(cluster, 0, "shard 0 has lost its quorum: node " + numbers[0], *numbers[2:])
+
     def test_a_survivor_that_knows_no_other_gets_the_new_map(self):
         with Cluster(
             distributors=0, queriers=0, shards=2, more="  dead_node_timeout: 3s\n" + ONLY_LOAD_OF_TEST

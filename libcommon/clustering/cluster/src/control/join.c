@@ -174,6 +174,15 @@ static enum tide_err become(struct tide_control *control, const struct tide_clus
     return TIDE_OK;
 }
 
+static uint64_t map_version(const struct tide_control *control)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
+    const uint64_t version = map == NULL ? 0 : map->version;
+
+    tide_cluster_view_release(control->view, map);
+    return version;
+}
+
 /* ---- Responses to other seeds ---- */
 
 static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_buf *request)
@@ -188,6 +197,7 @@ static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_
     hello.seeds_hash = control->seeds_hash;
     hello.level = tide_format_supported();
     hello.zone = control->zone;
+    hello.map_version = map_version(control);
     hello.cluster_id = tide_proto_bytes((struct tide_slice){id, sizeof(id)});
     pthread_mutex_lock(&control->lock);
     control->has_joiner = true;

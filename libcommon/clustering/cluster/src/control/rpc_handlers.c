@@ -211,7 +211,8 @@ static void handle_recover(void *context, struct tide_rpc_call *call, struct tid
     const Cluster__RecoverRequest *recover = tide_proto_read_new(
         &cluster__recover_request__descriptor, tide_buf_view(request), &arena, &err);
 
-    if (recover != NULL && recover->alone != NULL) /* Otherwise it only asks. */
+    if (recover != NULL &&
+        (recover->alone != NULL || recover->map.len > 0)) /* Otherwise it only asks. */
         audit_recovery(call, recover->shard);
     if (recover == NULL)
         refuse(call, err, "malformed recovery request", arena);

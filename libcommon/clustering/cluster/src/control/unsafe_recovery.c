@@ -26,6 +26,9 @@
 #define OPEN_MS 10000
 /* An ingester gives no status until it has missed the control leader for some seconds. */
 #define STATUS_MS 10000
+/* A plan is made again if a newer map has arrived meanwhile. Only a control leader could go on
+ * making new ones for ever. */
+#define PLANS_MAX 3
 
 /* ---- Handling requests ---- */
 
@@ -263,17 +266,32 @@ static const char *address_of(const struct planner *planner, uint32_t node)
     return known == NULL ? "" : known->address;
 }
 
+static enum tide_err fail_silent(const struct planner *planner, uint32_t node,
+                                 struct tide_diag *diag)
+{
+    return tide_diag_err(
+        diag, TIDE_ERR_UNAVAILABLE,
+        "node %u (%s) is unreachable and may have newer data: start it, or list it as lost too",
+        node, address_of(planner, node));
+}
+
 /* Returns whether most voters respond: they have a leader, or will have one soon. The nodes in
- * `without` respond, but have lost their logs. */
-static bool has_majority(const struct planner *planner, const struct tide_raft_members *voters,
-                         const uint32_t *without, uint32_t without_count)
+ * `without` respond, but have lost their logs. A stale log also has voters that the map has
+ * dropped. */
+static bool has_majority(const struct planner *planner, const struct tide_cluster_shard *replicas,
+                         const struct tide_raft_members *voters, const uint32_t *without,
+                         uint32_t without_count)
 {
     uint32_t there = 0;
 
     for (uint32_t i = 0; i < voters->count; i++) {
-        const uint32_t node = TIDE_RAFT_NODE_OF(voters->list[i].replica);
+        const uint64_t id = voters->list[i].replica;
+        const uint32_t node = TIDE_RAFT_NODE_OF(id);
+        const struct tide_cluster_replica *in_map = tide_cluster_shard_replica_on(replicas, node);
+        const bool is_dropped =
+            (uint32_t)id < planner->map->next_replica && (in_map == NULL || in_map->id != id);
 
-        there += !is_lost(planner, node) && !is_silent(planner, node) &&
+        there += !is_dropped && !is_lost(planner, node) && !is_silent(planner, node) &&
                  !is_in(without, without_count, node);
     }
     return there * 2 > voters->count;
@@ -421,13 +439,11 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
     }
     if (shard != TIDE_CLUSTER_CONTROL)
         planner->best_nodes[shard] = best.node;
-    if (best.node != 0 && has_majority(planner, &best.end.members, without, without_count))
+    if (best.node != 0 &&
+        has_majority(planner, replicas, &best.end.members, without, without_count))
         return TIDE_OK;
     if (silent != 0)
-        return tide_diag_err(
-            diag, TIDE_ERR_UNAVAILABLE,
-            "node %u (%s) is unreachable and may have newer data: start it, or list it as lost too",
-            silent, address_of(planner, silent));
+        return fail_silent(planner, silent, diag);
     if (unsure != 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "node %u (%s) may have newer data, but returned an error: %s. Try "
@@ -510,15 +526,40 @@ static enum tide_err check_map_is_complete(const struct planner *planner, struct
             !has_address(planner->map, process->address))
             err = check_no_member(planner, process->address, diag);
     }
+    if (err == TIDE_OK) /* If there is a control leader, this is the newest map. */
+        (void)!tide__cluster_view_await(planner->view, status.map->version, FOLLOW_MS);
     tide_cluster_status_deinit(&status);
     return err;
 }
 
-enum tide_err tide_recovery_plan(struct tide_cluster_view *view, const uint32_t *lost,
-                                 uint32_t lost_count, struct tide_recovery *out,
-                                 struct tide_diag *diag)
+/* Without a control leader, any node may have the newest map, and by that map any replica. So each
+ * must respond, and this process waits for the map of each. */
+static enum tide_err await_newest_map(const struct planner *planner, struct tide_diag *diag)
 {
-    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (uint32_t i = 0; err == TIDE_OK && i < planner->map->node_count; i++) {
+        const struct tide_cluster_node *node = &planner->map->nodes[i];
+        struct tide_rpc_channel *channel;
+        const Cluster__Hello *hello;
+
+        if (node->state == TIDE_NODE_REMOVED || is_lost(planner, node->id))
+            continue;
+        channel = tide_cluster_view_channel(planner->view, node->id);
+        hello = channel == NULL ? NULL : tide__ask_hello(channel, node->address, arena, NULL);
+        if (hello == NULL || hello->node != node->id ||
+            tide__cluster_view_await(planner->view, hello->map_version, STATUS_MS) != TIDE_OK)
+            err = fail_silent(planner, node->id, diag);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+static enum tide_err plan_by(struct tide_cluster_view *view, const struct tide_cluster_map *map,
+                             const uint32_t *lost, uint32_t lost_count, struct tide_recovery *out,
+                             struct tide_diag *diag)
+{
     struct planner planner = {.view = view,
                               .map = map,
                               .lost = lost,
@@ -527,18 +568,42 @@ enum tide_err tide_recovery_plan(struct tide_cluster_view *view, const uint32_t 
                               .out = out};
     enum tide_err err;
 
-    *out = (struct tide_recovery){.count = 0};
-    if (map == NULL)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
     out->steps = tide_mem_array(map->shard_count + 1, sizeof(*out->steps));
     err = out->steps == NULL ? TIDE_ERR_NO_MEMORY : check_lost(&planner, diag);
     if (err == TIDE_OK)
         err = check_map_is_complete(&planner, diag);
     if (err == TIDE_OK)
         err = plan_shard(&planner, TIDE_CLUSTER_CONTROL, &map->control, diag);
+    if (err == TIDE_OK && (out->count > 0 || out->gone > 0))
+        err = await_newest_map(&planner, diag);
     for (uint32_t i = 0; err == TIDE_OK && i < map->shard_count; i++)
         err = plan_shard(&planner, i, &map->shards[i], diag);
-    tide_cluster_view_release(view, map);
+    return err;
+}
+
+enum tide_err tide_recovery_plan(struct tide_cluster_view *view, const uint32_t *lost,
+                                 uint32_t lost_count, struct tide_recovery *out,
+                                 struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+    uint64_t planned_version = 0;
+
+    *out = (struct tide_recovery){.count = 0};
+    for (int i = 0; i < PLANS_MAX; i++) {
+        const struct tide_cluster_map *map = tide_cluster_view_map(view);
+
+        if (map == NULL)
+            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
+        if (map->version > planned_version) {
+            tide_recovery_deinit(out);
+            *out = (struct tide_recovery){.count = 0};
+            if (diag != NULL)
+                diag->text[0] = '\0';
+            planned_version = map->version;
+            err = plan_by(view, map, lost, lost_count, out, diag);
+        }
+        tide_cluster_view_release(view, map);
+    }
     return err;
 }
 
