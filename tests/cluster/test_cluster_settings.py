@@ -142,7 +142,7 @@ class Agree(unittest.TestCase):
         self.distributor.wait_for_log("it applies when all ingesters have it")
         self.assertEqual(self.distributor.metrics()["tide_config_keys_pending_restart"], 0)
         self.cluster.wait_settled()
-        wait_until(lambda: self.alarms().get("settings_mismatch") == 2, "status counts both")
+        wait_until(lambda: self.alarms().get("settings_mismatch") == 2, self.cluster.status)
         self.write("new", 0)
         self.write("old", 12 * HOUR_MS + 1)
         self.assertEqual(self.count("old"), 20)

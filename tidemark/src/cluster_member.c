@@ -50,10 +50,18 @@ enum tide_err member_declare(struct member *member, const struct tide_config *co
     return member->node == NULL ? TIDE_OK : node_declare(member->node, config);
 }
 
-void member_report_mismatches(struct member *member)
+/* With the lock, a count from before a reload cannot overwrite the one after it. */
+static void report_mismatches_locked(struct member *member)
 {
     tide_cluster_view_set_mismatched_settings(
         member->view, cluster_settings_mismatches(member->cluster_settings));
+}
+
+void member_report_mismatches(struct member *member)
+{
+    pthread_mutex_lock(&member->lock);
+    report_mismatches_locked(member);
+    pthread_mutex_unlock(&member->lock);
 }
 
 /* Stops the process if the cluster has begun a format level that this program does not support,
@@ -89,7 +97,7 @@ static void changed(void *context)
     if (map != NULL)
         settings_apply(member, map);
     tide_cluster_view_release(member->view, map);
-    member_report_mismatches(member);
+    report_mismatches_locked(member);
     if (member->node != NULL)
         node_map_changed(member->node);
     pthread_mutex_unlock(&member->lock);
