@@ -183,9 +183,10 @@ struct tide__bucket_request {
     /* Receives the body of the response, up to this size. NULL to ignore it. */
     struct tide_buf *into;
     size_t into_bytes_max;
-    int64_t deadline_ms; /* 0 for the store's default. */
-    bool accepts_308;    /* Google responds so to a part of an upload. */
-    bool even_canceled;  /* Send the request even if the store is canceled, to clean up. */
+    int64_t deadline_ms;   /* 0 for the store's default. */
+    bool accepts_308;      /* Google responds so to a part of an upload. */
+    bool names_generation; /* It gets 404 also if the object was replaced, and so is listed. */
+    bool even_canceled;    /* Send the request even if the store is canceled, to clean up. */
 };
 
 #define TIDE__ETAG_BYTES_MAX 128u

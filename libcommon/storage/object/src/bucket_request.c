@@ -320,8 +320,8 @@ static enum tide_err judge_response(const struct tide__bucket_request *request,
 /* Returns whether a response is sure to come from the object store, and not from a gateway. */
 static bool is_from_store(struct tide_http_client *client)
 {
-    static const char *const request_ids[] = {"x-amz-request-id", "x-ms-request-id",
-                                              "x-guploader-uploadid"};
+    static const char *const request_ids[] = {"x-amz-request-id", "x-amzn-requestid",
+                                              "x-ms-request-id", "x-guploader-uploadid"};
 
     for (size_t i = 0; i < sizeof(request_ids) / sizeof(request_ids[0]); i++)
         if (tide_http_client_header(client, request_ids[i])[0] != '\0')
@@ -499,7 +499,8 @@ static enum tide_err confirm_missing(const struct prepared *prepared,
     const char *missing = prepared->request->name;
     const enum tide_err err = objects->kind->list(objects, missing, match_first, &missing, NULL);
 
-    if (err == TIDE_OK && (missing != NULL || !response->may_be_from_gateway))
+    if (err == TIDE_OK &&
+        (missing != NULL || !response->may_be_from_gateway || prepared->request->names_generation))
         return TIDE_ERR_NOT_FOUND;
     if (err != TIDE_OK && err != TIDE_ERR_IO && err != TIDE_ERR_UNAVAILABLE)
         return err;

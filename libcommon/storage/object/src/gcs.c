@@ -110,6 +110,7 @@ static enum tide_err read_range(struct tide__bucket *bucket,
     if (request->if_match != NULL)
         snprintf(query, sizeof(query), "alt=media&generation=%s", request->if_match);
     media.query = query;
+    media.names_generation = request->if_match != NULL;
     media.if_match = NULL;
     return tide__bucket_send(bucket, &media, response, diag);
 }
