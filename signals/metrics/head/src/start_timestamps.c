@@ -193,6 +193,8 @@ static enum tide_err insert(struct tide__starts_table *table, struct tide__start
     table->series += starts->first.count == 0;
     table->changes++;
     leaf = mutable_leaf_at(starts, place.leaf);
+    TIDE_ASSERT(place.index <= leaf->count);
+    TIDE_ASSERT(leaf->count < leaf->capacity);
     memmove(&leaf->changes[place.index + 1], &leaf->changes[place.index],
             (leaf->count - place.index) * sizeof(change));
     leaf->changes[place.index] = change;
@@ -208,6 +210,7 @@ static void remove_leaves(struct tide__starts_table *table, struct tide__starts 
 {
     const size_t left = leaf_count(starts) - count;
 
+    TIDE_ASSERT(number + count <= leaf_count(starts));
     if (count == 0)
         return;
     for (size_t i = number; i < number + count; i++) {
@@ -235,6 +238,7 @@ static void remove_changes(struct tide__starts_table *table, struct tide__starts
 {
     struct tide__starts_leaf *leaf = mutable_leaf_at(starts, place.leaf);
 
+    TIDE_ASSERT(place.index + count <= leaf->count);
     if (count == leaf->count) {
         remove_leaves(table, starts, place.leaf, 1);
         return;
