@@ -278,7 +278,7 @@ class Downsample(unittest.TestCase):
         self.compact(tide)
         self.assertIn(60, self.row_blocks(tide))
 
-    def test_a_slice_of_large_histograms_is_flushed_in_parts(self):
+    def test_large_histograms_of_one_slice_come_back_from_their_block(self):
         tide = self.start("shards: 1\nblocks: {downsample: true}\n")
         large = [
             histogram(self.first + 1 + 1000 * i, 1000 + i, 1.0, zero=(i, 0), positive=[(0, [1] * 1000)])
