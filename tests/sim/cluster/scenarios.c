@@ -79,14 +79,24 @@ void scenario_check_all(void)
 
 /* ---- Scenarios ---- */
 
+/* A query stays with the replica that has selected its series. If the link of that one becomes
+ * slow, a round trip for each single series would exceed the time that a request has. So a read
+ * here carries the series of a client at once, as in a release. Other scenarios have tiny reads. */
+static void keep_reads_large(void)
+{
+    enum { READ_SAMPLES_MIN = 256 };
+    struct tide_knobs *knobs = knobs_drawn();
+
+    if (knobs->query_read_samples < READ_SAMPLES_MIN)
+        knobs->query_read_samples = READ_SAMPLES_MIN;
+    knobs->query_batch_series_min = tide_knobs_default.query_batch_series_min;
+    knobs->read_listed_series_max = tide_knobs_default.read_listed_series_max;
+    knobs->read_served_series_max = tide_knobs_default.read_served_series_max;
+}
+
 static void single_faults(void)
 {
-    /* A query stays with the replica that has selected its series. If the link of that one becomes
-     * slow, a round trip for each single series would exceed the time that a request has. */
-    enum { READ_SAMPLES_MIN = 256 };
-
-    if (knobs_drawn()->query_read_samples < READ_SAMPLES_MIN)
-        knobs_drawn()->query_read_samples = READ_SAMPLES_MIN;
+    keep_reads_large();
     create_random_cluster(sim_one_in(2) ? 3 : (int)sim_between(4, 6), short_plan);
     add_random_clients();
     faults_inject_one();
