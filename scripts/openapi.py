@@ -207,6 +207,7 @@ PARAMETERS = {
     "file": (STRING, "A file or namespace."),
     "group": (STRING, "The name of a group."),
     "rule": (STRING, "The name of a rule."),
+    "replace": (BOOLEAN, "With false, a group of the same name stays, and the status is 409. Default: true."),
     "logql": (BOOLEAN, "Whether it is a group of LogQL rules."),
     "loki-query": (STRING, "LogQL.", '{job="api"}'),
     "metric-query": (STRING, "A metric query in LogQL.", 'rate({job="api"}[5m])'),
@@ -309,7 +310,11 @@ def rule_groups(language, *prefixes):
         ),
         Operation("GET " + below("/{namespace}"), "List the %s rule groups of a namespace" % language, YAML),
         Operation(
-            "POST " + below("/{namespace}"), "Create or replace a %s rule group" % language, body=YAML, status=202
+            "POST " + below("/{namespace}"),
+            "Create or replace a %s rule group" % language,
+            parameters="replace",
+            body=YAML,
+            status=202,
         ),
         Operation("DELETE " + below("/{namespace}"), "Delete a namespace of %s rules" % language, status=202),
         Operation("GET " + below("/{namespace}/{group}"), "Get a %s rule group" % language, YAML),

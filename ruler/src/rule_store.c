@@ -7,6 +7,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
+#include "tide/http/api.h"
 #include "tide/http/identity.h"
 #include "tide/proto/proto.h"
 
@@ -356,13 +357,14 @@ static enum tide_err check_replacement(struct tide_ruler *ruler, struct tide__ma
                                        struct tide_slice group, struct tide_diag *diag)
 {
     struct tide__managed_groups groups = {.count = 0};
-    struct tide_slice replaces;
+    bool replaces = true;
     struct tide_arena *arena;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    if (names.upload == NULL || !tide_http_param(names.upload, "replace", &replaces) ||
-        !tide_slice_eq(replaces, TIDE_SLICE("false")))
-        return TIDE_OK;
+    if (names.upload != NULL)
+        err = tide_http_api_param_bool(names.upload, "replace", &replaces, diag);
+    if (err != TIDE_OK || replaces)
+        return err;
     names.name = group;
     arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY

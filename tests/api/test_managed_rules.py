@@ -65,6 +65,7 @@ class ManagedRules(Client):
         self.assertIn("all after the first YAML document", reply.json()["warnings"][0])
         self.assertEqual(self.call("POST", "/x?replace=false", group % "g").status, 409)
         self.assertEqual(self.call("POST", "/x?replace=false", group % "h").status, 202)
+        self.assertEqual(self.call("POST", "/x?replace=no", group % "h").status, 400)
         self.assertEqual(self.call("DELETE", "//x").status, 400)
 
     def test_groups_belong_to_a_tenant_and_stay(self):
