@@ -60,10 +60,11 @@ static void check_children(const struct sim_object *manifest, struct manifest_id
 }
 
 /* A writer looks for a takeover only once a minute, and before it deletes. Its segments until then
- * only add writes that it has acknowledged (docs/reference/known-limits.md). */
+ * only add writes that it has acknowledged (docs/reference/known-limits.md). It cannot look while
+ * it is suspended. */
 static bool is_late_segment(const struct sim_object *object)
 {
-    return has_prefix(object, "store/wal/") && sim_now() < fenced_us;
+    return has_prefix(object, "store/wal/") && sim_running_time() < fenced_us;
 }
 
 static void check_write(const struct sim_object *object, const struct tide_buf *previous)
@@ -140,7 +141,7 @@ void invariants_begin(void)
 void invariants_expect_writer(int network)
 {
     if (writer_network == INVARIANTS_ANY_WRITER)
-        fenced_us = sim_now() + SIM_MINUTE;
+        fenced_us = sim_running_time() + SIM_MINUTE;
     writer_network = network;
 }
 

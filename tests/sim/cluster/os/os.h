@@ -85,6 +85,8 @@ int64_t sim_now(void);
 int64_t sim_wall(void);
 /* Advances all clocks at once, as if all machines had been suspended. */
 void sim_suspend(int64_t duration_us);
+/* Returns sim_now() without these suspensions. */
+int64_t sim_running_time(void);
 /* Makes computation take so many times as long as on a real processor. It begins as 0. */
 void sim_set_processor_slowness(int64_t factor);
 /* Returns a random number from min to max, inclusive. */

@@ -56,7 +56,7 @@ static size_t runnable_count;
 static struct timer *timers;
 static size_t timer_count, timer_capacity;
 static jmp_buf scheduler;
-static int64_t now_us, start_wall_us, preempt_interval, until_preempt;
+static int64_t now_us, suspended_us, start_wall_us, preempt_interval, until_preempt;
 static uint64_t random_state, trace_hash;
 /* The thread-local variables of all images, and their initial values. */
 static void *locals, *initial_locals;
@@ -140,6 +140,12 @@ int64_t sim_wall(void)
 void sim_suspend(int64_t duration_us)
 {
     now_us += duration_us;
+    suspended_us += duration_us;
+}
+
+int64_t sim_running_time(void)
+{
+    return now_us - suspended_us;
 }
 
 static bool is_earlier(const void *context, const void *a, const void *b)
