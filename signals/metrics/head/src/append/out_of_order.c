@@ -113,6 +113,7 @@ static uint32_t skip_chunks(const struct tide_head *head, uint32_t ref,
 
     if (index == NULL)
         return r->sealed;
+    TIDE_CODE_PROBE("head: a chain is searched by its index");
     low = index->first;
     high = index->end;
     TIDE_SEARCH(low, high, mid, begins_after(head, ids[mid], ts_ms));
