@@ -15,9 +15,11 @@
 
 /* Series are read together if there are at least so many in a row. */
 #define TOGETHER_SERIES_MIN 4u
-/* A shorter range is not halved. A read decodes whole chunks, and for HA replicas also a margin
- * around its range, so smaller parts would only repeat that work. */
-#define PART_MS_MIN 60000
+/* A read decodes whole chunks, and for HA replicas also a margin around its range. Short parts
+ * repeat that work, so they are halved only if they are very large, and never below a second. */
+#define SHORT_PART_MS 60000
+#define SHORT_PART_BYTES ((uint64_t)32 << 20)
+#define PART_MS_MIN 1000
 
 struct series {
     size_t number; /* Index in the set. */
@@ -144,12 +146,15 @@ static enum tide_err add_samples(struct adding *a, size_t number, int64_t min_ms
     const int64_t part_ms = a->options->part_ms;
     const int64_t first = part_ms > 0 ? tide_floor_div(min_ms, part_ms) : 0;
     const int64_t last = part_ms > 0 ? tide_floor_div(max_ms, part_ms) : 0;
+    uint64_t bytes_max = tide_knobs.block_series_part_bytes;
     struct tide_read_size size = {0};
     enum tide_err err = TIDE_OK;
 
+    if (part_ms > 0 && first == last && max_ms - min_ms < SHORT_PART_MS)
+        bytes_max = SHORT_PART_BYTES;
     if (first < last || (part_ms > 0 && max_ms - min_ms >= PART_MS_MIN))
         err = a->set->ops->count(a->set, number, 1, min_ms, max_ms, &size, diag);
-    if (err == TIDE_OK && size.bytes > tide_knobs.block_series_part_bytes) {
+    if (err == TIDE_OK && size.bytes > bytes_max) {
         const int64_t half_ms =
             first < last ? (last - (int64_t)(((uint64_t)last - (uint64_t)first) / 2)) * part_ms
                          : max_ms - (max_ms - min_ms) / 2;
