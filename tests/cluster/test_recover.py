@@ -1,12 +1,13 @@
 """Two of three ingesters are lost for good with their disks. A command continues with the third one."""
 import os
 import shutil
+import subprocess
 import time
 import unittest
 
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from steps import Load
-from tidemark import v1_series
+from tidemark import PROGRAM, v1_series
 from waiting import answered, eventually, wait_until
 
 
@@ -134,15 +135,27 @@ class Recover(unittest.TestCase):
             eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
 
     def test_a_stale_replica_of_the_cluster_map_undoes_no_move(self):
-        """The shard keeps its quorum on two nodes, to which it has moved while the survivor was down."""
+        """The shard keeps its quorum on two nodes, to which it has moved while the survivor was down. The log of the
+        survivor ends with a map that was never committed."""
         with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
-            stale, *others = cluster.ingesters
             for name in "i4", "i5":
                 cluster.add(name, "ingester").launch()
             cluster.wait_status(lambda status: len(status["nodes"]) == 5)
             cluster.wait_settled()
-            numbers = [str(cluster.number_of(node)) for node in cluster.ingesters]
+            stale = cluster.by_number(cluster.status()["controlLeader"])
+            others = [node for node in cluster.ingesters[:3] if node is not stale]
+            numbers = [str(cluster.number_of(node)) for node in (stale, *others, *cluster.ingesters[3:])]
+            time.sleep(1)  # Another map that the leader proposes after the joins would hold up the move.
+            for node in others:
+                node.kill()
+            with subprocess.Popen(
+                [PROGRAM, "cluster", "move", "0", numbers[0], numbers[4], "--address", stale.rpc]
+            ) as move:
+                time.sleep(0.8)  # The leader proposes the move before it steps down.
+                move.kill()
             stale.kill()
+            for node in others:
+                node.launch()
             for source, target in zip(numbers[:2], numbers[3:]):
                 wait_until(lambda: cluster.cli("move", "0", source, target, check=False)[0] == 0)
                 cluster.wait_status(lambda status: not has_replica(status["shards"][0], source))
@@ -153,6 +166,27 @@ class Recover(unittest.TestCase):
             stale.launch()
             wait_until(lambda: "is recovered" in cluster.cli("recover", "--force", *numbers[1:3], check=False)[1])
             cluster.wait_settled()
+            eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
+
+    def test_in_the_middle_of_a_move(self):
+        """Both the source and the target of the move survive. The shard must get a third replica again."""
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            target = cluster.add("i4", "ingester").launch()
+            cluster.wait_status(lambda status: len(status["nodes"]) == 4)
+            cluster.wait_settled()
+            numbers = [str(cluster.number_of(node)) for node in cluster.ingesters]
+            with Load(cluster, writers=1, series=50, samples_per_second=2000) as load:
+                load.wait_for_progress(10)
+            cluster.compare_digests()
+            target.kill()
+            cluster.cli("move", "0", numbers[0], numbers[3])
+            eventually(lambda: self.assertTrue(has_replica(cluster.status()["shards"][0], numbers[3])))
+            for node in cluster.ingesters[1:3]:
+                node.kill()
+            target.launch()
+            wait_until(lambda: "is recovered" in cluster.cli("recover", "--force", *numbers[1:3], check=False)[1])
+            cluster.add("i5", "ingester").launch()
+            cluster.wait_status(lambda status: not any(has_replica(status["shards"][0], n) for n in numbers[1:3]))
             eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
 
     def move_behind_its_back(self, cluster, source):

@@ -406,6 +406,9 @@ uint64_t tide__group0_term(struct tide__group0 *group);
 TIDE_CHECK_RESULT enum tide_err tide__group0_propose(struct tide__group0 *group,
                                                      const struct tide_cluster_map *current,
                                                      const struct tide_cluster_map *map);
+/* The same for any newer map of this cluster, which replaces the one with this version. */
+TIDE_CHECK_RESULT enum tide_err tide__group0_replace(struct tide__group0 *group, uint64_t version,
+                                                     const struct tide_cluster_map *map);
 /* Returns the report on the replica of group 0 here, in arena, NULL if there is none. Threads: any.
  */
 Cluster__ShardReport *tide__group0_report(struct tide__group0 *group, struct tide_arena *arena);

@@ -570,8 +570,7 @@ Cluster__ShardReport *tide__group0_report(struct tide__group0 *group, struct tid
     return report;
 }
 
-enum tide_err tide__group0_propose(struct tide__group0 *group,
-                                   const struct tide_cluster_map *current,
+enum tide_err tide__group0_replace(struct tide__group0 *group, uint64_t version,
                                    const struct tide_cluster_map *map)
 {
     struct proposal *proposal;
@@ -581,7 +580,7 @@ enum tide_err tide__group0_propose(struct tide__group0 *group,
     enum tide_err err;
     bool in_time = true;
 
-    TIDE_ASSERT(current == NULL || tide__cluster_map_follows(current, map));
+    TIDE_ASSERT(map->version > version);
     if (group->raft == NULL)
         return TIDE_ERR_NOT_LEADER;
     tide_cluster_map_encode(map, &bytes);
@@ -593,7 +592,7 @@ enum tide_err tide__group0_propose(struct tide__group0 *group,
         return err;
     }
     cluster__map_change__init(&change);
-    change.expected = current == NULL ? 0 : current->version;
+    change.expected = version;
     change.map = tide_proto_bytes(tide_buf_view(&bytes));
     tide_proto_write(&change, &item);
     tide_buf_deinit(&bytes);
@@ -652,4 +651,12 @@ void tide__group0_free(struct tide__group0 *group)
     pthread_cond_destroy(&group->ended);
     pthread_mutex_destroy(&group->lock);
     tide_mem_free(group);
+}
+
+enum tide_err tide__group0_propose(struct tide__group0 *group,
+                                   const struct tide_cluster_map *current,
+                                   const struct tide_cluster_map *map)
+{
+    TIDE_ASSERT(current == NULL || tide__cluster_map_follows(current, map));
+    return tide__group0_replace(group, current == NULL ? 0 : current->version, map);
 }

@@ -60,16 +60,17 @@ static bool is_recovered(struct tide_control *control, const struct tide_cluster
 
 /* Returns the map from which this leader goes on, or NULL. The log of a recovered group 0 may lack
  * maps that the nodes already follow, and its own would take their replicas away again. So it
- * commits the newest one first. A cluster that is restored from copies does go back to the map of
- * its logs. */
+ * commits the newest one first. That need not follow its own, which a leader may have proposed just
+ * before it failed, and only the recovery has committed. A cluster that is restored from copies
+ * does go back to the map of its logs. */
 static struct tide_cluster_map *current_map(struct tide_control *control)
 {
     const struct tide_cluster_map *newest = tide_cluster_view_map(control->view);
     struct tide_cluster_map *map = tide__group0_map(control->group0);
 
     if (map != NULL && newest != NULL && newest->version > map->version &&
-        tide__cluster_map_follows(map, newest) && is_recovered(control, map)) {
-        const enum tide_err err = tide__group0_propose(control->group0, map, newest);
+        is_recovered(control, map)) {
+        const enum tide_err err = tide__group0_replace(control->group0, map->version, newest);
 
         tide_cluster_map_free(map);
         map = err == TIDE_OK ? tide__group0_map(control->group0) : NULL;

@@ -246,24 +246,26 @@ static void joining_progress(struct tide__placement *p, uint32_t number)
     }
 }
 
-/* Ends the move of a leaving replica that has become the only survivor of a recovery. */
-static void keep_survivor(struct tide__placement *p, uint32_t number)
+/* Ends the moves of the survivors of a recovery. A leader removes no voter while it has fewer than
+ * the map, and no repair begins while a replica is leaving, so each would wait for the other. */
+static void keep_survivors(struct tide__placement *p, uint32_t number)
 {
     struct tide_cluster_shard *shard = tide__placement_shard(p, number);
-    const Cluster__ShardReport *leader = p->leaders[number].report;
-    struct tide_cluster_replica *survivor = NULL;
+    bool has_lost_voter = false;
 
-    for (uint32_t i = 0; leader != NULL && i < shard->replica_count; i++) {
-        if (shard->replicas[i].id == leader->replica)
-            survivor = &shard->replicas[i];
-        else if (!was_lost(p, number, shard->replicas[i].id))
-            return;
+    for (uint32_t i = 0; i < shard->replica_count; i++)
+        has_lost_voter = has_lost_voter || (tide__placement_is_voter(&shard->replicas[i]) &&
+                                            was_lost(p, number, shard->replicas[i].id));
+    for (uint32_t i = 0; has_lost_voter && i < shard->replica_count; i++) {
+        struct tide_cluster_replica *replica = &shard->replicas[i];
+
+        if ((replica->state != TIDE_REPLICA_LEAVING && !replica->replaced) ||
+            !tide__placement_healthy(p, number, replica->id))
+            continue;
+        replica->state = TIDE_REPLICA_VOTER;
+        replica->replaced = false;
+        p->changed = true;
     }
-    if (survivor == NULL || (survivor->state != TIDE_REPLICA_LEAVING && !survivor->replaced))
-        return;
-    survivor->state = TIDE_REPLICA_VOTER;
-    survivor->replaced = false;
-    p->changed = true;
 }
 
 /* Drops replicas that have left. This runs before others become LEAVING, since a leader must first
@@ -499,7 +501,7 @@ enum tide_err tide_placement_step(const struct tide_cluster_map *map,
         if (nodes[i].report != NULL)
             begun_progress(p, nodes[i].report);
     for (uint32_t s = 0; s <= map->shard_count; s++) {
-        keep_survivor(p, s);
+        keep_survivors(p, s);
         left_progress(p, s);
         joining_progress(p, s);
         leaving_progress(p, s);
