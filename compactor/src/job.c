@@ -262,7 +262,7 @@ static enum tide_err replace(struct run *run, const struct tide_block_entry *wit
     return catalog->replace(catalog->context, input->entries[0].shard, &change, diag);
 }
 
-static enum tide_err announce(struct run *run, struct tide_diag *diag)
+static enum tide_err announce(struct run *run, uint64_t bytes, struct tide_diag *diag)
 {
     const struct tide_catalog *catalog = run->env->catalog;
     enum tide_err err = tide_upload_init(&run->upload, diag);
@@ -270,16 +270,27 @@ static enum tide_err announce(struct run *run, struct tide_diag *diag)
     if (err != TIDE_OK || catalog->announce == NULL)
         return err;
     err = catalog->announce(catalog->context, run->compaction.input.entries[0].shard,
-                            run->upload.id, diag);
+                            run->upload.id, bytes, diag);
     run->result->from_catalog = err != TIDE_OK;
     return err;
+}
+
+static uint64_t bytes_of(const struct tide__job_result *result)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < result->count; i++)
+        bytes += result->blocks[i].entry.bytes;
+    return bytes;
 }
 
 /* Names and uploads the new blocks. */
 static enum tide_err upload(struct run *run, struct tide_diag *diag)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
-    enum tide_err err = run->result->count > 0 ? announce(run, diag) : TIDE_OK;
+    const uint64_t bytes = bytes_of(run->result);
+    const int64_t until_ms =
+        tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS + tide_block_transfer_ms(bytes);
+    enum tide_err err = run->result->count > 0 ? announce(run, bytes, diag) : TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < run->result->count; i++) {
         struct tide__new_block *block = &run->result->blocks[i];

@@ -25,7 +25,8 @@ static struct tide_objects *folder;
 
 /* ---- A store that lets a test act in the middle of a call for a block ---- */
 
-static void (*_Atomic after_get)(void), (*_Atomic before_remove)(void); /* Each runs once. */
+/* Each runs once. */
+static void (*_Atomic after_put)(void), (*_Atomic after_get)(void), (*_Atomic before_remove)(void);
 static _Atomic bool loses_responses; /* A put works but reports an error, and a removal fails. */
 static struct tide_block_name last_put;
 static pthread_t test_thread;
@@ -54,6 +55,7 @@ static enum tide_err hooked_put(struct tide_objects *objects, const char *name, 
     if (!is_block(name))
         return err;
     snprintf(last_put.text, sizeof(last_put.text), "%s", name);
+    run_once(&after_put, name);
     return loses_responses ? TIDE_ERR_UNAVAILABLE : err;
 }
 
@@ -337,7 +339,7 @@ static void upload_block(struct pending *out)
 
     out->entry = (struct tide_block_entry){.tenant = TIDE_SLICE("t"), .bytes = 5, .samples = 1};
     assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
-    assert_int_equal(catalog->announce(catalog->context, 0, upload.id, NULL), TIDE_OK);
+    assert_int_equal(catalog->announce(catalog->context, 0, upload.id, 0, NULL), TIDE_OK);
     assert_int_equal(tide_block_name_new(&out->entry, &out->name, NULL), TIDE_OK);
     assert_int_equal(tide_upload_add(&upload, &out->name), TIDE_OK);
     out->entry.name = tide_slice_str(out->name.text);
@@ -424,6 +426,27 @@ static void test_gc__an_upload_is_either_published_or_deleted(void **state)
     assert_int_equal(sweep(true), 0);
     assert_false(exists(&late.name));
     assert_true(exists(&early.name));
+}
+
+static void outlast_upload(void)
+{
+    store_pass(&store, TIDE__UPLOAD_MS);
+}
+
+static void test_gc__the_flush_of_large_heads_gets_more_time(void **state)
+{
+    struct tide_block_name name;
+
+    (void)state;
+    store_close(&store);
+    tide_knobs.flush_large_bytes = 0;
+    store_open(&store);
+    after_put = outlast_upload;
+    assert_int_equal(flush_block(&name), TIDE_OK);
+    assert_true(after_put == NULL);
+    store_close(&store);
+    tide_knobs = tide_knobs_default;
+    store_open(&store);
 }
 
 static void learn_of_recovery(void)
@@ -520,6 +543,7 @@ int main(void)
         TEST(a_whole_catalog_of_marks_keeps_its_delay),
         TEST(the_block_of_a_failed_flush_is_deleted_after_a_restart),
         TEST(an_upload_is_either_published_or_deleted),
+        TEST(the_flush_of_large_heads_gets_more_time),
         TEST(an_upload_that_another_copy_may_have_published_stays),
         cmocka_unit_test(test_gc__the_oldest_uploads_are_forgotten_and_cannot_be_published),
         cmocka_unit_test(test_gc__expired_uploads_make_room_before_a_running_one),

@@ -210,11 +210,10 @@ enum tide_err tide__catalog_announce(struct tide_ingester *ingester, uint32_t sh
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u: %s", shard, tide_err_text(err));
 }
 
-/* A compactor gives up by itself if its upload takes long. */
 static enum tide_err catalog_announce(void *context, uint32_t shard, uint64_t upload,
-                                      struct tide_diag *diag)
+                                      uint64_t bytes, struct tide_diag *diag)
 {
-    return tide__catalog_announce(context, shard, upload, 0, diag);
+    return tide__catalog_announce(context, shard, upload, bytes, diag);
 }
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester)

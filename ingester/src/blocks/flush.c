@@ -126,6 +126,23 @@ static enum tide_err prepare_vacuum(struct flusher *flusher, struct tide_shard *
     return has_vacuums ? finish_vacuum(flusher, shard) : tide__vacuum_propose(shard);
 }
 
+/* Announces the upload of large heads ahead of the seal, which would allow it only the usual time.
+ * Otherwise a backlog behind a slow link would never be flushed. Adds the extra time to *until_ms.
+ */
+static enum tide_err announce_if_large(const struct flush_job *m, int64_t *until_ms)
+{
+    struct shard_state *state = tide__shard_state(m->shard);
+    const struct head_totals totals = tide__state_head_totals(state, m->signal->id);
+    const uint64_t bytes = totals.bytes + totals.mapped_bytes;
+
+    tide__state_unref(state);
+    if (bytes <= tide_knobs.flush_large_bytes)
+        return TIDE_OK;
+    TIDE_CODE_PROBE("flush: large heads get more time");
+    *until_ms += tide_block_transfer_ms(bytes);
+    return tide__history_announce(m->shard->ingester, m->shard->id, m->upload.id, bytes);
+}
+
 /* Moves the items before m.cut_ms from the heads of a shard into blocks. The store is checked
  * before they are made and before they are published, since a folder may be unmounted at any time.
  */
@@ -135,6 +152,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     struct tide_shard *shard = m.shard;
     const struct tide_signal *signal = m.signal;
     const int64_t start_ns = tide_clock_mono_ns();
+    int64_t until_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
     uint64_t seal;
     bool may_be_published = false;
     enum tide_err err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
@@ -148,6 +166,8 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     if (err == TIDE_OK)
         err = tide_upload_init(&m.upload, diag);
     if (err == TIDE_OK)
+        err = announce_if_large(&m, &until_ms);
+    if (err == TIDE_OK)
         err = propose_seal(&m, &seal);
     if (err != TIDE_OK)
         return err;
@@ -157,7 +177,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     err = tide__flush_upload(&m, diag);
     if (err == TIDE_OK && m.count > 0)
         err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
-    if (err == TIDE_OK && (tide_clock_mono_ns() - start_ns) / 1000000 > TIDE_BLOCK_PUBLISH_MS)
+    if (err == TIDE_OK && tide_clock_mono_ms() > until_ms)
         err = tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     if (err == TIDE_OK) {
         tide__archive_before_publish(shard, signal);

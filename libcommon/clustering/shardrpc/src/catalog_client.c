@@ -81,7 +81,7 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
     return err == TIDE_OK ? err : TIDE_ERR_UNAVAILABLE;
 }
 
-static enum tide_err announce(void *context, uint32_t shard, uint64_t upload,
+static enum tide_err announce(void *context, uint32_t shard, uint64_t upload, uint64_t bytes,
                               struct tide_diag *diag)
 {
     const struct tide_cluster_catalog *catalog = context;
@@ -92,6 +92,7 @@ static enum tide_err announce(void *context, uint32_t shard, uint64_t upload,
     request.ask = SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD;
     request.shard = shard;
     request.upload = upload;
+    request.upload_bytes = bytes;
     err = tide_shard_call_leader(catalog->view, &request, INT64_MAX,
                                  tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
     return err == TIDE_OK ? TIDE_OK : TIDE_ERR_UNAVAILABLE;

@@ -241,6 +241,8 @@
     /* ---- Flushes ---- */                                                                        \
     X(flush_turn_ms, int64_t, 500, 1, 64, "ms",                                                    \
       "All shards have samples due at once. After so long, logs and traces get their turn.")       \
+    X(flush_large_bytes, uint64_t, 100 << 20, 1024, 1 << 20, "bytes", \
+      "Even the slowest store takes so much within the usual time of an upload.") \
     X(flush_due_samples, uint32_t, 2000000, 10, 1000, "samples",                                   \
       "So many old samples are flushed soon. Fewer wait, so that late samples do not make many "   \
       "small blocks.")                                                                             \

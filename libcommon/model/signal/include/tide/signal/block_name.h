@@ -4,10 +4,18 @@
 
 #include "tide/signal/catalog.h"
 
-/* A stored object is published in its shard's Raft log within this time, or never. */
+/* A stored object is published in its shard's Raft log within this time, or never. A large upload
+ * also gets tide_block_transfer_ms(). */
 #define TIDE_BLOCK_PUBLISH_MS INT64_C(1800000)
 /* From this age on, an object that no shard lists is reported as unreferenced. */
 #define TIDE_BLOCK_UNREFERENCED_MS (2 * TIDE_BLOCK_PUBLISH_MS)
+
+/* Returns how long the slowest store takes for so many bytes. A store allows a second for each
+ * 128 KiB, and a block may be both sent and read back. */
+static inline int64_t tide_block_transfer_ms(uint64_t bytes)
+{
+    return (int64_t)(bytes / 64);
+}
 
 /* The largest block range: 14 days, aligned to the Unix epoch. A query over 30 days opens three
  * such blocks. Retention drops whole blocks, so samples are kept at most this much too long. Longer

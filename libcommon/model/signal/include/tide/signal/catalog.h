@@ -216,9 +216,9 @@ struct tide_catalog {
      * with the same *seen, which begins as 0. Takes no lock. NULL: this is not known. */
     bool (*changed)(void *context, uint32_t shard, uint32_t *seen);
     /* Records the id of an upload (tide/mover/upload.h), which is not 0. `replace` then accepts it
-     * as change->upload for an hour. Errors: TIDE_ERR_UNAVAILABLE. NULL: it keeps no such record.
-     */
-    enum tide_err (*announce)(void *context, uint32_t shard, uint64_t upload,
+     * as change->upload for an hour and tide_block_transfer_ms(bytes). Errors:
+     * TIDE_ERR_UNAVAILABLE. NULL: it keeps no such record. */
+    enum tide_err (*announce)(void *context, uint32_t shard, uint64_t upload, uint64_t bytes,
                               struct tide_diag *diag);
 };
 
