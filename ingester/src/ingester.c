@@ -13,6 +13,10 @@
 #include <stdio.h>
 
 #define CHECKPOINT_POLL_MS 500
+/* An adoption or an undelete changes the whole catalog of a shard by one item. The largest catalog
+ * has about 200 MB. A cluster splits its shards at a fifth of that, and must send the item. */
+#define ITEM_BYTES_MAX ((uint64_t)512 << 20)
+#define CLUSTER_ITEM_BYTES_MAX ((uint64_t)60 << 20)
 
 /* The state of the background worker. */
 struct maintenance {
@@ -262,13 +266,15 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
 {
     const struct tide_ingester_options *options = &ingester->options;
     char log_dir[4096], segment_list[4096];
-    struct tide_raft_options raft_options = {.dir = log_dir,
-                                             .segment_list = segment_list,
-                                             .loop_threads = options->loop_threads,
-                                             .disk_free_bytes_min = options->disk_free_bytes_min,
-                                             /* An item has a few bytes in front of its push. */
-                                             .queue_bytes_max = TIDE_PUSH_BYTES_MAX + 1024,
-                                             .sync = true};
+    struct tide_raft_options raft_options = {
+        .dir = log_dir,
+        .segment_list = segment_list,
+        .loop_threads = options->loop_threads,
+        .disk_free_bytes_min = options->disk_free_bytes_min,
+        /* An item has a few bytes in front of its push. */
+        .queue_bytes_max = TIDE_PUSH_BYTES_MAX + 1024,
+        .item_bytes_max = options->cluster != NULL ? CLUSTER_ITEM_BYTES_MAX : ITEM_BYTES_MAX,
+        .sync = true};
     enum tide_err err = check_new_member(ingester, diag);
 
     if (err == TIDE_OK)

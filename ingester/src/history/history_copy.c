@@ -4,9 +4,7 @@
 
 #include "tide/base/format.h"
 #include "tide/base/integer.h"
-
-/* A store allows a second for each 128 KiB, and a block is both sent and read back. */
-#define SLOWEST_BYTES_PER_MS 64u
+#include "tide/base/log.h"
 
 void tide__history_deinit(struct history *history)
 {
@@ -342,7 +340,7 @@ enum tide_err tide__history_announce(struct tide_ingester *ingester, uint32_t sh
     if (upload == 0)
         return TIDE_OK;
     message.id = upload;
-    message.left_ms = TIDE__UPLOAD_MS + (int64_t)(bytes / SLOWEST_BYTES_PER_MS);
+    message.left_ms = TIDE__UPLOAD_MS + tide_block_transfer_ms(bytes);
     return tide__history_propose(ingester, shard, TIDE__ITEM_UPLOAD, &message);
 }
 
@@ -360,6 +358,11 @@ enum tide_err tide__history_edit(struct tide_ingester *ingester, uint32_t shard,
     edit.marked = tide_proto_bytes(tide_buf_view(&marked));
     if (!live.failed && !marked.failed)
         err = tide__history_propose(ingester, shard, TIDE__ITEM_EDIT, &edit);
+    if (err == TIDE_ERR_TOO_LARGE)
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "a change of the list of blocks is too large for the Raft log of a cluster; "
+                 "attach with a single process instead, or undelete less at a time",
+                 "shard=%u bytes=%zu", shard, live.len + marked.len);
     tide_buf_deinit(&live);
     tide_buf_deinit(&marked);
     return err;

@@ -215,6 +215,45 @@ static void test_disk__survives_a_log_that_cannot_be_written(void **state)
     disk_remove(dir);
 }
 
+static bool wait_leadership(struct tide_raft_group *group, bool leads)
+{
+    const struct timespec pause = {.tv_nsec = 10000000};
+    struct tide_raft_group_stats stats;
+
+    for (int i = 0; i < 2000; i++) {
+        tide_raft_group_stats(group, &stats);
+        if (stats.leads == leads)
+            return true;
+        nanosleep(&pause, NULL);
+    }
+    return false;
+}
+
+static void test_disk__reopens_under_the_limit(void **state)
+{
+    char dir[TEST_PATH_BYTES], log_dir[TEST_PATH_BYTES + 8];
+    struct tide_raft_node *node;
+    struct tide_raft_group *group;
+    struct test_app app;
+
+    (void)state;
+    if (!disk_make(dir, "size=64m"))
+        return;
+    snprintf(log_dir, sizeof(log_dir), "%s/log", dir);
+    test_app_init(&app);
+    node = open_limited(log_dir, 16 << 20);
+    group = test_group_open(node, 1, &app);
+    fill(dir, 17 << 20);
+    test_propose(group, 0, 20 << 20);
+    assert_true(wait_leadership(group, false));
+    fill(dir, 3 << 20);
+    assert_true(wait_leadership(group, true));
+    tide_raft_node_close(node);
+    test_app_deinit(&app);
+    unfill(dir);
+    disk_remove(dir);
+}
+
 static void test_disk__opens_on_a_full_disk(void **state)
 {
     char dir[TEST_PATH_BYTES], log_dir[TEST_PATH_BYTES + 8];
@@ -257,6 +296,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_disk__refuses_under_the_limit_and_recovers),
         cmocka_unit_test(test_disk__survives_a_log_that_cannot_be_written),
+        cmocka_unit_test(test_disk__reopens_under_the_limit),
         cmocka_unit_test(test_disk__opens_on_a_full_disk),
     };
 

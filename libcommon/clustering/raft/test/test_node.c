@@ -292,8 +292,11 @@ static void test_node__keeps_each_threads_order_in_many_groups(void **state)
 static void test_node__bounds_what_waits(void **state)
 {
     char dir[TEST_PATH_BYTES];
-    struct tide_raft_options options = {
-        .dir = dir, .loop_threads = 1, .sync = true, .queue_bytes_max = 100000};
+    struct tide_raft_options options = {.dir = dir,
+                                        .loop_threads = 1,
+                                        .sync = true,
+                                        .queue_bytes_max = 100000,
+                                        .item_bytes_max = 200000};
     struct tide_raft_group_stats stats;
     struct tide_raft_node *node;
     struct tide_raft_group *group;
@@ -323,9 +326,22 @@ static void test_node__bounds_what_waits(void **state)
     assert_int_equal(stats.queue_bytes, 0);
     /* There is room again, but never for a proposal that is too large. */
     test_propose(group, 11, 0);
-    test_propose(group, 12, 100000);
+    test_propose(group, 12, 200000);
     assert_true(test_app_wait(&app, 28));
+    assert_int_equal(app.last_failure, TIDE_ERR_TOO_LARGE);
     assert_values(&app, 0, 12);
+    /* Of the items that are larger than the queue, one waits. */
+    test_app_block(&app, true);
+    test_propose(group, 12, 0);
+    do
+        tide_raft_group_stats(group, &stats);
+    while (stats.queue_bytes > 0);
+    test_propose(group, 13, 150000);
+    test_propose(group, 14, 150000);
+    assert_int_equal(app.last_failure, TIDE_ERR_UNAVAILABLE);
+    test_app_block(&app, false);
+    assert_true(test_app_wait(&app, 31));
+    assert_values(&app, 0, 14);
     tide_raft_node_close(node);
     test_app_deinit(&app);
     test_dir_remove(dir);

@@ -40,7 +40,6 @@ struct tide__wal {
     char dir[PATH_BYTES];
     char segment_list[PATH_BYTES]; /* Empty: there is none. */
     bool sync;
-    uint64_t disk_free_bytes_min;
     struct tide__wal_hooks hooks;
     pthread_t writer;
 
@@ -205,7 +204,9 @@ static void try_recover_locked(struct tide__wal *wal)
     pthread_mutex_unlock(&wal->lock);
     tide__db_close(db);
     err = tide_file_free_bytes(wal->dir, &free_bytes, &diag);
-    if (err == TIDE_OK && free_bytes < wal->disk_free_bytes_min) {
+    /* Reads and the entries that free space need an open log, so it does not wait for the whole
+     * reserve. But it leaves the ballast to the next start. */
+    if (err == TIDE_OK && free_bytes < OPEN_BYTES_MIN) {
         TIDE_CODE_PROBE("wal: it stays closed on a full disk");
         err = TIDE_ERR_DISK_FULL;
     }
@@ -379,7 +380,6 @@ enum tide_err tide__wal_open(const struct tide__wal_options *options, struct tid
     if (options->segment_list != NULL)
         snprintf(wal->segment_list, sizeof(wal->segment_list), "%s", options->segment_list);
     wal->sync = options->sync;
-    wal->disk_free_bytes_min = options->disk_free_bytes_min;
     wal->hooks = options->hooks;
     wal->generation = 1;
     wal->last_next = &wal->first;

@@ -30,8 +30,6 @@ struct tide__wal_options {
     const char *dir;
     const char *segment_list; /* See tide_raft_options. */
     bool sync;
-    uint64_t disk_free_bytes_min; /* A broken log is opened again only if there is this much free
-                                     space. */
     struct tide__wal_hooks hooks;
 };
 

@@ -46,7 +46,6 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
     struct tide__wal_options wal_options = {.dir = options->dir,
                                             .segment_list = options->segment_list,
                                             .sync = options->sync,
-                                            .disk_free_bytes_min = options->disk_free_bytes_min,
                                             .hooks = tide__loop_wal_hooks};
     enum tide_err err = options_check(options, diag);
     struct tide_raft_node *node;
@@ -61,6 +60,8 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
     node->options.dir = node->options.segment_list = NULL;
     if (node->options.queue_bytes_max == 0)
         node->options.queue_bytes_max = QUEUE_BYTES_MAX_DEFAULT;
+    if (node->options.item_bytes_max == 0)
+        node->options.item_bytes_max = node->options.queue_bytes_max;
     if (node->options.election_timeout_ms == 0)
         node->options.election_timeout_ms = ELECTION_TIMEOUT_MS_DEFAULT;
     atomic_init(&node->closing, false);
@@ -440,8 +441,12 @@ enum tide_err tide__node_write_err(const struct tide_raft_node *node)
 static enum tide_err refusal(const struct tide_raft_group *group, struct tide_slice item)
 {
     const struct tide_raft_node *node = group->node;
-    const size_t len = item.len;
+    const uint64_t queue_bytes_max = node->options.queue_bytes_max;
+    /* An item that is larger than the queue is taken unless the queue holds another such item. */
+    const size_t len = item.len > queue_bytes_max ? 0 : item.len;
 
+    if (item.len > node->options.item_bytes_max)
+        return TIDE_ERR_TOO_LARGE;
     if (atomic_load_explicit(&node->closing, memory_order_relaxed))
         return TIDE_ERR_UNAVAILABLE;
     /* Followers do not refuse entries. If they used up their reserves, the group would lose its
@@ -453,9 +458,7 @@ static enum tide_err refusal(const struct tide_raft_group *group, struct tide_sl
         return TIDE_ERR_DISK_FULL;
     if (tide__node_write_err(node) != TIDE_OK)
         return tide__node_write_err(node);
-    if (len > node->options.queue_bytes_max ||
-        atomic_load_explicit(&group->queue_bytes, memory_order_relaxed) >
-            node->options.queue_bytes_max - len)
+    if (atomic_load_explicit(&group->queue_bytes, memory_order_relaxed) > queue_bytes_max - len)
         return TIDE_ERR_UNAVAILABLE;
     return TIDE_OK;
 }

@@ -36,7 +36,10 @@ struct tide_raft_options {
     uint64_t disk_free_bytes_min;
     uint64_t queue_bytes_max; /* Limit for waiting proposals of a group, beyond which they fail with
                                  TIDE_ERR_UNAVAILABLE. Default: 32 MiB. */
-    bool sync;                /* False only in benchmarks that measure the cost of fsync. */
+    /* A larger proposal fails with TIDE_ERR_TOO_LARGE. One at a time may be larger than the queue.
+     * A group with several replicas carries less than 64 MiB. Default: queue_bytes_max. */
+    uint64_t item_bytes_max;
+    bool sync; /* False only in benchmarks that measure the cost of fsync. */
     /* Called by a loop thread after it has applied what was committed in any of its groups: a good
      * time to send responses. Must not block. May be NULL. */
     void (*turn_ended)(void *context);
