@@ -15,7 +15,7 @@ from backups import run
 from log_lifecycle import NOW, admin
 from noise import write_noise
 from seed import kernel_time
-from tidemark import Client, Tidemark, block_paths, v1_series
+from tidemark import Client, Tidemark, block_paths, v1_metadata, v1_series
 
 DAY = 86400
 QUIET = "self_scrape: {interval: 0s}\n"
@@ -156,6 +156,21 @@ class Damage(Case):
         proxy.always["GET"] = object_store.change_answer(spoil)
         self.assertIn("differs from the original", run("backup", tide, "s3://blocks/x", env=env, code=1))
         self.assertIn("has no backup", run("restore", tide, "s3://blocks/x", "--list", env=env, code=1))
+
+
+class Size(Case):
+    def test_the_metadata_of_one_tenant_does_not_spoil_a_backup(self):
+        tide, target = self.start(), self.start()
+        for tenant in "large", "small":
+            write(tide, [1], tenant)
+        self.assertEqual(tide.write(v1_metadata("m", 1, "Helps.", ""), tenant="small").status, 204)
+        for first in range(0, 70000, 5000):
+            body = b"".join(v1_metadata("m%d" % i, 1, "h" * 1020, "u" * 1020) for i in range(first, first + 5000))
+            self.assertEqual(tide.write(body, tenant="large").status, 204)
+        self.assertIn("not the metadata and exemplars of the tenant large", self.backup(tide))
+        self.restore(target)
+        self.assertEqual(days(target, "large"), [1])
+        self.assertIn("m", target.get("/api/v1/metadata", tenant="small").json()["data"])
 
 
 class Retention(Case):

@@ -11,12 +11,32 @@
 
 /* ---- Metadata, exemplars and states of rules ---- */
 
-/* Appends a tenant's metadata, exemplars and retention to state. */
-static enum tide_err fetch_tenant(const struct tide_backup_store *store, struct tide_slice tenant,
-                                  struct tide_buf *state, struct tide_diag *diag)
+static void notify(const struct tide_backup_options *options, const struct tide_diag *notice)
 {
+    if (options->notice != NULL)
+        options->notice(options->context, notice->text);
+}
+
+/* Appends a tenant's retention to state, and its metadata and exemplars if they fit. Without that
+ * bound, one tenant could make the manifest too large, and so fail the backups of all. */
+static enum tide_err fetch_tenant(const struct tide_backup_options *options,
+                                  struct tide_slice tenant, struct tide_buf *state,
+                                  struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = options->store;
+    const size_t before = state->len;
     const enum tide_err err = store->state(store->context, tenant, state, diag);
 
+    if (err == TIDE_OK && state->len > before && state->len > TIDE_BACKUP_STATE_BYTES_MAX) {
+        struct tide_diag notice = {""};
+
+        state->len = before;
+        tide_diag_set(&notice,
+                      "metadata and exemplars take more than %zu MiB. The backup has all samples, "
+                      "but not the metadata and exemplars of the tenant %.*s",
+                      TIDE_BACKUP_STATE_BYTES_MAX >> 20, TIDE_SLICE_ARGS(tenant));
+        notify(options, &notice);
+    }
     return err == TIDE_OK ? store->retention(store->context, tenant, state, diag) : err;
 }
 
@@ -52,12 +72,12 @@ static enum tide_err copy_state(const struct tide_backup_options *options, Backu
     enum tide_err err = store->state(store->context, TIDE_SLICE(""), &bytes, diag);
 
     if (err == TIDE_OK && last.len > 0)
-        err = fetch_tenant(store, last, &bytes, diag);
+        err = fetch_tenant(options, last, &bytes, diag);
     for (size_t i = 0; err == TIDE_OK && i < backup->n_blocks; i++) {
         const struct tide_slice tenant = tide_proto_slice(backup->blocks[i]->tenant);
 
         if (!tide_slice_eq(tenant, last))
-            err = fetch_tenant(store, tenant, &bytes, diag);
+            err = fetch_tenant(options, tenant, &bytes, diag);
         last = tenant;
     }
     if (err == TIDE_OK)
@@ -128,12 +148,6 @@ static enum tide_err announce(const struct tide_backup_options *options, Backup_
 }
 
 /* ---- The whole ---- */
-
-static void notify(const struct tide_backup_options *options, const struct tide_diag *notice)
-{
-    if (options->notice != NULL)
-        options->notice(options->context, notice->text);
-}
 
 /* Tells the store of a complete backup, and reports what does not keep it from being a good one. */
 static void report(const struct tide_backup_options *options,

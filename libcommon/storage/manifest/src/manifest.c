@@ -261,6 +261,10 @@ enum tide_err tide_manifest_put(struct tide_objects *store, const History__Manif
 
     tide_manifest_encode(manifest, &encoded);
     err = tide_buf_ok(&encoded);
+    if (err == TIDE_OK && encoded.len > OBJECT_BYTES_MAX) /* It could not be read again. */
+        err = tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                            "%s would have %zu MiB, which is too large for a manifest",
+                            tide_manifest_name(&object, name), encoded.len >> 20);
     if (err == TIDE_OK)
         err = tide__object_put(store, tide_manifest_name(&object, name), tide_buf_view(&encoded),
                                temp_path, diag);

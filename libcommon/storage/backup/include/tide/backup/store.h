@@ -14,8 +14,8 @@ struct Backup__Backup;
 
 /* Most bytes of a block that one read returns. */
 #define TIDE_BACKUP_READ_BYTES_MAX ((size_t)16 << 20)
-/* Limit for the state of series in a backup, which is enough for 250,000 to 500,000. A manifest is
- * read and written as a whole. */
+/* Limit for the state of series in a backup, which is enough for 250,000 to 500,000. Metadata and
+ * exemplars may take as much again. A manifest is read and written as a whole. */
 #define TIDE_BACKUP_STATE_BYTES_MAX ((size_t)128 << 20)
 #define TIDE_BACKUP_ALL_SHARDS UINT32_MAX
 

@@ -84,7 +84,7 @@ TIDE_CHECK_RESULT enum tide_err tide_manifest_decode(struct tide_slice bytes,
                                                      const struct History__Manifest **out,
                                                      struct tide_diag *diag);
 /* Stores a manifest through the file temp_path, and gets the size of its object. Errors with diag:
- * those of files and of the store. */
+ * TIDE_ERR_TOO_LARGE above 1 GiB; those of files and of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_manifest_put(struct tide_objects *store,
                                                   const struct History__Manifest *manifest,
                                                   const char *temp_path, uint64_t *bytes,
