@@ -20,8 +20,8 @@
 #define IDLE_MS 90000
 /* After a request has found the server stalled, others know it at once for this long. */
 #define STALLED_MS 5000
-/* The slowest connection with which a part can still be sent before its deadline. */
-#define SENT_BYTES_PER_MS_MIN 128u
+/* The slowest connection with which a part or a range still arrives before its deadline. */
+#define BYTES_PER_MS_MIN 128u
 
 TIDE_COUNTER(requests_ok, "tide_object_s3_requests_total", "outcome=\"ok\"", "Requests to S3.");
 TIDE_COUNTER(requests_failed, "tide_object_s3_requests_total", "outcome=\"failed\"",
@@ -589,12 +589,12 @@ enum tide_err tide__bucket_send(struct tide__bucket *bucket,
 {
     int64_t wait_ms = request->deadline_ms > 0 ? request->deadline_ms : bucket->deadline_ms;
     const int64_t now_ms = tide_clock_mono_ms();
-    struct prepared prepared = {
-        .bucket = bucket,
-        .request = request,
-        .begin_ms = now_ms,
-        .deadline_ms = tide_waiter_deadline(now_ms + wait_ms +
-                                            (int64_t)(request->body.len / SENT_BYTES_PER_MS_MIN))};
+    const size_t bytes = request->body.len + request->range_bytes;
+    struct prepared prepared = {.bucket = bucket,
+                                .request = request,
+                                .begin_ms = now_ms,
+                                .deadline_ms = tide_waiter_deadline(
+                                    now_ms + wait_ms + (int64_t)(bytes / BYTES_PER_MS_MIN))};
     enum tide_err err = make_url(bucket, request, &prepared.url);
 
     *response = (struct tide__bucket_response){0};
