@@ -216,6 +216,24 @@ static void undelete(void)
 
 /* ---- Marks ---- */
 
+static void flush_at_each_get(void)
+{
+    struct tide_block_name name;
+
+    assert_int_equal(flush_block(&name), TIDE_OK);
+    after_get = flush_at_each_get;
+}
+
+static void test_gc__an_undelete_outlasts_flushes_during_each_request_to_the_store(void **state)
+{
+    (void)state;
+    (void)new_marked_block();
+    after_get = flush_at_each_get;
+    undelete();
+    after_get = NULL;
+    assert_int_equal(undeleted_count, 1);
+}
+
 static void test_gc__an_undelete_that_a_deletion_overtakes_restores_nothing(void **state)
 {
     const struct tide_block_name name = new_marked_block();
@@ -537,6 +555,7 @@ static void test_gc__expired_uploads_make_room_before_a_running_one(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(an_undelete_outlasts_flushes_during_each_request_to_the_store),
         TEST(an_undelete_that_a_deletion_overtakes_restores_nothing),
         TEST(an_undelete_during_a_deletion_restores_nothing),
         TEST(the_oldest_marks_yield_to_a_full_disk),

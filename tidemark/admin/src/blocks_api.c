@@ -19,8 +19,9 @@
 #define FORM_BYTES_MAX 4096u
 /* Timeout for one request to a shard. */
 #define SHARD_MS 60000
-/* How long one shard may take to flush all that it has. */
-#define DRAIN_MS 1800000
+/* How long one shard may take to flush all that it has, or to look for each block of an undelete.
+ */
+#define SLOW_SHARD_MS 1800000
 /* Most blocks in a response. A lost one takes a request to the store. */
 #define LISTED_MAX 1000u
 
@@ -63,7 +64,11 @@ static enum tide_err ask_all(const struct tide_blocks_api *api, Shard__Request r
                              void *context, struct tide_diag *diag)
 {
     const struct tide_all_shards_options options = {
-        .deadline_ms = INT64_MAX, .shard_timeout_ms = SHARD_MS, .take = take, .context = context};
+        .deadline_ms = INT64_MAX,
+        .shard_timeout_ms =
+            request.ask == SHARD__REQUEST__METHOD__UNDELETE ? SLOW_SHARD_MS : SHARD_MS,
+        .take = take,
+        .context = context};
 
     return tide_shard_call_all(api->client, &request, &options, diag);
 }
@@ -413,7 +418,7 @@ static void handle_handover(void *context, struct tide_http_exchange *x)
 {
     const struct tide_blocks_api *api = context;
     const struct tide_all_shards_options options = {.deadline_ms = INT64_MAX,
-                                                    .shard_timeout_ms = DRAIN_MS};
+                                                    .shard_timeout_ms = SLOW_SHARD_MS};
     Shard__Request request = SHARD__REQUEST__INIT;
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Response *response = NULL;

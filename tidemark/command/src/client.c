@@ -14,6 +14,8 @@
 #define CONNECT_TIMEOUT_MS 10000
 /* A query may take two minutes before its first byte. */
 #define IDLE_TIMEOUT_MS 300000
+/* A handover, an undelete or the flush for a backup responds only when all shards are done. */
+#define ADMIN_IDLE_TIMEOUT_MS 3600000
 #define CONFIG_BYTES_MAX 65536u
 
 struct tide_client {
@@ -214,6 +216,7 @@ static enum tide_err send_request(struct tide_client *client, const char *method
     const char *const *format = body_headers[options->body];
     const char *const headers[] = {client->tenant_header, options->header, format[0], format[1],
                                    format[2]};
+    const bool is_admin = tide_slice_starts(tide_slice_str(path), TIDE_SLICE("/api/v1/admin/"));
     struct tide_http_client_request request = {.method = method,
                                                .headers = headers,
                                                .header_count = sizeof(headers) / sizeof(headers[0]),
@@ -222,7 +225,8 @@ static enum tide_err send_request(struct tide_client *client, const char *method
                                                .is_from_user = true,
                                                .timeout_ms = options->timeout_ms,
                                                .connect_timeout_ms = CONNECT_TIMEOUT_MS,
-                                               .idle_timeout_ms = IDLE_TIMEOUT_MS,
+                                               .idle_timeout_ms = is_admin ? ADMIN_IDLE_TIMEOUT_MS
+                                                                           : IDLE_TIMEOUT_MS,
                                                .on_body = on_body,
                                                .check = check_canceled,
                                                .retry_for_ms = options->retry_for_ms,
