@@ -135,8 +135,15 @@ class Recover(unittest.TestCase):
             eventually(lambda: self.assertGreater(load.check(cluster.queriers[0]), 0))
 
     def test_a_stale_replica_of_the_cluster_map_undoes_no_move(self):
+        self.recover_from_stale_map(lambda numbers: ("move", "0", numbers[0], numbers[3]))
+
+    def test_nor_does_one_that_ends_with_a_forced_decommission(self):
+        """Its version is higher than that of all later maps."""
+        self.recover_from_stale_map(lambda numbers: ("decommission", "--force", numbers[4]))
+
+    def recover_from_stale_map(self, command_of):
         """The shard keeps its quorum on two nodes, to which it has moved while the survivor was down. The log of the
-        survivor ends with a map that was never committed."""
+        survivor ends with the map of a command that was never committed."""
         with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
             for name in "i4", "i5":
                 cluster.add(name, "ingester").launch()
@@ -145,18 +152,19 @@ class Recover(unittest.TestCase):
             stale = cluster.by_number(cluster.status()["controlLeader"])
             others = [node for node in cluster.ingesters[:3] if node is not stale]
             numbers = [str(cluster.number_of(node)) for node in (stale, *others, *cluster.ingesters[3:])]
-            time.sleep(1)  # Another map that the leader proposes after the joins would hold up the move.
+            last = cluster.ingesters[4]
+            last.kill()
+            cluster.wait_status(lambda status: sum(node["alive"] for node in status["nodes"]) == 4)
+            time.sleep(6)  # A new leader decommissions nobody by force.
             for node in others:
                 node.kill()
-            with subprocess.Popen(
-                [PROGRAM, "cluster", "move", "0", numbers[0], numbers[4], "--address", stale.rpc]
-            ) as move:
-                time.sleep(0.8)  # The leader proposes the move before it steps down.
-                move.kill()
+            with subprocess.Popen([PROGRAM, "cluster", *command_of(numbers), "--address", stale.rpc]) as command:
+                time.sleep(0.8)  # The leader proposes the map before it steps down.
+                command.kill()
             stale.kill()
-            for node in others:
+            for node in *others, last:
                 node.launch()
-            for source, target in zip(numbers[:2], numbers[3:]):
+            for source, target in (numbers[0], numbers[4]), (numbers[1], numbers[3]):
                 wait_until(lambda: cluster.cli("move", "0", source, target, check=False)[0] == 0)
                 cluster.wait_status(lambda status: not has_replica(status["shards"][0], source))
             with Load(cluster, writers=1, series=50, samples_per_second=2000) as load:

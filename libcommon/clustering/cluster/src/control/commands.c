@@ -294,6 +294,11 @@ enum tide_err tide__command_apply(const struct tide_cluster_map *map,
     return err;
 }
 
+uint64_t tide__map_sequence(uint64_t version)
+{
+    return version % LOST_VERSIONS;
+}
+
 enum tide_err tide__map_renew(const struct tide_cluster_map *map, uint64_t term,
                               struct tide_cluster_map **out)
 {

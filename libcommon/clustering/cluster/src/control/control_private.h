@@ -39,6 +39,9 @@ TIDE_CHECK_RESULT enum tide_err tide__command_apply(const struct tide_cluster_ma
                                                     tide__node_liveness_fn ask, void *context,
                                                     struct tide_cluster_map **out,
                                                     struct tide_diag *diag);
+/* Returns the part of a map's version that grows with each map and each leader. Without the rest,
+ * which counts forced decommissions, it says which of two maps was proposed later. */
+uint64_t tide__map_sequence(uint64_t version);
 /* Gives the map a version that no process has seen yet, for a new leader of group 0. If logs were
  * restored from copies, processes may follow a later map than the leader has, and they ignore all
  * maps with lower versions. Sets *out to NULL if the version is high enough for this term. Errors:
@@ -409,6 +412,12 @@ TIDE_CHECK_RESULT enum tide_err tide__group0_propose(struct tide__group0 *group,
 /* The same for any newer map of this cluster, which replaces the one with this version. */
 TIDE_CHECK_RESULT enum tide_err tide__group0_replace(struct tide__group0 *group, uint64_t version,
                                                      const struct tide_cluster_map *map);
+/* Notes that a forced recovery is about to commit the whole log, whose last map may never have been
+ * committed. From now on, the view gets no map from the log that was proposed before its own.
+ * Threads: any. */
+void tide__group0_note_recovery(struct tide__group0 *group);
+/* Returns whether a map was proposed before the one that the view had then. Threads: any. */
+bool tide__group0_is_superseded(struct tide__group0 *group, const struct tide_cluster_map *map);
 /* Returns the report on the replica of group 0 here, in arena, NULL if there is none. Threads: any.
  */
 Cluster__ShardReport *tide__group0_report(struct tide__group0 *group, struct tide_arena *arena);

@@ -39,6 +39,8 @@ struct tide__group0 {
                                      that it is lost. */
     int64_t log_at_ms;
     atomic_bool quiescent; /* Set by the loop thread: group 0 exchanges no heartbeats. */
+    /* tide__map_sequence() of the view's map at the last forced recovery; 0: there was none. */
+    _Atomic uint64_t recovery_sequence;
 
     pthread_mutex_t lock; /* Guards the rest. No other lock is held with it. */
     pthread_cond_t ended;
@@ -64,7 +66,8 @@ static void map_set(struct tide__group0 *group, struct tide_cluster_map *map)
 {
     const struct tide_cluster_map *before;
 
-    tide_cluster_view_offer(group->control->view, map);
+    if (!tide__group0_is_superseded(group, map))
+        tide_cluster_view_offer(group->control->view, map);
     pthread_mutex_lock(&group->lock);
     before = group->map;
     group->map = map;
@@ -535,6 +538,20 @@ bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster
 }
 
 /* ---- For others ---- */
+
+void tide__group0_note_recovery(struct tide__group0 *group)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(group->control->view);
+
+    if (map != NULL)
+        atomic_store(&group->recovery_sequence, tide__map_sequence(map->version));
+    tide_cluster_view_release(group->control->view, map);
+}
+
+bool tide__group0_is_superseded(struct tide__group0 *group, const struct tide_cluster_map *map)
+{
+    return tide__map_sequence(map->version) < atomic_load(&group->recovery_sequence);
+}
 
 struct tide_cluster_map *tide__group0_map(struct tide__group0 *group)
 {

@@ -7,6 +7,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/idle.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/proto/proto.h"
@@ -58,6 +59,34 @@ static bool is_recovered(struct tide_control *control, const struct tide_cluster
     return 2 * voters <= map->control.replica_count;
 }
 
+/* Replaces the map of group 0 by a later one. If the former was a forced decommission, it has the
+ * higher version. The copy then gets that count of decommissions, too. */
+static enum tide_err catch_up(struct tide_control *control, const struct tide_cluster_map *map,
+                              const struct tide_cluster_map *later)
+{
+    const uint64_t version =
+        map->version - tide__map_sequence(map->version) + tide__map_sequence(later->version);
+    struct tide_cluster_map *copy;
+    enum tide_err err = tide_cluster_map_copy(later, &copy);
+
+    if (err != TIDE_OK)
+        return err;
+    copy->version = tide_max_u64(later->version, version);
+    err = tide__group0_replace(control->group0, map->version, copy);
+    tide_cluster_map_free(copy);
+    return err;
+}
+
+/* Returns whether the view has a later map than a recovered group 0. */
+static bool is_behind(struct tide_control *control, const struct tide_cluster_map *map,
+                      const struct tide_cluster_map *newest)
+{
+    if (newest->version > map->version)
+        return is_recovered(control, map);
+    return tide__group0_is_superseded(control->group0, map) &&
+           !tide__group0_is_superseded(control->group0, newest);
+}
+
 /* Returns the map from which this leader goes on, or NULL. The log of a recovered group 0 may lack
  * maps that the nodes already follow, and its own would take their replicas away again. So it
  * commits the newest one first. That need not follow its own, which a leader may have proposed just
@@ -68,9 +97,8 @@ static struct tide_cluster_map *current_map(struct tide_control *control)
     const struct tide_cluster_map *newest = tide_cluster_view_map(control->view);
     struct tide_cluster_map *map = tide__group0_map(control->group0);
 
-    if (map != NULL && newest != NULL && newest->version > map->version &&
-        is_recovered(control, map)) {
-        const enum tide_err err = tide__group0_replace(control->group0, map->version, newest);
+    if (map != NULL && newest != NULL && is_behind(control, map, newest)) {
+        const enum tide_err err = catch_up(control, map, newest);
 
         tide_cluster_map_free(map);
         map = err == TIDE_OK ? tide__group0_map(control->group0) : NULL;

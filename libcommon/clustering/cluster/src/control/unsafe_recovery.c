@@ -117,6 +117,8 @@ static enum tide_err answer(const struct tide_control *control,
         end.replica = request->alone->replica;
         end.last_term = request->alone->last_term;
         end.last_index = request->alone->last_index;
+        if (request->shard == TIDE_CLUSTER_CONTROL)
+            tide__group0_note_recovery(control->group0);
         err = tide_raft_recover(control->node, group, &end);
         return err == TIDE_ERR_INVALID ? tide_diag_err(diag, err, "the shard has a leader")
                : err == TIDE_ERR_BUSY
