@@ -235,6 +235,7 @@ static void test_disk__reopens_under_the_limit(void **state)
     struct tide_raft_node *node;
     struct tide_raft_group *group;
     struct test_app app;
+    uint64_t free_bytes;
 
     (void)state;
     if (!disk_make(dir, "size=64m"))
@@ -246,6 +247,8 @@ static void test_disk__reopens_under_the_limit(void **state)
     fill(dir, 17 << 20);
     test_propose(group, 0, 20 << 20);
     assert_true(wait_leadership(group, false));
+    assert_int_equal(tide_file_free_bytes(dir, &free_bytes, NULL), TIDE_OK);
+    assert_true(free_bytes > 16 << 20); /* The torn batch has given its space back. */
     fill(dir, 3 << 20);
     assert_true(wait_leadership(group, true));
     tide_raft_node_close(node);

@@ -442,8 +442,13 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
      * those that go wrong while they are written must not be acknowledged. */
     tide_memory_spill_verify();
     reserve(segments, last->bytes + bytes);
-    if (!write_both(segments->fd, tide_buf_view(&batch->records), tide_buf_view(&batch->values)) ||
-        (segments->sync && fdatasync(segments->fd) != 0))
+    if (!write_both(segments->fd, tide_buf_view(&batch->records), tide_buf_view(&batch->values))) {
+        err = tide_file_failure(diag, "write the log in", segments->dir, errno);
+        /* The next opening would do the same, but it waits for the space that this frees. */
+        (void)!ftruncate(segments->fd, last->bytes);
+        return err;
+    }
+    if (segments->sync && fdatasync(segments->fd) != 0)
         return tide_file_failure(diag, "write the log in", segments->dir, errno);
     tide_memory_spill_verify();
     /* After the batch is durable, and before it is acknowledged. */
