@@ -6,6 +6,9 @@
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 
+/* On a slow link, a larger item holds up the heartbeats for long enough to cause an election. */
+#define LARGE_EDIT_BYTES ((size_t)4 << 20)
+
 void tide__history_deinit(struct history *history)
 {
     tide__catalog_deinit(&history->live);
@@ -358,11 +361,12 @@ enum tide_err tide__history_edit(struct tide_ingester *ingester, uint32_t shard,
     edit.marked = tide_proto_bytes(tide_buf_view(&marked));
     if (!live.failed && !marked.failed)
         err = tide__history_propose(ingester, shard, TIDE__ITEM_EDIT, &edit);
-    if (err == TIDE_ERR_TOO_LARGE)
+    if (err != TIDE_OK && err != TIDE_ERR_CONFLICT && ingester->replicas != NULL &&
+        live.len + marked.len > LARGE_EDIT_BYTES)
         tide_log(TIDE_LOG_ERROR, "ingester",
-                 "a change of the list of blocks is too large for the Raft log of a cluster; "
-                 "attach with a single process instead, or undelete less at a time",
-                 "shard=%u bytes=%zu", shard, live.len + marked.len);
+                 "a large change of the list of blocks has failed; in a cluster, it must have less "
+                 "than 60 MiB, and cross the network within a second",
+                 "shard=%u bytes=%zu error=%s", shard, live.len + marked.len, tide_err_text(err));
     tide_buf_deinit(&live);
     tide_buf_deinit(&marked);
     return err;
