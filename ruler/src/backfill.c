@@ -106,17 +106,23 @@ static enum tide_err add_result(struct fill *r, struct tide_labels from,
     is_possible = tide_push_labels_are_valid(labels);
     for (size_t i = 0; i < series->count; i++) {
         const size_t m = step_at(r, series->times_ms[i]);
+        const struct tide_histogram *histogram =
+            series->histograms == NULL ? NULL : series->histograms[i];
+        enum tide_err err;
 
         if (m == SIZE_MAX || !tide_result_has(series, i))
             continue;
-        /* The rule fails with two equal series, with labels that no shard accepts, and above its
-         * limit, as it would at a single evaluation time. */
-        if (column->cells[m].has_result || !is_possible ||
+        err = histogram == NULL ? TIDE_OK : tide_histogram_check_storable(histogram);
+        if (err == TIDE_ERR_NO_MEMORY)
+            return err;
+        /* The rule fails with two equal series, with labels or a histogram that no shard accepts,
+         * and above its limit, as it would at a single evaluation time. */
+        if (column->cells[m].has_result || !is_possible || err != TIDE_OK ||
             (limit > 0 && ++r->result_counts[m] > limit))
             r->failed[m] = true;
         column->cells[m].has_result = true;
         column->cells[m].bits = tide_value_bits(series->values[i]);
-        column->cells[m].histogram = series->histograms == NULL ? NULL : series->histograms[i];
+        column->cells[m].histogram = histogram;
     }
     return TIDE_OK;
 }

@@ -167,9 +167,18 @@ static enum tide_err record(struct evaluation *e, struct tide_labels labels, dou
     if (!tide__rule_labels(e->rule, labels, e->arena, &labels))
         return TIDE_ERR_NO_MEMORY;
     if (!tide_push_labels_are_valid(labels))
-        return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
-                             "a result has more than 1024 labels, or one that is longer than 65535 "
-                             "bytes or not UTF-8");
+        return tide_diag_err(
+            e->diag, TIDE_ERR_EXECUTION,
+            "a result has more than 1024 labels, or one that is empty, longer than "
+            "65535 bytes or not UTF-8");
+    err = histogram == NULL ? TIDE_OK : tide_histogram_check_storable(histogram);
+    if (err == TIDE_ERR_CORRUPT)
+        return tide_diag_err(
+            e->diag, TIDE_ERR_EXECUTION,
+            "a result is a histogram that cannot be stored, such as one with more than %u buckets",
+            (unsigned)TIDE_HISTOGRAM_BUCKETS_MAX);
+    if (err != TIDE_OK)
+        return err;
     if (!reserve(e, tide__labels_bytes(labels), 100))
         return fail_quota(e);
     err = tide__outputs_add(&e->state->outputs, &e->env->store, e->group->tenant, labels, value,

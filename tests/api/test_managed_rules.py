@@ -6,7 +6,7 @@ import json
 import time
 import unittest
 
-from tidemark import Tidemark, v1_series
+from tidemark import Tidemark, histogram, v1_series
 from waiting import answered, wait_until
 
 GROUP = """name: %s
@@ -57,6 +57,20 @@ class ManagedRules(Client):
         self.assertEqual((reply.status, reply.json()["warnings"]), (202, ["these keys have no effect: concurrency"]))
         self.until(lambda: self.tide.query("one", time.time(), tenant="a"))
         self.assertEqual(self.tide.query("timestamp(one) % 1", time.time(), tenant="a")[0]["value"][1], "0.25")
+
+    def test_a_result_that_cannot_be_stored_costs_only_its_rule(self):
+        now_ms = int(time.time() * 1000)
+        for i in range(2):
+            wide = histogram(now_ms, 6000, 1.0, schema=8, positive=[(i * 6000, [1] * 6000)])
+            body = v1_series({"__name__": "wide", "i": str(i)}, [], histograms=[wide])
+            self.assertEqual(self.tide.write(body, tenant="a").status, 204)
+        expressions = {"before": "vector(1)", "too_wide": "sum(wide)", "nameless": 'absent(none{""="x"})'}
+        rules = [{"record": name, "expr": expr} for name, expr in expressions.items()]
+        self.assertEqual(
+            self.call("POST", "/x", json.dumps({"name": "g", "interval": "1s", "rules": rules})).status, 202
+        )
+        self.until(lambda: "10000 buckets" in self.rules().get("too_wide", {}).get("lastError", ""))
+        self.until(lambda: len(self.tide.query('{__name__=~"before|nameless"}', time.time(), tenant="a")) == 2)
 
     def test_no_group_is_lost_unasked(self):
         group = "{name: %s, rules: [{record: one, expr: vector(1)}]}\n"

@@ -7,7 +7,7 @@
 #include "tide/base/metrics.h"
 
 TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
-             "Pushes from other processes rejected as malformed or unsupported.");
+             "Pushes rejected as malformed or unsupported.");
 
 /* Log at most one rejected push in this time, so that a broken sender does not fill the log. */
 #define LOG_INTERVAL_MS 60000
@@ -64,14 +64,27 @@ enum tide_err tide__write_expand(struct tide_ingester *ingester, struct write *w
     return err;
 }
 
-/* Checks a push that may come from another process. Without a cluster it comes from the distributor
- * in this process, which has just encoded it. */
-static enum tide_err check_remote(struct tide_ingester *ingester, struct write *write)
+/* Returns whether a push comes from this process and has no labels of series. Checking those, too,
+ * would add a tenth to the cost of a sample. Their producers have checked the values. */
+static bool is_trusted(const struct tide_ingester *ingester, const struct write *write)
+{
+    struct tide_slice tenant;
+    bool has_series;
+
+    if (ingester->replicas != NULL || write->signal == NULL)
+        return false;
+    return tide__is_bulk(write->signal) ||
+           (write->signal->pushes->peek(tide_buf_view(&write->bytes), &tenant, &has_series) &&
+            !has_series);
+}
+
+/* Checks a push, because one that cannot be applied would stop its shard for good. */
+static enum tide_err check_format(struct tide_ingester *ingester, struct write *write)
 {
     struct tide_diag diag;
     enum tide_err err;
 
-    if (ingester->replicas == NULL && write->signal != NULL)
+    if (is_trusted(ingester, write))
         return TIDE_OK;
     diag.text[0] = '\0';
     err = tide__write_check(ingester, write, &diag);
@@ -79,7 +92,7 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
         return err;
     tide_metric_add(&refused_pushes, 1);
     if (tide_log_is_due(&ingester->service->invalid_pushes, LOG_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "ingester", "rejected an invalid push from another process",
+        tide_log(TIDE_LOG_WARN, "ingester", "rejected an invalid push",
                  "shard=%u bytes=%zu error=%s", write->shard, write->bytes.len, diag.text);
     return err;
 }
@@ -206,7 +219,7 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
     struct tide_buf bytes;
 
     if (err == TIDE_OK)
-        err = check_remote(ingester, write);
+        err = check_format(ingester, write);
     if (err == TIDE_OK)
         err = check_initialized(shard);
     if (err == TIDE_OK)

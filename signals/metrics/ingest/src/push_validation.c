@@ -1,4 +1,4 @@
-/* Validates pushes from other processes before the leader proposes them. Every replica must be able
+/* Validates pushes before the leader proposes them. Every replica must be able
  * to apply what is committed, now and at each start. So the leader decodes the push, and limits
  * what else could stop a replica or a flush. */
 #include "ingest_private.h"
@@ -32,10 +32,8 @@ static enum tide_err broken(struct tide_diag *diag, const char *what)
 static enum tide_err check_ha_replicas(const struct tide_push *push, struct tide_diag *diag)
 {
     for (uint32_t i = 0; i < push->ha_replica_count; i++) {
-        const struct tide_label names = {push->ha_replicas[i].cluster,
-                                         push->ha_replicas[i].replica};
-
-        if (!tide_push_labels_are_valid((struct tide_labels){&names, 1}))
+        if (!tide_push_text_is_valid(push->ha_replicas[i].cluster) ||
+            !tide_push_text_is_valid(push->ha_replicas[i].replica))
             return broken(diag, "has an invalid HA cluster or replica name");
     }
     return TIDE_OK;
@@ -48,8 +46,10 @@ static enum tide_err check_rule_range(const struct tide_push *push, struct tide_
 
     if (range == NULL)
         return TIDE_OK;
-    if (!tide_push_labels_are_valid(range->labels))
-        return broken(diag, "has a rule range with invalid labels");
+    for (size_t i = 0; i < range->labels.count; i++) /* Its values may be empty. */
+        if (!tide_push_text_is_valid(range->labels.pairs[i].name) ||
+            !tide_push_text_is_valid(range->labels.pairs[i].value))
+            return broken(diag, "has a rule range with invalid labels");
     for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
         const int64_t ts_ms = i < push->sample_count
                                   ? push->times_ms[i]

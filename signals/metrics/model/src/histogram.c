@@ -619,3 +619,20 @@ enum tide_err tide_histogram_decode(struct tide_reader *r, struct tide_arena *ar
     *r = at;
     return TIDE_OK;
 }
+
+enum tide_err tide_histogram_check_storable(const struct tide_histogram *h)
+{
+    struct tide_buf bytes = {0};
+    enum tide_err err;
+
+    tide_histogram_encode(h, &bytes);
+    err = tide_buf_ok(&bytes);
+    if (err == TIDE_OK) {
+        struct tide_reader r = tide_reader(tide_buf_view(&bytes));
+        struct tide_histogram decoded;
+
+        err = tide_histogram_decode(&r, NULL, &decoded);
+    }
+    tide_buf_deinit(&bytes);
+    return err;
+}

@@ -39,6 +39,11 @@ enum {
 
 /* ---- Builder ---- */
 
+bool tide_push_text_is_valid(struct tide_slice text)
+{
+    return text.len <= LABEL_BYTES_MAX && tide_slice_is_utf8(text);
+}
+
 bool tide_push_labels_are_valid(struct tide_labels labels)
 {
     if (labels.count > LABELS_MAX)
@@ -46,8 +51,9 @@ bool tide_push_labels_are_valid(struct tide_labels labels)
     for (size_t i = 0; i < labels.count; i++) {
         const struct tide_label *label = &labels.pairs[i];
 
-        if (label->name.len > LABEL_BYTES_MAX || label->value.len > LABEL_BYTES_MAX ||
-            !tide_slice_is_utf8(label->name) || !tide_slice_is_utf8(label->value))
+        if (label->name.len == 0 || label->value.len == 0 ||
+            !tide_push_text_is_valid(label->name) || !tide_push_text_is_valid(label->value) ||
+            (i > 0 && tide_slice_cmp(labels.pairs[i - 1].name, label->name) >= 0))
             return false;
     }
     return true;

@@ -51,7 +51,8 @@ static enum tide_err absent_labels(struct tide__eval *eval, const struct tide_ex
 
         if (err != TIDE_OK)
             return err;
-        if (tide__is_metadata_label(m->name))
+        /* A matcher may have an empty name, but a label may not. */
+        if (m->name.len == 0 || tide__is_metadata_label(m->name))
             continue;
         for (size_t before = 0; before < i && !again; before++)
             again = selector->matchers[before].op == TIDE_MATCH_EQ &&

@@ -109,6 +109,9 @@ void tide_histogram_encode(const struct tide_histogram *h, struct tide_buf *out)
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide_histogram_decode(struct tide_reader *r, struct tide_arena *arena, struct tide_histogram *out);
+/* Checks that the stored form of a histogram can be decoded. That of a computed one may have too
+ * many buckets. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_histogram_check_storable(const struct tide_histogram *h);
 /* Encode and decode only the first part of the stored form, which many histograms share: schema,
  * zero threshold, spans and custom values. Not for stale markers. Decoding also sets the numbers of
  * buckets, and sets all counts to 0. */

@@ -106,8 +106,11 @@ struct tide_push_builder {
     size_t decoded_bytes;   /* Memory for decoding, without the columns of samples. */
 };
 
-/* Returns whether a series may have these labels: at most 1,024, in UTF-8 with up to 65,535 bytes
- * each. No distributor can be configured to accept more, and shards reject a push with others. */
+/* Returns whether a name or a value is UTF-8, and has at most 65,535 bytes. */
+bool tide_push_text_is_valid(struct tide_slice text);
+/* Returns whether a series may have these labels: at most 1,024, with ascending names, and texts
+ * that are valid and not empty. No distributor can be configured to accept more, and shards reject
+ * a push with others. */
 bool tide_push_labels_are_valid(struct tide_labels labels);
 /* Adds a series that has no reference yet. Returns an index; its samples use index | TIDE_PUSH_NEW
  * as reference. */
