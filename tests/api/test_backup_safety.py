@@ -16,6 +16,7 @@ from log_lifecycle import NOW, admin
 from noise import write_noise
 from seed import kernel_time
 from tidemark import Client, Tidemark, block_paths, v1_metadata, v1_series
+from waiting import wait_until
 
 DAY = 86400
 QUIET = "self_scrape: {interval: 0s}\n"
@@ -171,6 +172,61 @@ class Size(Case):
         self.restore(target)
         self.assertEqual(days(target, "large"), [1])
         self.assertIn("m", target.get("/api/v1/metadata", tenant="small").json()["data"])
+
+
+class Concurrency(Case):
+    SERIES = [{"i": str(i)} for i in range(20)]
+
+    def back_up_with(self, tide, folder, action):
+        """Makes a backup, and calls action() just before it reads the first block in a folder."""
+        proxy, forward, actions = object_store.Proxy(tide.port), object_store.change_answer(lambda *a: a), [action]
+
+        def get(server, request, *rest):
+            if actions and "backup/block" in request.path and folder in urllib.parse.unquote(request.path):
+                actions.pop()()
+            forward(server, request, *rest)
+
+        self.addCleanup(proxy.close)
+        proxy.always["GET"] = get
+        self.backup(Client("127.0.0.1", proxy.port))
+        self.assertFalse(actions)
+
+    def erase(self, tide, tenant, selector):
+        """Deletes series, and waits until the blocks that had them are gone."""
+        blocks = {path for path in tide.block_files() if "/%s/" % tenant in path}
+        headers = {"X-Scope-OrgID": tenant}
+        self.assertEqual(
+            tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=" + selector, None, headers).status, 204
+        )
+        admin(tide, "compact?wait=true")
+        self.assertEqual(tide.request("POST", "/api/v1/admin/blocks/purge?tenant=" + tenant).status, 200)
+        wait_until(lambda: not blocks & set(tide.block_files()))
+
+    def test_a_deletion_is_in_all_shards_of_its_tenant_and_finished_tenants_stay(self):
+        tide, target = self.start(shards=2), self.start()
+        for tenant in "a", "b":
+            write(tide, [1], tenant, self.SERIES)
+
+        def change():
+            write(tide, [2], "a")
+            self.erase(tide, "b", "m")
+
+        self.back_up_with(tide, "b/1/", change)
+        self.restore(target)
+        self.assertEqual((days(target, "a"), days(target, "b")), ([1], []))
+
+    def test_a_backup_does_not_replace_one_that_was_restored_meanwhile(self):
+        old, new = self.start(), self.start()
+        write(old, [1], "a")
+        self.backup(old)
+        write(new, [1], "b", self.SERIES)
+
+        def change():
+            self.restore(new)
+            self.erase(new, "b", "m{i='0'}")
+
+        self.back_up_with(new, "b/0/", change)
+        self.assertIn("different installations", self.restore(self.start(), code=1))
 
 
 class Retention(Case):

@@ -130,16 +130,19 @@ static enum tide_err whole_list(void *context, const struct tide_backup_listing 
 {
     const struct tide_backup_api *api = context;
     const struct tide_kv *kv = api->options.kv;
-    enum tide_err err = api->store->list(api->store->context, listing, out, diag);
+    enum tide_err err = TIDE_OK;
 
+    /* A restore records its ancestor last, so the blocks that are listed after it are complete. */
+    if (listing->shard == TIDE_BACKUP_ALL_SHARDS)
+        err = kv->list(kv->context, TIDE_SLICE(ANCESTOR_KEYS), add_value, out, diag);
+    if (err == TIDE_OK)
+        err = api->store->list(api->store->context, listing, out, diag);
     if (err == TIDE_OK)
         err = add_entries(kv, api->options.rules, listing->tenant,
                           (struct entry_writer){RULES, out}, diag);
     if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
         err = add_entries(kv, api->options.dashboards, listing->tenant,
                           (struct entry_writer){DASHBOARDS, out}, diag);
-    if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
-        err = kv->list(kv->context, TIDE_SLICE(ANCESTOR_KEYS), add_value, out, diag);
     if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
         err = add_timeline(kv, out, diag);
     return err == TIDE_OK ? tide_buf_ok(out) : err;

@@ -1,4 +1,5 @@
 /* Copies the blocks of a store into a repository. */
+#include "relist_private.h"
 #include "scrub_private.h"
 #include "verify_private.h"
 
@@ -13,14 +14,20 @@
 
 #include <stdio.h>
 
+/* A tenant is listed again as a whole so often. After that, its finished shards stay, too. */
+#define TENANT_RELISTS_MAX 3u
+
 struct backup {
     const struct tide_backup_options *options;
     struct tide_arena *arena; /* Holds the manifest. */
     struct tide_backup_result *result;
     struct tide_buf response;
+    struct tide_buf list;   /* The manifest as it was listed, before the copying changed it. */
     struct tide_buf lost;   /* Names of blocks that cannot be copied, each between two newlines. */
     struct tide_buf states; /* A Backup with the state of series. */
     bool lacks_states;
+    struct tide_buf relisted_tenant; /* Its blocks have vanished the last `relists` times. */
+    uint32_t relists;
     struct tide_map copied; /* The objects that this backup has added. */
     struct scrub_result scrub;
     struct tide_mover mover;
@@ -81,17 +88,32 @@ static enum tide_err list_shards(struct backup *backup, struct tide_backup_listi
     return err;
 }
 
-/* Replaces the manifest by the store's current list of blocks. */
-static enum tide_err manifest_refresh(struct backup *backup, struct tide_diag *diag)
+/* Replaces the manifest by the store's current list of blocks. If `unfinished` is not NULL, the
+ * parts before it stay as they are. It may point into the manifest. */
+static enum tide_err manifest_refresh(struct backup *backup,
+                                      const struct tide__backup_part *unfinished,
+                                      struct tide_diag *diag)
 {
+    struct tide_buf list = {0};
     enum tide_err err =
         list_shards(backup, (struct tide_backup_listing){.shard = TIDE_BACKUP_ALL_SHARDS}, diag);
 
     if (err != TIDE_OK)
         return err;
-    tide_arena_reset(backup->arena);
-    backup->result->manifest = tide_proto_read(
-        &backup__backup__descriptor, tide_buf_view(&backup->response), backup->arena, &err);
+    if (unfinished != NULL)
+        err = tide__backup_relist(tide_buf_view(&backup->list), tide_buf_view(&backup->response),
+                                  *unfinished, &list);
+    else
+        tide_buf_slice(&list, tide_buf_view(&backup->response));
+    tide_buf_deinit(&backup->list);
+    backup->list = list;
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&list);
+    if (err == TIDE_OK) {
+        tide_arena_reset(backup->arena);
+        backup->result->manifest =
+            tide_proto_read(&backup__backup__descriptor, tide_buf_view(&list), backup->arena, &err);
+    }
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "failed to decode the server's list of blocks");
     drop_downsampled(backup->result->manifest);
@@ -147,12 +169,12 @@ static enum tide_err manifest_add_states(struct backup *backup)
  * gets the manifest. Shards that were split off meanwhile are flushed, too. */
 static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
 {
-    enum tide_err err = manifest_refresh(backup, diag);
+    enum tide_err err = manifest_refresh(backup, NULL, diag);
 
     for (uint32_t i = 0; err == TIDE_OK && i < backup->result->manifest->shards; i++) {
         err = flush_shard(backup, i, diag);
         if (err == TIDE_OK && i + 1 == backup->result->manifest->shards)
-            err = manifest_refresh(backup, diag);
+            err = manifest_refresh(backup, NULL, diag);
     }
     return err;
 }
@@ -263,12 +285,41 @@ static bool is_skipped(const struct backup *backup, const char *name)
     return tide_slice_find(tide_buf_view(&backup->lost), tide_slice_str(line)) != SIZE_MAX;
 }
 
+/* Returns the first part that is taken from a new list, because a block of `part` has vanished. A
+ * request to delete reaches all shards of its tenant, so these should be of one time. But a large
+ * tenant with many flushes would never be done. */
+static struct tide__backup_part first_to_relist(struct backup *backup,
+                                                struct tide__backup_part part)
+{
+    const struct tide_backup_options *options = backup->options;
+
+    if (!tide_slice_eq(part.tenant, tide_buf_view(&backup->relisted_tenant))) {
+        tide_buf_reset(&backup->relisted_tenant);
+        tide_buf_slice(&backup->relisted_tenant, part.tenant);
+        backup->relists = 0;
+    }
+    if (++backup->relists <= TENANT_RELISTS_MAX)
+        return (struct tide__backup_part){part.tenant, 0};
+    if (backup->relists == TENANT_RELISTS_MAX + 1 && options->notice != NULL) {
+        struct tide_diag notice = {""};
+
+        tide_diag_set(&notice,
+                      "the blocks of the tenant %.*s change faster than they are copied. A "
+                      "deletion during this backup may be in it for only some shards",
+                      TIDE_SLICE_ARGS(part.tenant));
+        options->notice(options->context, notice.text);
+    }
+    return part;
+}
+
 /* Handles a block that does not exist. Usually a compaction has replaced it since it was listed,
  * and a new list has all data of the old one. If that still has the block, the block is lost. */
-static enum tide_err handle_missing(struct backup *backup, const char *name,
-                                    const struct tide_diag *why, struct tide_diag *diag)
+static enum tide_err handle_missing(struct backup *backup, struct tide__backup_part part,
+                                    const char *name, const struct tide_diag *why,
+                                    struct tide_diag *diag)
 {
-    const enum tide_err err = manifest_refresh(backup, diag);
+    const struct tide__backup_part unfinished = first_to_relist(backup, part);
+    const enum tide_err err = manifest_refresh(backup, &unfinished, diag);
     const Backup__Backup *manifest = backup->result->manifest;
 
     if (err != TIDE_OK)
@@ -306,7 +357,8 @@ static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
         if (!is_skipped(backup, name.text))
             err = copy_block(backup, &block, name.text, target.text, &cause);
         if (err == TIDE_ERR_NOT_FOUND) {
-            err = handle_missing(backup, name.text, &cause, diag);
+            err = handle_missing(backup, (struct tide__backup_part){block.tenant, block.shard},
+                                 name.text, &cause, diag);
             if (err != TIDE_OK)
                 return err;
             done = kept = 0;
@@ -356,7 +408,7 @@ enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct
         err = tide_repository_claim(options->repository, diag);
     /* A prune that began before the claim keeps the blocks of an earlier listing than this one. */
     if (err == TIDE_OK)
-        err = manifest_refresh(&backup, diag);
+        err = manifest_refresh(&backup, NULL, diag);
     if (err == TIDE_OK)
         err = tide__backup_scrub(options, &backup.mover, out->manifest, &backup.scrub, diag);
     if (err == TIDE_OK)
@@ -370,6 +422,8 @@ enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct
     tide_map_clear(&backup.copied, tide_mem_free);
     tide_buf_deinit(&backup.states);
     tide_buf_deinit(&backup.response);
+    tide_buf_deinit(&backup.list);
+    tide_buf_deinit(&backup.relisted_tenant);
     tide_buf_deinit(&backup.lost);
     return err;
 }
