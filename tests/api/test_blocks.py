@@ -116,6 +116,14 @@ class Blocks(unittest.TestCase):
         self.assertEqual(self.flush_and_count("x"), count)
         self.assertEqual(self.tide.query("count_over_time(x[280d])", -1000 * step // 1000)[0]["value"][1], "10")
 
+    def test_many_expressions_for_a_label_are_logged_as_one(self):
+        for value in "." * 2000, "." * 2000 + "x":
+            self.tide.write(v1_series({"__name__": "m", "a": value}, [(self.now, 1)]))
+        before = self.tide.metrics()["tide_raft_log_payload_bytes_total"]
+        self.post("tsdb/delete_series?match[]=m{%sa!~'.*[xy]'}" % ("a=~'[.]{2,}.*'," * 500))
+        self.assertLess(self.tide.metrics()["tide_raft_log_payload_bytes_total"] - before, 1e6)
+        self.assertEqual([s["metric"]["a"][-1] for s in self.tide.query("m", self.now / 1000)], ["x"])
+
     def test_deleted_samples_are_gone_at_the_answer(self):
         half = (self.old + 1000 * 15000) / 1000
         fill(self.tide, self.old, 20)

@@ -5,9 +5,11 @@
  */
 #include "ingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
 #include "tide/base/knobs.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <sched.h>
@@ -24,6 +26,8 @@
 struct part {
     const struct tide_deletion_sink *sink;
     const struct tide_tombstone *all;
+    struct tide_matcher *matchers; /* Those of `all`, with only one expression for each label. */
+    size_t matcher_count;
     bool of_exemplars;
     uint32_t first, last;      /* Order keys. */
     struct tide_slice *values; /* tide_knobs.deletion_part_series for each matcher. */
@@ -54,12 +58,13 @@ static void write_pattern(struct tide_slice *values, size_t count, struct tide_b
 static enum tide_err send_part(const struct part *part)
 {
     struct tide_tombstone t = *part->all;
-    struct tide_matcher *matchers = tide_mem_array(t.matcher_count, sizeof(*matchers));
-    struct tide_buf *patterns = tide_mem_array(t.matcher_count, sizeof(*patterns));
+    struct tide_matcher *matchers = tide_mem_array(part->matcher_count, sizeof(*matchers));
+    struct tide_buf *patterns = tide_mem_array(part->matcher_count, sizeof(*patterns));
     enum tide_err err = matchers == NULL || patterns == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    t.matcher_count = part->matcher_count;
     for (size_t i = 0; err == TIDE_OK && i < t.matcher_count; i++) {
-        matchers[i] = t.matchers[i];
+        matchers[i] = part->matchers[i];
         if (matchers[i].kind != TIDE_MATCH_REGEX)
             continue;
         write_pattern(&part->values[i * tide_knobs.deletion_part_series], part->series,
@@ -101,10 +106,10 @@ static bool is_full(const struct part *part)
 
 static void add_value(struct part *part, size_t matcher, struct tide_slice value)
 {
-    if (part->all->matchers[matcher].kind != TIDE_MATCH_REGEX)
+    if (part->matchers[matcher].kind != TIDE_MATCH_REGEX)
         return;
     part->values[matcher * tide_knobs.deletion_part_series + part->series] = value;
-    part->bytes += value.len;
+    part->bytes += value.len + 1; /* With its separator, so that empty values count, too. */
 }
 
 /* ---- Samples in memory ---- */
@@ -133,8 +138,8 @@ static enum tide_err delete_series(struct part *part, struct tide_head *head,
         if (part->series == 0)
             part->first = key;
         part->last = key;
-        for (size_t m = 0; m < part->all->matcher_count; m++)
-            add_value(part, m, set->ops->label(set, i, part->all->matchers[m].name));
+        for (size_t m = 0; m < part->matcher_count; m++)
+            add_value(part, m, set->ops->label(set, i, part->matchers[m].name));
         part->series++;
         cost += own;
     }
@@ -178,8 +183,8 @@ static enum tide_err delete_exemplars(struct part *part, struct tenant *tenant,
 
     part->of_exemplars = true;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        for (size_t m = 0; m < t->matcher_count; m++)
-            add_value(part, m, tide_labels_get(found[i].series, t->matchers[m].name));
+        for (size_t m = 0; m < part->matcher_count; m++)
+            add_value(part, m, tide_labels_get(found[i].series, part->matchers[m].name));
         part->series++;
         if (is_full(part))
             err = part_end(part);
@@ -190,6 +195,28 @@ static enum tide_err delete_exemplars(struct part *part, struct tenant *tenant,
     return err;
 }
 
+/* Copies the matchers of the deletion, but no second expression for a label. The values that take
+ * the place of the first one match all of them, and would be written once for each. */
+static enum tide_err choose_matchers(struct part *part)
+{
+    struct tide_map names = {0};
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < part->all->matcher_count; i++) {
+        const struct tide_matcher *matcher = &part->all->matchers[i];
+
+        if (matcher->kind == TIDE_MATCH_REGEX) {
+            if (tide_map_get(&names, matcher->name) != NULL)
+                continue;
+            if (tide_map_add(&names, matcher->name, sizeof(struct tide_map_node)) == NULL)
+                err = TIDE_ERR_NO_MEMORY;
+        }
+        part->matchers[part->matcher_count++] = *matcher;
+    }
+    tide_map_clear(&names, tide_mem_free);
+    return err;
+}
+
 enum tide_err tide__delete_matched(struct tenant *tenant, const struct tide_tombstone *t,
                                    const struct tide_deletion_sink *sink)
 {
@@ -197,17 +224,24 @@ enum tide_err tide__delete_matched(struct tenant *tenant, const struct tide_tomb
     struct part part = {.sink = sink, .all = t};
     enum tide_err err;
 
-    part.values =
-        tide_mem_array(t->matcher_count * tide_knobs.deletion_part_series, sizeof(*part.values));
-    if (part.values == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = delete_exemplars(&part, tenant, &limits);
+    part.matchers = tide_mem_array(t->matcher_count, sizeof(*part.matchers));
+    err = part.matchers == NULL ? TIDE_ERR_NO_MEMORY : choose_matchers(&part);
+    if (err == TIDE_OK) {
+        part.values = tide_mem_array(part.matcher_count * tide_knobs.deletion_part_series,
+                                     sizeof(*part.values));
+        err = part.values == NULL ? TIDE_ERR_NO_MEMORY : delete_exemplars(&part, tenant, &limits);
+    }
     if (err == TIDE_OK)
         err = delete_samples(&part, tenant, &limits);
     /* Evicted series have no labels to match, so no part has named them. */
-    if (err == TIDE_OK)
-        err = send_part(
-            &(struct part){.sink = sink, .all = t, .last = UINT32_MAX, .values = part.values});
+    if (err == TIDE_OK) {
+        TIDE_ASSERT(part.series == 0);
+        part.of_exemplars = false;
+        part.first = 0;
+        part.last = UINT32_MAX;
+        err = send_part(&part);
+    }
     tide_mem_free(part.values);
+    tide_mem_free(part.matchers);
     return err;
 }
