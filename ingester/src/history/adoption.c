@@ -134,7 +134,7 @@ static enum tide_err adopt_kv(const struct adoption *adoption, const struct kv *
 /* ---- Adopting ---- */
 
 struct lookup {
-    const struct tide_ingester *ingester;
+    const struct adoption *adoption;
     struct tide_diag *diag;
     bool has_missed_cold_block;
 };
@@ -143,7 +143,13 @@ struct lookup {
 static enum tide_err exists_in_store(void *context, struct tide_slice name, bool *exists)
 {
     struct lookup *lookup = context;
-    const enum tide_err err = tide__block_exists(lookup->ingester, name, exists, lookup->diag);
+    const struct adoption *adoption = lookup->adoption;
+    /* The objects of a reader's bucket may be replicated late. */
+    const enum tide_err err =
+        adoption->cache == NULL
+            ? tide__block_exists(adoption->ingester, name, exists, lookup->diag)
+            : tide__block_exists_cached(adoption->ingester, adoption->cache, name,
+                                        is_reader(adoption), exists, lookup->diag);
 
     if (err == TIDE_OK && !*exists && tide__tier_of(name) == TIER_COLD)
         lookup->has_missed_cold_block = true;
@@ -315,7 +321,7 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
                                  struct tide_diag *diag)
 {
     struct shard_state *state = adoption->state;
-    struct lookup lookup = {.ingester = adoption->ingester, .diag = diag};
+    struct lookup lookup = {.adoption = adoption, .diag = diag};
     struct history own = {.kv = {0}};
     struct merge merge = {.own = &own,
                           .foreign = &chain->history,

@@ -6,6 +6,7 @@
 
 #include "replica/replica_private.h"
 
+#include "tide/base/map.h"
 #include "tide/manifest/writers.h"
 #include "tide/mover/mover.h"
 #include "tide/mover/upload.h"
@@ -54,6 +55,19 @@ struct tide_objects *tide__replay_store(const struct tide_ingester *ingester);
 bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier);
 /* Returns whether the store of a tier is on a local disk that is running out of space. */
 bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier);
+/* What a store has said about blocks. An edit of a catalog is refused after any flush, so a try
+ * that asked for thousands of blocks again would never win. Zeroed, it is empty. */
+struct existence_cache {
+    struct tide_map blocks;
+    int64_t used_ms; /* By tide_clock_mono_ms(). After a long pause, all is forgotten. */
+};
+/* Does what tide__block_exists() does, unless the cache knows the block. may_arrive: a missing
+ * block is not remembered. Errors with diag: those of the store; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__block_exists_cached(const struct tide_ingester *ingester,
+                                                          struct existence_cache *cache,
+                                                          struct tide_slice name, bool may_arrive,
+                                                          bool *exists, struct tide_diag *diag);
+void tide__existence_cache_clear(struct existence_cache *cache);
 /* Sets *exists to whether the object of a block is there. Errors with diag: those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide__block_exists(const struct tide_ingester *ingester,
                                                    struct tide_slice name, bool *exists,
@@ -376,6 +390,7 @@ struct adoption {
     uint32_t shard;
     struct shard_state *state; /* This is the state of the shard, whose leadership is confirmed. */
     enum tier tier;
+    struct existence_cache *cache; /* Lasts from one try to the next. NULL: there is none. */
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
  * TIDE_END if that is of an ancestor in the peer store, and lacks the shard's keys. Errors
@@ -447,6 +462,7 @@ struct manifest_writer {
     int64_t snapshot_due_ms, heartbeat_due_ms; /* By tide_clock_mono_ms(). */
     /* A follower's folder has a manifest for this id of the Raft log, and for no later one. */
     struct tide_manifest_id followed;
+    struct existence_cache existence; /* For the next try of an adoption that has failed. */
 };
 
 /* Ends the warnings of a shard whose heads are older than what it gets from the store. */

@@ -4,8 +4,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
-#include "tide/base/map.h"
-#include "tide/base/mem.h"
 #include "tide/object/claim.h"
 #include "tide/object/migration.h"
 
@@ -21,11 +19,9 @@ struct attempt {
     struct shard_state *state;
     const struct undelete *request;
     const struct history *before;
-    struct history *after;  /* A copy of `before`, which is changed. */
-    struct tide_slice lost; /* The name of a block that is being given up. */
-    /* The names of the blocks that an undelete has found in the store. A block stays there while
-     * it is restorable, so the next try need not ask again, and is over before the next flush. */
-    struct tide_map found;
+    struct history *after;            /* A copy of `before`, which is changed. */
+    struct tide_slice lost;           /* The name of a block that is being given up. */
+    struct existence_cache existence; /* A block stays in the store while it is restorable. */
     struct undelete_result result;
     struct tide_diag *diag;
 };
@@ -76,14 +72,11 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
         const struct tide_slice name = tide__catalog_at(out, i)->name;
         bool exists = true;
 
-        if (tide_map_get(&attempt->found, name) != NULL)
-            continue;
-        err = tide__block_exists(attempt->ingester, name, &exists, attempt->diag);
+        /* A block may only seem to be missing, as in a store that is not mounted. */
+        err = tide__block_exists_cached(attempt->ingester, &attempt->existence, name, true, &exists,
+                                        attempt->diag);
         if (err == TIDE_OK && !exists)
             err = check_stores(attempt, name);
-        else if (err == TIDE_OK &&
-                 tide_map_add(&attempt->found, name, sizeof(struct tide_map_node)) == NULL)
-            err = TIDE_ERR_NO_MEMORY;
         if (!exists)
             attempt->result.missing_blocks += tide__catalog_remove(out, name);
     }
@@ -260,7 +253,7 @@ enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
     struct attempt attempt = {.ingester = ingester, .request = request, .diag = diag};
     const enum tide_err err = edit(&attempt, shard, undelete);
 
-    tide_map_clear(&attempt.found, tide_mem_free);
+    tide__existence_cache_clear(&attempt.existence);
     if (err != TIDE_OK)
         return err;
     *out = attempt.result;

@@ -2,7 +2,10 @@
 #define _GNU_SOURCE /* realpath() */
 #include "history_private.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/code_probe.h"
 #include "tide/base/file.h"
+#include "tide/base/mem.h"
 #include "tide/ingester/data_dir.h"
 #include "tide/manifest/backups.h"
 #include "tide/object/migration.h"
@@ -15,6 +18,10 @@
 /* A disk lacks space if less than one part in so many is free, or less than so many reserves. */
 #define FREE_PART_MIN 10u
 #define FREE_RESERVES_MIN 4u
+/* Tries follow each other much sooner than this. */
+#define CACHE_IDLE_MS 600000
+/* One try asks for no more blocks than a catalog and a manifest have. */
+#define CACHE_BLOCKS_MAX (2 * (TIDE__MARKS_MAX + TIDE__BLOCKS_MAX))
 
 struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum tier tier)
 {
@@ -184,5 +191,42 @@ enum tide_err tide__block_exists(const struct tide_ingester *ingester, struct ti
     if (err == TIDE_OK)
         tide_blob_close(&blob);
     *exists = err == TIDE_OK;
+    return TIDE_OK;
+}
+
+struct known_block {
+    struct tide_map_node node;
+    bool exists;
+};
+
+void tide__existence_cache_clear(struct existence_cache *cache)
+{
+    tide_map_clear(&cache->blocks, tide_mem_free);
+}
+
+enum tide_err tide__block_exists_cached(const struct tide_ingester *ingester,
+                                        struct existence_cache *cache, struct tide_slice name,
+                                        bool may_arrive, bool *exists, struct tide_diag *diag)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct known_block *known;
+    enum tide_err err;
+
+    if (now_ms - cache->used_ms > CACHE_IDLE_MS || cache->blocks.count > CACHE_BLOCKS_MAX)
+        tide__existence_cache_clear(cache);
+    cache->used_ms = now_ms;
+    known = tide_map_get(&cache->blocks, name);
+    if (known != NULL) {
+        TIDE_CODE_PROBE("manifest: a retry knows whether a block exists");
+        *exists = known->exists;
+        return TIDE_OK;
+    }
+    err = tide__block_exists(ingester, name, exists, diag);
+    if (err != TIDE_OK || (!*exists && may_arrive))
+        return err;
+    known = tide_map_add(&cache->blocks, name, sizeof(*known));
+    if (known == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "out of memory");
+    known->exists = *exists;
     return TIDE_OK;
 }

@@ -966,6 +966,7 @@ void tide__history_free(struct tide_ingester *ingester)
             if (shard == NULL)
                 continue;
             tide__writer_end_chain(&shard->writer);
+            tide__existence_cache_clear(&shard->writer.existence);
             pthread_mutex_destroy(&shard->writer.lock);
             tide_mem_free(shard);
         }

@@ -466,13 +466,19 @@ static void fence(const struct comparison *comparison)
 
 static enum tide_err adopt(struct comparison *comparison)
 {
-    const struct manifest_writer *writer = comparison->writer;
+    struct manifest_writer *writer = comparison->writer;
     const struct adoption adoption = {writer->ingester, writer->shard, comparison->state,
-                                      writer->tier};
+                                      writer->tier, &writer->existence};
     const enum tide_err err = comparison->manifests.count > 0
                                   ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
                                   : tide__adopt_ancestor(&adoption, comparison->diag);
+    /* A reader begins again if the writer has deleted a block meanwhile. */
+    const bool was_overtaken =
+        err == TIDE_ERR_CONFLICT ||
+        (err == TIDE_ERR_UNAVAILABLE && tide__stores_are_read_only(writer->ingester));
 
+    if (!was_overtaken)
+        tide__existence_cache_clear(&writer->existence);
     read_state(comparison);
     return err;
 }
