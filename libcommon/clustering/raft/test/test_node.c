@@ -330,7 +330,7 @@ static void test_node__bounds_what_waits(void **state)
     assert_true(test_app_wait(&app, 28));
     assert_int_equal(app.last_failure, TIDE_ERR_TOO_LARGE);
     assert_values(&app, 0, 12);
-    /* Of the items that are larger than the queue, one waits. */
+    /* Only one item that is larger than the queue may wait. */
     test_app_block(&app, true);
     test_propose(group, 12, 0);
     do
