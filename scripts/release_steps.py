@@ -25,7 +25,7 @@ def deployment(*modules):
 
 
 # The search for 0.4.0 has run at least `unrecorded` seeds beside those that the record counts.
-SEEDS = Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000, limit=60_000, unrecorded=41_000)
+SEEDS = Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000, limit=60_000, unrecorded=46_500)
 
 STEPS = {
     "documents": Step(parts=3),
