@@ -366,7 +366,9 @@ static enum tide_err emit_native(struct tide_otlp_reader *r, const struct point 
     if (err != TIDE_OK)
         return err;
     sample->histogram = &h;
-    return tide__otlp_emit(r, sample);
+    err = tide__otlp_emit(r, sample);
+    sample->histogram = NULL; /* The caller's sample outlives `h`. */
+    return err;
 }
 
 /* ---- Points ---- */

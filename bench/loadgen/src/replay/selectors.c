@@ -172,6 +172,7 @@ static void mark_series(struct tide_replay *replay, const struct replay_metric *
 enum tide_err tide__markers_prepare(struct tide_replay *replay, struct tide_arena *arena)
 {
     const struct tide_recording *recording = replay->recording;
+    const size_t target_count = recording->target_count;
     struct tide_slice *selectors = tide_arena_new_array(
         arena, (size_t)recording->tenant_count * MARKER_METRICS_MAX, sizeof(*selectors));
     uint8_t added[TIDE_RECORDED_TENANTS_MAX] = {0};
@@ -180,10 +181,10 @@ enum tide_err tide__markers_prepare(struct tide_replay *replay, struct tide_aren
 
     replay->marker_selectors = selectors;
     /* Scraped targets go first: each tenant has some, and they have `up`. */
-    for (size_t turn = 0; err == TIDE_OK && turn < 2 * recording->target_count; turn++) {
-        const struct tide_replay_target *target = &replay->targets[turn % recording->target_count];
+    for (size_t turn = 0; err == TIDE_OK && turn < 2 * target_count; turn++) {
+        const struct tide_replay_target *target = &replay->targets[turn % target_count];
         const uint32_t tenant = target->recorded->tenant;
-        const bool is_first_pass = turn < recording->target_count;
+        const bool is_first_pass = turn < target_count;
         const struct replay_metric *metric;
 
         if (target->is_cloned != is_first_pass || added[tenant] == MARKER_METRICS_MAX)
