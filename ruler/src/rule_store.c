@@ -2,6 +2,7 @@
  * each change: by its version, all processes notice that they must read the groups again. */
 #include "ruler_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/fair_share.h"
 #include "tide/base/log.h"
@@ -380,6 +381,7 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
     Ruler__Managed group = RULER__MANAGED__INIT;
     enum tide_err err = read_group(ruler, names, text, &parsed, diag);
 
+    TIDE_ASSERT(err != TIDE_OK || parsed.groups != NULL);
     if (err == TIDE_OK && tide__reads_other_tenants(parsed.groups))
         err = set_author(ruler, names->upload, parsed.groups, &group, diag);
     if (err == TIDE_OK) {

@@ -2,6 +2,7 @@
  * describes. All other fields are skipped. */
 #include "tide/recording/span_parts.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/codec/protobuf.h"
 
@@ -113,6 +114,7 @@ static const char *visit_id(const struct walk *walk, struct tide_slice id, size_
 static const char *visit_time(const struct walk *walk, enum tide_span_part_kind kind,
                               struct tide_slice time)
 {
+    TIDE_ASSERT(time.len == TIME_BYTES);
     if (tide_load_le64(time.ptr) > INT64_MAX)
         return "a time is after the year 2262";
     if (!is_zero(time))

@@ -1,6 +1,7 @@
 /* The endpoint search, with TraceQL or with the older tags. */
 #include "tempo_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/number.h"
 #include "tide/base/unicode.h"
 
@@ -222,6 +223,7 @@ enum tide_err tide__tempo_search(struct call *call)
     tide_buf_deinit(&translated);
     if (err != TIDE_OK)
         return err;
+    TIDE_ASSERT(result != NULL);
     tide__tempo_response_begin(&response, call, result, SUMMARY_CUT);
     tide_json_field_array(&response.json, "traces");
     for (size_t i = 0; i < result->summary_count; i++)

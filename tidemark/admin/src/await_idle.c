@@ -15,6 +15,7 @@
 #include "await_idle_private.h"
 
 #include "tide/admin/cluster_status.h"
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/idle.h"
@@ -191,6 +192,7 @@ static enum tide_err poll_ingester(struct wait *wait, struct ingester *ingester,
     if (err == TIDE_OK && response->idle_check == NULL)
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response has no result of the check");
     if (err == TIDE_OK) {
+        TIDE_ASSERT(response->idle_check != NULL);
         ingester->check = response->index;
         take_result(wait, ingester, response->idle_check);
         if (!ingester->has_passed)

@@ -129,6 +129,7 @@ static enum tide_err survey_series(struct survey *s, const struct tide_replay_ta
         const struct label_name *name;
         enum tide_err err = find_label_name(s, series->metric, labels.pairs[i].name, &name);
 
+        TIDE_ASSERT(err != TIDE_OK || name != NULL);
         if (err == TIDE_OK && name->is_identity) {
             series->label_changes[i] = CHANGES_WITH_CLONE;
             text_bytes += labels.pairs[i].value.len + SUFFIX_BYTES_MAX;

@@ -53,6 +53,7 @@ static void plan_intervals(struct tide_replay *replay)
         divisor_ms = tide_gcd(divisor_ms, (uint64_t)recording->targets[i].interval_ms);
     }
     replay->interval_ms = tide_max_i64((int64_t)divisor_ms, shortest_ms / INTERVAL_PARTS_MAX);
+    TIDE_ASSERT(replay->interval_ms > 0); /* The intervals of a recording have been checked. */
     for (size_t i = 0; i < recording->target_count; i++) {
         struct tide_replay_target *target = &replay->targets[i];
         const struct tide_recorded_target *recorded = target->recorded;

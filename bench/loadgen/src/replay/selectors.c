@@ -182,9 +182,10 @@ enum tide_err tide__markers_prepare(struct tide_replay *replay, struct tide_aren
     replay->marker_selectors = selectors;
     /* Scraped targets go first: each tenant has some, and they have `up`. */
     for (size_t turn = 0; err == TIDE_OK && turn < 2 * target_count; turn++) {
-        const struct tide_replay_target *target = &replay->targets[turn % target_count];
-        const uint32_t tenant = target->recorded->tenant;
         const bool is_first_pass = turn < target_count;
+        const size_t index = is_first_pass ? turn : turn - target_count;
+        const struct tide_replay_target *target = &replay->targets[index];
+        const uint32_t tenant = target->recorded->tenant;
         const struct replay_metric *metric;
 
         if (target->is_cloned != is_first_pass || added[tenant] == MARKER_METRICS_MAX)

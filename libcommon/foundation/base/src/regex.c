@@ -362,6 +362,7 @@ static enum tide_err compile_aligned(struct tide_regex *regex, struct tide_slice
     struct tide_buf wrapped = {0};
     enum tide_err err;
 
+    TIDE_ASSERT(regex != NULL);
     tide_buf_str(&wrapped, "(?s:.*?)(");
     tide_buf_slice(&wrapped, text);
     tide_buf_str(&wrapped, ")");

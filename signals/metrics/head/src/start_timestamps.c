@@ -159,6 +159,7 @@ static enum tide_err split(struct tide__starts_table *table, struct tide__starts
     later->count = count - 1;
     starts->later = later;
     full = mutable_leaf_at(starts, number);
+    TIDE_ASSERT(full->changes != NULL);
     if (grow(table, &added, full->capacity) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     memcpy(added.changes, full->changes + kept, added.count * sizeof(*added.changes));
@@ -193,6 +194,7 @@ static enum tide_err insert(struct tide__starts_table *table, struct tide__start
     table->series += starts->first.count == 0;
     table->changes++;
     leaf = mutable_leaf_at(starts, place.leaf);
+    TIDE_ASSERT(leaf->changes != NULL);
     TIDE_ASSERT(place.index <= leaf->count);
     TIDE_ASSERT(leaf->count < leaf->capacity);
     memmove(&leaf->changes[place.index + 1], &leaf->changes[place.index],

@@ -289,6 +289,7 @@ static enum tide_err add_large_group(struct adding *a, uint64_t *group, size_t c
                                      struct tide_diag *diag)
 {
     const size_t run_count =
+        /* NOLINTNEXTLINE(clang-analyzer-core.DivideZero): the knob is positive. */
         (count + tide_knobs.block_sort_run_series - 1) / tide_knobs.block_sort_run_series;
     struct run *runs = tide_mem_array(run_count, sizeof(*runs));
     struct run **heap = tide_mem_array(run_count, sizeof(struct run *));

@@ -535,6 +535,7 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, struct ti
     if (err != TIDE_OK || row->count == 0)
         return err;
     if (stream->kind == TIDE__STREAM_RANGE) {
+        TIDE_ASSERT(windows != NULL); /* Only row_begin() gives a row its steps. */
         err = scratch_for(worker, windows->count);
         if (err != TIDE_OK)
             return err;
