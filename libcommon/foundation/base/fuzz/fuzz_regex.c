@@ -13,8 +13,9 @@ static void check(const struct tide_regex *regex, struct tide_slice text)
     struct tide_buf out = {0};
     bool matched = tide_regex_match(regex, text);
 
-    /* The bound holds for texts that RE2 sees as such: it cuts long bounds, never short ones. */
-    if (tide_regex_range(regex, &low, &high) && matched)
+    /* The bounds are those of the text that RE2 sees. It sees U+FFFD in the place of a byte that is
+     * not valid UTF-8, and that byte may sort elsewhere. */
+    if (tide_regex_range(regex, &low, &high) && matched && tide_slice_is_utf8(text))
         if (tide_slice_cmp(text, tide_buf_view(&low)) < 0 ||
             tide_slice_cmp(text, tide_buf_view(&high)) > 0)
             abort();
