@@ -12,6 +12,7 @@ NOT_PROGRAM = (*DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py
 NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/programs/*", "helm/*", "compose/*")
 # A mend of one test should not void the hours of another. These are built into programs of their own.
 UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
+NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS)
 # What a program in one of these folders needs of them is in `reads`.
 SYSTEM_TESTS = tuple(
     f"tests/{folder}/*" for folder in ("api", "cluster", "deploy", "golden", "kernel", "kubernetes", "scripts")
@@ -20,7 +21,7 @@ SYSTEM_TESTS = tuple(
 
 def deployment(*modules):
     """Returns a step that runs only `tidemark` and these modules of tests/deploy."""
-    ignores = (*NOT_PROGRAM, *UNIT_TESTS, *SYSTEM_TESTS, "tests/sim/*", "helm/*", "compose/*")
+    ignores = (*NOT_DEPLOYED, *SYSTEM_TESTS, "tests/sim/*", "helm/*", "compose/*")
     return Step(ignores, reads=tuple(f"tests/deploy/{module}.py" for module in modules))
 
 
@@ -32,7 +33,7 @@ STEPS = {
     "unit": Step(NOT_C, parts=2),
     "system": Step(NOT_PROGRAM, parts=6),
     "extended": Step(NOT_PROGRAM, parts=4),
-    "upgrade": Step(NOT_PROGRAM),
+    "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
     "asan": Step(NOT_PROGRAM, parts=4),
     "tooling": Step(NOT_PROGRAM, parts=3),
@@ -42,26 +43,26 @@ STEPS = {
     "tidy": Step(NOT_C, parts=4),
     "fuzz": Step(NOT_C, parts=4, search=Search("seconds of each target", "FUZZ_SECONDS", amount=60, goal=120)),
     "coverage": Step(NOT_PROGRAM, parts=3),
-    "day": Step(NOT_PROGRAM),
-    "systemd": Step(NOT_PROGRAM, reads=("docs/how-to/installation.md",)),
-    "containers": Step(NOT_PROGRAM, reads=("docs/how-to/installation.md", "compose/README.md")),
+    "day": Step(NOT_DEPLOYED),
+    "systemd": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md",)),
+    "containers": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md", "compose/README.md")),
     "kubernetes": Step(
-        NOT_PROGRAM, reads=("docs/how-to/kubernetes-operations.md", "docs/tutorials/kube-prometheus-stack.md")
+        NOT_DEPLOYED, reads=("docs/how-to/kubernetes-operations.md", "docs/tutorials/kube-prometheus-stack.md")
     ),
-    "operator": Step(NOT_PROGRAM, reads=("docs/how-to/operator.md",)),
-    "soak": Step(NOT_PROGRAM, search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
-    "power_cuts": Step(NOT_PROGRAM, search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
-    "cgroup2": Step(NOT_PROGRAM, parts=2),
+    "operator": Step(NOT_DEPLOYED, reads=("docs/how-to/operator.md",)),
+    "soak": Step(NOT_DEPLOYED, search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
+    "power_cuts": Step(NOT_DEPLOYED, search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
+    "cgroup2": Step(NOT_DEPLOYED, parts=2),
     "arm64": Step(NOT_PROGRAM, parts=3),
-    "seaweedfs": Step(NOT_PROGRAM),
-    "clouds": Step(NOT_PROGRAM),
+    "seaweedfs": Step(NOT_DEPLOYED),
+    "clouds": Step(NOT_DEPLOYED),
     "migration": deployment("migration"),
     "pairs": deployment("pairs"),
     "floods": deployment("floods"),
     "acceptance": deployment("acceptance", "floods", "pairs"),  # It takes two hours, and cannot be divided.
     "discovery": deployment("discovery"),
-    "fleet": Step(NOT_PROGRAM, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
+    "fleet": Step(NOT_DEPLOYED, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
     "sources": Step(NOT_PROGRAM, parts=7),
-    "mixins": Step(NOT_PROGRAM),
-    "kube_prometheus": Step(NOT_PROGRAM, reads=("docs/tutorials/kube-prometheus-stack.md",)),
+    "mixins": Step(NOT_DEPLOYED),
+    "kube_prometheus": Step(NOT_DEPLOYED, reads=("docs/tutorials/kube-prometheus-stack.md",)),
 }

@@ -60,6 +60,10 @@ class Inputs(unittest.TestCase):
             self.assertEqual(readers_of(path) & {"sim", "acceptance"}, set(), path)
         self.assertIn("sim", readers_of("tests/sim/cluster/model.c"))
 
+    def test_a_mend_of_a_fuzzer_voids_no_deployment(self):
+        readers = readers_of("libcommon/foundation/base/fuzz/fuzz_regex.c")
+        self.assertEqual(readers & {"fuzz", "asan", "kubernetes", "soak", "power_cuts"}, {"fuzz", "asan"})
+
     def test_all_that_the_program_of_a_step_imports_is_its_input(self):
         programs = [file for file in ROOT.glob("tests/deploy/*.py") if file.stem in STEPS]
         self.assertGreater(len(programs), 5)
