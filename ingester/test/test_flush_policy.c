@@ -67,7 +67,7 @@ static void test_flush_policy__the_next_backfill_is_awaited_again(void **state)
     assert_true(tide__flush_waits(&wait, 2000000, START_MS + 60 * SECOND_MS));
 }
 
-static uint32_t used_percent;
+static _Atomic uint32_t used_percent; /* The threads of the ingester read it. */
 
 static struct tide_memory_decision memory(void)
 {
