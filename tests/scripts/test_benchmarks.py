@@ -18,7 +18,7 @@ SCALE = "0.0001"
 CLUSTER = "cluster:shards=3"
 # A scenario runs with `--store tidemark`, unless it has other arguments here, or a test of its name below.
 ARGUMENTS = {
-    "bucket_reads": "--store cluster --interval-s 900",
+    "bucket_reads": "--store cluster --interval-s 300",  # A panel looks back five minutes for a sample.
     "changing_fleet": "--store tidemark,cluster",
     "cluster_overhead": f"--store tidemark,{CLUSTER}",
     "cluster_scaling": "--store cluster",
