@@ -12,7 +12,8 @@ NOT_PROGRAM = (*DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py
 NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/programs/*", "helm/*", "compose/*")
 # A mend of one test should not void the hours of another. These are built into programs of their own.
 UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
-NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS)
+# No test of a deployment runs those, or a benchmark.
+NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, "bench/scenarios/*")
 # What a program in one of these folders needs of them is in `reads`.
 SYSTEM_TESTS = tuple(
     f"tests/{folder}/*" for folder in ("api", "cluster", "deploy", "golden", "kernel", "kubernetes", "scripts")
