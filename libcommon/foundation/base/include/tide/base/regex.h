@@ -49,8 +49,8 @@ struct tide_regex_limits {
 void tide_regex_replace(const struct tide_regex *regex, struct tide_slice text,
                         struct tide_slice template_text, const struct tide_regex_limits *limits,
                         struct tide_buf *out);
-/* Appends the bytewise bounds of all texts that can match: low <= text <= high. Returns false if no
- * useful bounds are known. */
+/* Appends the bytewise bounds of all texts of valid UTF-8 that can match: low <= text <= high.
+ * Returns false if no useful bounds are known. */
 bool tide_regex_range(const struct tide_regex *regex, struct tide_buf *low, struct tide_buf *high);
 
 #endif
