@@ -296,6 +296,22 @@ static void test_split_limits__a_rewritten_block_that_is_larger_gets_an_hour_too
     assert_int_equal(blocks_after(&child, 1), 3);
 }
 
+static void test_split_limits__a_shared_block_with_one_sample_gets_its_grace_period(void **unused)
+{
+    struct shard_settings settings = {.tenants_max = 10, .has_extended_grace = true};
+
+    (void)unused;
+    cut(HALF);
+    blocks_add(&child, "t", TIDE_BLOCK_SHARE_WHOLE / 2);
+    for (size_t i = 0; i < child.state->blocks.count; i++)
+        child.state->blocks.list[i]->entry.samples = 1;
+    child.state->settings.has_extended_grace = true;
+    settings.retention.of[TIDE_SIGNAL_METRICS].time_ms = 1;
+    assert_int_equal(tide__grace_settings_set(&child, &settings), TIDE_OK);
+    assert_int_equal(blocks_after(&child, 59), 4);
+    assert_int_equal(blocks_after(&child, 1), 0);
+}
+
 static void total_size_set(struct tide_shard *shard, uint64_t bytes, uint32_t size_factor)
 {
     struct shard_settings settings = {.tenants_max = 10, .size_factor = size_factor};
@@ -358,6 +374,7 @@ int main(void)
         TEST(an_uneven_half_has_an_hour_before_blocks_are_deleted),
         TEST(another_tenant_keeps_its_whole_size_without_grace),
         TEST(a_rewritten_block_that_is_larger_gets_an_hour_too),
+        TEST(a_shared_block_with_one_sample_gets_its_grace_period),
         TEST(one_half_may_use_the_total_size),
         TEST(a_cut_needs_the_limit_in_force),
         TEST(shared_blocks_do_not_count_for_a_cut),

@@ -90,7 +90,7 @@ static enum tide_err apply_clock(struct tide_shard *shard, const Store__Clock *c
     struct shard_state *state = shard->state;
     enum tide_err err;
 
-    if (state->settings.has_grace_for_jumps)
+    if (state->settings.has_extended_grace)
         tide__time_forget_drift(&state->time, clock->clock_ms);
     tide__time_update(&state->time, clock->clock_ms, clock->passed_ms);
     atomic_store_explicit(&state->now_ms, state->time.now_ms, memory_order_relaxed);

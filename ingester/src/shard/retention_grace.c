@@ -23,16 +23,20 @@ static void risk_add(void *context, struct tide_slice tenant, const struct expir
                      bool by_size)
 {
     struct risk *risk = context;
+    uint64_t samples = gone->samples;
 
     (void)by_size;
-    risk->samples += gone->samples;
+    /* The shard's part of a shared block is an estimate, which may have been rounded down to 0. */
+    if (risk->shard->state->settings.has_extended_grace && samples < gone->blocks)
+        samples = gone->blocks;
+    risk->samples += samples;
     if (risk->logs)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "the new retention will delete data after a grace period, unless it is reverted",
                  "tenant=%.*s shard=%u where=%s samples_max=%llu blocks=%llu bytes_max=%llu "
                  "in_minutes=%lld signal=%s",
                  TIDE_SLICE_ARGS(tenant), risk->shard->id, gone->blocks > 0 ? "blocks" : "memory",
-                 (unsigned long long)gone->samples, (unsigned long long)gone->blocks,
+                 (unsigned long long)samples, (unsigned long long)gone->blocks,
                  (unsigned long long)gone->bytes,
                  (long long)((risk->shard->state->time.pause_ms + 59999) / 60000),
                  tide_signal_name(gone->signal));
@@ -63,7 +67,7 @@ static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_
     const struct shard_state *state = shard->state;
     struct risk risk = {.shard = shard, .logs = logs};
     /* After a downtime, the time of the log catches up within this hour. */
-    const int64_t jump_ms = state->settings.has_grace_for_jumps ? state->time.ahead_ms : 0;
+    const int64_t jump_ms = state->settings.has_extended_grace ? state->time.ahead_ms : 0;
     struct expiry expiry = {.now_ms = state->time.now_ms + jump_ms + TIDE__TIME_HELD_MS,
                             .newest_ms = state->time.newest_ms,
                             .range = &state->range,

@@ -69,8 +69,9 @@ uint64_t tide__selectors_hash(const struct selector_table *table);
     X(uint32_t, size_factor, ingester->initial_count, ZERO, 7)                                     \
     /* Exemplars alone keep no head alive. Replicas with different limits have different ones. */  \
     X(bool, prunes_exemplars, true, ZERO, 9)                                                       \
-    /* What a jump of the clock is about to make too old gets a grace period, too. */              \
-    X(bool, has_grace_for_jumps, true, ZERO, 9)
+    /* A grace period also protects what a jump of the clock is about to make too old, and a */    \
+    /* shared block of which less than one sample is estimated to belong to the shard. */          \
+    X(bool, has_extended_grace, true, ZERO, 9)
 
 struct shard_settings {
 #define FIELD(type, name, desired, merged, level) type name;
