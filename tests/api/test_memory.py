@@ -8,9 +8,9 @@ import unittest
 from tidemark import PROGRAM, Tidemark, v1_series
 
 AT_MS = 1_700_000_000_000
-# Code, libraries and the stacks of threads take 670 MiB of it. An eighth is kept free, and old samples are refused
-# from 90 % of the rest on.
-LIMIT = 910 << 20
+# Code, libraries and the stacks of threads take 670 to 690 MiB of it. An eighth is kept free, and old samples are
+# refused from 90 % of the rest on. That leaves room for about 40 requests, far more than the test demands.
+LIMIT = 1024 << 20
 BATCH = 1000
 
 
