@@ -12,8 +12,12 @@ NOT_PROGRAM = (*DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py
 NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/programs/*", "helm/*", "compose/*")
 # A mend of one test should not void the hours of another. These are built into programs of their own.
 UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
+# Only `unit` and `sim` run it, and builds with sanitizers or for arm64 do not have it.
+SIMULATOR = "tests/sim/cluster/*"
 # No test of a deployment runs those, or a benchmark.
-NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, "bench/scenarios/*")
+NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, "bench/scenarios/*")
+# The system tests of ctest use nothing of these folders.
+NOT_CTEST = (*NOT_PROGRAM, SIMULATOR, "tests/deploy/*", "tests/kernel/*", "tests/kubernetes/*")
 # What a program in one of these folders needs of them is in `reads`.
 SYSTEM_TESTS = tuple(
     f"tests/{folder}/*" for folder in ("api", "cluster", "deploy", "golden", "kernel", "kubernetes", "scripts")
@@ -26,35 +30,42 @@ def deployment(*modules):
     return Step(ignores, reads=tuple(f"tests/deploy/{module}.py" for module in modules))
 
 
+def folder(name, *documents, search=None):
+    """Returns a step that runs no system test outside of tests/NAME."""
+    others = (pattern for pattern in SYSTEM_TESTS if pattern != f"tests/{name}/*")
+    return Step((*NOT_DEPLOYED, *others, "tests/sim/*"), reads=documents, search=search)
+
+
 # The search for 0.4.0 has run at least `unrecorded` seeds beside those that the record counts.
 SEEDS = Search("seeds", "SIM_SEEDS", amount=2000, goal=20_000, limit=60_000, unrecorded=46_500)
+FUZZING = Search("seconds of each target", "FUZZ_SECONDS", amount=60, goal=120)
 
 STEPS = {
     "documents": Step(parts=3),
     "unit": Step(NOT_C, parts=2),
-    "system": Step(NOT_PROGRAM, parts=6),
-    "extended": Step(NOT_PROGRAM, parts=4),
+    "system": Step(NOT_CTEST, parts=6),
+    "extended": Step(NOT_CTEST, parts=4),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
-    "asan": Step(NOT_PROGRAM, parts=4),
-    "tooling": Step(NOT_PROGRAM, parts=3),
-    "asan_api": Step(NOT_PROGRAM, parts=4),
-    "clients": Step(NOT_PROGRAM, parts=2),
-    "tsan": Step(NOT_PROGRAM, parts=2),
-    "tidy": Step(NOT_C, parts=4),
-    "fuzz": Step(NOT_C, parts=4, search=Search("seconds of each target", "FUZZ_SECONDS", amount=60, goal=120)),
-    "coverage": Step(NOT_PROGRAM, parts=3),
+    "asan": Step(NOT_CTEST, parts=4),
+    "tooling": Step(NOT_CTEST, parts=3),
+    "asan_api": Step(NOT_CTEST, parts=4),
+    "clients": Step(NOT_CTEST, parts=2),
+    "tsan": Step(NOT_CTEST, parts=2),
+    "tidy": Step((*NOT_C, SIMULATOR), parts=4),
+    "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
+    "coverage": Step(NOT_CTEST, parts=3),
     "day": Step(NOT_DEPLOYED),
     "systemd": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md",)),
     "containers": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md", "compose/README.md")),
-    "kubernetes": Step(
-        NOT_DEPLOYED, reads=("docs/how-to/kubernetes-operations.md", "docs/tutorials/kube-prometheus-stack.md")
+    "kubernetes": folder(
+        "kubernetes", "docs/how-to/kubernetes-operations.md", "docs/tutorials/kube-prometheus-stack.md"
     ),
-    "operator": Step(NOT_DEPLOYED, reads=("docs/how-to/operator.md",)),
-    "soak": Step(NOT_DEPLOYED, search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
-    "power_cuts": Step(NOT_DEPLOYED, search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
+    "operator": folder("kubernetes", "docs/how-to/operator.md"),
+    "soak": folder("kubernetes", search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
+    "power_cuts": folder("kernel", search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
     "cgroup2": Step(NOT_DEPLOYED, parts=2),
-    "arm64": Step(NOT_PROGRAM, parts=3),
+    "arm64": Step((*NOT_PROGRAM, SIMULATOR), parts=3),
     "seaweedfs": Step(NOT_DEPLOYED),
     "clouds": Step(NOT_DEPLOYED),
     "migration": deployment("migration"),

@@ -58,19 +58,30 @@ class Inputs(unittest.TestCase):
     def test_a_mend_of_another_test_voids_neither_seeds_nor_the_two_hours(self):
         for path in "ingester/test/test_gc.c", "tests/cluster/test_crash.py", "tests/deploy/fleet.py":
             self.assertEqual(readers_of(path) & {"sim", "acceptance"}, set(), path)
-        self.assertIn("sim", readers_of("tests/sim/cluster/model.c"))
+        self.assertEqual(readers_of("tests/sim/cluster/model.c"), {"documents", "unit", "sim", "sources"})
 
     def test_a_mend_of_a_fuzzer_voids_no_deployment(self):
         readers = readers_of("libcommon/foundation/base/fuzz/fuzz_regex.c")
         self.assertEqual(readers & {"fuzz", "asan", "kubernetes", "soak", "power_cuts"}, {"fuzz", "asan"})
 
+    def test_mends_of_the_tests_on_kubernetes_and_of_the_api_do_not_void_each_other(self):
+        steps = {"system", "asan_api", "soak", "operator", "power_cuts"}
+        self.assertEqual(readers_of("tests/kubernetes/chart.py") & steps, {"soak", "operator"})
+        self.assertEqual(readers_of("tests/api/test_write.py") & steps, {"system", "asan_api"})
+
     def test_all_that_the_program_of_a_step_imports_is_its_input(self):
-        programs = [file for file in ROOT.glob("tests/deploy/*.py") if file.stem in STEPS]
-        self.assertGreater(len(programs), 5)
-        for program in programs:
+        script = (ROOT / "scripts/test.sh").read_text("utf-8")
+        programs = [
+            (step, ROOT / path)
+            for step, body in re.findall(r"^step_(\w+)\(\) \{$(.*?)^\}", script, re.M | re.S)
+            for path in re.findall(r"tests/\w+/\w+\.py", body)
+            if step in STEPS
+        ]
+        self.assertGreater(len(programs), 20)
+        for step, program in programs:
             files = [program]
             for file in files:
-                self.assertIn(program.stem, readers_of(str(file.relative_to(ROOT))), file)
+                self.assertIn(step, readers_of(str(file.relative_to(ROOT))), file)
                 for module in re.findall(r"^(?:import|from) (\w+)", file.read_text("utf-8"), re.M):
                     files += set(ROOT.glob(f"tests/*/{module}.py")) - set(files)
 
