@@ -23,6 +23,19 @@ static const struct {
     [SIM_INODES] = {"files", 1024, 16},
 };
 
+/* A single process can have the store on its disk. Each of its up to three shards keeps so many
+ * earlier manifests there during the deletion delay (docs/reference/recovery.md). */
+#define EARLIER_MANIFESTS_MAX 900
+#define SINGLE_SHARDS_MAX 3
+
+static int64_t max_of(enum sim_resource resource)
+{
+    const bool has_manifests = resource == SIM_INODES && cluster_is_single();
+
+    return resources[resource].max +
+           (has_manifests ? SINGLE_SHARDS_MAX * EARLIER_MANIFESTS_MAX : 0);
+}
+
 void resources_check(int64_t sums[SIM_RESOURCES])
 {
     for (enum sim_resource resource = 0; resource < SIM_RESOURCES; resource++) {
@@ -31,7 +44,7 @@ void resources_check(int64_t sums[SIM_RESOURCES])
         for (const struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++) {
             const int64_t used = sim_usage(machine, resource);
 
-            if (used > resources[resource].max)
+            if (used > max_of(resource))
                 sim_fail("%s has %" PRId64 " %s", machine->name, used, resources[resource].name);
             largest = used > largest ? used : largest;
         }
