@@ -381,6 +381,29 @@ class Loss(Case):
         self.assertNotIn(warning, node.whole_log())
         self.replace(node).wait_for_log(warning)
 
+    def test_a_replayed_sample_in_a_gap_of_a_pair_is_hidden_only_with_a_warning_and_until_the_series_goes_on(self):
+        def send(replica, *steps):
+            labels = {"__name__": "m", "__replica__": replica, "job": "j", "instance": "i"}
+            samples = [(first_ms + step * 15000 + 4000 * (replica == "a"), 1) for step in steps]
+            self.assertEqual(node.write(v1_series(labels, samples), tenant="a").status, 204)
+
+        def count():
+            return len(values(node, "m[10m]", first_ms + 300_000))
+
+        self.settings = tiers.SETTINGS + "shards: 1\nha: {replica_label: __replica__}\n"
+        node, first_ms = self.start(), int(time.time()) * 1000 - 300_000
+        send("b", 0, 1, 2, 3, 4, 7, 8, 9, 10)
+        flush(node)
+        send("a", 5)
+        send("b", 11)
+        self.assertEqual(count(), 11)
+        node.await_idle()
+        # The new head has one sample of each replica, and so cannot know the scrape interval.
+        node = self.replace(node)
+        node.wait_for_log("one that fills a gap may be taken for a duplicate")
+        send("b", 12, 13)
+        self.assertEqual(count(), 13)
+
     def test_it_can_be_turned_off(self):
         node = self.start("archive_interval: 0s")
         write(node, NOW_MS)

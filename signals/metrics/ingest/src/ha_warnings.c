@@ -72,7 +72,8 @@ void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tena
         oldest_ms < tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name))
         warn(&limits, tenant,
              "old or replayed samples of an HA replica are of a series that is not in memory; if "
-             "blocks have those of another replica, both count",
+             "blocks have those of another replica, both count, and in a series that has ended, "
+             "one that fills a gap may be taken for a duplicate",
              oldest_ms);
 }
 
