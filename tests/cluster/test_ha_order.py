@@ -190,7 +190,9 @@ class Order(unittest.TestCase):
             self.check_answers(tide)
             flush(tide)
             self.check_answers(tide)
-            self.deliver(chance, [tide], [point for point in self.points if not point.rest[1]], [restart])
+            # A sample that is about a whole interval before the first flushed one extends its series.
+            repeated = [p for p in self.points if not p.rest[1] and p.ms > self.start_ms + INTERVAL_MS // 15]
+            self.deliver(chance, [tide], repeated, [restart])
             self.check_answers(tide)
 
     def test_a_cluster_gives_them_with_flushes_and_splits(self):
