@@ -671,12 +671,29 @@ class Soak(WithEverything):
             right = {
                 ("TidemarkRestartingFrequently", name + ":9009") for name, count in self.restarts.items() if count > 2
             }
+            if self.have_only_scrapers_overlapped():
+                right.add(("TidemarkItemsRejected", None))
             summaries = {alert.get("annotations", {}).get("summary") for _, alert in self.alertmanager.alerts}
             self.assertEqual(fired - right, {("Always", None)}, summaries)
         with self.subTest("memory is flat"):
             self.assertEqual(
                 {role: mib for role, mib in self.memory_growth(started).items() if mib > self.GROWTH_MIB_MAX}, {}
             )
+
+    def have_only_scrapers_overlapped(self):
+        """Returns whether samples were rejected, and all because two scrapers took the same slot after a kill. None is
+        missing then (docs/reference/alerts.md#tidemarkitemsrejected)."""
+        selector = 'tide_distributor_rejected_items_total{reason!~"relabeling|unavailable"}'
+        query = "max_over_time(%s[%ds]) > 0" % (selector, 2 * SOAK_SECONDS)
+        rejected = self.release.querier.query(query, time.time(), OWN_TENANT)
+        print("rejected: %s" % rejected)
+        # Each scraper is the second one for at most a few slots of each target, with six series each.
+        return rejected != [] and all(
+            "-scraper-" in row["metric"]["instance"]
+            and row["metric"]["reason"] == "duplicate_timestamp"
+            and float(row["value"][1]) <= 3 * 6 * len(TARGETS)
+            for row in rejected
+        )
 
     def cause_events(self, started):
         """Every other victim is an ingester. Counts in `restarts` how often each name of a pod has got a new
