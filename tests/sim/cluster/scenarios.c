@@ -81,7 +81,8 @@ void scenario_check_all(void)
 
 /* A query stays with the replica that has selected its series. If the link of that one becomes
  * slow, a round trip for each single series would exceed the time that a request has. So a read
- * here carries the series of a client at once, as in a release. Other scenarios have tiny reads. */
+ * here carries the series of a client at once, as in a release. Likewise, a tiny queue would make a
+ * slow processor wake a thread for every few log lines. Other scenarios have tiny reads. */
 static void keep_reads_large(void)
 {
     enum { READ_SAMPLES_MIN = 256 };
@@ -92,6 +93,7 @@ static void keep_reads_large(void)
     knobs->query_batch_series_min = tide_knobs_default.query_batch_series_min;
     knobs->read_listed_series_max = tide_knobs_default.read_listed_series_max;
     knobs->read_served_series_max = tide_knobs_default.read_served_series_max;
+    knobs->read_queue_bytes_max = tide_knobs_default.read_queue_bytes_max;
 }
 
 static void single_faults(void)
