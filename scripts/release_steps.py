@@ -18,6 +18,8 @@ SIMULATOR = "tests/sim/cluster/*"
 NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, "bench/scenarios/*")
 # The system tests of ctest use nothing of these folders.
 NOT_CTEST = (*NOT_PROGRAM, SIMULATOR, "tests/deploy/*", "tests/kernel/*", "tests/kubernetes/*")
+# Steps that run only system tests.
+NOT_SYSTEM = (*NOT_CTEST, *UNIT_TESTS)
 # What a program in one of these folders needs of them is in `reads`.
 SYSTEM_TESTS = tuple(
     f"tests/{folder}/*" for folder in ("api", "cluster", "deploy", "golden", "kernel", "kubernetes", "scripts")
@@ -43,16 +45,16 @@ FUZZING = Search("seconds of each target", "FUZZ_SECONDS", amount=60, goal=120)
 STEPS = {
     "documents": Step(parts=3),
     "unit": Step(NOT_C, parts=2),
-    "system": Step(NOT_CTEST, parts=6),
-    "extended": Step(NOT_CTEST, parts=4),
+    "system": Step(NOT_SYSTEM, parts=6),
+    "extended": Step(NOT_SYSTEM, parts=4),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
     "asan": Step(NOT_CTEST, parts=4),
-    "tooling": Step(NOT_CTEST, parts=3),
-    "asan_api": Step(NOT_CTEST, parts=4),
-    "clients": Step(NOT_CTEST, parts=2),
+    "tooling": Step(NOT_SYSTEM, parts=3),
+    "asan_api": Step(NOT_SYSTEM, parts=4),
+    "clients": Step(NOT_SYSTEM, parts=2),
     "tsan": Step(NOT_CTEST, parts=2),
-    "tidy": Step((*NOT_C, SIMULATOR), parts=4),
+    "tidy": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("tidemark/config/*",)),
     "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
     "coverage": Step(NOT_CTEST, parts=3),
     "day": Step(NOT_DEPLOYED),

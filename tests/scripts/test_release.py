@@ -62,7 +62,7 @@ class Inputs(unittest.TestCase):
 
     def test_a_mend_of_a_fuzzer_voids_no_deployment(self):
         readers = readers_of("libcommon/foundation/base/fuzz/fuzz_regex.c")
-        self.assertEqual(readers & {"fuzz", "asan", "kubernetes", "soak", "power_cuts"}, {"fuzz", "asan"})
+        self.assertEqual(readers & {"fuzz", "asan", "system", "kubernetes", "soak", "power_cuts"}, {"fuzz", "asan"})
 
     def test_mends_of_the_tests_on_kubernetes_and_of_the_api_do_not_void_each_other(self):
         steps = {"system", "asan_api", "soak", "operator", "power_cuts"}
