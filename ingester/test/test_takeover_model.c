@@ -4,7 +4,9 @@
  *
  * 1. A sample that a confirmed manifest had is in each later one, and its block exists, unless the
  *    writer of that manifest was asked to delete it since. So no undone deletion comes back either.
- * 2. A takeover keeps the samples that only the new writer has flushed.
+ * 2. A takeover keeps the samples that only the new writer has flushed. The exception is a known
+ *    limit: if both copies have made the same deletion at the same index, they seem to have one
+ *    past up to it, and the later deletions of the other copy apply to the blocks from before.
  * 3. An undelete only adds samples. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -57,6 +59,10 @@ struct world {
 
     unsigned promised;      /* The samples of the last confirmed manifest. */
     uint64_t listed_blocks; /* Those that any manifest has had. */
+
+    uint64_t tombstone_ids[EVENTS_MAX]; /* Of all deletions so far. */
+    size_t deletion_count;
+    uint64_t repeated_index; /* The highest one of a deletion that was made twice, or 0. */
 };
 
 /* What becomes of the manifest that follows an event. */
@@ -230,10 +236,22 @@ static enum tide_err exists(void *context, struct tide_slice name, bool *out)
     return TIDE_OK;
 }
 
+/* Returns the blocks of a volume that the second promise is about. */
+static uint64_t protected_blocks(const struct world *world, const struct volume *volume)
+{
+    const struct catalog *live = &volume->history->live;
+    uint64_t blocks = 0;
+
+    for (size_t i = 0; i < live->count; i++)
+        if (live->list[i]->entry.index > world->repeated_index)
+            blocks |= bit_of(live->list[i]->entry.name);
+    return blocks & world->objects & ~world->listed_blocks;
+}
+
 static void adopt(struct world *world, struct volume *volume)
 {
     const struct tide_manifest_id newest = world->manifests[world->manifest_count - 1].id;
-    const unsigned unlisted = samples_of(volume->history, world->objects & ~world->listed_blocks);
+    const unsigned unlisted = samples_of(volume->history, protected_blocks(world, volume));
     struct merge merge = {
         .own = volume->history, .foreign = world->stored, .exists = exists, .context = world};
 
@@ -346,12 +364,19 @@ static bool flush(struct world *world, struct volume *volume, unsigned unused)
     return true;
 }
 
+static void note_deletion(struct world *world, const struct tombstone *stone)
+{
+    for (size_t i = 0; i < world->deletion_count; i++)
+        if (world->tombstone_ids[i] == stone->id && stone->tombstone.index > world->repeated_index)
+            world->repeated_index = stone->tombstone.index;
+    world->tombstone_ids[world->deletion_count++] = stone->id;
+}
+
 static bool delete_samples(struct world *world, struct volume *volume, unsigned samples)
 {
     Store__Tombstone message = STORE__TOMBSTONE__INIT;
     struct history *history;
 
-    (void)world;
     if ((samples & samples_of(volume->history, UINT64_MAX)) == 0)
         return false;
     history = edit(volume);
@@ -361,6 +386,7 @@ static bool delete_samples(struct world *world, struct volume *volume, unsigned 
     assert_int_equal(
         tide__tombstones_add(&history->live, &message, 0, tide__catalog_next_index(&history->live)),
         TIDE_OK);
+    note_deletion(world, history->live.tombstones[history->live.tombstone_count - 1]);
     volume->head &= ~samples;
     volume->deleted |= samples;
     return true;
