@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 #include <sys/resource.h>
 
@@ -234,7 +235,8 @@ static void test_thread_parallel_for__nests(void **state)
 #define HOLDERS (TIDE_THREAD_IO_LOOP_MAX + 1)
 
 struct shortage {
-    atomic_uint holding, released, ended;
+    atomic_uint holding, ended;
+    sem_t released; /* Under an emulator, so many threads that poll would starve the others. */
     tide_thread_loop_fn body; /* That of the other loop, which has four indexes. */
     struct meeting meeting;
 };
@@ -245,7 +247,10 @@ static bool hold(void *context, size_t index)
 
     (void)index;
     shortage->holding++;
-    return await_count(&shortage->released, 1);
+    while (sem_wait(&shortage->released) != 0)
+        continue;
+    sem_post(&shortage->released);
+    return true;
 }
 
 static bool hold_or_run_other(void *context, size_t index)
@@ -259,8 +264,16 @@ static bool hold_or_run_other(void *context, size_t index)
     }
     if (await_count(&shortage->holding, HOLDING_LOOPS * HOLDERS))
         tide_thread_parallel_for(&tide_thread_pool_io, 4, shortage->body, shortage);
-    shortage->released = 1;
+    sem_post(&shortage->released);
     return true;
+}
+
+static void run_in_shortage(struct shortage *shortage)
+{
+    assert_int_equal(sem_init(&shortage->released, 0, 0), 0);
+    tide_thread_parallel_for(&tide_thread_pool_default, 1 + HOLDING_LOOPS, hold_or_run_other,
+                             shortage);
+    sem_destroy(&shortage->released);
 }
 
 static bool meet_in_shortage(void *context, size_t index)
@@ -273,8 +286,7 @@ static void test_thread_parallel_for__works_alone_if_the_pool_is_exhausted(void 
     struct shortage shortage = {.body = meet_in_shortage, .meeting.threads = 1};
 
     (void)state;
-    tide_thread_parallel_for(&tide_thread_pool_default, 1 + HOLDING_LOOPS, hold_or_run_other,
-                             &shortage);
+    run_in_shortage(&shortage);
     assert_int_equal(shortage.meeting.arrived, 4);
     for (size_t i = 0; i < 4; i++)
         assert_true(pthread_equal(shortage.meeting.seen[i].thread, pthread_self()));
@@ -286,7 +298,7 @@ static bool release_or_meet(void *context, size_t index)
 
     if (index > 0)
         return meet(&shortage->meeting, index);
-    shortage->released = 1;
+    sem_post(&shortage->released);
     return await_count(&shortage->ended, HOLDING_LOOPS);
 }
 
@@ -295,8 +307,7 @@ static void test_thread_parallel_for__gets_helpers_when_other_loops_end(void **s
     struct shortage shortage = {.body = release_or_meet, .meeting.threads = 3};
 
     (void)state;
-    tide_thread_parallel_for(&tide_thread_pool_default, 1 + HOLDING_LOOPS, hold_or_run_other,
-                             &shortage);
+    run_in_shortage(&shortage);
     assert_int_equal(shortage.meeting.arrived, 3);
     assert_false(shortage.meeting.was_too_few);
 }
