@@ -60,7 +60,7 @@ struct world {
     unsigned promised;      /* The samples of the last confirmed manifest. */
     uint64_t listed_blocks; /* Those that any manifest has had. */
 
-    uint64_t tombstone_ids[EVENTS_MAX]; /* Of all deletions so far. */
+    uint64_t tombstone_ids[EVENTS_MAX]; /* Each deletion so far has one. */
     size_t deletion_count;
     uint64_t repeated_index; /* The highest one of a deletion that was made twice, or 0. */
 };
