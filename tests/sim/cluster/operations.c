@@ -52,16 +52,28 @@ static void delete_and_undelete(void)
     operations_undelete();
 }
 
+/* Lets no client be later than max_us, and notes in late_us how late each could be before. */
+static void limit_lateness(int64_t max_us, int64_t late_us[CLIENTS_MAX])
+{
+    for (size_t i = 0; i < model_client_count; i++) {
+        late_us[i] = model_clients[i].late_us;
+        model_clients[i].late_us = late_us[i] < max_us ? late_us[i] : max_us;
+    }
+}
+
+static void restore_lateness(const int64_t late_us[CLIENTS_MAX])
+{
+    for (size_t i = 0; i < model_client_count; i++)
+        model_clients[i].late_us = late_us[i];
+}
+
 /* An operator sets a retention that is far too short, and notices that hours later. */
 static void shorten_retention_and_undelete(void)
 {
     int64_t late_us[CLIENTS_MAX] = {0};
 
     /* Older samples would be rejected, and those in heads would be gone for good. */
-    for (size_t i = 0; i < model_client_count; i++) {
-        late_us[i] = model_clients[i].late_us;
-        model_clients[i].late_us = late_us[i] < SIM_DAY ? late_us[i] : SIM_DAY;
-    }
+    limit_lateness(SIM_DAY, late_us);
     workload_verify();
     stores_flush();
     for (size_t i = 0; i < model_client_count; i++)
@@ -73,10 +85,9 @@ static void shorten_retention_and_undelete(void)
     cluster_change_setting("retention=0s");
     sim_sleep(3 * SIM_SECOND); /* The leaders propose the new setting to their shards. */
     cluster_post("/api/v1/admin/blocks/undelete?cause=retention&within=1y");
-    for (size_t i = 0; i < model_client_count; i++) {
+    for (size_t i = 0; i < model_client_count; i++)
         model_undelete_expired(&model_clients[i]);
-        model_clients[i].late_us = late_us[i];
-    }
+    restore_lateness(late_us);
 }
 
 /* All that has a mark must leave the buckets after a purge. */
@@ -84,7 +95,7 @@ static void purge(void)
 {
     const char *example = NULL;
     size_t left, left_before = SIZE_MAX;
-    int64_t flush_us;
+    int64_t flush_us, late_us[CLIENTS_MAX] = {0};
 
     workload_await_deletions();
     workload_hold_deletions(true);
@@ -95,6 +106,9 @@ static void purge(void)
         workload_hold_deletions(false);
         return;
     }
+    /* A compacted cold block stays while late writes keep a hot block over its time
+     * (docs/reference/deletion.md#erasure). */
+    limit_lateness(0, late_us);
     invariants_note_garbage();
     model_forget_restorable();
     cluster_post(PURGE);
@@ -110,6 +124,7 @@ static void purge(void)
         cluster_post(PURGE);
         sim_sleep(1500 * SIM_MS);
     }
+    restore_lateness(late_us);
     workload_hold_deletions(false);
 }
 
