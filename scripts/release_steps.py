@@ -66,7 +66,7 @@ STEPS = {
     "operator": folder("kubernetes", "docs/how-to/operator.md"),
     "soak": folder("kubernetes", search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
     "power_cuts": folder("kernel", search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
-    "cgroup2": Step(NOT_DEPLOYED, parts=2),
+    "cgroup2": Step(NOT_DEPLOYED, parts=6),  # Each part is one case.
     "arm64": Step((*NOT_PROGRAM, SIMULATOR), parts=3),
     "seaweedfs": Step(NOT_DEPLOYED),
     "clouds": Step(NOT_DEPLOYED),

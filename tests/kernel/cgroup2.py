@@ -14,7 +14,7 @@ from seed import SEED
 from tidemark import PROGRAM
 
 FILES = ["test_lowered_memory.py", "test_memory_budget.py"]  # In tests/cluster.
-CASE_TIMEOUT_S = 1800
+CASE_TIMEOUT_S = 3600  # The case with three spilling replicas needs over 18 minutes of processor time.
 WAIT_TIMEOUT_S = 900  # For each event within a case. Restoring heads that spill takes over a minute here.
 # When the kernel kills a process, it logs what the memory of its group was used for.
 PRINT_OOM_REPORTS = "dmesg | grep -A 20 'memory: usage'"
@@ -42,8 +42,10 @@ class InGuest(unittest.TestCase):
             "TEST_TIMEOUT_S=%d" % WAIT_TIMEOUT_S,
             "TIDEMARK=" + PROGRAM,
         ]
-        command = guest.host_program(*variables, "python3", "-m", "unittest", self.case)
-        output = machine.run("%s || { %s; false; }" % (command, PRINT_OOM_REPORTS), CASE_TIMEOUT_S)
+        # After this signal, Python prints where the case was waiting.
+        timeout = ["timeout", "--foreground", "--signal=INT", str(CASE_TIMEOUT_S)]
+        command = guest.host_program(*variables, *timeout, "python3", "-m", "unittest", self.case)
+        output = machine.run("%s || { %s; false; }" % (command, PRINT_OOM_REPORTS), CASE_TIMEOUT_S + WAIT_TIMEOUT_S)
         # If the case was skipped, the line has more words.
         self.assertEqual(output.splitlines()[-1], "OK", output)
 
