@@ -149,6 +149,7 @@ class Testbed:
         """event_s is the duration of an outage of a target, and of the flood."""
         self.stack, self.memory_bytes, self.event_s = stack, memory_bytes, event_s
         self.rule_file = write_rules(stack)
+        self.stops = []  # The times at which a replica of the pair was stopped.
         self.bucket = stack.enter_context(contextlib.closing(SeaweedFS()))
         self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.fitting_series(memory_bytes), flood_interval_s))
         self.cluster = self.start_cluster("")
@@ -174,6 +175,7 @@ class Testbed:
 
     def roll_out_prometheus(self):
         for replica in self.pair:
+            self.stops.append(time.time())
             replica.stop()
             time.sleep(2 * SCRAPE_S)
             replica.start()
@@ -262,13 +264,22 @@ def tolerance_of(labels, at, replacements):
     return max(TOLERANCE, replaced * SCRAPE_S / RATE_WINDOW_S / SHOP_PODS)
 
 
-def unexplained(results, others, replacements, start_s, end_s):
+def shortfall_of(labels, at, stops):
+    """Returns by how much a rate may be too low just after a replica has stopped (docs/reference/known-limits.md). The
+    newest chosen sample can then be two intervals old, and PromQL extrapolates only half an interval from it."""
+    if labels["__name__"] != "job:requests:rate5m" or not any(0 <= at - stop_s <= 2 * SCRAPE_S for stop_s in stops):
+        return 0
+    return 1.5 * SCRAPE_S / RATE_WINDOW_S
+
+
+def unexplained(results, others, replacements, start_s, end_s, stops=()):
     """Yields the results of a time that are not within the range of the other store's results around them."""
     for labels, points in results.items():
         for at, value in points:
             near = [other for t, other in others.get(labels, ()) if abs(t - at) <= SLACK_S]
             tolerance = tolerance_of(dict(labels), at, replacements)
-            is_explained = near and min(near) * (1 - tolerance) <= value <= max(near) * (1 + tolerance)
+            shortfall = max(tolerance, shortfall_of(dict(labels), at, stops))
+            is_explained = near and min(near) * (1 - shortfall) <= value <= max(near) * (1 + tolerance)
             if start_s <= at <= end_s and not is_explained and not is_overlap(dict(labels), at, value, replacements):
                 yield at, "%s is %g, and the other has %s" % (dict(labels), value, near)
 
@@ -289,7 +300,9 @@ def judge(bed, began_s, lost_s):
         period = began_s + 2 * SLACK_S, lost_s - LOSS_S_MAX - SLACK_S
         assert theirs, "the reference has no " + selector
         print("%s: %d samples, and %d in Prometheus" % (selector, *(sum(map(len, s.values())) for s in (ours, theirs))))
-        faults += [(at, "in Tidemark, " + text) for at, text in unexplained(ours, theirs, replacements, *period)]
+        faults += [
+            (at, "in Tidemark, " + text) for at, text in unexplained(ours, theirs, replacements, *period, bed.stops)
+        ]
         faults += [(at, "in Prometheus, " + text) for at, text in unexplained(theirs, ours, replacements, *period)]
     results = by_labels(tide, '{__name__=~"job:.*",%s}' % LASTING, began_s, lost_s)
     scrapes = by_labels(tide, '{__name__=~"up|latency_seconds_count",%s}' % LASTING, began_s, lost_s)
