@@ -162,16 +162,22 @@ static bool may_be_doubled(const struct round *round)
             warned_us > round->sent_us + EXPIRY_US);
 }
 
+/* Returns whether a series was flushed during its round. The top of this file says why. */
+static bool was_flushed_in_round(const json_t *points)
+{
+    return json_whole_number(json_at(points, "0.1")) != PREFERRED;
+}
+
 /* Returns the longest distance between two samples of a series. A replay begins without the flushed
  * samples. If it has at most three others of a series, it cannot know the interval, and takes one
  * for a duplicate. That is a known limit, but only with its warning, and only after a flush in the
- * round: verify_choice() demands all scrapes otherwise. */
-static int64_t distance_max_ms(const struct round *round)
+ * round. */
+static int64_t distance_max_ms(const struct round *round, const json_t *points)
 {
     const bool was_replayed =
         round->loss_count != model_loss_count() && warned_us > round->acknowledged_us;
 
-    return (was_replayed ? 3 : 2) * INTERVAL_MS;
+    return (was_replayed && was_flushed_in_round(points) ? 3 : 2) * INTERVAL_MS;
 }
 
 /* Checks what holds even after a flush in the round: only what was sent, and about one sample for
@@ -191,7 +197,7 @@ static void verify_spacing(int id, const json_t *points)
             sim_fail("series %d of the pair has a sample at %" PRId64 " that nobody sent", id,
                      time_ms);
         if ((time_ms - last_ms < INTERVAL_MS / 2 && !may_be_doubled(round)) ||
-            time_ms - last_ms > distance_max_ms(round))
+            time_ms - last_ms > distance_max_ms(round, points))
             sim_fail("series %d of the pair has scrape %d %" PRId64 " ms after the one before", id,
                      scrape, time_ms - last_ms);
         last_ms = time_ms;
@@ -280,7 +286,7 @@ static void verify(void)
         if (may_be_doubled(round))
             continue;
         checked++;
-        if (json_whole_number(json_at(points, "0.1")) != PREFERRED)
+        if (was_flushed_in_round(points))
             continue;
         verify_choice(id, points);
         unflushed++;
