@@ -16,7 +16,8 @@ UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
 SIMULATOR = "tests/sim/cluster/*"
 # No test of a deployment runs those, or a benchmark.
 NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, "bench/scenarios/*")
-# The system tests of ctest use nothing of these folders.
+# The system tests of ctest run nothing of these folders. `test_layout` and `test_release` read them, but `sources` runs
+# both after any change.
 NOT_CTEST = (*NOT_PROGRAM, SIMULATOR, "tests/deploy/*", "tests/kernel/*", "tests/kubernetes/*")
 # Steps that run only system tests.
 NOT_SYSTEM = (*NOT_CTEST, *UNIT_TESTS)
@@ -76,7 +77,7 @@ STEPS = {
     "acceptance": deployment("acceptance", "floods", "pairs"),  # It takes two hours, and cannot be divided.
     "discovery": deployment("discovery"),
     "fleet": Step(NOT_DEPLOYED, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
-    "sources": Step(NOT_PROGRAM, parts=7),
+    "sources": Step(NOT_PROGRAM, parts=3),  # Debian 12, Debian 13 and the Dockerfile.
     "mixins": Step(NOT_DEPLOYED),
     "kube_prometheus": Step(NOT_DEPLOYED, reads=("docs/tutorials/kube-prometheus-stack.md",)),
 }
