@@ -1,6 +1,7 @@
 """What is stored of two or three HA replicas does not depend on the order in which their samples arrive. Each tenant
 gets the same samples, divided, delayed and repeated in its own way, with restarts, splits and flushes in between."""
 import collections
+import itertools
 import random
 import struct
 import time
@@ -165,7 +166,9 @@ class Order(unittest.TestCase):
         for number in range(4):
             samples = self.samples_by_name(self.expected[0], "pod-%d" % number)
             times = [at for at, _ in samples["owner"]]
-            self.assertIn(len(times) - PERIODS * SCRAPES, range(8))
+            # If the replicas scrape about half an interval apart, each filled gap has one sample too many.
+            changes = sum(one[1] != other[1] for one, other in itertools.pairwise(samples["owner"]))
+            self.assertIn(len(times) - PERIODS * SCRAPES, range(changes // 2 + 1))
             self.assertEqual(samples["up"], [[at, "1"] for at in times])
             self.assertEqual(samples["scrape_samples_scraped"], samples["up"])
             for name in "seconds_bucket0.1", "seconds_bucket1", "native":
