@@ -401,6 +401,7 @@ class Loss(Case):
         # The new head has one sample of each replica, and so cannot know the scrape interval.
         node = self.replace(node)
         node.wait_for_log("one that fills a gap may be taken for a duplicate")
+        self.assertEqual(count(), 10)
         send("b", 12, 13)
         self.assertEqual(count(), 13)
 
