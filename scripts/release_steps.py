@@ -14,17 +14,21 @@ NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/prog
 UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
 # Only `unit` and `sim` run it, and builds with sanitizers or for arm64 do not have it.
 SIMULATOR = "tests/sim/cluster/*"
+# Nothing in one of these folders uses the other. A step that runs only a few of their tests has those in `reads`.
+API_TESTS, CLUSTER_TESTS = "tests/api/*", "tests/cluster/*"
 # No test of a deployment runs those, or a benchmark.
-NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, "bench/scenarios/*")
+NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, API_TESTS, CLUSTER_TESTS, "bench/scenarios/*")
 # The system tests of ctest run nothing of these folders. `test_layout` and `test_release` read them, but `sources` runs
 # both after any change.
 NOT_CTEST = (*NOT_PROGRAM, SIMULATOR, "tests/deploy/*", "tests/kernel/*", "tests/kubernetes/*")
 # Steps that run only system tests.
 NOT_SYSTEM = (*NOT_CTEST, *UNIT_TESTS)
 # What a program in one of these folders needs of them is in `reads`.
-SYSTEM_TESTS = tuple(
-    f"tests/{folder}/*" for folder in ("api", "cluster", "deploy", "golden", "kernel", "kubernetes", "scripts")
-)
+SYSTEM_TESTS = tuple(f"tests/{folder}/*" for folder in ("deploy", "golden", "kernel", "kubernetes", "scripts"))
+
+
+def cluster_tests(*names):
+    return tuple(f"tests/cluster/test_{name}.py" for name in names)
 
 
 def deployment(*modules):
@@ -50,25 +54,30 @@ STEPS = {
     "extended": Step(NOT_SYSTEM, parts=4),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
-    "asan": Step(NOT_CTEST, parts=4),
-    "tooling": Step(NOT_SYSTEM, parts=3),
-    "asan_api": Step(NOT_SYSTEM, parts=4),
-    "clients": Step(NOT_SYSTEM, parts=2),
-    "tsan": Step(NOT_CTEST, parts=2),
+    "asan": Step((*NOT_CTEST, CLUSTER_TESTS), parts=4),
+    "tooling": Step(
+        (*NOT_SYSTEM, CLUSTER_TESTS), parts=3, reads=cluster_tests("examples", "operators_day", "tutorials")
+    ),
+    "asan_api": Step((*NOT_SYSTEM, CLUSTER_TESTS), parts=4, reads=cluster_tests("attach", "model")),
+    "clients": Step((*NOT_SYSTEM, CLUSTER_TESTS), parts=2),
+    "tsan": Step((*NOT_CTEST, API_TESTS, CLUSTER_TESTS), parts=2, reads=cluster_tests("ruler", "split_blocks")),
     "tidy": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("tidemark/config/*",)),
     "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
     "coverage": Step(NOT_CTEST, parts=3),
-    "day": Step(NOT_DEPLOYED),
-    "systemd": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md",)),
-    "containers": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md", "compose/README.md")),
+    "day": Step(NOT_DEPLOYED, reads=cluster_tests("operators_day")),
+    "systemd": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md", *cluster_tests("examples"))),
+    "containers": Step(
+        NOT_DEPLOYED, reads=("docs/how-to/installation.md", "compose/README.md", *cluster_tests("examples"))
+    ),
     "kubernetes": folder(
         "kubernetes", "docs/how-to/kubernetes-operations.md", "docs/tutorials/kube-prometheus-stack.md"
     ),
     "operator": folder("kubernetes", "docs/how-to/operator.md"),
     "soak": folder("kubernetes", search=Search("seconds", "SOAK_SECONDS", amount=1200, goal=3600)),
     "power_cuts": folder("kernel", search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
-    "cgroup2": Step(NOT_DEPLOYED, parts=6),  # Each part is one case.
-    "arm64": Step((*NOT_PROGRAM, SIMULATOR), parts=3),
+    # Each part is one case.
+    "cgroup2": Step(NOT_DEPLOYED, parts=6, reads=cluster_tests("lowered_memory", "memory_budget")),
+    "arm64": Step((*NOT_PROGRAM, SIMULATOR, API_TESTS, CLUSTER_TESTS), parts=3),
     "seaweedfs": Step(NOT_DEPLOYED),
     "clouds": Step(NOT_DEPLOYED),
     "migration": deployment("migration"),

@@ -85,6 +85,21 @@ class Inputs(unittest.TestCase):
                 for module in re.findall(r"^(?:import|from) (\w+)", file.read_text("utf-8"), re.M):
                     files += set(ROOT.glob(f"tests/*/{module}.py")) - set(files)
 
+    def test_the_tests_that_a_step_selects_by_name_are_its_inputs(self):
+        tiers = re.sub("#.*", "", (ROOT / "tests/tiers.cmake").read_text("utf-8"))
+        lists = dict(re.findall(r"set\(tide_(\w+)_tests\s([^)]*)", tiers))
+        selected = [(step, f"tests/{name}.py") for step in STEPS for name in lists.get(step, "").split()]
+        selected += [("day", "tests/cluster/test_operators_day.py")]
+        in_guest = re.findall(r'"(test_\w+\.py)"', (ROOT / "tests/kernel/cgroup2.py").read_text("utf-8"))
+        selected += [("cgroup2", "tests/cluster/" + name) for name in in_guest]
+        self.assertLessEqual({"asan_api", "cgroup2", "tooling", "tsan"}, {step for step, _ in selected})
+        self.assertEqual([(step, path) for step, path in selected if step not in readers_of(path)], [])
+
+    def test_a_mend_of_a_test_of_clusters_voids_only_the_steps_that_run_most_of_them(self):
+        self.assertEqual(
+            readers_of("tests/cluster/test_ha_order.py"), {"documents", "system", "extended", "coverage", "sources"}
+        )
+
     def test_each_row_is_a_step(self):
         names = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "release"], text=True).split()
         self.assertEqual(set(STEPS) - set(names), set())
