@@ -21,7 +21,9 @@ SECTOR_BYTES = 512
 DISK_BYTES = 8 << 30  # The image is a sparse file.
 FLUSH_S = 0.02  # As long as a hard disk takes. Work that syncs a file then lasts long enough to be hit.
 MKFS = {
-    "ext4": ["/sbin/mkfs.ext4", "-q"],
+    # Linux 6.1 does not mount ext4 if only some sectors of the journal's last commit block were written, because its
+    # checksum is wrong then. Without checksums, the first sector decides.
+    "ext4": ["/sbin/mkfs.ext4", "-q", "-O", "^metadata_csum"],
     "xfs": ["/sbin/mkfs.xfs", "-q"],
 }
 
