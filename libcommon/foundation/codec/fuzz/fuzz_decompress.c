@@ -13,6 +13,13 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+/* Returns whether a body may have a literal of 2^32 bytes. That length overflows in libsnappy,
+ * which takes the literal for an empty one. */
+static bool may_overflow_libsnappy(struct tide_slice body)
+{
+    return tide_slice_find(body, TIDE_SLICE("\xfc\xff\xff\xff\xff")) < body.len;
+}
+
 static void check_snappy(struct tide_slice body, enum tide_err err, const struct tide_buf *out)
 {
     static char expected[BYTES_MAX];
@@ -20,6 +27,8 @@ static void check_snappy(struct tide_slice body, enum tide_err err, const struct
     const bool valid =
         snappy_uncompress((const char *)body.ptr, body.len, expected, &len) == SNAPPY_OK;
 
+    if (err == TIDE_ERR_INVALID && may_overflow_libsnappy(body))
+        return;
     if (tide_slice_starts(body, TIDE_SLICE("\xff\x06\0\0sNaPpY")))
         TIDE_ASSERT(!valid); /* Or the two formats would be ambiguous. */
     else
