@@ -162,12 +162,22 @@ class Order(unittest.TestCase):
             if series["metric"]["instance"] == instance
         }
 
+    def count_gaps(self, instance):
+        """Returns how many gaps the replicas of a target have in what they send."""
+        scraped = collections.defaultdict(list)
+        for point in self.points:
+            labels = point.labels
+            if (labels["__name__"], labels["instance"]) == ("up", instance) and point.rest[0][0][1] == 1:
+                scraped[labels["__replica__"]].append(point.ms)
+        return sum(b - a > 1.5 * INTERVAL_MS for times in scraped.values() for a, b in itertools.pairwise(times))
+
     def test_a_target_has_one_replica_at_a_time(self):
         for number in range(4):
             samples = self.samples_by_name(self.expected[0], "pod-%d" % number)
             times = [at for at, _ in samples["owner"]]
             # If the replicas scrape about half an interval apart, each filled gap has one sample too many.
             changes = sum(one[1] != other[1] for one, other in itertools.pairwise(samples["owner"]))
+            self.assertLessEqual(changes, 2 * self.count_gaps("pod-%d" % number))
             self.assertIn(len(times) - PERIODS * SCRAPES, range(changes // 2 + 1))
             self.assertEqual(samples["up"], [[at, "1"] for at in times])
             self.assertEqual(samples["scrape_samples_scraped"], samples["up"])
