@@ -290,9 +290,8 @@ def without_partial_ends(results, tide):
     result is the last one of its pod, and all markers for its time have arrived since."""
     kept = dict(results)
     for labels, points in results.items():
-        at, value = points[-1]
-        if ("__name__", "instance:worker_state:sum") in labels and value == 0:
-            instance = dict(labels)["instance"]
+        if ("__name__", "instance:worker_state:sum") in labels and points and points[-1][1] == 0:
+            instance, at = dict(labels)["instance"], points[-1][0]
             if not tide.query('worker_state{instance="%s"}' % instance, at):
                 print("the last result of %s was computed while its stale markers arrived" % instance)
                 kept[labels] = points[:-1]
