@@ -13,6 +13,7 @@ import argparse
 import contextlib
 import datetime
 import fcntl
+import functools
 import math
 import os
 import pathlib
@@ -112,10 +113,18 @@ def steps_of(tier):
     return output_of("scripts/test.sh", "--list", tier).split()
 
 
-def committed_tree():
-    """Returns {path: mode and hash} of the current commit."""
-    rows = output_of("git", "ls-tree", "-r", "-z", "HEAD").split("\0")[:-1]
+def committed_tree(commit="HEAD"):
+    """Returns {path: mode and hash} of a commit."""
+    rows = output_of("git", "ls-tree", "-r", "-z", commit).split("\0")[:-1]
     return {path: content for content, path in (row.split("\t", 1) for row in rows)}
+
+
+@functools.cache
+def key_at(step, commit):
+    """Returns the key of a step for the hash of a commit, or None if the history lacks it."""
+    if subprocess.run(["git", "merge-base", "--is-ancestor", commit, "HEAD"], capture_output=True).returncode != 0:
+        return None
+    return record.key_of(step, committed_tree(commit))
 
 
 def uncommitted_paths():
@@ -135,6 +144,11 @@ def read_record():
         return record.parse_record(read(record.PATH), committed=output_of("git", "show", "HEAD:" + record.PATH))
     except record.DamagedRecord as error:
         sys.exit(f"release: {record.PATH} is damaged: {error}. Restore it with git.")
+
+
+def entries_for(part):
+    """Returns the record as it counts for a part."""
+    return record.with_present_keys(part, read_record(), functools.partial(key_at, part.step))
 
 
 def lock(name, flags=0):
@@ -189,7 +203,7 @@ def run_missing(parts, deadline):
     """Runs the parts until they are complete, or have no time before the deadline. Exits at the first failure."""
     for part in parts:
         while True:
-            entries = read_record()
+            entries = entries_for(part)
             if record.is_complete(part, record.key_of(part.step, clean_tree()), entries):
                 break
             if time.monotonic() + record.expected_seconds(part, entries) > deadline:
@@ -203,10 +217,10 @@ def run_missing(parts, deadline):
 
 def report(parts):
     """Prints the state of each part. Returns the names of those that are missing and required."""
-    tree, entries, need_internet = clean_tree(), read_record(), steps_of("internet")
+    tree, need_internet = clean_tree(), steps_of("internet")
     missing = []
     for part in parts:
-        key = record.key_of(part.step, tree)
+        key, entries = record.key_of(part.step, tree), entries_for(part)
         state = record.describe(part, key, entries)
         if not record.is_complete(part, key, entries):
             if part.step_name in need_internet:

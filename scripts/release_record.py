@@ -2,7 +2,8 @@
 
 The record has one line of JSON for each run of a part of a step, and only grows. A run counts as long as its *key* is
 the present one: the hash of the names, modes and contents of the step's inputs. So the record can be gathered in any
-number of pieces, on any number of commits.
+number of pieces, on any number of commits. If the list of a step's inputs is corrected, its runs are judged by the new
+list and the files of their commits.
 
 A part is complete when the amounts of its passed runs reach its goal. For most parts, the amount and the goal are 1. A
 *search*, such as the simulation, has a higher goal and needs many runs. A failure starts the count again. A search
@@ -76,7 +77,7 @@ class Part:
 
 @dataclasses.dataclass(frozen=True)
 class Entry:
-    """One run. It owns the seeds from `seed` to `seed + amount - 1`. `commit` and `date` are only for readers."""
+    """One run. It owns the seeds from `seed` to `seed + amount - 1`. `date` is only for readers."""
 
     part: str
     result: str
@@ -117,6 +118,15 @@ def digest(value):
 def key_of(step, tree):
     """Returns the key of a step. `tree` is {path: the file's mode and hash}."""
     return digest(inputs_of(step, tree))
+
+
+def with_present_keys(part, entries, key_at):
+    """Returns the entries, those of the part with the key that key_at(commit) computes by the present list of inputs.
+    Where that is None, because the history lacks the commit, the recorded key stays."""
+    return [
+        dataclasses.replace(entry, key=key_at(entry.commit) or entry.key) if entry.part == part.name else entry
+        for entry in entries
+    ]
 
 
 def format_record(entries):

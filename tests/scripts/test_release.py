@@ -274,6 +274,26 @@ class Commands(unittest.TestCase):
         self.shell("chmod +x main.c; " + COMMIT)
         self.release("check", "--list", *steps, error="4 of 4 parts are missing")
 
+    def test_runs_are_judged_by_the_present_list_of_inputs(self):
+        def ignore(patterns):
+            self.write("scripts/release_steps.py", STEPS_PY.replace('("*.md",)', repr(("scripts/*", *patterns))))
+            self.shell(COMMIT)
+
+        self.release("check", "unit")
+        self.shell("echo more >>README.md; echo 1 >main.c")
+        ignore(["*.md", "main.c"])
+        self.release("check", "--list", "unit")
+        for patterns in ["*.md"], ["main.c"]:
+            ignore(patterns)
+            self.release("check", "--list", "unit", error="2 of 2 parts are missing")
+
+    def test_a_run_keeps_its_key_if_the_history_lacks_its_commit(self):
+        self.release("check", "unit")
+        self.shell("rm -rf .git; git init; " + COMMIT + "nother")
+        self.release("check", "--list", "unit")
+        self.shell("echo 1 >main.c; " + COMMIT)
+        self.release("check", "--list", "unit", error="2 of 2 parts are missing")
+
     def test_a_failure_is_recorded_and_ends_the_check(self):
         self.write("build/sim", '[ "$TEST_SEED" != %d ]' % (FIRST_SEED + 10))
         self.release("check", "sim", error="sim has failed")
