@@ -16,8 +16,10 @@ UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
 SIMULATOR = "tests/sim/cluster/*"
 # Nothing in one of these folders uses the other. A step that runs only a few of their tests has those in `reads`.
 API_TESTS, CLUSTER_TESTS = "tests/api/*", "tests/cluster/*"
+# Of the other tests, only that of arm64 imports these, and none of them runs with a sanitizer.
+CONFORMANCE = "tests/conformance/*"
 # No test of a deployment runs those, or a benchmark.
-NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, API_TESTS, CLUSTER_TESTS, "bench/scenarios/*")
+NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, API_TESTS, CLUSTER_TESTS, CONFORMANCE, "bench/scenarios/*")
 # The system tests of ctest run nothing of these folders. `test_layout` and `test_release` read them, but `sources` runs
 # both after any change.
 NOT_CTEST = (*NOT_PROGRAM, SIMULATOR, "tests/deploy/*", "tests/kernel/*", "tests/kubernetes/*")
@@ -54,13 +56,17 @@ STEPS = {
     "extended": Step(NOT_SYSTEM, parts=4),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
-    "asan": Step((*NOT_CTEST, CLUSTER_TESTS), parts=4),
+    "asan": Step((*NOT_CTEST, CLUSTER_TESTS, CONFORMANCE), parts=4),
     "tooling": Step(
-        (*NOT_SYSTEM, CLUSTER_TESTS), parts=3, reads=cluster_tests("examples", "operators_day", "tutorials")
+        (*NOT_SYSTEM, CLUSTER_TESTS, CONFORMANCE),
+        parts=3,
+        reads=cluster_tests("examples", "operators_day", "tutorials"),
     ),
-    "asan_api": Step((*NOT_SYSTEM, CLUSTER_TESTS), parts=4, reads=cluster_tests("attach", "model")),
+    "asan_api": Step((*NOT_SYSTEM, CLUSTER_TESTS, CONFORMANCE), parts=4, reads=cluster_tests("attach", "model")),
     "clients": Step((*NOT_SYSTEM, CLUSTER_TESTS), parts=2),
-    "tsan": Step((*NOT_CTEST, API_TESTS, CLUSTER_TESTS), parts=2, reads=cluster_tests("ruler", "split_blocks")),
+    "tsan": Step(
+        (*NOT_CTEST, API_TESTS, CLUSTER_TESTS, CONFORMANCE), parts=2, reads=cluster_tests("ruler", "split_blocks")
+    ),
     "tidy": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("tidemark/config/*",)),
     "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
     "coverage": Step(NOT_CTEST, parts=3),

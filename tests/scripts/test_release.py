@@ -100,6 +100,12 @@ class Inputs(unittest.TestCase):
             readers_of("tests/cluster/test_ha_order.py"), {"documents", "system", "extended", "coverage", "sources"}
         )
 
+    def test_a_mend_of_a_conformance_test_voids_only_the_steps_that_run_or_import_one(self):
+        self.assertEqual(
+            readers_of("tests/conformance/known.py"),
+            {"documents", "system", "extended", "clients", "coverage", "arm64", "sources"},
+        )
+
     def test_each_row_is_a_step(self):
         names = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "release"], text=True).split()
         self.assertEqual(set(STEPS) - set(names), set())
