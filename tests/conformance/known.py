@@ -39,6 +39,18 @@ def newer_warning(query, ours, theirs, difference):
     )
 
 
+def bounds_of_mixed_group(query, ours, theirs, difference):
+    """If the first series of a group has a float, Prometheus adds none of its histograms, and so does not see their
+    bounds. Both engines drop that group, and warn at the position of the aggregation."""
+
+    def is_about_mixed_group(info):
+        position = info.removeprefix("PromQL info: mismatched custom buckets were reconciled during aggregation ")
+        warning = "PromQL warning: encountered a mix of histograms and floats for aggregation " + position
+        return warning in ours.get("warnings", ()) and warning in theirs.get("warnings", ())
+
+    return difference.kind == "infos only from Tidemark" and all(map(is_about_mixed_group, ours["infos"]))
+
+
 def without_names(answer):
     return {
         tuple(sorted((k, v) for k, v in series["metric"].items() if k != "__name__"))
@@ -502,6 +514,7 @@ RULES = (
     ("newer than 3.5: what a comparison filters away has been matched", filtered_matches),
     ("newer than 3.5: label_replace, label_join and names that go merge series of disjoint steps", merged_labels),
     ("newer than 3.5: a letter behind a blank in brackets is no colon", colon),
+    ("Prometheus: no info about the bounds in a group that also has floats", bounds_of_mixed_group),
     ("sort_by_label: Prometheus has no order among these values", label_order),
     ("last bits amplified: variance of large numbers, remainder", ill_conditioned),
     ("last bits amplified: sine, cosine, tangent, remainder of huge numbers", periodic),
