@@ -15,11 +15,13 @@ UNIT_TESTS = ("*/test/test_*.c", "*/fuzz/*")
 # Only `unit` and `sim` run it, and builds with sanitizers or for arm64 do not have it.
 SIMULATOR = "tests/sim/cluster/*"
 # Nothing in one of these folders uses the other. A step that runs only a few of their tests has those in `reads`.
-API_TESTS, CLUSTER_TESTS = "tests/api/*", "tests/cluster/*"
+API_TESTS = "tests/api/*"
+MODEL = "tests/support/model/*"  # Only tests/cluster/test_model.py imports it.
+CLUSTER_TESTS = ("tests/cluster/*", MODEL)
 # Of the other tests, only that of arm64 imports these, and none of them runs with a sanitizer.
 CONFORMANCE = "tests/conformance/*"
 # No test of a deployment runs those, or a benchmark.
-NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, API_TESTS, CLUSTER_TESTS, CONFORMANCE, "bench/scenarios/*")
+NOT_DEPLOYED = (*NOT_PROGRAM, *UNIT_TESTS, SIMULATOR, API_TESTS, *CLUSTER_TESTS, CONFORMANCE, "bench/scenarios/*")
 # The system tests of ctest run nothing of these folders. `test_layout` and `test_release` read them, but `sources` runs
 # both after any change.
 NOT_CTEST = (*NOT_PROGRAM, SIMULATOR, "tests/deploy/*", "tests/kernel/*", "tests/kubernetes/*")
@@ -56,16 +58,18 @@ STEPS = {
     "extended": Step(NOT_SYSTEM, parts=4),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
-    "asan": Step((*NOT_CTEST, CLUSTER_TESTS, CONFORMANCE), parts=4),
+    "asan": Step((*NOT_CTEST, *CLUSTER_TESTS, CONFORMANCE), parts=4),
     "tooling": Step(
-        (*NOT_SYSTEM, CLUSTER_TESTS, CONFORMANCE),
+        (*NOT_SYSTEM, *CLUSTER_TESTS, CONFORMANCE),
         parts=3,
         reads=cluster_tests("examples", "operators_day", "tutorials"),
     ),
-    "asan_api": Step((*NOT_SYSTEM, CLUSTER_TESTS, CONFORMANCE), parts=4, reads=cluster_tests("attach", "model")),
-    "clients": Step((*NOT_SYSTEM, CLUSTER_TESTS), parts=2),
+    "asan_api": Step(
+        (*NOT_SYSTEM, *CLUSTER_TESTS, CONFORMANCE), parts=4, reads=(*cluster_tests("attach", "model"), MODEL)
+    ),
+    "clients": Step((*NOT_SYSTEM, *CLUSTER_TESTS), parts=2),
     "tsan": Step(
-        (*NOT_CTEST, API_TESTS, CLUSTER_TESTS, CONFORMANCE), parts=2, reads=cluster_tests("ruler", "split_blocks")
+        (*NOT_CTEST, API_TESTS, *CLUSTER_TESTS, CONFORMANCE), parts=2, reads=cluster_tests("ruler", "split_blocks")
     ),
     "tidy": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("tidemark/config/*",)),
     "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
@@ -83,7 +87,7 @@ STEPS = {
     "power_cuts": folder("kernel", search=Search("rounds", "POWER_ROUNDS", amount=3, goal=9)),
     # Each part is one case.
     "cgroup2": Step(NOT_DEPLOYED, parts=6, reads=cluster_tests("lowered_memory", "memory_budget")),
-    "arm64": Step((*NOT_PROGRAM, SIMULATOR, API_TESTS, CLUSTER_TESTS), parts=3),
+    "arm64": Step((*NOT_PROGRAM, SIMULATOR, API_TESTS, *CLUSTER_TESTS), parts=3),
     "seaweedfs": Step(NOT_DEPLOYED),
     "clouds": Step(NOT_DEPLOYED),
     "migration": deployment("migration"),

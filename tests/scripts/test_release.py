@@ -106,6 +106,12 @@ class Inputs(unittest.TestCase):
             {"documents", "system", "extended", "clients", "coverage", "arm64", "sources"},
         )
 
+    def test_the_model_is_an_input_of_the_steps_that_run_its_test(self):
+        files = ROOT.glob("tests/*/*.py")
+        importers = [file for file in files if re.search(r"^(import|from) model\b", file.read_text("utf-8"), re.M)]
+        self.assertEqual(importers, [ROOT / "tests/cluster/test_model.py"])
+        self.assertEqual(readers_of("tests/support/model/state.py"), readers_of("tests/cluster/test_model.py"))
+
     def test_each_row_is_a_step(self):
         names = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "release"], text=True).split()
         self.assertEqual(set(STEPS) - set(names), set())
