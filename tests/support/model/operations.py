@@ -45,7 +45,7 @@ from .state import (
     text_of,
     value_at,
 )
-from .system import patiently
+from .system import SENDERS_S, patiently
 
 Operation = collections.namedtuple("Operation", "run weight choices")
 OPERATIONS = {}
@@ -576,6 +576,10 @@ def restore_new(system, model, shards):
             model.gap_since = min(last_evaluation(model, model.backup), model.backup_gap_since)
             model.expressions[-1].since = min(model.expressions[-1].since, model.gap_since)
         restore(system, model)
+        # After its wait for senders, the ruler may have resolved the alert because its input was not back yet
+        # (docs/reference/known-limits.md).
+        if system.now() >= created + SENDERS_S * 1000:
+            model.data.alert = None
         model.before_restores.append((created - RULE_INTERVAL, system.now() + 2 * RULE_INTERVAL))
 
 
