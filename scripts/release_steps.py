@@ -88,7 +88,7 @@ STEPS = {
     # Each part is one case.
     "cgroup2": Step(NOT_DEPLOYED, parts=6, reads=cluster_tests("lowered_memory", "memory_budget")),
     "arm64": Step((*NOT_PROGRAM, SIMULATOR, API_TESTS, *CLUSTER_TESTS), parts=3),
-    "seaweedfs": Step(NOT_DEPLOYED),
+    "seaweedfs": Step(NOT_DEPLOYED, reads=(API_TESTS, *cluster_tests("attach", "trace_storage"))),
     "clouds": Step(NOT_DEPLOYED),
     "migration": deployment("migration"),
     "pairs": deployment("pairs"),

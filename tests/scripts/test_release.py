@@ -92,7 +92,9 @@ class Inputs(unittest.TestCase):
         selected += [("day", "tests/cluster/test_operators_day.py")]
         in_guest = re.findall(r'"(test_\w+\.py)"', (ROOT / "tests/kernel/cgroup2.py").read_text("utf-8"))
         selected += [("cgroup2", "tests/cluster/" + name) for name in in_guest]
-        self.assertLessEqual({"asan_api", "cgroup2", "tooling", "tsan"}, {step for step, _ in selected})
+        with_s3 = re.findall(r'"tests\.(\w+)\.(\w+)', (ROOT / "tests/deploy/seaweedfs.py").read_text("utf-8"))
+        selected += [("seaweedfs", "tests/%s/%s.py" % module) for module in with_s3]
+        self.assertLessEqual({"asan_api", "cgroup2", "seaweedfs", "tooling", "tsan"}, {step for step, _ in selected})
         self.assertEqual([(step, path) for step, path in selected if step not in readers_of(path)], [])
 
     def test_a_mend_of_a_test_of_clusters_voids_only_the_steps_that_run_most_of_them(self):
