@@ -184,7 +184,11 @@ const callText = (call: string) => call.replace(/^.*\/api\/v1\//, "");
 
 const PAST: Column<Past>[] = [
   { title: "query", by: (one) => one.query, cell: (one) => (one.query ? <Expr query={one.query} /> : "–") },
-  { title: "endpoint", by: (one) => one.endpoint, cell: (one) => callText(one.endpoint) },
+  {
+    title: "endpoint",
+    by: (one) => one.endpoint,
+    cell: (one) => <span class="long-name">{callText(one.endpoint)}</span>,
+  },
   { title: "count", number: true, by: (one) => one.count, cell: (one) => countText(one.count) },
   { title: "total time", number: true, by: (one) => one.totalSeconds, cell: (one) => spanText(one.totalSeconds) },
   { title: "slowest", number: true, by: (one) => one.maxSeconds, cell: (one) => spanText(one.maxSeconds) },
@@ -199,14 +203,14 @@ const SENDERS: Column<Sender>[] = [
     title: "sender",
     by: (one) => one.address,
     cell: (one) => (
-      <>
+      <div class="long-name">
         {one.address} <span class="quiet">{one.userAgent}</span>
         {one.lastError && (
           <div class="bad">
             {timeText(one.lastErrorTime!).slice(5)}: {one.lastError}
           </div>
         )}
-      </>
+      </div>
     ),
   },
   { title: "requests", number: true, by: (one) => one.requests, cell: (one) => countText(one.requests) },

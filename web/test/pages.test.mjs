@@ -349,6 +349,19 @@ test("queries and senders are listed while they are there", async (t) => {
   await checkAccess(page, "activity");
 });
 
+test("a long endpoint, user agent or error leaves the other columns in view", async (t) => {
+  const long = "long".repeat(40);
+  await fetch(`${ALONE}/api/v1/label/${long}/values`);
+  await fetch(ALONE + "/api/v1/import/prometheus", { method: "POST", headers: { "User-Agent": long }, body: long });
+  const page = await open(t, ALONE + "/#activity");
+  for (const name of ["Top queries by duration", "Senders"]) {
+    const table = page.getByRole("region", { name });
+    await table.getByRole("button", { name: "last" }).click();
+    await table.getByText("long".repeat(10)).first().waitFor();
+  }
+  await checkWidth(page, "activity");
+});
+
 test("targets say why they are down or dropped", async (t) => {
   const page = await open(t, SCRAPER + "/#targets");
   await row(page, "Failed to connect");
