@@ -6,8 +6,11 @@ from release_record import Search, Step
 
 # Other files in docs/ are inputs of everything, because the program embeds some, and tests load others.
 DOCUMENTS = ("*.md", "docs/images/*")
-# The step `documents` runs the tests that read these, so the other steps need not run again for them.
-NOT_PROGRAM = (*DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py", ".github/*")
+# The program embeds the code of the web pages, but only serves it as bytes. A step that runs it in a browser or in
+# Node.js, or looks at the scripts, has it in `reads`.
+WEB_PAGES = ("web/src/*", "web/test/*")
+# The step `documents` runs the tests that read the others of these, so no other step need run again for them.
+NOT_PROGRAM = (*WEB_PAGES, *DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py", ".github/*")
 # Tests in C use none of these either.
 NOT_C = (*NOT_PROGRAM, "tests/*.py", "bench/*.py", "tests/golden/*", "tests/programs/*", "helm/*", "compose/*")
 # A mend of one test should not void the hours of another. These are built into programs of their own.
@@ -54,18 +57,20 @@ FUZZING = Search("seconds of each target", "FUZZ_SECONDS", amount=60, goal=120)
 STEPS = {
     "documents": Step(parts=3),
     "unit": Step(NOT_C, parts=2),
-    "system": Step(NOT_SYSTEM, parts=6),
-    "extended": Step(NOT_SYSTEM, parts=4),
+    "system": Step(NOT_SYSTEM, parts=6, reads=WEB_PAGES),
+    "extended": Step(NOT_SYSTEM, parts=4, reads=WEB_PAGES),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
     "asan": Step((*NOT_CTEST, *CLUSTER_TESTS, CONFORMANCE), parts=4),
     "tooling": Step(
         (*NOT_SYSTEM, *CLUSTER_TESTS, CONFORMANCE),
         parts=3,
-        reads=cluster_tests("examples", "operators_day", "tutorials"),
+        reads=(*cluster_tests("examples", "operators_day", "tutorials"), *WEB_PAGES),
     ),
     "asan_api": Step(
-        (*NOT_SYSTEM, *CLUSTER_TESTS, CONFORMANCE), parts=4, reads=(*cluster_tests("attach", "model"), MODEL)
+        (*NOT_SYSTEM, *CLUSTER_TESTS, CONFORMANCE),
+        parts=4,
+        reads=(*cluster_tests("attach", "model"), MODEL, *WEB_PAGES),
     ),
     "clients": Step((*NOT_SYSTEM, *CLUSTER_TESTS), parts=2),
     "tsan": Step(
@@ -73,7 +78,7 @@ STEPS = {
     ),
     "tidy": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("tidemark/config/*",)),
     "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
-    "coverage": Step(NOT_CTEST, parts=3),
+    "coverage": Step(NOT_CTEST, parts=3, reads=WEB_PAGES),
     "day": Step(NOT_DEPLOYED, reads=cluster_tests("operators_day")),
     "systemd": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md", *cluster_tests("examples"))),
     "containers": Step(
@@ -95,8 +100,8 @@ STEPS = {
     "floods": deployment("floods"),
     "acceptance": deployment("acceptance", "floods", "pairs"),  # It takes two hours, and cannot be divided.
     "discovery": deployment("discovery"),
-    "fleet": Step(NOT_DEPLOYED, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md")),
-    "sources": Step(NOT_PROGRAM, parts=3),  # Debian 12, Debian 13 and the Dockerfile.
-    "mixins": Step(NOT_DEPLOYED),
+    "fleet": Step(NOT_DEPLOYED, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md", *WEB_PAGES)),
+    "sources": Step(NOT_PROGRAM, parts=3, reads=WEB_PAGES),  # Debian 12, Debian 13 and the Dockerfile.
+    "mixins": Step(NOT_DEPLOYED, reads=WEB_PAGES),
     "kube_prometheus": Step(NOT_DEPLOYED, reads=("docs/tutorials/kube-prometheus-stack.md",)),
 }

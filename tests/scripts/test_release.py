@@ -114,6 +114,17 @@ class Inputs(unittest.TestCase):
         self.assertEqual(importers, [ROOT / "tests/cluster/test_model.py"])
         self.assertEqual(readers_of("tests/support/model/state.py"), readers_of("tests/cluster/test_model.py"))
 
+    def test_the_web_pages_are_inputs_of_the_steps_that_run_their_code(self):
+        runs_pages = re.compile(r"^(import|from) web\b|which\(.chromium", re.M)
+        users = {file.stem for file in ROOT.glob("tests/**/*.py") if runs_pages.search(file.read_text("utf-8"))}
+        self.assertEqual(users, {"web", "test_auth", "test_demo", "test_web", "fleet", "mixins"}, "see WEB_PAGES")
+        self.assertEqual(
+            readers_of("web/src/activity.tsx"),
+            {"documents", "system", "extended", "tooling", "asan_api", "coverage", "fleet", "mixins", "sources"},
+        )
+        for path in "web/embed.py", "web/build.mjs", "web/package-lock.json":
+            self.assertEqual(readers_of(path), set(STEPS), path)
+
     def test_each_row_is_a_step(self):
         names = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "release"], text=True).split()
         self.assertEqual(set(STEPS) - set(names), set())
