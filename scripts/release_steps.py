@@ -7,8 +7,8 @@ from release_record import Search, Step
 # Other files in docs/ are inputs of everything, because the program embeds some, and tests load others.
 DOCUMENTS = ("*.md", "docs/images/*")
 # The program embeds the code of the web pages, but only serves it as bytes. A step that runs it in a browser or in
-# Node.js, or looks at the scripts, has it in `reads`.
-WEB_PAGES = ("web/src/*", "web/test/*")
+# Node.js, or looks at the scripts, has it in `reads`. The HTML files are not among it, because a unit test reads one.
+WEB_PAGES = ("web/src/*.ts", "web/src/*.tsx", "web/src/*.css", "web/test/*")
 # The step `documents` runs the tests that read the others of these, so no other step need run again for them.
 NOT_PROGRAM = (*WEB_PAGES, *DOCUMENTS, "scripts/release*.py", "tests/scripts/test_release.py", ".github/*")
 # Tests in C use none of these either.

@@ -122,7 +122,7 @@ class Inputs(unittest.TestCase):
             readers_of("web/src/activity.tsx"),
             {"documents", "system", "extended", "tooling", "asan_api", "coverage", "fleet", "mixins", "sources"},
         )
-        for path in "web/embed.py", "web/build.mjs", "web/package-lock.json":
+        for path in "web/embed.py", "web/build.mjs", "web/package-lock.json", "web/src/report/report.html":
             self.assertEqual(readers_of(path), set(STEPS), path)
 
     def test_each_row_is_a_step(self):
