@@ -839,6 +839,35 @@ class ColdTier(Case):
         node.await_idle()
         self.assertGreater(node.metrics()["tide_ingester_archive_gap_seconds"], 0)
 
+    def check_gap_of_future_items(self, is_flushed_first):
+        """The only hot blocks are later than the clock. That must not pass for a sign that the cold store has all
+        earlier writes."""
+        ms = int(time.time() * 1000) + 300_000
+        for name, send in {
+            "samples": lambda node: node.write(v1_series({"__name__": "m"}, [(ms, 1.0)]), tenant="a"),
+            "lines": lambda node: logs.push(node, [({"app": "a"}, [(ms * MS, "line")])], "a"),
+            "spans": lambda node: traces.push(node, [Span(1, 1, ms * MS)], "a"),
+        }.items():
+            with self.subTest(name):
+                self.store += "-1"
+                node = self.start()
+                self.assertIn(answered(lambda: send(node)).status, (200, 204))
+                if is_flushed_first:
+                    flush(node)
+                node.await_idle()
+                self.store += "-2"
+                self.reload(node, self.config(RARELY))
+                node.await_idle()
+                flush(node)
+                node.await_idle()
+                self.assertGreater(node.metrics()["tide_ingester_archive_gap_seconds"], 0)
+
+    def test_a_gap_lasts_while_its_items_from_the_future_are_hot(self):
+        self.check_gap_of_future_items(is_flushed_first=False)
+
+    def test_also_if_they_were_flushed_before_it_began(self):
+        self.check_gap_of_future_items(is_flushed_first=True)
+
     def test_a_deletion_holds_although_the_store_was_not_set_for_a_while(self):
         node = self.start()
         write(node, NOW_MS)

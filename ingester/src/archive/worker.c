@@ -226,6 +226,7 @@ static int64_t upload_turn(void *context)
 
     if (archive->stop || is_starting)
         return POLL_MS;
+    atomic_store_explicit(&ingester->archives_in_hot_store, tier == TIER_HOT, memory_order_relaxed);
     if (atomic_exchange(&ingester->archives, tier != TIERS) && tier == TIERS)
         give_up(ingester, false);
     if (tier != TIERS && tide__tier_is_migrating(ingester)) /* Segments are not migrated. */

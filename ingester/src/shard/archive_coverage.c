@@ -18,19 +18,21 @@ bool tide__is_covered(const struct signal_coverage *flushed, uint64_t index, int
     return before_ms == INT64_MAX || max_ms < before_ms;
 }
 
-int64_t tide__oldest_hot_ms(const struct catalog *live, enum tide_signal_id signal)
+struct time_range tide__hot_times(const struct catalog *live, enum tide_signal_id signal)
 {
-    int64_t oldest_ms = INT64_MAX;
+    struct time_range times = TIDE__TIMES_NONE;
 
     for (size_t i = 0; i < live->count; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(live, i);
 
         /* A downsampled block is made again from its raw block. */
         if (entry->signal == signal && !tide_block_name_is_cold(entry->name) &&
-            tide_level_resolution_ms(entry->level) == 0)
-            oldest_ms = tide_min_i64(oldest_ms, entry->min_ms);
+            tide_level_resolution_ms(entry->level) == 0) {
+            times.min_ms = tide_min_i64(times.min_ms, entry->min_ms);
+            times.max_ms = tide_max_i64(times.max_ms, entry->max_ms);
+        }
     }
-    return oldest_ms;
+    return times;
 }
 
 /* A compacted block does not say from which flushes it comes, but it does say which times it has.
@@ -39,7 +41,7 @@ struct coverage tide__coverage_without_hot(struct coverage coverage, const struc
 {
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
         struct signal_coverage *flushed = &coverage.of[signal];
-        const int64_t hot_ms = tide__oldest_hot_ms(live, signal);
+        const int64_t hot_ms = tide__hot_times(live, signal).min_ms;
 
         if (hot_ms == INT64_MAX)
             continue;

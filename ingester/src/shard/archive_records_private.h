@@ -13,6 +13,12 @@ struct shard_state;
 struct tide_apply;
 struct tide_shard;
 
+struct time_range {
+    int64_t min_ms, max_ms; /* Both are inclusive. */
+};
+#define TIDE__TIMES_NONE ((struct time_range){INT64_MAX, INT64_MIN})
+#define TIDE__TIMES_ALL ((struct time_range){INT64_MIN, INT64_MAX})
+
 /* ---- archive_coverage.c: all of it is pure ---- */
 
 /* What flushes have made needless of the records of one signal. A record has the index that the
@@ -36,9 +42,9 @@ int64_t tide__covered_before(const struct signal_coverage *flushed, uint64_t ind
 bool tide__is_covered(const struct signal_coverage *flushed, uint64_t index, int64_t max_ms);
 /* Returns what is left of a coverage if the hot blocks among the live ones are lost. */
 struct coverage tide__coverage_without_hot(struct coverage coverage, const struct catalog *live);
-/* Returns the time of the oldest item of a signal in the hot blocks among the live ones; INT64_MAX
- * if there is none. */
-int64_t tide__oldest_hot_ms(const struct catalog *live, enum tide_signal_id signal);
+/* Returns the times of a signal's items in the hot blocks among the live ones; TIDE__TIMES_NONE if
+ * there are none. */
+struct time_range tide__hot_times(const struct catalog *live, enum tide_signal_id signal);
 bool tide__coverage_eq(const struct coverage *a, const struct coverage *b);
 
 /* A message archive.Coverage with the parts that it refers to. It must not be copied. */
@@ -68,8 +74,9 @@ struct backlog {
      * none have. */
     int64_t since_ms;
     struct gap gap;
-    /* The latest tide_apply.newest_ms. A gap lasts until then, because a flush that cuts at the
-     * time of the clock leaves the samples of a sender whose clock is ahead. */
+    /* The latest tide_apply.newest_ms. A gap lasts until then, because it is closed by time, and a
+     * sender's clock may be ahead: a flush that cuts at the time of the clock leaves its samples,
+     * and a cold store gets its blocks later than others. */
     int64_t newest_ms;
     int64_t newest_deferred_ms; /* The same for the pushes since the last seal. */
     uint64_t pushed_index;      /* One more than the index of the last push. 0: there was none. */
@@ -86,12 +93,6 @@ struct record {
 /* Reads the next record, which borrows from the reader. Returns false at the end, or if the reader
  * has failed. */
 bool tide__backlog_next(struct tide_reader *records, struct record *out);
-
-struct time_range {
-    int64_t min_ms, max_ms; /* Both are inclusive. */
-};
-#define TIDE__TIMES_NONE ((struct time_range){INT64_MAX, INT64_MIN})
-#define TIDE__TIMES_ALL ((struct time_range){INT64_MIN, INT64_MAX})
 
 /* The part of a shard's state. Its floor is catalog.archive_floor of the marked blocks. */
 struct archive_state {
@@ -122,9 +123,11 @@ bool tide__backlog_is_open(const struct tide_shard *shard, const struct tide_sig
 void tide__backlog_add(struct tide_shard *shard, const struct tide_signal *signal,
                        const struct tide_apply *apply, uint32_t ref_base);
 /* These two let backlog.newest_ms forget the items that a flush of everything has taken. Otherwise
- * one sample with a wrong year would prolong all later gaps. For the applier. */
+ * one sample with a wrong year would prolong all later gaps. It keeps those up to exposed_ms, which
+ * are in blocks that the store of the archive lacks. For the applier. */
 void tide__backlog_note_seal(struct shard_state *state, enum tide_signal_id signal);
-void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal);
+void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal,
+                                    int64_t exposed_ms);
 /* Gives up the records of a signal, which become a gap. Threads: any. */
 void tide__backlog_drop(struct shard_state *state, enum tide_signal_id signal);
 /* Notes that the archive lacks all up to a log index that has not been flushed. Threads: any. */

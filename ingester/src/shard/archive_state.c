@@ -70,6 +70,14 @@ static void keep_tombstones(struct shard_state *state)
 
 /* ---- What other items do ---- */
 
+/* Returns the time of the newest flushed item of a signal that would be lost with the disks. */
+static int64_t newest_exposed_ms(const struct shard_state *state, enum tide_signal_id signal)
+{
+    return atomic_load_explicit(&state->ingester->archives_in_hot_store, memory_order_relaxed)
+               ? INT64_MIN
+               : tide__hot_times(&state->blocks, signal).max_ms;
+}
+
 void tide__archive_note_flush(struct shard_state *state)
 {
     struct archive_state *archive = &state->archive;
@@ -83,7 +91,8 @@ void tide__archive_note_flush(struct shard_state *state)
     flushed->cut_ms = state->seal.open_ms != 0 ? state->seal.open_ms : state->seal.cut_ms;
     if (flushed->cut_ms == INT64_MAX) {
         flushed->whole_index = index;
-        tide__backlog_note_whole_flush(state, state->seal.signal);
+        tide__backlog_note_whole_flush(state, state->seal.signal,
+                                       newest_exposed_ms(state, state->seal.signal));
     }
 }
 

@@ -396,6 +396,9 @@ struct tide_ingester {
 
     /* Appliers keep records for the WAL archive. Relaxed: a push without one becomes a gap. */
     _Atomic bool archives;
+    /* The archive is known to be in the store of the hot blocks. Relaxed: without it, a gap only
+     * lasts longer. */
+    _Atomic bool archives_in_hot_store;
     /* The size of the records of each signal in all backlogs. Relaxed: it only bounds memory. */
     _Atomic uint64_t backlog_bytes[TIDE_SIGNALS];
 

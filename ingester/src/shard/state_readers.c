@@ -238,7 +238,7 @@ int64_t tide__state_oldest_hot(struct shard_state *state, enum tide_signal_id si
     int64_t oldest_ms;
 
     pthread_rwlock_rdlock(&state->lock);
-    oldest_ms = tide__oldest_hot_ms(&state->blocks, signal);
+    oldest_ms = tide__hot_times(&state->blocks, signal).min_ms;
     pthread_rwlock_unlock(&state->lock);
     return oldest_ms;
 }

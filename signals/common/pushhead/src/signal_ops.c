@@ -116,6 +116,7 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     record = tide__record_of_push(apply->push, push);
     if (record == NULL)
         return TIDE_ERR_NO_MEMORY;
+    apply->newest_ms = push->max_ns / TIDE_NS_PER_MS;
     if (is_retry(applier, apply->push))
         apply->result.duplicate_count = (uint32_t)push->items;
     record->sequence = by_clock > head->last_sequence ? by_clock : head->last_sequence + 1;

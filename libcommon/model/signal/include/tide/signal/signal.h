@@ -73,8 +73,7 @@ struct tide_apply {
     /* Set by `decode`: the keys that the push states, as in struct tide_push_summary. A shard that
      * was split may no longer own them. */
     struct tide_key_range keys;
-    /* Set by `apply` of a signal whose flushes cut at a time: no item that it has stored is later
-     * than both this time and the clock. */
+    /* Set by `apply`: no item that it has stored is later than both this time and the clock. */
     int64_t newest_ms;
     /* The response. Its arrays belong to the applier, and are valid until the next `decode`. */
     struct tide_push_result result;
