@@ -732,6 +732,20 @@ class ColdTier(Case):
         eventually(lambda: (node.await_idle(), self.assertEqual(segments(self.store), [])))
         node.wait_for_log("what was deleted before its flush stays in the WAL archive")
 
+    def test_a_purge_that_must_leave_a_compacted_cold_block_says_so(self):
+        node, warning = self.start(), "a purged cold block stays until"
+        write(node, OLD_MS)
+        flush(node)
+        tiers.await_cold(node)
+        tiers.purge(node)
+        self.reload(node, QUIET + tiers.config(self.store, "after: 300d") + "blocks: {%s}\n" % RARELY)
+        write(node, OLD_MS + 5000)
+        admin(node, "compact?wait=true")
+        node.await_idle()
+        self.assertNotIn(warning, node.whole_log())
+        tiers.purge(node)
+        node.wait_for_log(warning)
+
     def test_it_also_has_what_hot_blocks_on_the_disk_have(self):
         node = self.start()
         write(node, OLD_MS)

@@ -31,6 +31,7 @@
 #define QUERIES_MS_MIN 10000
 #define FINAL_PART 32u
 #define DELETED_KEPT_MS INT64_C(86400000)
+#define DELAYED_PURGE_LOG_MS 3600000
 
 TIDE_COUNTER(deleted, "tide_ingester_gc_deleted_objects_total", "",
              "Objects of marked blocks that garbage collection has deleted.");
@@ -365,6 +366,21 @@ struct due_search {
     enum tide_err err;
 };
 
+/* A purge promises an erasure, which late writes to the time of a block can delay without a bound.
+ */
+static void warn_of_delayed_purge(const struct block *block)
+{
+    static struct tide_log_limits limits;
+    const struct tide_slice tenant = block->entry.tenant;
+
+    if (tide_log_is_due_for(&limits, tenant, DELAYED_PURGE_LOG_MS))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a purged cold block stays until the hot blocks that overlap it have moved to the "
+                 "cold store; late writes to its time prolong that",
+                 "tenant=%.*s block=%.*s", TIDE_SLICE_ARGS(tenant),
+                 TIDE_SLICE_ARGS(block->entry.name));
+}
+
 static void add_due(void *context, const struct shard_state *state)
 {
     struct due_search *search = context;
@@ -390,6 +406,8 @@ static void add_due(void *context, const struct shard_state *state)
         } else {
             is_due = tide__block_decide(&facts) == BLOCK_DELETE;
             atomic_store(&block->is_due, is_due);
+            if (facts.is_only_cold_copy && atomic_load(&block->is_purged))
+                warn_of_delayed_purge(block);
             if (!is_due && !facts.is_only_cold_copy && block->mark.reason != MARK_SPLIT)
                 run->has_more = true;
             if (run->listing == NULL && may_be_shared(block, search->in_peerstore)) {
