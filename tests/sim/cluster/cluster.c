@@ -182,17 +182,9 @@ void cluster_stop(struct sim_machine *machine, void (*how)(struct sim_machine *)
     await_exit(machine);
 }
 
-/* A new ingester gives its disk four seconds to save the first map, and cannot tell a pause from a
- * stalled disk. It has no data yet, says why it exits, and joins with the same token afterwards. */
-static bool has_yet_to_join(const struct sim_machine *machine)
-{
-    return sim_disk_has(machine, "/simulated/cluster.joining") &&
-           !sim_disk_has(machine, "/simulated/cluster.identity");
-}
-
 static void *supervise(void *context)
 {
-    bool had_fault[SIM_MACHINES_MAX] = {0}, was_paused[SIM_MACHINES_MAX] = {0};
+    bool had_fault[SIM_MACHINES_MAX] = {0};
 
     for (;; sim_sleep(POLL_US)) {
         for (int i = 0; i < SIM_MACHINES_MAX; i++) {
@@ -203,13 +195,11 @@ static void *supervise(void *context)
                                    (is_single && machine->s3_fault == SIM_S3_FLAKY);
 
             had_fault[i] |= has_fault;
-            was_paused[i] |= machine->is_paused;
             if (!is_supervised[i] || machine->is_running)
                 continue;
-            if (!had_fault[i] && !(was_paused[i] && has_yet_to_join(machine)))
+            if (!had_fault[i])
                 sim_fail("%s has exited with status %d", machine->name, machine->exit_status);
             had_fault[i] = has_fault;
-            was_paused[i] = false;
             cluster_start(machine);
         }
     }

@@ -52,7 +52,7 @@ struct sim_machine *cluster_random_entry(void);
 struct sim_machine *cluster_random_ingester(void);
 
 /* Starts the process of a machine, unless it runs. It must not exit by itself, unless its disk has
- * a fault, or it was paused while it joined the cluster; then it is restarted. */
+ * a fault; then it is restarted. */
 void cluster_start(struct sim_machine *machine);
 /* Allows the process to exit by itself, until it is started again. It is not restarted. */
 void cluster_allow_exit(const struct sim_machine *machine);

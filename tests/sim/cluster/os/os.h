@@ -131,8 +131,6 @@ void sim_power_off(struct sim_machine *machine);
 void sim_disk_replace(struct sim_machine *machine);
 /* Stores a durable file in the root directory of a machine without a process, unless it exists. */
 void sim_disk_provide(struct sim_machine *machine, const char *name, const char *text);
-/* Returns whether a file exists on the disk of a machine. */
-bool sim_disk_has(const struct sim_machine *machine, const char *path);
 /* Returns a copy of a disk with all that was written to it, as a snapshot of a volume has it. */
 struct disk *sim_disk_snapshot(const struct sim_machine *machine);
 /* Gives a machine without a process a copy of a snapshot as its disk. */

@@ -19,9 +19,10 @@ struct location {
 };
 
 /* The result is valid until other threads run. */
-static struct location locate_from(struct inode *directory, const char *path)
+static struct location locate(int at, const char *path)
 {
-    struct location found = {.inode = directory};
+    struct location found = {.inode = at == AT_FDCWD ? disk_of_running_thread()->root
+                                                     : os_descriptor(at)->inode};
 
     for (size_t len; *(path += strspn(path, "/")) != '\0'; path += len) {
         len = strcspn(path, "/");
@@ -35,12 +36,6 @@ static struct location locate_from(struct inode *directory, const char *path)
         found.inode = directory_get(found.directory, found.name);
     }
     return found;
-}
-
-static struct location locate(int at, const char *path)
-{
-    return locate_from(at == AT_FDCWD ? disk_of_running_thread()->root : os_descriptor(at)->inode,
-                       path);
 }
 
 static int create(struct location *location, bool is_directory)
@@ -65,11 +60,6 @@ void sim_disk_provide(struct sim_machine *machine, const char *name, const char 
     inode_write(file, 0, text, strlen(text));
     inode_sync(file);
     inode_sync(disk->root);
-}
-
-bool sim_disk_has(const struct sim_machine *machine, const char *path)
-{
-    return locate_from(disk_of(machine)->root, path).inode != NULL;
 }
 
 /* The files that a configuration names have no wildcards. */

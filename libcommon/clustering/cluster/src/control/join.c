@@ -35,6 +35,8 @@
 
 #define HELLO_MS 800
 #define BOOTSTRAP_TIMEOUT_MS 4000
+/* The wait for the disk is divided into so many parts. */
+#define SAVE_WAITS 20
 #define JOIN_MS 4000
 #define RETRY_MS 300
 /* A seed has no id that would show a wrong peer, so its name is resolved again at this interval. It
@@ -142,6 +144,17 @@ static void prepared(struct tide_control *control, struct tide_cluster_map *map)
     tide_cluster_map_free(before);
 }
 
+/* Waits until a map is on the disk. It counts short waits and not the time, so that a pause of the
+ * whole process does not pass for a stalled disk. */
+static enum tide_err await_saved(struct tide_control *control, uint64_t version)
+{
+    enum tide_err err = TIDE_ERR_TIMEOUT;
+
+    for (int i = 0; i < SAVE_WAITS && err == TIDE_ERR_TIMEOUT; i++)
+        err = tide__cluster_view_await(control->view, version, BOOTSTRAP_TIMEOUT_MS / SAVE_WAITS);
+    return err;
+}
+
 /* Gives this node its identity. The map is saved first, since a node with an identity needs one to
  * go on. */
 static enum tide_err become(struct tide_control *control, const struct tide_cluster_map *map,
@@ -154,7 +167,7 @@ static enum tide_err become(struct tide_control *control, const struct tide_clus
     tide__cluster_view_self(control->view, node);
     tide__cluster_view_pin(control->view, map->cluster_id);
     tide_cluster_view_offer(control->view, map);
-    err = tide__cluster_view_await(control->view, map->version, BOOTSTRAP_TIMEOUT_MS);
+    err = await_saved(control, map->version);
     if (err != TIDE_OK)
         return tide_diag_err(diag, TIDE_ERR_IO, "%s: cannot save the cluster map",
                              control->data_dir);
