@@ -132,6 +132,13 @@ static bool clock_of(void *context, uint32_t node, int64_t *clock_ms)
     return true;
 }
 
+/* The shards of these tests always get a leader again. */
+static bool is_leaderless(void *context, uint32_t shard)
+{
+    (void)context, (void)shard;
+    return false;
+}
+
 static uint32_t leader_of(void *context, uint32_t shard)
 {
     const struct member *self = context;
@@ -240,6 +247,7 @@ void cluster_init(struct cluster *c, const struct tide_signal *signal)
                                                  .fetch = fetch_file,
                                                  .clock_of = clock_of,
                                                  .leader = leader_of,
+                                                 .is_leaderless = is_leaderless,
                                                  .quotas = ask_quotas,
                                                  .led = led};
         m->options = (struct tide_ingester_options){.cluster = &m->self,

@@ -1,5 +1,6 @@
 """Two of three ingesters are lost for good with their disks. A command continues with the third one."""
 import os
+import pathlib
 import shutil
 import subprocess
 import time
@@ -236,6 +237,32 @@ class Recover(unittest.TestCase):
                 node.kill()
             cluster.ingesters[0].launch()
             self.dry_run(cluster, 0, "shard 0 has lost its quorum: node " + numbers[0], *numbers[2:])
+
+    def count_logs_set_aside(self, node):
+        node.wait_for_log("removed a replica")
+        return len(list(pathlib.Path(node.data_dir).glob("aside/shard-0-*/log")))
+
+    def test_a_replica_that_has_moved_away_is_deleted_if_its_shard_has_a_leader(self):
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            self.move_behind_its_back(cluster, 0)
+            self.assertEqual(self.count_logs_set_aside(cluster.ingesters[0].launch()), 0)
+
+    def test_it_is_set_aside_if_it_is_the_last_copy(self):
+        """Its ingester learns of the move only from the recovery, through a node without replicas."""
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            numbers, _ = self.move_behind_its_back(cluster, 0)
+            stale, *lost = cluster.ingesters
+            witness = cluster.add("i5", "ingester").launch()
+            cluster.wait_status(lambda status: len(status["nodes"]) == 5)
+            witness.wait_for("/-/ready")
+            for node in lost:
+                node.kill()
+            stale.launch()
+            wait_until(
+                lambda: "is recovered"
+                in cluster.cli("recover", "--force", *numbers[1:], check=False, through=[stale, witness])[1]
+            )
+            self.assertEqual(self.count_logs_set_aside(stale), 1)
 
     def test_a_survivor_that_knows_no_other_gets_the_new_map(self):
         with Cluster(

@@ -160,6 +160,13 @@ static uint32_t leader(void *context, uint32_t shard)
     return tide_cluster_view_leader(self->view, shard, NULL);
 }
 
+static bool is_leaderless(void *context, uint32_t shard)
+{
+    const struct node *self = context;
+
+    return tide_cluster_view_is_leaderless(self->view, shard);
+}
+
 static enum tide_err list_blocks(void *context, uint32_t shard,
                                  const struct tide_catalog_sink *sink,
                                  const struct tide_catalog_sink *claims, uint32_t *routing_epoch,
@@ -415,6 +422,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
         .clock_of = clock_of,
         .store_id = store_id,
         .leader = leader,
+        .is_leaderless = is_leaderless,
         .list_blocks = list_blocks,
         .quotas = quotas,
         .evict = evict,

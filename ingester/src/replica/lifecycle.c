@@ -14,6 +14,8 @@
 
 /* Pause after a failure. Each failure is logged. */
 #define RETRY_MS 2000
+/* A dropped replica looks this often whether its shard has a leader. */
+#define LEADER_POLL_MS 200
 
 enum work { WORK_NONE, WORK_CHECK, WORK_OPEN, WORK_DESTROY, WORK_FORGET };
 
@@ -313,20 +315,43 @@ static void files_clear(struct tide_shard *shard)
     tide__checkpoint_cleanup(shard, true);
 }
 
+/* What becomes of the files of a replica that the map has dropped. */
+enum disposal { DISPOSAL_UNDECIDED, DISPOSAL_DELETE, DISPOSAL_SET_ASIDE };
+
+/* The map drops a replica only while the others have all its data. But this node may learn of that
+ * much later, when they are lost and it has the last copy. A leader shows that they are not,
+ * unless a forced recovery has begun the shard again. */
+static enum disposal disposal_of(const struct tide_ingester_cluster *cluster, uint32_t id,
+                                 const struct slot *slot)
+{
+    if ((uint32_t)slot->held < slot->recreated_replica)
+        return DISPOSAL_SET_ASIDE;
+    if (slot->is_pending || cluster->leader(cluster->context, id) != 0)
+        return DISPOSAL_DELETE;
+    return cluster->is_leaderless(cluster->context, id) ? DISPOSAL_SET_ASIDE : DISPOSAL_UNDECIDED;
+}
+
+/* Returns TIDE_END if it is too early to say whether the files of the replica are needed. */
 static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
                                      struct slot *slot, struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = &ingester->cluster;
-    enum tide_err err = dying_take(ingester, id, replica, slot, diag);
-    struct tide_shard *shard = slot->dying;
+    const enum disposal disposal = disposal_of(cluster, id, slot);
+    struct tide_shard *shard;
     struct tide_raft_group_stats stats;
+    enum tide_err err;
 
+    if (disposal == DISPOSAL_UNDECIDED)
+        return TIDE_END;
+    err = dying_take(ingester, id, replica, slot, diag);
     if (err != TIDE_OK)
         return err;
+    shard = slot->dying;
     TIDE_ASSERT(replica == slot->held && replica == shard->replica);
     TIDE_ASSERT(!slot->open &&
                 atomic_load(&shard->refs) == 0); /* What is destroyed is no longer in use. */
-    if (replica == slot->unknown || tide__replica_has_lost_mark(shard))
+    if (disposal == DISPOSAL_SET_ASIDE || replica == slot->unknown ||
+        tide__replica_has_lost_mark(shard))
         tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
     if (stats.lost) {
@@ -372,8 +397,8 @@ static void work(struct tide_ingester *ingester, uint32_t id, enum work what, ui
     default:
         break;
     }
-    slot->retry_ms = 0;
-    if (err == TIDE_OK)
+    slot->retry_ms = err == TIDE_END ? tide_clock_mono_ms() + LEADER_POLL_MS : 0;
+    if (err == TIDE_OK || err == TIDE_END)
         return;
     slot->retry_ms = tide_clock_mono_ms() + RETRY_MS;
     tide_log(TIDE_LOG_ERROR, "ingester",

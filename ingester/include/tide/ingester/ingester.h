@@ -96,6 +96,9 @@ struct tide_ingester_cluster {
                               struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
     uint32_t (*leader)(void *context, uint32_t shard);
+    /* Returns whether no leader of a shard has been known for longer than an election takes.
+     * Threads: any. */
+    bool (*is_leaderless)(void *context, uint32_t shard);
     /* Lists the catalog of a shard at its leader, and gets the routing epoch that the shard had
      * afterwards. marks, unless it is NULL, gets the marked blocks that it still needs. Blocks. */
     enum tide_err (*list_blocks)(void *context, uint32_t shard,

@@ -115,6 +115,7 @@ static void test_command__recreates_only_a_shard_without_a_quorum(void **state)
     assert_int_equal(apply(&map, recreate), TIDE_OK);
     assert_int_equal(map->shards[2].replica_count, 1);
     assert_int_equal(map->shards[2].attach_routing, map->shard_count);
+    assert_int_equal(map->shards[2].recreated_replica, (uint32_t)map->shards[2].replicas[0].id);
     assert_int_equal(apply(&map, recreate), TIDE_END);
     map->shards[2].attach_routing = 2; /* That routing lacks the shard. */
     assert_int_equal(tide__cluster_map_check(map, NULL), TIDE_ERR_CORRUPT);

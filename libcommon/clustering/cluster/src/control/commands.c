@@ -181,6 +181,7 @@ static enum tide_err replace_replicas(struct tide_cluster_map *map,
                                          .initial_count = 1,
                                          .split = shard->split,
                                          .attach_routing = attach_routing,
+                                         .recreated_replica = map->next_replica,
                                          .unknown_fields = shard->unknown_fields};
     shard->initial[0] = TIDE_RAFT_REPLICA(command->node, map->next_replica++);
     shard->replicas[0] =

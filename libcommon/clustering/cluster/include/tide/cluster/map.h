@@ -86,6 +86,9 @@ struct tide_cluster_shard {
     /* Not 0: the initial voters begin from the manifests in the object store. The shard then has
      * its range in the routing with so many shards. */
     uint32_t attach_routing;
+    /* Not 0: a forced recovery has begun the shard again, with the replica of this number. So it
+     * may lack data of those with lower numbers. */
+    uint32_t recreated_replica;
     const void *unknown_fields;
 };
 
