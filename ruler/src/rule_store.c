@@ -332,9 +332,11 @@ static enum tide_err set_author(struct tide_ruler *ruler, const struct tide_http
     return err;
 }
 
-static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group,
+/* Returns TIDE_ERR_EXISTS if the group exists and may not be replaced. */
+static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group, bool replaces,
                            struct tide_diag *diag)
 {
+    const struct tide_kv *kv = ruler->options.rules_kv;
     struct tide_buf key = {0}, value = {0};
     enum tide_err err;
 
@@ -345,29 +347,29 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
         err = tide_buf_ok(&value);
     if (err == TIDE_OK) {
         const struct tide_slice bytes = tide_buf_view(&value);
+        uint64_t version;
 
-        err = tide_kv_replace(ruler->options.rules_kv, tide_buf_view(&key), &bytes, diag);
+        err = replaces ? tide_kv_replace(kv, tide_buf_view(&key), &bytes, diag)
+                       : kv->put(kv->context, tide_buf_view(&key), bytes, 0, &version, diag);
     }
     tide_buf_deinit(&key);
     tide_buf_deinit(&value);
-    return err == TIDE_OK ? note_change(ruler, diag) : err;
+    if (err != TIDE_ERR_CONFLICT || replaces)
+        return err == TIDE_OK ? note_change(ruler, diag) : err;
+    /* A request that was sent twice conflicts with itself, and the rulers must still hear of it. */
+    err = note_change(ruler, diag);
+    return err == TIDE_OK ? TIDE_ERR_EXISTS : err;
 }
 
-/* Returns TIDE_ERR_EXISTS if a group exists, and its upload has the parameter replace=false. */
-static enum tide_err check_replacement(struct tide_ruler *ruler, struct tide__managed_names names,
-                                       struct tide_slice group, struct tide_diag *diag)
+/* Returns TIDE_ERR_EXISTS if a group exists. It may miss one that has just been stored. */
+static enum tide_err check_absent(struct tide_ruler *ruler, struct tide__managed_names names,
+                                  struct tide_slice group, struct tide_diag *diag)
 {
     struct tide__managed_groups groups = {.count = 0};
-    bool replaces = true;
-    struct tide_arena *arena;
-    enum tide_err err = TIDE_OK;
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err;
 
-    if (names.upload != NULL)
-        err = tide_http_api_param_bool(names.upload, "replace", &replaces, diag);
-    if (err != TIDE_OK || replaces)
-        return err;
     names.name = group;
-    arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY
                         : tide__managed_list(ruler, &names, arena, &groups, diag);
     tide_arena_free(arena);
@@ -379,6 +381,7 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
 {
     struct tide__rule_file parsed = {.arena = NULL};
     Ruler__Managed group = RULER__MANAGED__INIT;
+    bool replaces = true;
     enum tide_err err = read_group(ruler, names, text, &parsed, diag);
 
     TIDE_ASSERT(err != TIDE_OK || parsed.groups != NULL);
@@ -391,13 +394,16 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
         group.name = tide_proto_bytes(parsed.groups->name);
         group.text = tide_proto_bytes(text);
         group.memory_bytes = parsed.memory_bytes;
-        err = check_replacement(ruler, *names, parsed.groups->name, diag);
     }
+    if (err == TIDE_OK && names->upload != NULL)
+        err = tide_http_api_param_bool(names->upload, "replace", &replaces, diag);
+    if (err == TIDE_OK && !replaces)
+        err = check_absent(ruler, *names, parsed.groups->name, diag);
     if (err == TIDE_OK)
         err = check_room(ruler, &group, diag);
     if (err == TIDE_OK) {
         tide__moved_alerts_keep(ruler, &group, parsed.groups);
-        err = store(ruler, &group, diag);
+        err = store(ruler, &group, replaces, diag);
     }
     if (err == TIDE_OK && diag != NULL) /* A write that was retried may have left a message. */
         diag->text[0] = '\0';

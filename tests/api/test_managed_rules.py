@@ -72,6 +72,16 @@ class ManagedRules(Client):
         self.until(lambda: "10000 buckets" in self.rules().get("too_wide", {}).get("lastError", ""))
         self.until(lambda: len(self.tide.query('{__name__=~"before|nameless"}', time.time(), tenant="a")) == 2)
 
+    def test_only_one_of_simultaneous_uploads_creates_a_group(self):
+        def upload(name, value):
+            return self.call("POST", "/x?replace=false", GROUP % (name, value)).status
+
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            for name in map("g{}".format, range(20)):
+                statuses = list(pool.map(upload, itertools.repeat(name), range(8)))
+                self.assertEqual(sorted(statuses), [202] + [409] * 7)
+                self.assertIn(b"vector(%d)" % statuses.index(202), self.call("GET", "/x/" + name).body)
+
     def test_no_group_is_lost_unasked(self):
         group = "{name: %s, rules: [{record: one, expr: vector(1)}]}\n"
         self.assertNotIn("warnings", self.call("POST", "/x", "---\n" + group % "g" + "---\n").json())
