@@ -1,6 +1,7 @@
 """Requests of browsers, proxies, health checks and careless clients."""
 import gzip
 import re
+import socket
 import tempfile
 import time
 import unittest
@@ -132,6 +133,29 @@ class Requests(unittest.TestCase):
         for method, path in (("GET", "/-/healthy"), ("GET", "/api/v1/status/buildinfo"), ("POST", "/-/reload")):
             with self.subTest(path=path):
                 self.assertEqual(self.tide.request(method, path, "{}").status, 200)
+
+    def test_a_write_without_a_length_is_not_acknowledged(self):
+        def post(path, version, body, method="POST"):
+            with socket.create_connection(("127.0.0.1", self.tide.port)) as connection:
+                head = f"{method} {path} HTTP/{version}\r\nHost: t\r\nConnection: close\r\n"
+                connection.sendall(f"{head}Content-Type: application/json\r\n\r\n{body}".encode())
+                return connection.makefile(errors="replace").read()
+
+        for version in "1.0", "1.1":
+            for path in (
+                "/api/v1/write",
+                "/api/v1/import/prometheus",
+                "/api/v2/write",
+                "/v1/metrics",
+                "/v1/logs",
+                "/v1/traces",
+                "/api/v1/import/logs",
+                "/_bulk",
+            ):
+                with self.subTest(path=path, version=version):
+                    self.assertRegex(post(path, version, "m 1\n"), "(?s)^HTTP/1.1 400 .*Content-Length is missing")
+            self.assertRegex(post("/index/_refresh", version, ""), "^HTTP/1.1 200 ")
+            self.assertRegex(post("/metrics/job/j", version, "", "DELETE"), "^HTTP/1.1 202 ")
 
     def test_errors_are_json_at_every_length(self):
         for length in (8000, 33000, 70000, 1 << 20, 1200000, 3 << 20):

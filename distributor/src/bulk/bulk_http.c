@@ -25,9 +25,11 @@ enum tide_err tide__bulk_read_http(const struct tide_http_exchange *x, struct ti
     const struct tide_slice encoding = body->protocol == &tide__bulk_otlp_grpc
                                            ? tide_http_grpc_encoding(x)
                                            : tide_http_header(x, "Content-Encoding");
-    const enum tide_err err = tide_tenant_of(x, &body->tenant, diag);
+    enum tide_err err = tide_tenant_of(x, &body->tenant, diag);
 
     body->bytes = tide_http_body(x);
+    if (err == TIDE_OK)
+        err = tide_http_require_length(x, diag);
     return err == TIDE_OK ? tide__negotiate_encoding(encoding, &body->encoding, diag) : err;
 }
 

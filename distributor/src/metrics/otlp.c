@@ -445,6 +445,8 @@ static void take(void *context, struct tide_http_exchange *x, struct tide__write
     if (err == TIDE_OK)
         err = tenant_err;
     if (err == TIDE_OK)
+        err = tide_http_require_length(x, diag);
+    if (err == TIDE_OK)
         err = tide__reject_extra_label(x, diag);
     if (err == TIDE_OK)
         err = tide__negotiate_encoding(encoding, &body->encoding, diag);

@@ -559,6 +559,8 @@ void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK && answer_vmagent_handshake(x))
         return;
     if (err == TIDE_OK)
+        err = tide_http_require_length(x, &diag);
+    if (err == TIDE_OK)
         err = tide__reject_extra_label(x, &diag);
     if (err == TIDE_OK)
         err = tide__negotiate_type(tide_http_header(x, "Content-Type"), &body.version, &diag);

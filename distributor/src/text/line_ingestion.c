@@ -379,6 +379,8 @@ void tide__lines_handle(struct tide_distributor *distributor, struct tide_http_e
     caller.respond = respond;
     caller.token = add_token;
     err = tide_tenant_of(x, &body.tenant, &diag);
+    if (err == TIDE_OK && !tide_slice_eq(tide_http_method(x), TIDE_SLICE("DELETE")))
+        err = tide_http_require_length(x, &diag);
     if (err == TIDE_OK)
         err = tide__negotiate_encoding(encoding, &body.encoding, &diag);
     if (err == TIDE_OK)

@@ -205,6 +205,7 @@ bool tide__grpc_begin(struct tide__http_stream *stream)
     x->stream = stream;
     status = tide__http_head_parse(tide__http_exchange_text(x), &x->head, &diag);
     x->head.body_bytes = 0; /* The prefix of the message has its length. */
+    x->head.lacks_length = false;
     if (status != 0)
         tide__http_refuse(x, status, "%s", diag.text);
     else if (!is_grpc(x))

@@ -145,6 +145,14 @@ struct tide_slice tide_http_path_arg(const struct tide_http_exchange *x)
     return x->path_arg;
 }
 
+enum tide_err tide_http_require_length(const struct tide_http_exchange *x, struct tide_diag *diag)
+{
+    return x->head.lacks_length
+               ? tide_diag_err(diag, TIDE_ERR_INVALID,
+                               "header Content-Length is missing, so the body was not read")
+               : TIDE_OK;
+}
+
 struct tide_slice tide_http_body(const struct tide_http_exchange *x)
 {
     return tide_buf_view(&x->body);

@@ -256,6 +256,7 @@ int tide__http_head_parse(struct tide_slice text, struct tide__http_head *out,
     }
     if (status != 0)
         return status;
+    out->lacks_length = seen[CONTENT_LENGTH].ptr == NULL && !out->is_chunked;
     if (seen[CONTENT_LENGTH].ptr != NULL && out->is_chunked)
         tide_diag_set(diag, "both Content-Length and Transfer-Encoding");
     else if (out->is_chunked && out->is_1_0)

@@ -16,6 +16,7 @@ struct tide__http_head {
     bool keeps_alive;      /* The client wants to reuse the connection. */
     bool expects_continue; /* The client waits for "100 Continue" before it sends the body. */
     bool is_chunked;
+    bool lacks_length;   /* It has neither Content-Length nor Transfer-Encoding. */
     uint64_t body_bytes; /* Content-Length; 0 if there is none, UINT64_MAX if it is too large. */
 };
 

@@ -197,6 +197,11 @@ struct tide_slice tide_http_path_arg(const struct tide_http_exchange *x);
 /* Returns the value of a header, or an empty slice. */
 struct tide_slice tide_http_header(const struct tide_http_exchange *x, const char *name);
 struct tide_slice tide_http_body(const struct tide_http_exchange *x);
+/* For handlers that would acknowledge an empty body. Errors with diag: TIDE_ERR_INVALID, the
+ * request does not say how long its body is, so whatever the client has sent was not read as one.
+ * Source: RFC 9112, 6.3; RFC 1945, 7.2.2. */
+TIDE_CHECK_RESULT enum tide_err tide_http_require_length(const struct tide_http_exchange *x,
+                                                         struct tide_diag *diag);
 /* Returns how the message of a gRPC call is compressed, such as "gzip"; empty if it is not. */
 struct tide_slice tide_http_grpc_encoding(const struct tide_http_exchange *x);
 /* Returns the client's IP address as text: "192.0.2.7", "2001:db8::1". Behind a proxy, this is the
