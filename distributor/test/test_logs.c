@@ -254,6 +254,44 @@ static void test_logs__a_bad_entry_costs_only_itself(void **state)
     }
 }
 
+static void test_logs__a_repeated_key_hides_no_entries(void **state)
+{
+    static const struct {
+        const char *body, *key;
+        bool is_otlp;
+    } cases[] = {
+        {"{'streams':[{'stream':{'a':'b'},'values':[['1','x']]}],'streams':[]}", "streams", false},
+        {"{'streams':[{'stream':{'a':'b'},'values':[['1','x']],'values':null}]}", "values", false},
+        {"{'streams':[{'stream':{'a':'b'},'stream':{'c':'d'},'values':[['1','x']]}]}", "stream",
+         false},
+        {"{'resourceLogs':[{}],'resourceLogs':[]}", "resourceLogs", true},
+        {"{'resourceLogs':[{'scopeLogs':[{'log_records':[{}],'logRecords':[]}]}]}", "logRecords",
+         true}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_int_equal(
+            send_text(cases[i].is_otlp ? tide__logs_decode_otlp_json : tide__logs_decode_loki_json,
+                      cases[i].body, 0),
+            400);
+        expect(&w.stored, "");
+        expect_in_response("repeats the key");
+        expect_in_response(cases[i].key);
+    }
+    assert_int_equal(
+        send_text(
+            tide__logs_decode_loki_json,
+            "{'streams':[],'streams':[{'stream':{'a':'b'},'values':null,'values':[['1','x']]}]}",
+            0),
+        204);
+    expect(&w.stored, "{a='b'} 1 x\n");
+    assert_int_equal(
+        send_text(tide__logs_decode_loki_json,
+                  "{'streams':[{'stream':{'a':'b'},'values':[],'entries':[['2','y']]}]}", 0),
+        204);
+    expect(&w.stored, "{a='b'} 2 y\n");
+}
+
 static const char otlp_json[] =
     "{'resourceLogs':[{'resource':{'attributes':[{'key':'service.name','value':{'stringValue':'"
     "shop'}},"
@@ -613,6 +651,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_forms_of_loki_json_are_one_stream),
         TEST(a_bad_entry_costs_only_itself),
+        TEST(a_repeated_key_hides_no_entries),
         TEST(otlp_is_mapped_as_by_loki),
         TEST(each_item_of_a_bulk_has_its_status),
         TEST(equal_lines_without_a_time_are_all_kept_in_order),

@@ -217,6 +217,7 @@ static void test_traces__a_bad_span_costs_only_itself(void **state)
          "the span id is missing or 0"},
         {"'spanId':'xyz'", "the value of \"spanId\" is invalid"},
         {IDS, "the start time is missing"},
+        {IDS ",'events':[{}],'events':[]", "repeats the key \"events\""},
         {IDS ",'parentSpanId':'01'", "the parent span id does not have 8 bytes"},
         {IDS ",'links':[{'traceId':'01'}]", "the trace id of a link"},
         {IDS ",'startTimeUnixNano':1,'endTimeUnixNano':1e19", "after the year 2262"},

@@ -129,6 +129,11 @@ class TracePush(unittest.TestCase):
         self.assertEqual(len(traces.trace(self.tide, 4, "slow")), 1)
         traces.store(self.tide, more)
 
+    def test_zipkin_with_a_repeated_key(self):
+        span = '[{"traceId": "7", "id": "1", "timestamp": %d, "tags": {"a": "b"}, "tags": {}}]' % (NOW // US)
+        reply = traces.post(self.tide, "/api/v2/spans", span.encode(), JSON, tenant="zipkin-repeats")
+        self.assertEqual((reply.status, b"repeats the key" in reply.body), (400, True), reply)
+
     def test_zipkin(self):
         def post(spans, content_type=JSON):
             return traces.post(self.tide, "/api/v2/spans", json.dumps(spans).encode(), content_type, tenant="zipkin")

@@ -204,21 +204,37 @@ static void read_json_entry(struct tide__logs_batch *batch, const struct tide_js
                                                                     : TIDE_SLICE(""));
 }
 
-/* Returns the member with the first name, or else the one with the second, or NULL. */
-static const struct tide_json_value *either_member(const struct tide_json_value *object,
+/* Returns a member, or NULL. The request fails if that would hide an earlier one with its key. */
+static const struct tide_json_value *
+only_member(struct tide__logs_batch *batch, const struct tide_json_value *object, const char *name)
+{
+    if (batch->base.err == TIDE_OK && tide_json_member_is_shadowed(object, tide_slice_str(name)))
+        tide__bulk_fail(&batch->base, tide_diag_err(batch->base.diag, TIDE_ERR_INVALID,
+                                                    "an object repeats the key \"%s\"", name));
+    return tide_json_member(object, tide_slice_str(name));
+}
+
+/* Returns the member with the first name, or NULL. The one with the second name takes its place if
+ * it is missing, or if only that one has content. */
+static const struct tide_json_value *either_member(struct tide__logs_batch *batch,
+                                                   const struct tide_json_value *object,
                                                    const char *name, const char *other)
 {
-    const struct tide_json_value *value = tide_json_member(object, tide_slice_str(name));
+    const struct tide_json_value *value = only_member(batch, object, name);
+    const struct tide_json_value *second;
 
-    return value != NULL ? value : tide_json_member(object, tide_slice_str(other));
+    if (tide_json_has_content(value))
+        return value;
+    second = only_member(batch, object, other);
+    return value == NULL || tide_json_has_content(second) ? second : value;
 }
 
 /* Loki reads only `stream` and `values`. The old API had `labels` as text and `entries`, and
  * hand-written clients mix the two. */
 static void read_json_stream(struct tide__logs_batch *batch, const struct tide_json_value *stream)
 {
-    const struct tide_json_value *labels = either_member(stream, "stream", "labels");
-    const struct tide_json_value *entries = either_member(stream, "values", "entries");
+    const struct tide_json_value *labels = either_member(batch, stream, "stream", "labels");
+    const struct tide_json_value *entries = either_member(batch, stream, "values", "entries");
 
     if (tide_json_is(labels, TIDE_JSON_STRING))
         add_label_text(batch, labels->as.text);
@@ -242,7 +258,7 @@ void tide__logs_decode_loki_json(struct tide__logs_batch *batch, struct tide_sli
     (void)params;
     batch->drops_repeats = true;
     tide__bulk_fail(&batch->base, tide_json_read(batch->base.json, body, &root, batch->base.diag));
-    streams = tide_json_member(root, TIDE_SLICE("streams"));
+    streams = only_member(batch, root, "streams");
     if (tide_json_is(streams, TIDE_JSON_ARRAY)) {
         TIDE_JSON_EACH_ITEM (stream, streams)
             if (batch->base.err == TIDE_OK)

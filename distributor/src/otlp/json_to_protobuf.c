@@ -340,18 +340,25 @@ static bool is_name(struct tide_slice key, const char *name)
     return *name == '\0';
 }
 
-/* Gets the value of each field that an object has. */
-static void find_values(const struct field *fields, const struct tide_json_value *object,
-                        const struct tide_json_value *values[FIELDS_MAX])
+/* Gets the value of each field that an object has. Of a repeated field, that is the last one.
+ * Returns the name of a field that loses a list or a message in this way, or NULL. */
+static const char *find_values(const struct field *fields, const struct tide_json_value *object,
+                               const struct tide_json_value *values[FIELDS_MAX])
 {
+    const char *shadowed = NULL;
+
     TIDE_JSON_EACH_KEY (key, object) {
         size_t i = 0;
 
         while (fields[i].name != NULL && !is_name(key->as.text, fields[i].name))
             i++;
-        if (fields[i].name != NULL)
-            values[i] = key + 1;
+        if (fields[i].name == NULL)
+            continue;
+        if (tide_json_has_content(values[i]))
+            shadowed = fields[i].name;
+        values[i] = key + 1;
     }
+    return shadowed;
 }
 
 /* Returns the field that takes a value, or NULL if the value says that the field is not set. */
@@ -379,13 +386,17 @@ static enum tide_err put_message(struct writer *w, const struct field *fields,
                                  const struct tide_json_value *object)
 {
     const struct tide_json_value *values[FIELDS_MAX] = {NULL};
+    const char *shadowed;
     enum tide_err err = TIDE_OK;
 
     if (object->type != TIDE_JSON_OBJECT)
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "a value is not an object");
     if (w->depth == DEPTH_MAX)
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "objects are nested too deeply");
-    find_values(fields, object, values);
+    shadowed = find_values(fields, object, values);
+    if (shadowed != NULL)
+        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "an object repeats the key \"%s\"",
+                             shadowed);
     w->depth++;
     for (size_t i = 0; fields[i].name != NULL && err == TIDE_OK; i++) {
         const struct field *field =
@@ -406,7 +417,7 @@ static bool is_foreign(const struct field *fields, const struct tide_json_value 
 
     if (root->type != TIDE_JSON_OBJECT)
         return false;
-    find_values(fields, root, values);
+    (void)find_values(fields, root, values);
     return values[0] == NULL && root->span > 1;
 }
 

@@ -3,7 +3,7 @@
 #include "batch_private.h"
 
 /* Returns a member, or NULL if it or the object is missing or null. One of another type makes the
- * span invalid. */
+ * span invalid, and so does one that hides another. */
 static const struct tide_json_value *member(struct tide__traces_batch *batch,
                                             const struct tide_json_value *object, const char *key,
                                             enum tide_json_type type)
@@ -17,6 +17,9 @@ static const struct tide_json_value *member(struct tide__traces_batch *batch,
                    : type == TIDE_JSON_STRING
                        ? "an id, name, kind, address or annotation is not a string"
                        : "tags and endpoints must be objects, and annotations an array");
+    if ((type == TIDE_JSON_OBJECT || type == TIDE_JSON_ARRAY) &&
+        tide_json_member_is_shadowed(object, tide_slice_str(key)))
+        tide__traces_problem(batch, "it repeats the key of its tags, annotations or an endpoint");
     return tide_json_is(value, type) ? value : NULL;
 }
 

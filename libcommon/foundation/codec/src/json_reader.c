@@ -71,3 +71,19 @@ const struct tide_json_value *tide_json_member(const struct tide_json_value *obj
             found = member + 1;
     return found;
 }
+
+bool tide_json_member_is_shadowed(const struct tide_json_value *object, struct tide_slice key)
+{
+    const struct tide_json_value *earlier = NULL;
+
+    if (!tide_json_is(object, TIDE_JSON_OBJECT))
+        return false;
+    TIDE_JSON_EACH_KEY (member, object) {
+        if (!tide_slice_eq(member->as.text, key))
+            continue;
+        if (tide_json_has_content(earlier))
+            return true;
+        earlier = member + 1;
+    }
+    return false;
+}

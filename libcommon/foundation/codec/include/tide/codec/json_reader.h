@@ -56,6 +56,14 @@ static inline bool tide_json_is(const struct tide_json_value *value, enum tide_j
  * something else. Searches linearly. */
 const struct tide_json_value *tide_json_member(const struct tide_json_value *object,
                                                struct tide_slice key);
+/* Returns whether a value is an array or an object that is not empty. It may be NULL. */
+static inline bool tide_json_has_content(const struct tide_json_value *value)
+{
+    return value != NULL && value->span > 1;
+}
+/* Returns whether a key is repeated in such a way that tide_json_member() passes over a value with
+ * content. A reader that stores data must not acknowledge that. */
+bool tide_json_member_is_shadowed(const struct tide_json_value *object, struct tide_slice key);
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is a name that is declared here. */
 /* Loops over the items of an array. */
