@@ -354,7 +354,8 @@ class Selection(Case):
         self.backup(tide)
         proxy = object_store.Proxy(other.port)
         self.addCleanup(proxy.close)
-        self.restore(other, "--url", "http://127.0.0.1:%d" % proxy.port)
+        said = self.restore(other, "--url", "http://127.0.0.1:%d" % proxy.port)
+        self.assertIn("rules are evaluated while their data is still arriving", said)
         paths = [urllib.parse.unquote(request.path) for request in proxy.seen("POST")]
         uploads = [path for path in paths if "restore/block" in path]
         self.assertLess(paths.index("/config/v1/rules/n?replace=false&author="), paths.index(uploads[0]))

@@ -599,6 +599,9 @@ static enum tide_err restore_rules_and_dashboards(const struct restore *restore,
     size_t refused = 0;
     enum tide_err err = TIDE_OK;
 
+    if (flags->as == NULL && backup->n_blocks > 0 && backup->n_rules + backup->n_rule_states > 0)
+        print_notice(NULL, "rules are evaluated while their data is still arriving: until the "
+                           "restore ends, recorded results may be too low, and alerts may resolve");
     /* The states come before the groups, so that their first evaluation finds their alerts. */
     for (size_t i = 0; err == TIDE_OK && flags->as == NULL && i < backup->n_rule_states; i++)
         err = restore_rule_state(restore, backup->rule_states[i], diag);
