@@ -172,7 +172,9 @@ class Import(ImportCase):
         reply = tide.get("/api/v1/query", "two", query='temperature{from="b"}', time=END - HOUR - 1200)
         self.assertIn("resolution of 1h", str(reply.json().get("warnings")))
         # A second import changes no result.
-        self.assertIn("hides the raw samples", self.call(tide, hourly, "--tenant", "1h"))
+        said = self.call(tide, hourly, "--tenant", "1h")
+        self.assertIn("hides the raw samples", said)
+        self.assertIn("the rate of native histograms is too high after a reset", said)
         for tenant in "raw", "5m", "1h":
             said = self.call(tide, "--tenant", tenant, *TIMES, self.folder / ("export-" + tenant), command="export")
             self.assertEqual("warning" in said, tenant != "raw", said)

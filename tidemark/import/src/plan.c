@@ -449,9 +449,13 @@ enum tide_err tide__import_plan_make(const struct tide_import_options *options,
     for (size_t i = 0; i < plan->task_count; i++)
         plan->tasks[i].share /= all;
     if (err == TIDE_OK && !options->verify && has_downsampled_task(plan))
-        fputs("tidemark import: downsampled data hides the raw samples that Tidemark has for the "
-              "same series and time; if it has some, end the import before them with --to\n",
-              stderr);
+        fputs(
+            "tidemark import: downsampled data hides the raw samples that Tidemark has for the "
+            "same series and time; if it has some, end the import before them with --to\n"
+            "tidemark import: downsampled blocks lack the first and last sample of each window, so "
+            "the rate of native histograms is too high after a reset, and a raw sample at the very "
+            "end of a window may be hidden; import raw blocks where they exist\n",
+            stderr);
     return err;
 }
 
