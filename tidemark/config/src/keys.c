@@ -295,8 +295,8 @@ static const struct config_key keys[] = {
      .min = 1, .flag = "--query.lookback-delta", .also_known_as = "lookback"},
     {"query.max_source_resolution", CONFIG_STRING, AT(query_max_source_resolution), "0s",
      CONFIG_RELOADS,
-     .help = "The coarsest downsampled data that queries may use: `5m`, `1h` or `auto`. `0s` gives "
-             "exact results."},
+     .help = "The coarsest downsampled data that queries may use: `5m`, `1h` or `auto`. With `0s` "
+             "they use it only where the raw samples are gone."},
     {"query.max_concurrency", CONFIG_INTEGER, AT(query_concurrent_max), NULL,
      CONFIG_ZERO_IS_DEFAULT,
      .help = "The maximum number of running queries per tenant. Further queries wait. One that "
