@@ -64,8 +64,7 @@ struct outcome requests_send(struct sim_machine *named, const struct request *re
 
         if (response.is_incomplete && machine != READER)
             replaying_us = sim_now();
-        /* Remote read has no place for the warning, so it waits for the replay. */
-        if (strcmp(request->path, "/api/v1/read") == 0 && replaying_us > start_us)
+        if (request->waits_for_replay && replaying_us > start_us)
             start_us = replaying_us;
         since_us = start_us > expected_since_us ? start_us : expected_since_us;
         if (response.is_incomplete && attempt < ATTEMPTS_MAX) /* A replay takes its time. */

@@ -68,6 +68,7 @@ static void send_export(void)
         sim_fail("out of memory");
     exports[export_count++] = export;
     request = post_request(&post, TENANT);
+    request.waits_for_replay = true; /* The replay may bring the sums that they add to. */
     /* A sender also repeats a request if only the response was lost. */
     for (int64_t times = sim_one_in(8) ? 2 : 1; times > 0; times--)
         json_decref(requests_send(cluster_entry(), &request).json);
