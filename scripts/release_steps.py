@@ -77,7 +77,7 @@ STEPS = {
         (*NOT_CTEST, API_TESTS, *CLUSTER_TESTS, CONFORMANCE), parts=2, reads=cluster_tests("ruler", "split_blocks")
     ),
     "tidy": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("tidemark/config/*",)),
-    "fuzz": Step((*NOT_C, SIMULATOR), parts=4, search=FUZZING),
+    "fuzz": Step((*NOT_C, SIMULATOR, *UNIT_TESTS), parts=4, reads=("*/fuzz/*",), search=FUZZING),
     "coverage": Step(NOT_CTEST, parts=3, reads=WEB_PAGES),
     "day": Step(NOT_DEPLOYED, reads=cluster_tests("operators_day")),
     "systemd": Step(NOT_DEPLOYED, reads=("docs/how-to/installation.md", *cluster_tests("examples"))),

@@ -60,6 +60,10 @@ class Inputs(unittest.TestCase):
             self.assertEqual(readers_of(path) & {"sim", "acceptance"}, set(), path)
         self.assertEqual(readers_of("tests/sim/cluster/model.c"), {"documents", "unit", "sim", "sources"})
 
+    def test_a_mend_of_a_unit_test_voids_no_fuzzing(self):
+        self.assertNotIn("fuzz", readers_of("ingester/test/test_takeover_model.c"))
+        self.assertIn("fuzz", readers_of("ingester/test/support_cluster.c"))
+
     def test_a_mend_of_a_fuzzer_voids_no_deployment(self):
         readers = readers_of("libcommon/foundation/base/fuzz/fuzz_regex.c")
         self.assertEqual(readers & {"fuzz", "asan", "system", "kubernetes", "soak", "power_cuts"}, {"fuzz", "asan"})
