@@ -580,9 +580,14 @@ static void tell_all(const char *const *beginning, int event_count)
     free_histories(0);
 }
 
+/* With a sanitizer, the stories of seven events can take longer than the 15 minutes of a test. */
 static int story_events(void)
 {
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+    return 6;
+#else
     return test_is_long() ? 7 : 6;
+#endif
 }
 
 static void test_model__no_story_loses_a_sample(void **state)
