@@ -567,6 +567,21 @@ void cluster_checkpoint(struct cluster *cluster, uint32_t node, uint32_t group)
     assert_int_equal(cluster_checkpoint_try(cluster, node, group), TIDE_OK);
 }
 
+static void print_replicas(const struct cluster *cluster, uint32_t group)
+{
+    for (uint32_t node = 0; node < cluster->node_count; node++) {
+        struct tide_raft_group_stats stats;
+
+        if (cluster->groups[node][group] == NULL)
+            continue;
+        tide_raft_group_stats(cluster->groups[node][group], &stats);
+        print_error("node %u: leads %d, term %llu, checkpoint %llu, applied %llu, last %llu\n",
+                    node, stats.leads, (unsigned long long)stats.term,
+                    (unsigned long long)stats.checkpoint_index,
+                    (unsigned long long)stats.applied_index, (unsigned long long)stats.last_index);
+    }
+}
+
 void cluster_wait_value(struct cluster *cluster, uint32_t node, uint32_t group, uint64_t value)
 {
     struct cluster_app *app = &cluster->apps[node][group];
@@ -582,5 +597,6 @@ void cluster_wait_value(struct cluster *cluster, uint32_t node, uint32_t group, 
             return;
         cluster_sleep_ms(2);
     }
+    print_replicas(cluster, group);
     fail_msg("node %u group %u does not come to the end", node, group);
 }

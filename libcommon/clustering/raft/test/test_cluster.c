@@ -326,6 +326,36 @@ static void test_cluster__moves_a_replica_by_fetching_a_checkpoint(void **state)
     cluster_close(&cluster);
 }
 
+/* After a restart, a checkpoint would keep no earlier entries. But the second one, at the same
+ * index, must not remove those that the first has kept: libraft goes on offering them to node 2. */
+static void test_cluster__catches_up_after_a_repeated_checkpoint(void **state)
+{
+    static struct cluster cluster;
+
+    (void)state;
+    cluster_open(&cluster, 3, 3, 1);
+    write_all(&cluster, 0, 0, 10);
+    cluster_wait_value(&cluster, 2, 0, 9);
+    cluster_node_stop(&cluster, 2);
+    write_all(&cluster, 0, 10, 10);
+    for (uint32_t node = 0; node < 2; node++)
+        cluster_wait_value(&cluster, node, 0, 19);
+    cluster_cut(&cluster, 0, true, true);
+    for (uint32_t node = 0; node < 2; node++) {
+        cluster_checkpoint(&cluster, node, 0);
+        cluster_node_stop(&cluster, node);
+        cluster_node_start(&cluster, node);
+        cluster_group_start(&cluster, node, 0, cluster_replica(node), 3);
+        cluster_checkpoint(&cluster, node, 0);
+    }
+    cluster_heal(&cluster);
+    cluster_node_start(&cluster, 2);
+    cluster_group_start(&cluster, 2, 0, cluster_replica(2), 3);
+    cluster_wait_value(&cluster, 2, 0, 19);
+    assert_same(&cluster, 0, all_nodes, 3, 0, 20);
+    cluster_close(&cluster);
+}
+
 /* Two of three nodes are permanently lost. The third one continues alone, also after a restart, and
  * takes a new member. */
 static void test_cluster__one_replica_can_continue_alone(void **state)
@@ -763,6 +793,7 @@ int main(void)
         cmocka_unit_test(test_cluster__goes_on_when_a_leader_dies),
         cmocka_unit_test(test_cluster__moves_a_replica_by_fetching_a_checkpoint),
         cmocka_unit_test(test_cluster__fetches_the_next_checkpoint_if_one_is_gone),
+        cmocka_unit_test(test_cluster__catches_up_after_a_repeated_checkpoint),
         cmocka_unit_test(test_cluster__one_replica_can_continue_alone),
         cmocka_unit_test(test_cluster__stops_leading_while_its_log_is_broken),
         cmocka_unit_test(test_cluster__goes_on_when_a_new_term_is_not_stored),

@@ -930,7 +930,9 @@ enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
         return TIDE_ERR_NO_MEMORY;
     }
     op->keep = index > trailing ? index - trailing + 1 : 1;
-    if (op->keep < first)
+    /* libraft takes no second snapshot at an index, so it could not learn that entries are gone. As
+     * a leader it would try to send them for ever. */
+    if (op->keep < first || index == group->raft.snapshot_index)
         op->keep = first;
     if (op->keep > index + 1)
         op->keep = index + 1;

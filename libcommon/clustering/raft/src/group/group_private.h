@@ -291,9 +291,9 @@ TIDE_CHECK_RESULT enum tide_err tide__group_submit(struct tide__group *group,
                                                    struct tide__payload **payloads, uint32_t count,
                                                    uint64_t now_ms, uint64_t *index);
 /* Records a snapshot: the application's state up to index is durable elsewhere. trailing is the
- * number of entries before index to keep for members that lag behind. Errors: TIDE_ERR_INVALID,
- * index is not applied yet or older than the last snapshot; TIDE_ERR_BUSY, another one is in
- * progress. */
+ * number of entries before index to keep for members that lag behind. At the index of the last
+ * snapshot, only the descriptor changes. Errors: TIDE_ERR_INVALID, index is not applied yet or
+ * older than the last snapshot; TIDE_ERR_BUSY, another one is in progress. */
 TIDE_CHECK_RESULT enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
                                                      struct tide_slice descriptor,
                                                      uint64_t trailing);

@@ -189,7 +189,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_group_call(struct tide_raft_group *gro
                                                      void *context);
 /* Records a checkpoint: the application has stored its state up to index elsewhere, durably, and
  * descriptor (at most 256 KiB) describes it. Waits until the descriptor is durable, and removes the
- * log up to index. */
+ * log up to index. At the index of the last checkpoint, it only replaces the descriptor. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_checkpoint(struct tide_raft_group *group, uint64_t index,
                                                      struct tide_slice descriptor);
 
