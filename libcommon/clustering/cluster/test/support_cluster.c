@@ -6,20 +6,16 @@
 #include <cmocka.h>
 
 #include "support_cluster.h"
+#include "support_port.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
-#include "tide/base/random.h"
 #include "tide/raft/node.h"
 
-#include <arpa/inet.h>
 #include <dirent.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -49,36 +45,9 @@ static void remove_all(const char *dir)
     rmdir(dir);
 }
 
-/* Chooses a free port and reserves it until the process ends, as free_port() of the system tests
- * does. All ports are below the range for outgoing connections, so that none of these takes it
- * while its node is down. */
 static void address_choose(char out[64])
 {
-    bool is_free = false;
-
-    while (!is_free) {
-        struct sockaddr_un name = {.sun_family = AF_UNIX};
-        struct sockaddr_in address = {.sin_family = AF_INET};
-        const int reservation = socket(AF_UNIX, SOCK_STREAM, 0);
-        const int fd = socket(AF_INET, SOCK_STREAM, 0);
-        uint16_t random;
-        int len;
-
-        assert_true(reservation >= 0 && fd >= 0);
-        assert_int_equal(tide_random_bytes(&random, sizeof(random), NULL), TIDE_OK);
-        address.sin_port = htons((uint16_t)(16000 + random % 16000));
-        address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-        len = snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "tidemark-test-port-%u",
-                       ntohs(address.sin_port));
-        is_free =
-            bind(reservation, (struct sockaddr *)&name,
-                 (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)len)) == 0 &&
-            bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
-        if (!is_free)
-            close(reservation);
-        close(fd);
-        snprintf(out, 64, "127.0.0.1:%u", ntohs(address.sin_port));
-    }
+    snprintf(out, 64, "127.0.0.1:%u", test_port_reserve());
 }
 
 void rig_init(struct rig *rig, uint32_t seeds, uint32_t shards)

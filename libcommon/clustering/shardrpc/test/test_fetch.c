@@ -7,6 +7,7 @@
 
 #include "fetch_private.h"
 #include "file_transfer_wire_private.h"
+#include "support_port.h"
 #include "support_view.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
@@ -75,7 +76,6 @@ static void serve(void)
     assert_int_equal(tide_fetch_serve(rpc, open_file, respond_at_once, NULL, &files), TIDE_OK);
     snprintf(address, sizeof(address), "127.0.0.1:%u", port);
     assert_int_equal(tide_rpc_server_start(rpc, address, NULL), TIDE_OK);
-    port = tide_rpc_server_port(rpc);
 }
 
 static void unserve(void)
@@ -89,7 +89,7 @@ static void unserve(void)
 static int start(void **state)
 {
     (void)state;
-    port = 0;
+    port = test_port_reserve();
     view = fake_view_new(1);
     serve();
     fake_view_address(view, NODE, port);

@@ -1,5 +1,6 @@
 #include "support_rpc.h"
 
+#include "support_port.h"
 #include "tcp/tcp_private.h"
 
 #include "tide/base/assert.h"
@@ -298,7 +299,7 @@ void rig_start(struct rig *rig, const struct tide_rpc_options *options)
     *rig = (struct rig){0};
     rig_gate_init(&rig->gate);
     TIDE_ASSERT(tide_rpc_env_new(options, &rig->env, NULL) == TIDE_OK);
-    rig_listen(rig, 0);
+    rig_listen(rig, test_port_reserve());
     snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)rig->port);
     TIDE_ASSERT(tide_rpc_channel_new(rig->env, address, &rig->channel) == TIDE_OK);
 }

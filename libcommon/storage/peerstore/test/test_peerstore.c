@@ -8,6 +8,7 @@
 
 #include "blocks.pb-c.h"
 #include "peerstore_private.h"
+#include "support_port.h"
 #include "support_view.h"
 
 #include "tide/base/clock.h"
@@ -62,11 +63,12 @@ static void node_start(uint32_t number, uint64_t disk_free_bytes_min)
     tide_peerstore_node_set(node->blocks, number);
     assert_int_equal(tide_rpc_server_new(view->env, &node->rpc), TIDE_OK);
     assert_int_equal(tide_peerstore_serve(node->blocks, node->rpc), TIDE_OK);
+    if (node->port == 0) {
+        node->port = test_port_reserve();
+        fake_view_address(view, number, node->port);
+    }
     snprintf(address, sizeof(address), "127.0.0.1:%u", node->port);
     assert_int_equal(tide_rpc_server_start(node->rpc, address, NULL), TIDE_OK);
-    if (node->port == 0)
-        fake_view_address(view, number, tide_rpc_server_port(node->rpc));
-    node->port = tide_rpc_server_port(node->rpc);
 }
 
 static void node_stop(uint32_t number)
