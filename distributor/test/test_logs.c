@@ -266,7 +266,10 @@ static void test_logs__a_repeated_key_hides_no_entries(void **state)
          false},
         {"{'resourceLogs':[{}],'resourceLogs':[]}", "resourceLogs", true},
         {"{'resourceLogs':[{'scopeLogs':[{'log_records':[{}],'logRecords':[]}]}]}", "logRecords",
-         true}};
+         true},
+        {"{'resourceLogs':[{'resource':{'attributes':[{'key':'a','value':{'intValue':1},"
+         "'value':{}}]}}]}",
+         "value", true}};
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -290,6 +293,12 @@ static void test_logs__a_repeated_key_hides_no_entries(void **state)
                   "{'streams':[{'stream':{'a':'b'},'values':[],'entries':[['2','y']]}]}", 0),
         204);
     expect(&w.stored, "{a='b'} 2 y\n");
+    assert_int_equal(
+        send_text(tide__logs_decode_loki_json,
+                  "{'streams':[{'stream':{'a':'b'},'values':[['3','x']],'entries':[['4','y']]}]}",
+                  0),
+        204);
+    expect(&w.stored, "{a='b'} 3 x\n{a='b'} 4 y\n");
 }
 
 static const char otlp_json[] =

@@ -342,6 +342,7 @@ class Otlp(unittest.TestCase):
                 (labelled('"stringValue": "cut\xf0\x9f", "doubleValue": null'), "1", "cut\ufffd"),
                 ('"asInt": null', None, "has no value"),
                 ('"asDouble": "many"', None, '"asDouble" is invalid'),
+                ('"asInt": 1, "exemplars": [{"filteredAttributes": [{}], "filteredAttributes": []}]', None, "repeats"),
                 (labelled('"boolValue": 5'), None, '"boolValue" is invalid'),
             )
         ):

@@ -229,18 +229,8 @@ static const struct tide_json_value *either_member(struct tide__logs_batch *batc
     return value == NULL || tide_json_has_content(second) ? second : value;
 }
 
-/* Loki reads only `stream` and `values`. The old API had `labels` as text and `entries`, and
- * hand-written clients mix the two. */
-static void read_json_stream(struct tide__logs_batch *batch, const struct tide_json_value *stream)
+static void read_json_entries(struct tide__logs_batch *batch, const struct tide_json_value *entries)
 {
-    const struct tide_json_value *labels = either_member(batch, stream, "stream", "labels");
-    const struct tide_json_value *entries = either_member(batch, stream, "values", "entries");
-
-    if (tide_json_is(labels, TIDE_JSON_STRING))
-        add_label_text(batch, labels->as.text);
-    else if (labels != NULL)
-        add_members(batch, labels, "the labels of the stream are not an object of strings");
-    tide__logs_stream(batch);
     if (tide_json_is(entries, TIDE_JSON_ARRAY)) {
         TIDE_JSON_EACH_ITEM (entry, entries)
             read_json_entry(batch, entry);
@@ -248,6 +238,24 @@ static void read_json_stream(struct tide__logs_batch *batch, const struct tide_j
         tide__logs_problem(batch, "the stream has no array \"values\"");
         (void)tide__logs_entry(batch, 0, TIDE_SLICE(""));
     }
+}
+
+/* Loki reads only `stream` and `values`. The old API had `labels` as text and `entries`, and
+ * hand-written clients mix the two. */
+static void read_json_stream(struct tide__logs_batch *batch, const struct tide_json_value *stream)
+{
+    const struct tide_json_value *labels = either_member(batch, stream, "stream", "labels");
+    const struct tide_json_value *entries = either_member(batch, stream, "values", "entries");
+    const struct tide_json_value *old_entries = only_member(batch, stream, "entries");
+
+    if (tide_json_is(labels, TIDE_JSON_STRING))
+        add_label_text(batch, labels->as.text);
+    else if (labels != NULL)
+        add_members(batch, labels, "the labels of the stream are not an object of strings");
+    tide__logs_stream(batch);
+    read_json_entries(batch, entries);
+    if (old_entries != entries && tide_json_is(old_entries, TIDE_JSON_ARRAY))
+        read_json_entries(batch, old_entries);
 }
 
 void tide__logs_decode_loki_json(struct tide__logs_batch *batch, struct tide_slice body,

@@ -239,7 +239,7 @@ static void end_length(struct tide_buf *out, size_t start)
 }
 
 /* Appends a message that is the value of a field. If it is invalid, the field's type says what
- * happens. */
+ * happens. But TIDE_ERR_EXISTS, for a repeated key that hides data, never passes in silence. */
 static enum tide_err put_nested(struct writer *w, const struct field *field,
                                 const struct tide_json_value *object)
 {
@@ -250,7 +250,8 @@ static enum tide_err put_nested(struct writer *w, const struct field *field,
     tide_buf_uvarint(w->out, field->number << 3 | 2);
     start = begin_length(w->out);
     err = put_message(w, field->message, object);
-    if (err != TIDE_OK && field->type == MESSAGE)
+    if ((err != TIDE_OK && field->type == MESSAGE) ||
+        (err == TIDE_ERR_EXISTS && field->type == OPTIONAL))
         return err;
     if (err != TIDE_OK && field->type == POINT) {
         w->out->len = start;
@@ -395,7 +396,7 @@ static enum tide_err put_message(struct writer *w, const struct field *fields,
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "objects are nested too deeply");
     shadowed = find_values(fields, object, values);
     if (shadowed != NULL)
-        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "an object repeats the key \"%s\"",
+        return tide_diag_err(&w->fault, TIDE_ERR_EXISTS, "an object repeats the key \"%s\"",
                              shadowed);
     w->depth++;
     for (size_t i = 0; fields[i].name != NULL && err == TIDE_OK; i++) {
@@ -434,7 +435,8 @@ static enum tide_err translate(struct tide_json_reader *reader, const struct fie
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the JSON body has no \"%s\": is it for another path?", fields->name);
     err = put_message(&w, fields, root);
-    return err == TIDE_OK ? tide_buf_ok(out) : tide_diag_err(diag, err, "%s", w.fault.text);
+    return err == TIDE_OK ? tide_buf_ok(out)
+                          : tide_diag_err(diag, TIDE_ERR_INVALID, "%s", w.fault.text);
 }
 
 /* Returns whether a text may have too many values. Each goes with a comma, a colon or a bracket. */
