@@ -434,6 +434,31 @@ static void test_cluster__one_that_missed_its_removal_is_cleared(void **state)
     assert_int_equal(cluster_samples(c), 200);
 }
 
+/* The recovery has gone on without the replicas of node 1, which may have more than the others.
+ * That the shards have leaders again says nothing about that. */
+static void test_cluster__one_that_missed_a_forced_recovery_is_kept(void **state)
+{
+    struct cluster *c = *state;
+    struct seat first = {.node = 1}, fourth = {.node = 4};
+    char path[256];
+
+    open_three(c);
+    cluster_open(c, 4);
+    write_some(c, 0, 20);
+    cluster_close(c, 1);
+    cluster_map_move(c, 1, 4);
+    cluster_wait(c, cluster_is_voter_of_all, &fourth, "the new replicas vote");
+    cluster_wait(c, cluster_is_member_of_none, &first, "the old replicas are members no more");
+    cluster_map_forget(c, 1);
+    for (uint32_t i = 0; i < CLUSTER_SHARDS; i++)
+        c->shards[i].recovery_replica = c->map.next_replica;
+    cluster_map_next(c);
+    cluster_open(c, 1);
+    cluster_wait(c, cluster_has_nothing, &first, "the old replicas are gone");
+    snprintf(path, sizeof(path), "%s/aside", c->members[0].dir);
+    assert_int_equal(access(path, R_OK), 0);
+}
+
 /* An older map does not remove the replicas that a newer one has added. */
 static void test_cluster__an_older_map_destroys_nothing(void **state)
 {
@@ -699,6 +724,7 @@ int main(void)
                                        TEST(one_that_is_far_behind_fetches_a_checkpoint),
                                        TEST(replicas_move_as_the_map_says),
                                        TEST(one_that_missed_its_removal_is_cleared),
+                                       TEST(one_that_missed_a_forced_recovery_is_kept),
                                        TEST(a_voter_that_lost_its_log_does_not_start_empty),
                                        TEST(an_older_map_destroys_nothing),
                                        TEST(a_slow_disk_destroys_nothing),

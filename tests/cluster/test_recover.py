@@ -264,6 +264,20 @@ class Recover(unittest.TestCase):
             )
             self.assertEqual(self.count_logs_set_aside(stale), 1)
 
+    def test_a_replica_from_before_a_recovery_is_set_aside_although_its_shard_has_a_leader(self):
+        """Here it is that of the survivor, which moves away afterwards."""
+        with Cluster(distributors=0, queriers=0, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            survivor, *lost = cluster.ingesters
+            numbers = [str(cluster.number_of(node)) for node in cluster.ingesters]
+            cluster.wait_settled()
+            for node in lost:
+                node.kill()
+            wait_until(lambda: "is recovered" in cluster.cli("recover", "--force", *numbers[1:], check=False)[1])
+            for name in "i4", "i5", "i6":
+                cluster.add(name, "ingester").launch()
+            wait_until(lambda: cluster.cli("drain", numbers[0], check=False)[0] == 0)
+            self.assertEqual(self.count_logs_set_aside(survivor), 1)
+
     def test_a_survivor_that_knows_no_other_gets_the_new_map(self):
         with Cluster(
             distributors=0, queriers=0, shards=2, more="  dead_node_timeout: 3s\n" + ONLY_LOAD_OF_TEST

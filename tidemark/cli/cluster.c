@@ -164,6 +164,7 @@ static bool is_command_done(const struct tide_cluster_command *order,
     case TIDE_CLUSTER_CANCEL_SPLIT:
     case TIDE_CLUSTER_SPLIT_AGAIN:
     case TIDE_CLUSTER_RECREATE_SHARD:
+    case TIDE_CLUSTER_NOTE_RECOVERY:
     case TIDE_CLUSTER_SET:
     case TIDE_CLUSTER_SET_STORE_ID:
         return true; /* The new map has the change already. */

@@ -320,11 +320,11 @@ enum disposal { DISPOSAL_UNDECIDED, DISPOSAL_DELETE, DISPOSAL_SET_ASIDE };
 
 /* The map drops a replica only while the others have all its data. But this node may learn of that
  * much later, when they are lost and it has the last copy. A leader shows that they are not,
- * unless a forced recovery has begun the shard again. */
+ * unless it comes from a forced recovery, whose survivor may have been behind this replica. */
 static enum disposal disposal_of(const struct tide_ingester_cluster *cluster, uint32_t id,
                                  const struct slot *slot)
 {
-    if ((uint32_t)slot->held < slot->recreated_replica)
+    if ((uint32_t)slot->held < slot->recovery_replica)
         return DISPOSAL_SET_ASIDE;
     if (slot->is_pending || cluster->leader(cluster->context, id) != 0)
         return DISPOSAL_DELETE;

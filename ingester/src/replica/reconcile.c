@@ -68,7 +68,7 @@ static void slot_set(struct slot *slot, const struct tide_cluster_shard *shard, 
     }
     slot->initial_count = shard->initial_count;
     slot->attach_routing = shard->attach_routing;
-    slot->recreated_replica = shard->recreated_replica;
+    slot->recovery_replica = shard->recovery_replica;
     memcpy(slot->initial, shard->initial, sizeof(slot->initial));
     slot->retry_ms = 0;
     slot->next_replica = next_replica;

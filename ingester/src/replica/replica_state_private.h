@@ -12,12 +12,12 @@ struct slot {
     uint32_t wanted_count;
     uint32_t initial_count; /* The first voters of the group. */
     uint64_t initial[TIDE_CLUSTER_REPLICAS_MAX];
-    uint32_t attach_routing, recreated_replica; /* See struct tide_cluster_shard. */
-    bool checked;                               /* held is valid. */
-    uint64_t held;                              /* The replica that the log has; 0: none. */
-    uint32_t next_replica; /* The map knows only replicas with lower numbers. */
-    uint64_t unknown;      /* A replica here that a map did not know; 0: there was none. */
-    uint64_t lost;         /* See tide__slot_lost(). */
+    uint32_t attach_routing, recovery_replica; /* See struct tide_cluster_shard. */
+    bool checked;                              /* held is valid. */
+    uint64_t held;                             /* The replica that the log has; 0: none. */
+    uint32_t next_replica;                     /* The map knows only replicas with lower numbers. */
+    uint64_t unknown; /* A replica here that a map did not know; 0: there was none. */
+    uint64_t lost;    /* See tide__slot_lost(). */
     /* For a shard that a split has created: its first state, from the replica of its parent on this
      * node. NULL: that has not been split yet, or the state is no longer needed. */
     struct shard_state *first_state;

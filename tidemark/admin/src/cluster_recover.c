@@ -131,6 +131,24 @@ static enum tide_err decommission(struct tide_cluster_view *view, uint32_t node,
     return tide_cluster_command(view, &order, ORDER_MS, diag);
 }
 
+/* Makes ingesters keep the replicas that the shard has replaced earlier. A control leader of 0.4.0
+ * or older refuses the command, which must not prevent the recovery. */
+static enum tide_err note_recovery(struct tide_cluster_view *view, uint32_t shard,
+                                   struct tide_diag *diag)
+{
+    const struct tide_cluster_command order = {.what = TIDE_CLUSTER_NOTE_RECOVERY, .shard = shard};
+    struct tide_diag why = {""};
+    const enum tide_err err = tide_cluster_command(view, &order, ORDER_MS, &why);
+
+    if (err != TIDE_OK && err != TIDE_ERR_INVALID)
+        return tide_diag_err(diag, err, "shard %" PRIu32 ": %s", shard, why.text);
+    if (err == TIDE_ERR_INVALID)
+        printf("This cluster is too old to keep the replaced replicas of shard %" PRIu32
+               ". Copy the data directory of an ingester that was down before you start it.\n",
+               shard);
+    return TIDE_OK;
+}
+
 /* The lost nodes are decommissioned before any shard continues without them. If they came back
  * unrefused, they could elect a second leader. Only a leader of group 0 can decommission, so that
  * group comes first. */
@@ -144,9 +162,10 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
 
     for (uint32_t i = 0; err == TIDE_OK && i < lost_count; i++)
         err = decommission(view, lost[i], diag);
-    for (uint32_t i = 0; err == TIDE_OK && i < plan->count; i++)
-        if (plan->steps[i].method != TIDE_RECOVERY_SURVIVOR)
-            err = tide_recovery_replace_replicas(view, &plan->steps[i], ORDER_MS, diag);
+    for (uint32_t i = with_control; err == TIDE_OK && i < plan->count; i++)
+        err = plan->steps[i].method == TIDE_RECOVERY_SURVIVOR
+                  ? note_recovery(view, plan->steps[i].shard, diag)
+                  : tide_recovery_replace_replicas(view, &plan->steps[i], ORDER_MS, diag);
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = with_control; i < plan->count; i++) {

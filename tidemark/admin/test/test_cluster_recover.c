@@ -14,6 +14,7 @@
 static struct {
     bool control_is_lost;
     uint32_t failing; /* The shard that does not continue. */
+    enum tide_err note_err;
     struct tide_buf calls;
 } cluster;
 
@@ -64,6 +65,10 @@ enum tide_err tide_cluster_command(struct tide_cluster_view *view,
                                    struct tide_diag *diag)
 {
     (void)view, (void)timeout_ms, (void)diag;
+    if (order->what == TIDE_CLUSTER_NOTE_RECOVERY) {
+        tide_buf_printf(&cluster.calls, "note%u ", order->shard);
+        return cluster.note_err;
+    }
     assert_int_equal(order->what, TIDE_CLUSTER_DECOMMISSION);
     assert_true(order->force);
     tide_buf_printf(&cluster.calls, "refuse%u ", order->node);
@@ -85,14 +90,17 @@ static void check(bool control_is_lost, uint32_t failing, enum tide_err expected
 static void test_recover__refuses_the_lost_nodes_before_shards_continue(void **state)
 {
     (void)state;
-    check(true, UINT32_MAX - 1, TIDE_OK, "map refuse2 refuse3 shard0 shard1 shard2 ");
-    check(false, UINT32_MAX - 1, TIDE_OK, "refuse2 refuse3 shard0 shard1 shard2 ");
+    check(true, UINT32_MAX - 1, TIDE_OK,
+          "map refuse2 refuse3 note0 note1 note2 shard0 shard1 shard2 ");
+    check(false, UINT32_MAX - 1, TIDE_OK,
+          "refuse2 refuse3 note0 note1 note2 shard0 shard1 shard2 ");
 }
 
 static void test_recover__continues_the_other_shards_if_one_fails(void **state)
 {
     (void)state;
-    check(true, 0, TIDE_ERR_UNAVAILABLE, "map refuse2 refuse3 shard0 shard1 shard2 ");
+    check(true, 0, TIDE_ERR_UNAVAILABLE,
+          "map refuse2 refuse3 note0 note1 note2 shard0 shard1 shard2 ");
 }
 
 static void test_recover__forks_no_shard_while_nobody_can_refuse_the_lost_nodes(void **state)
@@ -101,12 +109,24 @@ static void test_recover__forks_no_shard_while_nobody_can_refuse_the_lost_nodes(
     check(true, TIDE_CLUSTER_CONTROL, TIDE_ERR_TIMEOUT, "map ");
 }
 
+static void test_recover__needs_its_note_unless_the_leader_is_too_old(void **state)
+{
+    (void)state;
+    cluster.note_err = TIDE_ERR_TIMEOUT;
+    check(false, UINT32_MAX - 1, TIDE_ERR_TIMEOUT, "refuse2 refuse3 note0 ");
+    cluster.note_err = TIDE_ERR_INVALID;
+    check(false, UINT32_MAX - 1, TIDE_OK,
+          "refuse2 refuse3 note0 note1 note2 shard0 shard1 shard2 ");
+    cluster.note_err = TIDE_OK;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_recover__refuses_the_lost_nodes_before_shards_continue),
         cmocka_unit_test(test_recover__continues_the_other_shards_if_one_fails),
         cmocka_unit_test(test_recover__forks_no_shard_while_nobody_can_refuse_the_lost_nodes),
+        cmocka_unit_test(test_recover__needs_its_note_unless_the_leader_is_too_old),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -343,7 +343,7 @@ static void shard_fill(const struct tide_cluster_shard *shard, struct shard_mess
         unknown_fields_add(&replica->base, shard->replicas[i].unknown_fields);
     }
     out->shard.attach_routing = shard->attach_routing;
-    out->shard.recreated_replica = shard->recreated_replica;
+    out->shard.recovery_replica = shard->recovery_replica;
     out->shard.n_initial = shard->initial_count;
     out->shard.initial = (uint64_t *)(uintptr_t)shard->initial;
     unknown_fields_add(&out->shard.base, shard->unknown_fields);
@@ -471,7 +471,7 @@ static bool shard_read(const Cluster__Shard *from, struct tide_cluster_map *map,
     out->split = (struct tide_split){from->parent, from->position};
     out->copyset = from->copyset;
     out->attach_routing = from->attach_routing;
-    out->recreated_replica = from->recreated_replica;
+    out->recovery_replica = from->recovery_replica;
     out->replica_count = (uint32_t)from->n_replicas;
     for (uint32_t i = 0; i < out->replica_count; i++)
         out->replicas[i] = (struct tide_cluster_replica){

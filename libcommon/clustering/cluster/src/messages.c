@@ -6,7 +6,7 @@
 
 #define ID_BYTES 16u
 
-_Static_assert((int)TIDE_CLUSTER_RECREATE_SHARD == CLUSTER__COMMAND__WHAT__RECREATE_SHARD,
+_Static_assert((int)TIDE_CLUSTER_NOTE_RECOVERY == CLUSTER__COMMAND__WHAT__NOTE_RECOVERY,
                "the same numbers");
 
 static bool is_text(const char *text, size_t room)
@@ -58,7 +58,7 @@ bool tide__command_read(const Cluster__Command *message, struct tide_cluster_com
                                          .replication = message->replication,
                                          .store_id = message->store_id,
                                          .settings = tide_proto_slice(message->settings)};
-    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__RECREATE_SHARD &&
+    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__NOTE_RECOVERY &&
            tide_settings_valid(out->settings);
 }
 

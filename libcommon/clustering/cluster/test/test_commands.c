@@ -115,10 +115,25 @@ static void test_command__recreates_only_a_shard_without_a_quorum(void **state)
     assert_int_equal(apply(&map, recreate), TIDE_OK);
     assert_int_equal(map->shards[2].replica_count, 1);
     assert_int_equal(map->shards[2].attach_routing, map->shard_count);
-    assert_int_equal(map->shards[2].recreated_replica, (uint32_t)map->shards[2].replicas[0].id);
+    assert_int_equal(map->shards[2].recovery_replica, (uint32_t)map->shards[2].replicas[0].id);
     assert_int_equal(apply(&map, recreate), TIDE_END);
     map->shards[2].attach_routing = 2; /* That routing lacks the shard. */
     assert_int_equal(tide__cluster_map_check(map, NULL), TIDE_ERR_CORRUPT);
+    tide_cluster_map_free(map);
+}
+
+static void test_command__notes_a_recovery(void **state)
+{
+    struct tide_cluster_command note = {.what = TIDE_CLUSTER_NOTE_RECOVERY, .shard = 2};
+    struct tide_cluster_map *map = new_map(3);
+
+    (void)state;
+    assert_int_equal(apply(&map, note), TIDE_OK);
+    assert_int_equal(map->shards[2].recovery_replica, map->next_replica);
+    assert_int_equal(map->shards[1].recovery_replica, 0);
+    assert_int_equal(apply(&map, note), TIDE_END);
+    note.shard = map->shard_count;
+    assert_int_equal(apply(&map, note), TIDE_ERR_NOT_FOUND);
     tide_cluster_map_free(map);
 }
 
@@ -326,6 +341,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_command__drains_activates_and_decommissions),
         cmocka_unit_test(test_command__recreates_only_a_shard_without_a_quorum),
+        cmocka_unit_test(test_command__notes_a_recovery),
         cmocka_unit_test(test_command__moves_and_leads),
         cmocka_unit_test(test_renew__gives_later_leaders_higher_versions),
         cmocka_unit_test(test_join__gives_one_id_for_one_token),

@@ -181,7 +181,7 @@ static enum tide_err replace_replicas(struct tide_cluster_map *map,
                                          .initial_count = 1,
                                          .split = shard->split,
                                          .attach_routing = attach_routing,
-                                         .recreated_replica = map->next_replica,
+                                         .recovery_replica = map->next_replica,
                                          .unknown_fields = shard->unknown_fields};
     shard->initial[0] = TIDE_RAFT_REPLICA(command->node, map->next_replica++);
     shard->replicas[0] =
@@ -222,6 +222,16 @@ static enum tide_err recreate_shard(struct tide_cluster_map *map,
                              "a cluster below format level %u has no manifests",
                              TIDE_FORMAT_MANIFESTS);
     return replace_replicas(map, command, map->shard_count, changed, diag);
+}
+
+static enum tide_err note_recovery(struct tide_cluster_map *map, uint32_t shard, bool *changed,
+                                   struct tide_diag *diag)
+{
+    if (shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", shard);
+    *changed = map->shards[shard].recovery_replica != map->next_replica;
+    map->shards[shard].recovery_replica = map->next_replica;
+    return TIDE_OK;
 }
 
 /* Sets the store ID of the object store. The first one counts, and later ones change nothing. */
@@ -274,6 +284,9 @@ enum tide_err tide__command_apply(const struct tide_cluster_map *map,
         break;
     case TIDE_CLUSTER_RECREATE_SHARD:
         err = recreate_shard(next, command, &changed, diag);
+        break;
+    case TIDE_CLUSTER_NOTE_RECOVERY:
+        err = note_recovery(next, command->shard, &changed, diag);
         break;
     case TIDE_CLUSTER_SET_STORE_ID:
         err = store_id(next, command, &changed, diag);

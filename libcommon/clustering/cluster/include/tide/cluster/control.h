@@ -42,8 +42,10 @@ enum tide_cluster_command_type {
                          */
     TIDE_CLUSTER_CANCEL_SPLIT, /* Cancels the split of shard while it is being prepared. */
     /* For a recovery, these two replace all replicas of shard by one on node. */
-    TIDE_CLUSTER_SPLIT_AGAIN,   /* It is split off from its parent there. */
-    TIDE_CLUSTER_RECREATE_SHARD /* It begins from the manifests in the object store. */
+    TIDE_CLUSTER_SPLIT_AGAIN,    /* It is split off from its parent there. */
+    TIDE_CLUSTER_RECREATE_SHARD, /* It begins from the manifests in the object store. */
+    /* Notes that shard will go on from a survivor, which may be behind its earlier replicas. */
+    TIDE_CLUSTER_NOTE_RECOVERY
 };
 struct tide_cluster_command {
     enum tide_cluster_command_type what;

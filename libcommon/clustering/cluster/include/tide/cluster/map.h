@@ -63,7 +63,7 @@ enum tide_replica_state {
     TIDE_REPLICA_INITIAL, /* An initial voter, which may not have started yet. */
     TIDE_REPLICA_JOINING, /* The leader adds it as a learner, then makes it a voter. */
     TIDE_REPLICA_LEAVING  /* The leader removes it from the group. Then it is dropped from the map,
-                             and its node deletes it. */
+                             and its node deletes it or sets it aside. */
 };
 
 struct tide_cluster_replica {
@@ -86,9 +86,9 @@ struct tide_cluster_shard {
     /* Not 0: the initial voters begin from the manifests in the object store. The shard then has
      * its range in the routing with so many shards. */
     uint32_t attach_routing;
-    /* Not 0: a forced recovery has begun the shard again, with the replica of this number. So it
-     * may lack data of those with lower numbers. */
-    uint32_t recreated_replica;
+    /* Not 0: the number of the next replica at the last forced recovery. The shard may lack data of
+     * those with lower numbers. */
+    uint32_t recovery_replica;
     const void *unknown_fields;
 };
 
