@@ -359,6 +359,7 @@ class Otlp(unittest.TestCase):
                     self.assertIn(label, answer["errorMessage"])
                 else:
                     self.assertEqual((found, answer), ([(label, value)], {}))
+        self.tide.wait_for_log("left out an invalid exemplar or attribute")
         self.assertEqual(
             self.send_json(
                 """{"name": "endless", "histogram": {"aggregationTemporality": 2, "dataPoints": [

@@ -10,6 +10,7 @@
 
 #include "tide/base/base64.h"
 #include "tide/base/hex.h"
+#include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/utf8.h"
 
@@ -23,6 +24,7 @@
 #define LENGTH_BYTES 5u
 /* Deepest nesting of messages. Only attributes nest. */
 #define DEPTH_MAX 64u
+#define SKIP_WARNING_MS 60000
 
 /* ---- Scalars ---- */
 
@@ -238,6 +240,17 @@ static void end_length(struct tide_buf *out, size_t start)
         out->ptr[start - i] = (uint8_t)((len & 0x7f) | (i > 1 ? 0x80 : 0));
 }
 
+/* The response has no place for this, because it counts only data points, log records and spans. */
+static void warn_of_skip(const struct writer *w, const struct field *field)
+{
+    static struct tide_log_limit limit;
+
+    if (tide_log_is_due(&limit, SKIP_WARNING_MS))
+        tide_log(TIDE_LOG_WARN, "distributor",
+                 "left out an invalid exemplar or attribute of a request in OTLP's JSON",
+                 "field=%s error=%s", field->name, w->fault.text);
+}
+
 /* Appends a message that is the value of a field. If it is invalid, the field's type says what
  * happens. But TIDE_ERR_EXISTS, for a repeated key that hides data, never passes in silence. */
 static enum tide_err put_nested(struct writer *w, const struct field *field,
@@ -259,8 +272,10 @@ static enum tide_err put_nested(struct writer *w, const struct field *field,
         tide_buf_bytes(w->out, tide_slice_str(w->fault.text));
     }
     end_length(w->out, start);
-    if (err != TIDE_OK && field->type == OPTIONAL)
+    if (err != TIDE_OK && field->type == OPTIONAL) {
         w->out->len = before;
+        warn_of_skip(w, field);
+    }
     w->fault.text[0] = '\0';
     return TIDE_OK;
 }
