@@ -240,7 +240,7 @@ static void end_length(struct tide_buf *out, size_t start)
         out->ptr[start - i] = (uint8_t)((len & 0x7f) | (i > 1 ? 0x80 : 0));
 }
 
-/* The response has no place for this, because it counts only data points, log records and spans. */
+/* The translation knows neither the tenant nor the response, so only the log can tell of this. */
 static void warn_of_skip(const struct writer *w, const struct field *field)
 {
     static struct tide_log_limit limit;
