@@ -181,7 +181,7 @@ class Storm:
                 for node in self.store.nodes:
                     if not node.alive():
                         self.deaths.append(node.process.returncode)
-                        print(f"a process has ended with {self.deaths[-1]}:\n{node.log()}", file=sys.stderr)
+                        print(f"a process has ended with {self.deaths[-1]}:\n{node.log_tail()}", file=sys.stderr)
                         node.launch()
                     with contextlib.suppress(OSError):
                         self.peak_bytes = max(self.peak_bytes, Probe([node]).anonymous_bytes())

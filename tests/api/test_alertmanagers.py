@@ -96,7 +96,7 @@ class Alertmanagers(unittest.TestCase):
         os.replace(os.path.join(self.dir, name + ".new"), os.path.join(self.dir, name))
 
     def until(self, what):
-        return wait_until(what, self.tide.log)
+        return wait_until(what, self.tide.log_tail)
 
     def start(self, managers, **options):
         self.tide = Tidemark(config=RULER % self.dir + managers, **options).start()
@@ -138,7 +138,7 @@ class Alertmanagers(unittest.TestCase):
                 time.sleep(0.05)
         self.write("password", "wrong\n")
         self.start(TLS % {"dir": self.dir, "port": port})
-        self.until(lambda: "url=%s status=0" % stranger in self.tide.log())
+        self.until(lambda: "url=%s status=0" % stranger in self.tide.whole_log())
         self.tide.wait_for_log("certificate")
         self.assertEqual(self.shown(), [stranger])
         self.write(
@@ -147,7 +147,7 @@ class Alertmanagers(unittest.TestCase):
         url = "https://%s/alerts/api/v2/alerts" % address
         self.until(lambda: self.shown() == [url, stranger])
         self.assertEqual(self.shown("droppedAlertmanagers"), ["https://far:9093/alerts/api/v2/alerts"])
-        self.until(lambda: "status=401" in self.tide.log())
+        self.until(lambda: "status=401" in self.tide.whole_log())
         self.write("password", "secret\n")
 
         def alerts():
@@ -178,7 +178,7 @@ class Alertmanagers(unittest.TestCase):
         self.assertEqual(self.shown(), [url, stranger])
         # A broken file does not remove the Alertmanagers that are known, but an empty one does.
         self.write("targets1.json", "[{")
-        self.until(lambda: "targets1.json" in self.tide.log())
+        self.until(lambda: "targets1.json" in self.tide.whole_log())
         self.assertEqual(self.shown(), [url, stranger])
         self.write("targets1.json", "[]")
         self.until(lambda: self.shown() == [stranger])

@@ -200,7 +200,7 @@ class Rights(Folder):
             with self.subTest(path=path, token=token):
                 reply = tide.request("POST", path, b"m v=1", {"Authorization": "Token " + token} if token else {})
                 self.assertEqual(reply.status, status, reply)
-        self.assertNotIn("secret", tide.log())
+        self.assertNotIn("secret", tide.whole_log())
 
     def test_queries_read_several_tenants(self):
         tide = self.tide("users:\n" + user("all", RIGHTS, ["*"]) + user("some", ["read"], ["a", "b"])).start()
@@ -363,9 +363,9 @@ class Https(Folder):
                 if s.connect_ex(("127.0.0.1", tide.port)) == 0:
                     tide.wait_for_log("msg=ready")  # The port for gRPC opens after this one.
                     return tide
-            self.assertTrue(tide.alive(), tide.log())
+            self.assertTrue(tide.alive(), tide.log_tail())
             time.sleep(0.02)
-        raise RuntimeError(tide.log())
+        raise RuntimeError(tide.log_tail())
 
     def test_requests_of_all_sizes(self):
         tide = self.launch("http_server_config: {headers: {Strict-Transport-Security: max-age=60}}\n")

@@ -84,7 +84,7 @@ class Serving(Case):
         run("backup", tide, self.place, "--keep", "1")
         run("backup", self.start(), self.place)  # It is newer, but of another installation.
         clock.move(2 * MINUTE)
-        wait_until(lambda: counts(reader, LATER_MS) == ALL, reader.log)
+        wait_until(lambda: counts(reader, LATER_MS) == ALL, reader.log_tail)
         history.check(reader)
 
     def test_an_earlier_backup_is_served_by_its_title(self):
@@ -382,7 +382,7 @@ class Schedule(Case):
         tide = self.scheduled("1s")
         history.fill(tide)
         done = self.outcomes(tide)
-        wait_until(lambda: self.outcomes(tide) >= max(3, done + 2), tide.log)
+        wait_until(lambda: self.outcomes(tide) >= max(3, done + 2), tide.log_tail)
         tide.wait_for_log("deleting a backup")
         self.assertGreater(tide.metrics()["tide_backup_last_success_timestamp_seconds"], 0)
         tide.stop()
@@ -391,10 +391,10 @@ class Schedule(Case):
 
     def test_a_restart_does_not_cause_a_backup(self):
         tide = self.scheduled("3s")
-        wait_until(lambda: self.outcomes(tide), tide.log)
+        wait_until(lambda: self.outcomes(tide), tide.log_tail)
         tide.stop()
         tide.start()
-        wait_until(lambda: self.outcomes(tide), tide.log)
+        wait_until(lambda: self.outcomes(tide), tide.log_tail)
         second, first = (datetime.strptime(title[:21], "%Y-%m-%dT%H%M%S.%f") for title in titles(self.place)[:2])
         self.assertGreaterEqual((second - first).total_seconds(), 3)
 
@@ -410,10 +410,10 @@ class Schedule(Case):
     def test_failures_are_counted_and_retried(self):
         pathlib.Path(blocker := self.place + "/mount").touch()
         tide = self.scheduled("1s", blocker + "/backups")
-        wait_until(lambda: self.outcomes(tide, "failed"), tide.log)
+        wait_until(lambda: self.outcomes(tide, "failed"), tide.log_tail)
         self.assertEqual(tide.metrics()["tide_backup_last_success_timestamp_seconds"], 0)
         os.remove(blocker)
-        wait_until(lambda: self.outcomes(tide), tide.log)
+        wait_until(lambda: self.outcomes(tide), tide.log_tail)
 
     def test_a_stop_removes_the_lock_of_a_running_backup(self):
         proxy, env = self.s3()
@@ -431,7 +431,7 @@ class Schedule(Case):
         proxy.always["PUT"] = proxy.always["DELETE"] = hold_blocks
         tide = self.scheduled("1s", "s3://blocks/x", env=env)
         write(tide, OLD_MS)
-        wait_until(is_copying.is_set, tide.log)
+        wait_until(is_copying.is_set, tide.log_tail)
         tide.stop()
         self.assertIn("backups/running/", " ".join(removed))
 

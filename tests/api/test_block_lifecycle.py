@@ -87,10 +87,8 @@ class Conflicts(unittest.TestCase):
             self.assertEqual(
                 [value for _, value in tide.query("m[1m]", at_ms / 1000 + 2)[0]["values"]], ["1", "5", "6"]
             )
-            self.assertRegex(
-                tide.log(),
-                r"dropped samples with the same timestamp.*samples=2 first_ms=%d first_series=.*job" % (at_ms + 1000),
-            )
+            line = r"dropped samples with the same timestamp.*samples=2 first_ms=%d first_series=.*job" % (at_ms + 1000)
+            eventually(lambda: self.assertRegex(tide.whole_log(), line))
 
 
 class Exemplars(unittest.TestCase):

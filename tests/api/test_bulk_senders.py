@@ -66,7 +66,9 @@ class Senders(unittest.TestCase):
             self.assertIsNone(self.sender.poll(), self.output())
             metrics = self.tide.metrics()
             for name in ("log_requests", "log_entries", "trace_requests", "spans"):
-                self.assertEqual(metrics['tide_distributor_%s_total{outcome="refused"}' % name], 0, self.tide.log())
+                self.assertEqual(
+                    metrics['tide_distributor_%s_total{outcome="refused"}' % name], 0, self.tide.log_tail()
+                )
             return condition()
 
         return wait_until(is_true, self.output)

@@ -68,7 +68,7 @@ class Shop(unittest.TestCase):
             first = 'sum(min_over_time((traces_span_metrics_calls_total{service_name="frontend", span_name="GET /", span_kind="SPAN_KIND_SERVER"} > 0)[1h:15s]))'
             self.assertLess(wait_until(lambda: demo.values(first))[None], 500)
 
-            self.assertEqual(demo.stop(), 0, demo.log())
+            self.assertEqual(demo.stop(), 0, demo.log_tail())
             self.assertEqual(os.listdir(demo.data_dir), [])
 
     def test_nothing_is_sent_to_a_server_that_has_the_port(self):

@@ -266,7 +266,7 @@ class Downsample(unittest.TestCase):
             self.assertEqual(tide.request("POST", "/-/reload").status, 200)
             tide.await_idle()
             self.compact(tide)
-        self.assertEqual(tide.log().count("downsampled a block"), 1)
+        self.assertEqual(tide.whole_log().count("downsampled a block"), 1)
         self.assertEqual((self.status(tide)["blocks"], self.status(tide)["samples"]), (1, 3000))
 
     def test_histograms_whose_sum_has_too_many_buckets_stay_single(self):

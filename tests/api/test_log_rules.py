@@ -40,7 +40,7 @@ class LogRules(unittest.TestCase):
         )
 
     def until(self, what):
-        return wait_until(what, self.tide.log)
+        return wait_until(what, self.tide.log_tail)
 
     def run_command(self, command, tide, *words):
         done = subprocess.run(
@@ -134,7 +134,7 @@ class LogRules(unittest.TestCase):
         with Tidemark() as other:
             self.run_command("restore", other, "--from", self.folder / "backup")
             self.assertEqual(listed(other), [["Lines"], ["Samples"]])
-            wait_until(lambda: began(other) == alerts, other.log)
+            wait_until(lambda: began(other) == alerts, other.log_tail)
             self.assertEqual(other.request("DELETE", LOKI + "/team%2Fa/g").status, 202)
             self.assertEqual(listed(other), [[], ["Samples"]])
         self.assertEqual([self.tide.request("DELETE", MIMIR + "/team%2Fa").status for _ in range(2)], [202, 404])

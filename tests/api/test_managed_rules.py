@@ -42,7 +42,7 @@ class Client(unittest.TestCase):
         return self.rules()
 
     def until(self, what):
-        wait_until(what, self.tide.log)
+        wait_until(what, self.tide.log_tail)
 
 
 class ManagedRules(Client):
@@ -144,7 +144,7 @@ class ManagedRules(Client):
                     and {(rule["name"], rule["alerts"][0]["activeAt"]) for rule in rules}
                 )
 
-            return wait_until(alerts, self.tide.log)
+            return wait_until(alerts, self.tide.log_tail)
 
         post("x", "g", "A", "B")
         first = began("x/g")

@@ -172,7 +172,7 @@ class Life(unittest.TestCase):
         while tidemark.metrics()["tide_object_s3_retries_total"] == 0:
             time.sleep(0.05)
         self.assertEqual(tidemark.stop(timeout=40), 0)
-        self.assertNotIn("level=warn", tidemark.log())
+        self.assertNotIn("level=warn", tidemark.whole_log())
 
     def test_a_start_can_be_stopped(self):
         """The start waits ten seconds for the store of blocks."""
@@ -184,7 +184,7 @@ class Life(unittest.TestCase):
         while not os.path.exists(tidemark.data_dir + "/LOCK"):
             time.sleep(0.02)
         self.assertEqual(tidemark.stop(timeout=40), 0)
-        self.assertIn("received a signal during startup", tidemark.log())
+        self.assertIn("received a signal during startup", tidemark.whole_log())
 
     def suspend_in_start(self, tide):
         """Restarts the process and suspends it while it reads a checkpoint. On a busy machine, a start may be over
@@ -198,7 +198,7 @@ class Life(unittest.TestCase):
             starts = tide.whole_log().count("msg=ready")
             tide.launch()
             while not reads() and tide.whole_log().count("msg=ready") == starts:
-                self.assertTrue(tide.alive(), tide.log())
+                self.assertTrue(tide.alive(), tide.log_tail())
             tide.process.send_signal(signal.SIGSTOP)
             os.waitid(os.P_PID, tide.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             if reads():
@@ -223,7 +223,7 @@ class Life(unittest.TestCase):
             tide.process.send_signal(signal.SIGCONT)
             time.sleep(2.5)  # Threads that start in the meantime need memory as well.
             self.assertTrue(tide.alive(), tide.process.returncode)
-            self.assertNotIn("msg=ready", tide.log().split("msg=stopped")[-1])
+            self.assertNotIn("msg=ready", tide.whole_log().split("msg=stopped")[-1])
             resource.prlimit(tide.process.pid, resource.RLIMIT_AS, (none, none))
             tide.wait_for("/-/healthy")
             self.assertEqual(tide.query("count(x)", 1)[0]["value"][1], "60000")
@@ -317,7 +317,7 @@ class Life(unittest.TestCase):
                 # On a busy machine, the test may be too slow for the 200 ms in which signals count as one.
                 if time.monotonic() - began < 0.2:
                     self.assertEqual(tide.process.wait(60), 0)
-                    self.assertNotIn("exiting immediately", tide.log())
+                    self.assertNotIn("exiting immediately", tide.whole_log())
                     return
         self.fail("the signals were never sent at once")
 

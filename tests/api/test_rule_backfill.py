@@ -143,7 +143,7 @@ class Backfill(unittest.TestCase):
             found = differences()
             if not found:
                 return
-            self.assertLess(time.monotonic(), deadline, "\n".join(found) + self.tide.log())
+            self.assertLess(time.monotonic(), deadline, "\n".join(found) + self.tide.log_tail())
             time.sleep(0.5)
 
     def wait_for_evaluations(self):

@@ -54,7 +54,7 @@ class History(unittest.TestCase):
         return {t: float(v) for t, v in result[0]["values"]} if result else {}
 
     def until(self, what):
-        wait_until(what, self.tide.log)
+        wait_until(what, self.tide.log_tail)
 
     def evaluated(self, after=None):
         """Waits for three more results of the rule `at`, and returns the time of the second one. Its state is stored by

@@ -51,7 +51,7 @@ class Rules(unittest.TestCase):
         )
 
     def until(self, what):
-        wait_until(what, lambda: self.tide.log() + json.dumps(self.manager.alerts[-3:]))
+        wait_until(what, lambda: self.tide.log_tail() + json.dumps(self.manager.alerts[-3:]))
 
     def test_from_a_sample_to_the_end_of_its_alert(self):
         self.load(600)

@@ -243,7 +243,7 @@ class Client(unittest.TestCase):
             url = "http://127.0.0.1:%d/api/v1/admin/compact" % other.port
             self.start(self.server.job("j", "echo", **self.oauth2("", token_url=url)))
             other.wait_for_log("path=/api/v1/admin/compact")
-            self.assertRegex(other.log(), 'msg="rejected a change".*status=403')
+            self.assertRegex(other.whole_log(), 'msg="rejected a change".*status=403')
 
     def test_a_token_endpoint_that_fails_costs_only_its_jobs(self):
         self.scripts |= {"form": self.token_endpoint(in_form=True), "short": self.token_endpoint(expires_in=1)}

@@ -91,7 +91,7 @@ class OwnMetrics(unittest.TestCase):
             ports = {str(node.port) for node in cluster.nodes.values()}
             wait_until(lambda: {instance.split(":")[1] for instance in up(querier)} == ports)
             # They may be stored before the shards know the settings of the cluster, which is no change of these.
-            self.assertNotIn("the new retention will delete", ingester.log())
+            self.assertNotIn("the new retention will delete", ingester.whole_log())
             # Without the ingester nothing can be stored. Afterwards all go on.
             ingester.kill()
             ingester.start()
@@ -100,7 +100,7 @@ class OwnMetrics(unittest.TestCase):
             # The last samples have nowhere to go. The processes end all the same.
             ingester.kill()
             for node in (cluster.distributors[0], cluster.nodes["c1"]):
-                self.assertEqual(node.stop(), 0, node.log())
+                self.assertEqual(node.stop(), 0, node.log_tail())
 
 
 if __name__ == "__main__":

@@ -217,7 +217,7 @@ class Senders(unittest.TestCase):
     def nothing_was_refused(self):
         metrics = self.tide.metrics()
         for name in ("requests", "samples"):
-            self.assertEqual(metrics['tide_distributor_%s_total{outcome="refused"}' % name], 0, self.tide.log())
+            self.assertEqual(metrics['tide_distributor_%s_total{outcome="refused"}' % name], 0, self.tide.log_tail())
 
     def test_all_that_they_scrape_is_there(self):
         with concurrent.futures.ThreadPoolExecutor() as pool:  # Each download takes a while.

@@ -243,7 +243,7 @@ class Objectives(unittest.TestCase):
                 deadline, slos = time.monotonic() + TIMEOUT_S, []
                 page, ticket = ({"name": "ErrorBudgetBurn", "severity": severity} for severity in ("page", "ticket"))
                 while not slos or page not in slos[0]["alerts"]:
-                    self.assertLess(time.monotonic(), deadline, (slos, tide.log()))
+                    self.assertLess(time.monotonic(), deadline, (slos, tide.log_tail()))
                     time.sleep(0.1)
                     slos = tide.get("/api/v1/slos").json()["data"]["slos"]
                 # That request may have read some shards before the first results were stored.

@@ -89,7 +89,7 @@ class StackAlerts(unittest.TestCase):
         self.addCleanup(application.stop.set)
 
         def until(condition):
-            return wait_until(lambda: condition(manager.alerts()), lambda: (manager.alerts(), tide.log()))
+            return wait_until(lambda: condition(manager.alerts()), lambda: (manager.alerts(), tide.log_tail()))
 
         alerts = until(lambda alerts: NAMES <= alerts.keys() and alerts)
         texts = {

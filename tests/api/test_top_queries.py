@@ -40,7 +40,7 @@ class Lists(unittest.TestCase):
         with Tidemark(config="query: {log_queries_longer_than: 1ms}") as tide:
             tide.query("sum_over_time(vector(1)[1000000s:1s])", 0, tenant="a")
             self.assertEqual(tide.stop(), 0)  # Then the log is complete.
-            line = next(line for line in tide.log().splitlines() if "slow query" in line)
+            line = next(line for line in tide.whole_log().splitlines() if "slow query" in line)
             self.assertRegex(
                 line, r"component=querier .* tenant=a call=/api/v1/query samples=0 memory_bytes=\d+ query=sum_over"
             )

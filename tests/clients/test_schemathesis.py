@@ -30,8 +30,8 @@ class Schemathesis(unittest.TestCase):
             command = [program, "run", programs.ROOT / "docs/openapi.json", *("--%s=%s" % o for o in options.items())]
             hooks = pathlib.Path(__file__).resolve().parent / "applications/schemathesis_hooks.py"
             done = subprocess.run(command, cwd=tide.side, env=dict(os.environ, SCHEMATHESIS_HOOKS=str(hooks)))
-            self.assertEqual(done.returncode, 0, tide.log())
-            self.assertEqual(tide.stop(), 0, tide.log())
+            self.assertEqual(done.returncode, 0, tide.log_tail())
+            self.assertEqual(tide.stop(), 0, tide.log_tail())
 
 
 if __name__ == "__main__":

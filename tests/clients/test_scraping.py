@@ -194,7 +194,7 @@ class Scraping(unittest.TestCase):
 
     @classmethod
     def configure(cls, jobs):
-        assert cls.tide.configure(*jobs, **{"global": GLOBAL}).status == 200, cls.tide.log()
+        assert cls.tide.configure(*jobs, **{"global": GLOBAL}).status == 200, cls.tide.log_tail()
         write_json(cls.process.folder + "/prometheus.yml", {"global": GLOBAL, "scrape_configs": jobs})
         cls.process.process.send_signal(signal.SIGHUP)
 

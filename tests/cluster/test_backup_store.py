@@ -32,7 +32,7 @@ class Backups(unittest.TestCase):
             def await_backup():
                 """Waits for one that begins after this call."""
                 before = sum(map(made, nodes))
-                wait_until(lambda: sum(map(made, nodes)) >= before + 2, nodes[0].log)
+                wait_until(lambda: sum(map(made, nodes)) >= before + 2, nodes[0].log_tail)
 
             history.fill(nodes[0])
             await_backup()
@@ -96,10 +96,10 @@ class Backups(unittest.TestCase):
                 file = pathlib.Path(node.config_path)
                 file.write_text(file.read_text().replace("read_only: true", "take_over: 1"))
                 self.assertEqual(node.request("POST", "/-/reload").status, 200)
-            wait_until(lambda: made(querier), querier.log)
+            wait_until(lambda: made(querier), querier.log_tail)
             proxy.always["PUT"] = hold_blocks
             tiers.write(cluster.distributors[0], tiers.OLD_MS + 5000)
-            wait_until(is_flushing.is_set, querier.log)
+            wait_until(is_flushing.is_set, querier.log_tail)
             querier.stop()
             has_stopped.set()
 

@@ -139,7 +139,7 @@ class Crash(unittest.TestCase):
                 await_refusal()
             healed = time.monotonic()
             while refuses():
-                self.assertLess(time.monotonic() - healed, 120, tide.log())
+                self.assertLess(time.monotonic() - healed, 120, tide.log_tail())
                 time.sleep(0.05)
             print(
                 "%d samples fitted, peak %d MiB; writes went on %.1f s after the store did"

@@ -68,7 +68,9 @@ class EmptySeed(unittest.TestCase):
                 node.suspend()
             seed.launch()
             # This is logged every five seconds, which is longer than it would listen for the others.
-            wait_until(lambda: seed.log().split("part of the cluster")[-1].count("does not create a cluster") >= 2)
+            wait_until(
+                lambda: seed.whole_log().split("part of the cluster")[-1].count("does not create a cluster") >= 2
+            )
             for node in others:
                 node.resume()
             seed.wait_for("/-/ready")
@@ -90,7 +92,7 @@ class EmptySeed(unittest.TestCase):
         cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1, more="  bootstrap: false")
         self.addCleanup(cluster.close)
         seed = cluster.ingesters[0].launch()
-        wait_until(lambda: "cluster.bootstrap is false" in seed.log())
+        wait_until(lambda: "cluster.bootstrap is false" in seed.whole_log())
         self.assertNotIn("cluster.identity", os.listdir(seed.data_dir))
 
 
@@ -103,7 +105,7 @@ class UsedDirectory(unittest.TestCase):
             with Tidemark(data_dir=node.data_dir) as standalone:
                 self.assertEqual(standalone.stop(), 0)
             self.assertEqual(node.launch().process.wait(TIMEOUT_S), 1)
-            self.assertIn("belongs to a standalone process", node.log())
+            self.assertIn("belongs to a standalone process", node.whole_log())
             self.assertNotIn("cluster.identity", os.listdir(node.data_dir))
             shutil.rmtree(node.data_dir)
             node.launch().wait_for("/-/ready")
@@ -115,7 +117,7 @@ class LostMap(unittest.TestCase):
 
     def assert_exits(self, node, reason):
         self.assertEqual(node.launch().process.wait(120), 1)
-        self.assertRegex(node.log().splitlines()[-1], r"cluster\.map.*%s.*copy this file" % reason)
+        self.assertRegex(node.whole_log().splitlines()[-1], r"cluster\.map.*%s.*copy this file" % reason)
 
     def test_the_only_ingester_starts_with_the_file_of_a_querier(self):
         with Cluster(ingesters=1, distributors=0, queriers=1, shards=1, replication=1) as cluster:

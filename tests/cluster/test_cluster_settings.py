@@ -349,7 +349,7 @@ class Clone(unittest.TestCase):
             self.assertEqual(sorted(pathlib.Path(store).rglob("*")), before)
             file.write_text(original)
             self.assertEqual(node.request("POST", "/-/reload").status, 200)
-            wait_until(lambda: node.request("POST", flush).status == 204, node.log)
+            wait_until(lambda: node.request("POST", flush).status == 204, node.log_tail)
 
 
 class Audit(unittest.TestCase):

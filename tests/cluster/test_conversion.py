@@ -64,7 +64,7 @@ class Conversion(unittest.TestCase):
     def assert_refused(self, node, reason):
         before = sorted(os.listdir(node.data_dir))
         self.assertEqual(node.launch().process.wait(TIMEOUT_S), 1)
-        self.assertRegex(node.log().splitlines()[-1], "belongs to a standalone process.*" + reason)
+        self.assertRegex(node.whole_log().splitlines()[-1], "belongs to a standalone process.*" + reason)
         self.assertEqual(sorted(os.listdir(node.data_dir)), before)
 
     def test_the_others_get_all_data(self):
@@ -130,7 +130,7 @@ class Conversion(unittest.TestCase):
         alone = Tidemark(data_dir=node.data_dir, config="shards: %d" % SHARDS)
         self.addCleanup(alone.close)
         self.assertEqual(alone.launch().process.wait(TIMEOUT_S), 1)
-        self.assertIn("has begun to become a cluster", alone.log())
+        self.assertIn("has begun to become a cluster", alone.whole_log())
         self.assertEqual(samples(node.launch().wait_for("/-/ready")), expected)
 
     def test_it_is_refused_if_a_seed_has_a_cluster(self):

@@ -123,7 +123,7 @@ class DamagedReplicas(unittest.TestCase):
         self.victim.kill()
         flip_first_entry(self.victim, group=0)
         self.victim.launch()
-        wait_until(lambda: len(opened()) > 1, self.victim.log)
+        wait_until(lambda: len(opened()) > 1, self.victim.log_tail)
         self.assertNotIn(old, opened()[1:])
         self.assertTrue((self.aside / ("control-replica-" + old) / "log").exists())
 

@@ -21,7 +21,7 @@ class Faults(UnderLoad):
     def test_3_all_are_restarted_one_after_the_other(self):
         def happen():
             for node in self.cluster.ingesters:
-                self.assertEqual(node.stop(), 0, node.log())
+                self.assertEqual(node.stop(), 0, node.log_tail())
                 faults.wait_ready(self.cluster, node.launch())
                 self.cluster.wait_settled()
 

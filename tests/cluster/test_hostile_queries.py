@@ -221,7 +221,7 @@ class HostileQueries(unittest.TestCase):
             writer.join(30)
         for client in clients:
             client.join(60)
-        self.assertIsNone(self.tide.process.poll(), "the process ended:\n" + self.tide.log())
+        self.assertIsNone(self.tide.process.poll(), "the process ended:\n" + self.tide.log_tail())
         self.assertEqual(outcome[0], "done", outcome)
         _, took, times, refused, count = outcome
         took.sort()

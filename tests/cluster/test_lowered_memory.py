@@ -46,7 +46,7 @@ class LoweredMemory(unittest.TestCase):
 
         def checked():
             for node in self.groups:
-                self.assertTrue(node.process is None or node.alive(), "a process has ended:\n" + node.log())
+                self.assertTrue(node.process is None or node.alive(), "a process has ended:\n" + node.log_tail())
             return function()
 
         return checked
@@ -92,7 +92,7 @@ class LoweredMemory(unittest.TestCase):
         for node in nodes:
             node.launch()
         for node in nodes:
-            wait_until(self.while_alive(lambda: node.whole_log().count(SPILLING) > before[node]), node.log)
+            wait_until(self.while_alive(lambda: node.whole_log().count(SPILLING) > before[node]), node.log_tail)
         for node in nodes:
             node.kill()
             node.launch()
@@ -119,7 +119,7 @@ class LoweredMemory(unittest.TestCase):
             return log.rfind(FITS) > log.rfind(SPILLING)
 
         for node in self.groups:
-            wait_until(self.while_alive(lambda: fits(node)), node.log)
+            wait_until(self.while_alive(lambda: fits(node)), node.log_tail)
         reader.await_idle()  # Spilling ends before the flushes do, and until then a query may find no memory.
         self.store(lambda: writer.write(v1_series({"__name__": "new"}, [(1000 * NOW, 1.0)])))
         self.check_all_is_there(reader)
@@ -155,7 +155,7 @@ class LoweredMemory(unittest.TestCase):
         self.fill_with_series(writer, large)
         self.groups[small].set_limit(LESS_THAN_HALF)
         small.launch().wait_for("/-/ready")
-        wait_until(self.while_alive(lambda: small.metrics()["tide_head_series"] == self.series), small.log)
+        wait_until(self.while_alive(lambda: small.metrics()["tide_head_series"] == self.series), small.log_tail)
         wait_until(self.while_alive(lambda: cluster.alarms().get("memory_exceeded") == 1), cluster.status)
         self.check_all_is_there(reader)
 
@@ -179,7 +179,7 @@ class LoweredMemory(unittest.TestCase):
         self.limit(small, "follower")
         self.groups[small].set_limit(LESS_A_QUARTER)
         small.launch().wait_for("/-/ready")
-        wait_until(lambda: leader.metrics()["tide_ingester_evictions_total"] > 0, small.log)
+        wait_until(lambda: leader.metrics()["tide_ingester_evictions_total"] > 0, small.log_tail)
         self.check_recovery(small, leader)
 
 

@@ -77,7 +77,7 @@ class MemoryBudget(unittest.TestCase):
             return self.reader.get(path, **params)
         finally:
             for node in self.cluster.nodes.values():
-                self.assertTrue(node.alive(), "%s ended during %s %s:\n%s" % (node.name, path, params, node.log()))
+                self.assertTrue(node.alive(), "%s ended during %s %s:\n%s" % (node.name, path, params, node.log_tail()))
 
     def ask(self, request):
         try:
@@ -143,7 +143,7 @@ class LargeRequests(unittest.TestCase):
 
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             statuses = set(pool.map(send, range(16)))
-        self.assertTrue(writer.alive(), writer.log())
+        self.assertTrue(writer.alive(), writer.log_tail())
         self.assertLessEqual(statuses, {204, 503})
         self.assertEqual(answered(lambda: writer.write(small)).status, 204)
 

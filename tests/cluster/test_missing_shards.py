@@ -143,15 +143,16 @@ class MissingShards(unittest.TestCase):
         victim.kill()
         killed = time.time()
         wait_until(
-            lambda: [one for one in manager.told("Partial") if one["annotations"]["count"] == str(there)], ruler.log
+            lambda: [one for one in manager.told("Partial") if one["annotations"]["count"] == str(there)],
+            ruler.log_tail,
         )
         self.assertIn("shards were unavailable", manager.told("Partial")[0]["annotations"]["incomplete_data"])
-        wait_until(lambda: recorded_after("Partial", killed + 3), ruler.log)
+        wait_until(lambda: recorded_after("Partial", killed + 3), ruler.log_tail)
         self.assertGreater(ruler.metrics()["tide_ruler_partial_responses_total"], 0)
         self.assertEqual((manager.told("Whole"), recorded_after("Whole", killed)), ([], 0))
 
         victim.launch()
-        wait_until(lambda: manager.ended("Partial") and recorded_after("Whole", killed) == SERIES, ruler.log)
+        wait_until(lambda: manager.ended("Partial") and recorded_after("Whole", killed) == SERIES, ruler.log_tail)
         self.assertEqual(manager.told("Whole"), [])
 
 

@@ -194,7 +194,7 @@ class Faults(unittest.TestCase):
         leaving = self.rng.choice(cluster.ingesters)
         cluster.cli("drain", leaving.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
         cluster.cli("decommission", leaving.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
-        self.assertEqual(leaving.stop(), 0, leaving.log())
+        self.assertEqual(leaving.stop(), 0, leaving.log_tail())
         cluster.nodes.pop(leaving.name).close()
         self.merge_all()
         first, *others = [copies.digests(node) for node in cluster.ingesters]

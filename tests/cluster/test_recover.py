@@ -54,7 +54,7 @@ class Recover(unittest.TestCase):
             with Load(cluster, writers=2, series=50, samples_per_second=2000, tenant="later") as later:
                 wait_until(
                     lambda: all("decommissioned" in node.whole_log() for node in old),
-                    lambda: [node.log() for node in old],
+                    lambda: [node.log_tail() for node in old],
                 )
                 later.wait_for_progress(10)
             for node in old:

@@ -90,7 +90,7 @@ class Resize(unittest.TestCase):
                     self.assertEqual(answered(lambda: node.get("/-/ready")).status, 200)
                     cluster.cli("decommission", node.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
                     self.wait_decommissioned(node)
-                    self.assertEqual(node.stop(), 0, node.log())
+                    self.assertEqual(node.stop(), 0, node.log_tail())
                     numbers.remove(number)
                 self.wait_even(cluster, numbers)
                 print("three ingesters after %.1f s" % (time.monotonic() - started))

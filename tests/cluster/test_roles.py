@@ -176,7 +176,7 @@ class AllRoles(unittest.TestCase):
             killed.launch().wait_for("/-/ready")
             self.assertEqual(killed.query("count(x)", at(9))[0]["value"][1], "200")
             for node in cluster.nodes.values():
-                self.assertEqual(node.stop(), 0, node.log())
+                self.assertEqual(node.stop(), 0, node.log_tail())
 
 
 class LostQuorum(unittest.TestCase):

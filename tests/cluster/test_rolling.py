@@ -103,8 +103,8 @@ class Rolling(TwoVersions):
             self.assertEqual(node.stop(), 0)
             self.switch(node, False)
             node.launch()
-            self.assertEqual(node.process.wait(120), 1, node.log())
-            self.assertIn("format level %d" % NEXT_LEVEL, node.log())
+            self.assertEqual(node.process.wait(120), 1, node.log_tail())
+            self.assertIn("format level %d" % NEXT_LEVEL, node.whole_log().rpartition("msg=ready")[2])
             self.switch(node, True)
             node.launch().wait_for("/-/ready", 120)
         self.cluster.wait_settled()
@@ -117,8 +117,8 @@ class Rolling(TwoVersions):
         self.cluster.cli("set", "format_upgrade_delay=0s")
         self.await_level(NEXT_LEVEL)
         node.resume()
-        self.assertEqual(node.process.wait(120), 1, node.log())
-        self.assertIn("format level %d" % NEXT_LEVEL, node.log())
+        self.assertEqual(node.process.wait(120), 1, node.log_tail())
+        self.assertIn("format level %d" % NEXT_LEVEL, node.whole_log().rpartition("msg=ready")[2])
         self.restart([node], True, kill=True)
 
     def at_random(self):

@@ -143,7 +143,7 @@ class Tls(unittest.TestCase):
             wait_until(lambda: [s["value"][1] for s in querier.query("r", time.time())] == ["50"])
             for path in ("senders", "limits", "cluster"):
                 self.assertEqual(answered(lambda: distributor.get("/api/v1/status/" + path)).status, 200, path)
-            self.assertNotIn("unauthorized", ingester.log())
+            self.assertNotIn("unauthorized", ingester.whole_log())
 
             other = cluster.number_of(cluster.nodes["i2"])
 
@@ -201,7 +201,7 @@ class Tls(unittest.TestCase):
             ):
                 headers = [] if shown is None else [(b"tide-token", shown.encode())]
                 self.assertEqual(hello(address, headers=headers), answers, shown)
-            self.assertNotIn(token, cluster.nodes["i1"].log())
+            self.assertNotIn(token, cluster.nodes["i1"].whole_log())
 
     def test_rolling_restarts_turn_on_tls_and_the_token(self):
         token = "0123456789abcdef"

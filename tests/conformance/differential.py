@@ -395,7 +395,7 @@ def ask_all(run, seed, count, replay, fixed_list, remote_read, blocks):
         ours.close()
         theirs.close()
         if tide.process.poll() is not None:
-            raise RuntimeError("tidemark ended:\n" + tide.log())
+            raise RuntimeError("tidemark ended:\n" + tide.log_tail())
 
 
 def main():

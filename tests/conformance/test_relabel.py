@@ -152,7 +152,7 @@ class Relabel(unittest.TestCase):
             self.assertLess(
                 time.monotonic(),
                 deadline,
-                "%d of %d, %d pending\n%s" % (done, lists * count, pending, prometheus.log()),
+                "%d of %d, %d pending\n%s" % (done, lists * count, pending, prometheus.log_tail()),
             )
             time.sleep(0.05)
 

@@ -183,7 +183,7 @@ class Testbed:
 
     def roll_out_tidemark(self):
         for node in self.cluster.ingesters:
-            assert node.stop() == 0, node.log()
+            assert node.stop() == 0, node.log_tail()
             node.start().wait_for("/-/ready")
 
     def lose_target(self):

@@ -118,7 +118,7 @@ class Packages(unittest.TestCase):
 
     def write_and_read(self, program, *prefix):
         with process(program, prefix=["qemu-aarch64", *map(str, prefix)]) as tide:
-            self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 42.0)])).status, 204, tide.log())
+            self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 42.0)])).status, 204, tide.log_tail())
             self.assertEqual(tide.query("x", 1)[0]["value"][1], "42")
             self.assertEqual(tide.stop(), 0)
 

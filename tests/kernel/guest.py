@@ -92,7 +92,7 @@ class Guest:
     def read_line(self, timeout):
         has_output, _, _ = select.select([self.qemu.stdout], [], [], timeout)
         line = self.qemu.stdout.readline() if has_output else b""
-        assert line, "the guest has ended, or is silent for %d s:\n%s" % (timeout, self.log())
+        assert line, "the guest has ended, or is silent for %d s:\n%s" % (timeout, self.log_tail())
         return line.decode(errors="replace")
 
     def run(self, script, timeout=TIMEOUT_S):
@@ -103,10 +103,10 @@ class Guest:
         while END_OF_OUTPUT not in text:
             text += self.read_line(timeout)
         output, _, status = text.partition(END_OF_OUTPUT)
-        assert int(status) == 0, "%s\nhas failed in the guest:\n%s\n%s" % (script, output, self.log())
+        assert int(status) == 0, "%s\nhas failed in the guest:\n%s\n%s" % (script, output, self.log_tail())
         return output
 
-    def log(self):
+    def log_tail(self):
         """Returns the end of what was written to the console, in all boots."""
         return self.console.read_text(encoding="utf-8", errors="replace")[-6000:]
 

@@ -103,7 +103,7 @@ class PowerCuts(unittest.TestCase):
             server.machine.wait_for_boot()
             server.launch()
         for server in self.servers:
-            wait_until(server.is_ready, server.machine.log)
+            wait_until(server.is_ready, server.machine.log_tail)
 
     def cut_power(self, moment, server):
         """Cuts the power of all guests when one server is at this moment."""

@@ -77,7 +77,7 @@ class Packages(unittest.TestCase):
         return found[0]
 
     def write_and_read(self, tide):
-        self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 42.0)])).status, 204, tide.log())
+        self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 42.0)])).status, 204, tide.log_tail())
         self.assertEqual(tide.query("x", 1)[0]["value"][1], "42")
 
     def of_process(self, tide, name):

@@ -40,10 +40,10 @@ class Clock:
 
         deadline = time.monotonic() + TIMEOUT_S
         while not has_begun and left() == 0:
-            assert time.monotonic() < deadline, "no grace period has begun:\n" + tide.log()
+            assert time.monotonic() < deadline, "no grace period has begun:\n" + tide.log_tail()
             time.sleep(0.05)
         while (before := left()) > 0:
-            assert time.monotonic() < deadline, "the grace period does not end:\n" + tide.log()
+            assert time.monotonic() < deadline, "the grace period does not end:\n" + tide.log_tail()
             self.move(self.seconds + 16 * MINUTE)
             again = time.monotonic() + 5  # A shard that has just begun to count misses this step.
             while left() > max(0, before - 15 * MINUTE) and time.monotonic() < again:

@@ -316,7 +316,7 @@ class Cluster:
         if sys.exc_info()[0]:  # A report that is cut off then still has the reason.
             traceback.print_exc(file=sys.stdout)
         for node in self.nodes.values():
-            print("---- %s (%s)\n%s" % (node.name, node.role, node.log()))
+            print("---- %s (%s)\n%s" % (node.name, node.role, node.log_tail()))
 
     def close(self):
         for node in self.nodes.values():

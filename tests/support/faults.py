@@ -148,7 +148,7 @@ def stop_ingester(cluster, rng, seconds=1.0):
     node = rng.choice(cluster.ingesters)
     code = node.stop()
     if code != 0:
-        raise AssertionError("%s ended with %s:\n%s" % (node.name, code, node.log()))
+        raise AssertionError("%s ended with %s:\n%s" % (node.name, code, node.log_tail()))
     time.sleep(seconds)
     wait_ready(cluster, node.launch())
 

@@ -352,9 +352,9 @@ def write(program, folder):
         write_hour(tide, 1)
         write_sealed_chunks(tide)
         delete_by_ids(tide, 1)
-        wait_until(lambda: len(alerts(tide)) == 2, tide.log)
+        wait_until(lambda: len(alerts(tide)) == 2, tide.log_tail)
         if tide.stop() != 0:
-            raise AssertionError(tide.log())
+            raise AssertionError(tide.log_tail())
         (folder / "tidemark.yaml").write_text(CONFIG, encoding="ascii")
         tide.start()
         write_hour(tide, 2)
@@ -363,7 +363,7 @@ def write(program, folder):
         post(tide, "/api/v1/admin/tsdb/delete_series", **{"match[]": "load"}, **deleted)
         post(tide, "/loki/api/v1/delete", query='{service="cart"}', **deleted)
         post(tide, "/api/v1/admin/traces/delete", **deleted)
-        wait_until(lambda: len(alerts(tide)) == 2, tide.log)
+        wait_until(lambda: len(alerts(tide)) == 2, tide.log_tail)
         answers = {
             "fine_quantiles": True,
             "responses": {request: ask(tide, request) for request in requests()},

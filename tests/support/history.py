@@ -59,7 +59,7 @@ def fill(node):
 def check(node, expected=EXPECTED):
     """Checks that the node has what fill() has stored."""
     found = answered_counts(node)
-    assert found == expected, (found, node.log())
+    assert found == expected, (found, node.log_tail())
     for path, text in ("/config/v1/rules/n/g", b"vector(1)"), ("/api/v1/dashboards/kept", b"Kept"):
         reply = answered(lambda: node.request("GET", path, headers=TENANT))
         assert reply.status == 200 and text in reply.body, reply

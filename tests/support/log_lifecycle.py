@@ -62,7 +62,7 @@ def block_status(tide):
         status = answered(lambda: tide.get("/api/v1/admin/blocks")).json()["data"]
         return status["unreachableShards"] == 0 and status
 
-    return wait_until(complete, tide.log)
+    return wait_until(complete, tide.log_tail)
 
 
 class Lifecycle:

@@ -161,14 +161,14 @@ class SeaweedFS:
             for bucket in buckets or ["blocks"]:  # A bucket is a folder of the filer.
                 wait_until(
                     lambda: status_of("127.0.0.1", options["filer.port"], "POST", "/buckets/%s/" % bucket) == 201,
-                    self.log,
+                    self.log_tail,
                 )
-            wait_until(lambda: status_of(host, self.port, "GET", "/") == 403, self.log)
+            wait_until(lambda: status_of(host, self.port, "GET", "/") == 403, self.log_tail)
         except BaseException:
             self.close()
             raise
 
-    def log(self):
+    def log_tail(self):
         with open(self.folder + "/log", encoding="utf-8", errors="replace") as file:
             return file.read()[-3000:]
 

@@ -86,7 +86,7 @@ class Prometheus:
             except OSError:
                 pass
             time.sleep(0.05)
-        text = self.log()
+        text = self.log_tail()
         self.__exit__()
         raise RuntimeError("prometheus does not answer:\n" + text)
 
@@ -100,7 +100,7 @@ class Prometheus:
                 self.process.wait()
         shutil.rmtree(self.folder, ignore_errors=True)
 
-    def log(self):
+    def log_tail(self):
         with open(self.folder + "/log", errors="replace") as f:
             return f.read()[-4000:]
 

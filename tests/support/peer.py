@@ -41,7 +41,7 @@ class Collector(Peer):
 
     def start(self):
         def listens():
-            assert self.alive(), self.log()
+            assert self.alive(), self.log_tail()
             with socket.socket() as probe:
                 return probe.connect_ex((self.host, self.port)) == 0
 

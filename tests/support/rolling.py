@@ -13,7 +13,7 @@ class TwoVersions(unittest.TestCase):
             if kill:
                 node.kill()
             else:
-                self.assertEqual(node.stop(), 0, node.log())
+                self.assertEqual(node.stop(), 0, node.log_tail())
             self.switch(node, newer)
             node.launch()
         for node in nodes:

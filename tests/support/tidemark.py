@@ -286,7 +286,7 @@ class Tidemark(Client):
         self, data_dir=None, config=None, args=(), host="127.0.0.1", port=None, prefix=(), env=None, log_file=None
     ):
         """`prefix` has words before the command, for example to enter a network namespace. `env` has additional
-        environment variables. `log_file` is a file descriptor for the log, instead of the file that log() reads."""
+        environment variables. `log_file` is a file descriptor for the log, instead of the file of whole_log()."""
         self.own_dir = None
         if data_dir is None:
             self.own_dir = data_dir = tempfile.mkdtemp(prefix="tidemark-test-")
@@ -341,7 +341,7 @@ class Tidemark(Client):
         answer = "nothing"
         while time.monotonic() < deadline:
             if self.process.poll() is not None:
-                raise RuntimeError("tidemark ended with %s:\n%s" % (self.process.returncode, self.log()))
+                raise RuntimeError("tidemark ended with %s:\n%s" % (self.process.returncode, self.log_tail()))
             try:
                 reply = self.request("GET", path, timeout=5)
                 if reply.status == 200 and not reply.body.startswith(b"Tidemark is ready, but"):
@@ -350,14 +350,14 @@ class Tidemark(Client):
             except OSError:
                 pass
             time.sleep(0.02)
-        raise RuntimeError("tidemark answers %s to %s:\n%s" % (answer, path, self.log()))
+        raise RuntimeError("tidemark answers %s to %s:\n%s" % (answer, path, self.log_tail()))
 
     def whole_log(self):
         with open(self.log_path, errors="replace") as f:
             return f.read()
 
-    def log(self):
-        """Returns the end of the log, for the message of a failure."""
+    def log_tail(self):
+        """Returns the end of the log, only for the message of a failure: which lines it has depends on timing."""
         return self.whole_log()[-4000:]
 
     def wait_for_log(self, text, timeout=TIMEOUT_S):
@@ -369,7 +369,7 @@ class Tidemark(Client):
                     if text in line:
                         return line
             if time.monotonic() >= deadline:
-                raise AssertionError("the log lacks %r:\n%s" % (text, self.log()))
+                raise AssertionError("the log lacks %r:\n%s" % (text, self.log_tail()))
             time.sleep(0.05)
 
     def kill(self):

@@ -135,7 +135,7 @@ class System:
         self.folder.cleanup()
 
     def logs(self):
-        return "".join("---- process %d\n%s" % (number, node.log()) for number, node in enumerate(self.nodes))
+        return "".join("---- process %d\n%s" % (number, node.log_tail()) for number, node in enumerate(self.nodes))
 
     # ---- Requests and commands ----
 
