@@ -277,6 +277,7 @@ class Recover(unittest.TestCase):
                 cluster.add(name, "ingester").launch()
             wait_until(lambda: cluster.cli("drain", numbers[0], check=False)[0] == 0)
             self.assertEqual(self.count_logs_set_aside(survivor), 1)
+            self.assertNotIn("its log is damaged", survivor.whole_log())
 
     def test_a_survivor_that_knows_no_other_gets_the_new_map(self):
         with Cluster(

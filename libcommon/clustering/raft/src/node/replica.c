@@ -357,17 +357,12 @@ void tide__replica_restart(struct tide_raft_group *group)
     group->retry_ms = tide__now_ms() + REOPEN_MS;
 }
 
-/* Excludes the replica from the group, because its log does not match what it acknowledged to
- * others. It must be replaced. */
+/* Excludes the replica from the group. It must be replaced. */
 static void abandon_log(struct tide_raft_group *group)
 {
     atomic_store_explicit(&group->lost, true, memory_order_relaxed);
     group->reopens = false;
     TIDE_CODE_PROBE("raft: a replica with a damaged log is closed");
-    tide_log(
-        TIDE_LOG_ERROR, "raft",
-        "closed a replica that must be replaced: its log is damaged or conflicts with its leader's",
-        "group=%u replica=%u", (unsigned)group->id, (unsigned)(uint32_t)group->replica);
     tide__replica_close(group, TIDE_ERR_UNAVAILABLE);
 }
 
@@ -377,16 +372,28 @@ void tide__replica_abandon(struct tide_raft_group *group)
     abandon_log(group);
 }
 
+/* Only for damage that this module has found. The application also abandons healthy replicas, and
+ * reports its own reasons. */
+static void report_damage(const struct tide_raft_group *group)
+{
+    tide_log(
+        TIDE_LOG_ERROR, "raft",
+        "closed a replica that must be replaced: its log is damaged or conflicts with its leader's",
+        "group=%u replica=%u", (unsigned)group->id, (unsigned)(uint32_t)group->replica);
+}
+
 static void after_death(struct tide_raft_group *group)
 {
     enum tide_err failed = group->failed; /* Only this thread sets it. */
 
-    if (failed == TIDE_OK)
+    if (failed == TIDE_OK) {
         tide__replica_restart(group);
-    else if (failed == TIDE_ERR_CORRUPT)
+    } else if (failed == TIDE_ERR_CORRUPT) {
+        report_damage(group);
         abandon_log(group);
-    else
+    } else {
         tide__replica_close(group, failed);
+    }
 }
 
 static void group_ready(struct tide_raft_group *group)
@@ -613,6 +620,7 @@ void tide__replica_reopen(struct tide_raft_group *group)
     tide_log(TIDE_LOG_ERROR, "raft", "failed to reopen a Raft group", "group=%u error=%s",
              (unsigned)group->id, diag.text);
     if (err == TIDE_ERR_CORRUPT) {
+        report_damage(group);
         tide__replica_abandon(group);
         return;
     }

@@ -152,8 +152,8 @@ tide_raft_group_open_lost(struct tide_raft_node *node,
 TIDE_CHECK_RESULT enum tide_err tide_raft_group_destroy(struct tide_raft_group *group,
                                                         struct tide_diag *diag);
 /* Marks the log of this replica as unusable (stats.lost), as if it conflicted with the leader's.
- * The replica no longer takes part in anything and can only be destroyed. Waits for the loop
- * thread. */
+ * The replica no longer takes part in anything and can only be destroyed. The caller logs why.
+ * Waits for the loop thread. */
 void tide_raft_group_abandon(struct tide_raft_group *group);
 /* Writes all entries in the log of a lost group to a new file. Errors, with the reason in diag:
  * those of the log and of files. */
