@@ -72,7 +72,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TIDE_ASSERT(tide_otlp_reader_new(&options, &tide_write_limits_default, &reader) == TIDE_OK);
     sink.context = reader;
     if ((choice & 32) != 0) {
-        err = tide_otlp_from_json(body, &message, NULL);
+        struct tide_otlp_ignored ignored = {0};
+
+        err = tide_otlp_from_json(body, &message, &ignored, NULL);
         TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_INVALID);
         body = tide_buf_view(&message);
     }

@@ -52,6 +52,21 @@ class LogPush(unittest.TestCase):
         self.assertEqual(logs.push(self.tide, [({"app": "names"}, [(NOW, "line", metadata)])]).status, 204)
         wait_until(lambda: self.tide.metrics()[counter] == before + 1)
 
+    def test_parts_of_json_that_are_left_out_are_reported(self):
+        counter = 'tide_distributor_client_errors_total{reason="value_ignored"}'
+        stream = {"stream": {"app": "both"}, "values": [[str(NOW), "line"]]}
+        resource = {"attributes": [{"key": "x", "value": 5}]}
+        for path, body, count in (
+            (PUSH, {"streams": [dict(stream, labels={})]}, 0),
+            (PUSH, {"streams": [dict(stream, labels='{zone="a"}')]}, 1),
+            ("/v1/logs", {"resourceLogs": [{"resource": resource}] * 2}, 2),
+        ):
+            with self.subTest(body=body):
+                before = self.tide.metrics()[counter]
+                reply = self.tide.request("POST", path, json.dumps(body).encode(), {"Content-Type": JSON})
+                self.assertIn(reply.status, (200, 204), reply)
+                self.assertEqual(self.tide.metrics()[counter], before + count)
+
     def test_equal_entries_that_loki_would_drop_are_reported(self):
         counter = 'tide_distributor_client_errors_total{reason="value_ignored"}'
         before = self.tide.metrics()[counter]

@@ -304,14 +304,18 @@ class Otlp(unittest.TestCase):
             self.assertEqual(reply.status, 400, depth)
             self.assertIn(b"a length exceeds", reply.body)
 
+    def assert_has_ignored(self, field, answer):
+        self.assertEqual(int(answer.get("rejectedDataPoints", 0)), 0)
+        self.assertIn('an item of "%s" is left out' % field, answer.get("errorMessage", ""))
+
     def test_json_of_protobuf_printers(self):
-        self.assertEqual(
+        self.assert_has_ignored(
+            "exemplars",
             self.send_json(
                 """{"name": "printed", "sum": {"aggregation_temporality": "AGGREGATION_TEMPORALITY_CUMULATIVE", "is_monotonic": true,
             "data_points": [{"time_unix_nano": NOW, "as_int": "7", "attributes": [{"key": "a", "value": {"string_value": "b"}}],
                              "exemplars": [{"time_unix_nano": NOW, "as_double": 1, "span_id": "AAECAwQFBgc="}, {"span_id": "?"}]}]}}"""
             ),
-            {},
         )
         self.assertEqual(self.series("printed_total"), {(("__name__", "printed_total"), ("a", "b")): "7"})
         (found,) = self.tide.get("/api/v1/query_exemplars", query="printed_total", start=NOW - 1, end=NOW + 1).json()[
@@ -358,8 +362,8 @@ class Otlp(unittest.TestCase):
                     self.assertEqual((found, answer["rejectedDataPoints"]), ([], "1"))
                     self.assertIn(label, answer["errorMessage"])
                 else:
-                    self.assertEqual((found, answer), ([(label, value)], {}))
-        self.tide.wait_for_log("left out an invalid exemplar or attribute")
+                    self.assertEqual(found, [(label, value)])
+                    self.assert_has_ignored("attributes", answer)
         self.assertEqual(
             self.send_json(
                 """{"name": "endless", "histogram": {"aggregationTemporality": 2, "dataPoints": [

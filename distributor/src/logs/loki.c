@@ -246,12 +246,18 @@ static void read_json_stream(struct tide__logs_batch *batch, const struct tide_j
 {
     const struct tide_json_value *labels = either_member(batch, stream, "stream", "labels");
     const struct tide_json_value *entries = either_member(batch, stream, "values", "entries");
+    const struct tide_json_value *old_labels = tide_json_member(stream, TIDE_SLICE("labels"));
     const struct tide_json_value *old_entries = only_member(batch, stream, "entries");
 
     if (tide_json_is(labels, TIDE_JSON_STRING))
         add_label_text(batch, labels->as.text);
     else if (labels != NULL)
         add_members(batch, labels, "the labels of the stream are not an object of strings");
+    if (old_labels != labels &&
+        (tide_json_has_content(old_labels) || tide_json_is(old_labels, TIDE_JSON_STRING)))
+        tide__client_errors_note_ignored(
+            &batch->base.outcome->client_errors, 1,
+            "a stream has both \"stream\" and \"labels\", so the \"labels\" are ignored");
     tide__logs_stream(batch);
     read_json_entries(batch, entries);
     if (old_entries != entries && tide_json_is(old_entries, TIDE_JSON_ARRAY))

@@ -263,8 +263,12 @@ void tide__logs_decode_otlp_protobuf(struct tide__logs_batch *batch, struct tide
 void tide__logs_decode_otlp_json(struct tide__logs_batch *batch, struct tide_slice body,
                                  const struct tide__logs_params *params)
 {
-    tide__bulk_fail(&batch->base,
-                    tide__otlp_logs_from_json(batch->base.json, body, &batch->base.bodies[1],
-                                              batch->base.diag));
-    tide__logs_decode_otlp_protobuf(batch, tide_buf_view(&batch->base.bodies[1]), params);
+    struct tide__bulk_batch *base = &batch->base;
+    struct tide_otlp_ignored ignored = {0};
+
+    tide__bulk_fail(
+        base, tide__otlp_logs_from_json(base->json, body, &base->bodies[1], &ignored, base->diag));
+    tide__client_errors_note_ignored(&base->outcome->client_errors, ignored.count,
+                                     ignored.first.text);
+    tide__logs_decode_otlp_protobuf(batch, tide_buf_view(&base->bodies[1]), params);
 }

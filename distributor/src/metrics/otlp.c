@@ -318,23 +318,27 @@ static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
 
 /* Makes a protobuf message of a JSON body. */
 static enum tide_err from_json(struct tide__stager *s, struct tide_slice *body,
-                               struct tide_diag *diag)
+                               struct tide_otlp_ignored *ignored, struct tide_diag *diag)
 {
     enum tide_err err = prepare(s);
 
     if (err != TIDE_OK)
         return err;
     tide_buf_reset(&s->otlp_message);
-    err = tide_otlp_from_json(*body, &s->otlp_message, diag);
+    err = tide_otlp_from_json(*body, &s->otlp_message, ignored, diag);
     *body = tide_buf_view(&s->otlp_message);
     return err;
 }
 
 static enum tide_err stage_json(struct tide__stager *s, struct tide_slice body)
 {
-    enum tide_err err = from_json(s, &body, &s->outcome->diag);
+    struct tide_otlp_ignored ignored = {0};
+    const enum tide_err err = from_json(s, &body, &ignored, &s->outcome->diag);
 
-    return err == TIDE_OK ? stage_body(s, body) : err;
+    if (err != TIDE_OK)
+        return err;
+    tide__client_errors_note_ignored(&s->outcome->client_errors, ignored.count, ignored.first.text);
+    return stage_body(s, body);
 }
 
 /* ---- Naming a data point ---- */
@@ -382,7 +386,9 @@ static bool print_point(struct tide__stager *s, struct tide_slice body, uint32_t
 static bool print_json(struct tide__stager *s, struct tide_slice body, uint32_t index,
                        struct tide_buf *out)
 {
-    return from_json(s, &body, NULL) == TIDE_OK && print_point(s, body, index, out);
+    struct tide_otlp_ignored counted = {0}; /* stage_json() has reported them. */
+
+    return from_json(s, &body, &counted, NULL) == TIDE_OK && print_point(s, body, index, out);
 }
 
 /* ---- Responses ---- */

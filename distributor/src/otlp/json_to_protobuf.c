@@ -8,9 +8,9 @@
 #include "json_messages_private.h"
 #include "json_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/base64.h"
 #include "tide/base/hex.h"
-#include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/utf8.h"
 
@@ -24,7 +24,6 @@
 #define LENGTH_BYTES 5u
 /* Deepest nesting of messages. Only attributes nest. */
 #define DEPTH_MAX 64u
-#define SKIP_WARNING_MS 60000
 
 /* ---- Scalars ---- */
 
@@ -214,6 +213,7 @@ static bool put_scalar(enum type type, const struct tide_json_value *value, stru
 struct writer {
     struct tide_buf *out;
     struct tide_diag fault;
+    struct tide_otlp_ignored *ignored;
     unsigned depth;
     bool keeps_bytes; /* Texts may be invalid UTF-8. */
 };
@@ -240,17 +240,6 @@ static void end_length(struct tide_buf *out, size_t start)
         out->ptr[start - i] = (uint8_t)((len & 0x7f) | (i > 1 ? 0x80 : 0));
 }
 
-/* The translation knows neither the tenant nor the response, so only the log can tell of this. */
-static void warn_of_skip(const struct writer *w, const struct field *field)
-{
-    static struct tide_log_limit limit;
-
-    if (tide_log_is_due(&limit, SKIP_WARNING_MS))
-        tide_log(TIDE_LOG_WARN, "distributor",
-                 "left out an invalid exemplar or attribute of a request in OTLP's JSON",
-                 "field=%s error=%s", field->name, w->fault.text);
-}
-
 /* Appends a message that is the value of a field. If it is invalid, the field's type says what
  * happens. But TIDE_ERR_EXISTS, for a repeated key that hides data, never passes in silence. */
 static enum tide_err put_nested(struct writer *w, const struct field *field,
@@ -274,7 +263,9 @@ static enum tide_err put_nested(struct writer *w, const struct field *field,
     end_length(w->out, start);
     if (err != TIDE_OK && field->type == OPTIONAL) {
         w->out->len = before;
-        warn_of_skip(w, field);
+        w->ignored->count++;
+        tide_diag_set(&w->ignored->first, "an item of \"%s\" is left out: %s", field->name,
+                      w->fault.text);
     }
     w->fault.text[0] = '\0';
     return TIDE_OK;
@@ -438,9 +429,11 @@ static bool is_foreign(const struct field *fields, const struct tide_json_value 
 }
 
 static enum tide_err translate(struct tide_json_reader *reader, const struct field *fields,
-                               struct tide_slice json, struct tide_buf *out, struct tide_diag *diag)
+                               struct tide_slice json, struct tide_buf *out,
+                               struct tide_otlp_ignored *ignored, struct tide_diag *diag)
 {
-    struct writer w = {.out = out, .keeps_bytes = fields != tide__otlp_metrics_fields};
+    struct writer w = {
+        .out = out, .ignored = ignored, .keeps_bytes = fields != tide__otlp_metrics_fields};
     const struct tide_json_value *root;
     enum tide_err err = tide_json_read(reader, json, &root, diag);
 
@@ -466,7 +459,7 @@ static bool is_too_large(struct tide_slice json)
 }
 
 enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
-                                  struct tide_diag *diag)
+                                  struct tide_otlp_ignored *ignored, struct tide_diag *diag)
 {
     struct tide_json_reader *reader;
     enum tide_err err;
@@ -477,21 +470,26 @@ enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                              "protobuf");
     reader = tide_json_reader_new();
     err = reader == NULL ? TIDE_ERR_NO_MEMORY
-                         : translate(reader, tide__otlp_metrics_fields, json, out, diag);
+                         : translate(reader, tide__otlp_metrics_fields, json, out, ignored, diag);
     tide_json_reader_free(reader);
     return err;
 }
 
 enum tide_err tide__otlp_logs_from_json(struct tide_json_reader *reader, struct tide_slice json,
-                                        struct tide_buf *out, struct tide_diag *diag)
+                                        struct tide_buf *out, struct tide_otlp_ignored *ignored,
+                                        struct tide_diag *diag)
 {
-    return translate(reader, tide__otlp_logs_fields, json, out, diag);
+    return translate(reader, tide__otlp_logs_fields, json, out, ignored, diag);
 }
 
 enum tide_err tide__otlp_traces_from_json(struct tide_json_reader *reader, struct tide_slice json,
                                           struct tide_buf *out, struct tide_diag *diag)
 {
-    return translate(reader, tide__otlp_traces_fields, json, out, diag);
+    struct tide_otlp_ignored none = {0};
+    const enum tide_err err = translate(reader, tide__otlp_traces_fields, json, out, &none, diag);
+
+    TIDE_ASSERT(none.count == 0); /* No message of traces has an OPTIONAL field. */
+    return err;
 }
 
 enum tide_err tide_otlp_traces_from_json(struct tide_slice json, struct tide_buf *out,

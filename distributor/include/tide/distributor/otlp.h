@@ -125,10 +125,19 @@ size_t tide_otlp_ignored_count(const struct tide_otlp_reader *reader);
 bool tide_otlp_metadata(struct tide_otlp_reader *reader, const struct tide_otlp_metric *metric,
                         struct tide_metadata *out);
 
+/* The exemplars, and the attributes of resources and scopes, whose JSON has a value of the wrong
+ * type. */
+struct tide_otlp_ignored {
+    size_t count;
+    struct tide_diag first; /* What is wrong with the first one. */
+};
+
 /* Translates a request in JSON (an OTLP/JSON object) to the protobuf message, which is appended to
- * out. A data point with an invalid value is rejected when the message is read. Errors:
- * TIDE_ERR_INVALID, with the reason in diag; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
+ * out. A data point with an invalid value is rejected when the message is read. What is left out of
+ * the message is added to `ignored`. Errors: TIDE_ERR_INVALID, with the reason in diag;
+ * TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
+                                                    struct tide_otlp_ignored *ignored,
                                                     struct tide_diag *diag);
 /* Does the same for a request with spans. One with an invalid value loses all its fields. */
 TIDE_CHECK_RESULT enum tide_err
