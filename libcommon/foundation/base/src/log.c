@@ -44,10 +44,23 @@ bool tide_log_is_due(struct tide_log_limit *limit, int64_t interval_ms)
 
 bool tide_log_is_due_for(struct tide_log_limits *limits, struct tide_slice key, int64_t period_ms)
 {
-    const int64_t period = 1 + tide_clock_mono_ms() / period_ms;
-    const size_t slot = tide_hash64(key, (uint64_t)period) % TIDE_LOG_KEYS_MAX;
+    const uint32_t period = (uint32_t)(1 + tide_clock_mono_ms() / period_ms);
+    const uint64_t hash = tide_hash64(key, period);
+    const uint64_t own = (uint64_t)period << 32 | hash >> 32;
+    _Atomic uint64_t *const set = limits->entries[hash % TIDE_LOG_SETS];
 
-    return atomic_exchange_explicit(&limits->periods[slot], period, memory_order_relaxed) != period;
+    for (size_t way = 0; way < TIDE_LOG_WAYS; way++) {
+        uint64_t entry = atomic_load_explicit(&set[way], memory_order_relaxed);
+
+        /* A failed exchange loads the entry of the thread that was faster. */
+        if (entry >> 32 != period &&
+            atomic_compare_exchange_strong_explicit(&set[way], &entry, own, memory_order_relaxed,
+                                                    memory_order_relaxed))
+            return true;
+        if (entry == own)
+            return false;
+    }
+    return false;
 }
 
 /* ---- Writing into the bounded line; text that does not fit is cut off ---- */

@@ -126,11 +126,29 @@ static void test_log__a_limit_by_key_allows_one_line_for_many_keys(void **state)
     unsigned due_count = 0;
 
     (void)state;
-    for (uint8_t key = 0; key < UINT8_MAX; key++) {
-        due_count += tide_log_is_due_for(&limits, (struct tide_slice){&key, 1}, INT64_MAX);
-        assert_false(tide_log_is_due_for(&limits, (struct tide_slice){&key, 1}, INT64_MAX));
+    for (uint32_t key = 0; key < 4 * TIDE_LOG_KEYS_MAX; key++) {
+        const struct tide_slice bytes = {(const uint8_t *)&key, sizeof(key)};
+
+        due_count += tide_log_is_due_for(&limits, bytes, INT64_MAX);
+        assert_false(tide_log_is_due_for(&limits, bytes, INT64_MAX));
     }
     assert_in_range(due_count, TIDE_LOG_KEYS_MAX / 2, TIDE_LOG_KEYS_MAX);
+}
+
+/* Among so many groups of keys, some have two or more in one set. */
+static void test_log__a_few_keys_never_hide_each_other(void **state)
+{
+    (void)state;
+    for (uint32_t first = 0; first < 100000; first += 4) {
+        struct tide_log_limits limits = {0};
+
+        for (uint32_t n = 0; n < 8; n++) {
+            const uint32_t key = first + n % 4;
+            const struct tide_slice bytes = {(const uint8_t *)&key, sizeof(key)};
+
+            assert_int_equal(tide_log_is_due_for(&limits, bytes, INT64_MAX), n < 4);
+        }
+    }
 }
 
 int main(void)
@@ -144,6 +162,7 @@ int main(void)
         cmocka_unit_test(test_log__urls_have_no_password),
         cmocka_unit_test(test_log__a_limit_allows_one_line_in_its_interval),
         cmocka_unit_test(test_log__a_limit_by_key_allows_one_line_for_many_keys),
+        cmocka_unit_test(test_log__a_few_keys_never_hide_each_other),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -36,13 +36,17 @@ struct tide_log_limit {
 bool tide_log_is_due(struct tide_log_limit *limit, int64_t interval_ms);
 
 /* The same for an event that concerns many, such as tenants, so that one cannot hide the others. */
-#define TIDE_LOG_KEYS_MAX 64u
+#define TIDE_LOG_SETS 64u
+#define TIDE_LOG_WAYS 4u
+#define TIDE_LOG_KEYS_MAX (TIDE_LOG_SETS * TIDE_LOG_WAYS)
 struct tide_log_limits {
-    _Atomic int64_t periods[TIDE_LOG_KEYS_MAX]; /* When each slot was used last. Relaxed, too. */
+    /* A set-associative table. An entry has a period in its upper half, and a part of the hash of a
+     * key in its lower half. Relaxed, too. */
+    _Atomic uint64_t entries[TIDE_LOG_SETS][TIDE_LOG_WAYS];
 };
 /* Divides the time into periods of period_ms > 0. In each, it returns true once for a key, and for
- * at most TIDE_LOG_KEYS_MAX keys. Two keys may share a slot, but then only for that period.
- * Threads: any. */
+ * at most TIDE_LOG_KEYS_MAX keys. A key is left out if TIDE_LOG_WAYS others have filled its set,
+ * but it has another set in the next period. Threads: any. */
 bool tide_log_is_due_for(struct tide_log_limits *limits, struct tide_slice key, int64_t period_ms);
 
 /* Returns the part of a URL that is safe to log: what follows the user name and password. */
