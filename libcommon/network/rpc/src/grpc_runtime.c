@@ -9,6 +9,7 @@
 #include <grpc/support/log.h>
 #include <grpc/support/time.h>
 #include <limits.h>
+#include <openssl/crypto.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -35,6 +36,14 @@
 __attribute__((constructor)) static void use_system_resolver(void)
 {
     (void)setenv("GRPC_DNS_RESOLVER", "native", 1); /* NOLINT(concurrency-mt-unsafe) */
+}
+
+/* Keeps OpenSSL from freeing its locks at exit(). grpc_shutdown() does not wait for a thread of
+ * gRPC that is still setting up a connection, which would then crash. Only the first call of
+ * OpenSSL in a process can ask for this. */
+__attribute__((constructor)) static void skip_openssl_cleanup(void)
+{
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
 }
 
 /* ---- Logs ---- */
