@@ -13,6 +13,7 @@
 
 #include <inttypes.h>
 
+#define NS_MS INT64_C(1000000)
 /* The delays of a tenant are requested this often. So if a shard does not respond, only one group
  * waits for the timeout. */
 #define DELAYS_EVERY_MS INT64_C(10000)
@@ -311,7 +312,7 @@ static void take_progress(void *context, const struct tide_kv_entry *kv_entry)
         *(struct tide__group_progress *)context = (struct tide__group_progress){
             .version = kv_entry->version,
             .last_ns = stored->eval_time_ns,
-            .next_ns = stored->eval_time_ns + stored->interval_ms * 1000000,
+            .next_ns = stored->eval_time_ns + stored->interval_ms * NS_MS,
             .is_backfilled = stored->backfill_from_ms >= stored->backfill_to_ms};
     tide_arena_free(arena);
 }
@@ -369,4 +370,69 @@ struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
         all.is_backfilled = all.is_backfilled && one.is_backfilled;
     }
     return all;
+}
+
+/* How an evaluation is ordered with those of the groups whose results it reads. */
+enum input_order {
+    ORDER_NONE,    /* It does not catch up, so the clock orders them. */
+    ORDER_AWAITED, /* It catches up, and waits for them. */
+    ORDER_EXPIRED, /* It still catches up, but the time to wait is over. */
+};
+
+static enum input_order input_order(const struct tide__run *run, int64_t eval_time_ns,
+                                    int64_t now_ns)
+{
+    const int64_t now_ms = now_ns / NS_MS;
+    const int64_t back_ms = tide_max_i64(run->state.outages[0].to_ms, run->state.loaded_ms);
+    const int64_t held_ns = run->inputs_until_ns - now_ns;
+    const bool is_late = now_ns - eval_time_ns >= TIDE__LONG_NS;
+    const bool was_missed =
+        is_late && eval_time_ns / NS_MS < back_ms + TIDE__STARTUP_DELAY_MS && now_ms >= back_ms;
+    const bool was_held = is_late && held_ns <= 0 && eval_time_ns < run->inputs_until_ns;
+
+    if (run->lacked_shards) /* Its outage has no end yet, and the other group may wait for that. */
+        return ORDER_NONE;
+    if (was_missed && now_ms <= back_ms + TIDE__INPUT_WAIT_MS_MAX)
+        return ORDER_AWAITED;
+    /* The second bound is for a clock that was set back. */
+    if (held_ns > 0 && held_ns < TIDE__INPUT_WAIT_MS_MAX * NS_MS * 2)
+        return ORDER_AWAITED;
+    return was_missed || was_held ? ORDER_EXPIRED : ORDER_NONE;
+}
+
+static void warn_of_overtaking(const struct tide__group *group, int64_t eval_time_ns)
+{
+    static struct tide_log_limits limits;
+
+    if (tide_log_is_due_for(&limits, group->tenant, LATE_WARNING_MS))
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "a rule group that catches up no longer waits for a group whose results it reads; "
+                 "it may read outdated ones",
+                 "tenant=%.*s file=%.*s group=%.*s time_ms=%" PRId64,
+                 TIDE_SLICE_ARGS(group->tenant), TIDE_SLICE_ARGS(group->file),
+                 TIDE_SLICE_ARGS(group->name), eval_time_ns / NS_MS);
+}
+
+/* The group with the oldest evaluation time never waits, so groups may read each other. For the
+ * same reason, no group waits for an evaluation at its own time or later, even if both results get
+ * the same millisecond. It may then read the previous result, as it may when it is on time. */
+bool tide__waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
+                            int64_t now_ns)
+{
+    const enum input_order order = input_order(run, eval_time_ns, now_ns);
+
+    if (order != ORDER_EXPIRED)
+        run->has_overtaken = false;
+    /* After the warning, more reads of a shard that may be slow would only delay the group. */
+    if (order == ORDER_NONE || run->has_overtaken)
+        return false;
+    if (run->inputs_ns < eval_time_ns || run->inputs_ns > now_ns)
+        run->inputs_ns = tide__input_progress(ruler, run->state.group).next_ns;
+    if (run->inputs_ns >= eval_time_ns)
+        return false;
+    if (order == ORDER_AWAITED)
+        return true;
+    run->has_overtaken = true;
+    warn_of_overtaking(run->state.group, eval_time_ns);
+    return false;
 }

@@ -17,9 +17,6 @@
 #define NS_MS INT64_C(1000000)
 /* Delay before a failed evaluation is retried. */
 #define RETRY_NS (500 * NS_MS)
-/* After it was loaded, or after an outage, a group that catches up waits at most this long for the
- * groups whose results it reads. They may be stuck. */
-#define INPUT_WAIT_MS_MAX 30000
 #define INPUT_POLL_NS (100 * NS_MS)
 /* A group that waits for samples looks again after a quarter of that time, within these bounds. */
 #define SAMPLES_POLL_NS_MIN (50 * NS_MS)
@@ -489,34 +486,8 @@ static bool waits_for_samples(struct tide_ruler *ruler, struct tide__run *run, i
     }
     /* The groups whose results it reads are released at about the same time, and as far behind. */
     run->inputs_until_ns = run->due_ns + SAMPLES_POLL_NS_MAX +
-                           (late_ns > SLOW_SCRAPE_NS ? INPUT_WAIT_MS_MAX * NS_MS : 0);
+                           (late_ns > SLOW_SCRAPE_NS ? TIDE__INPUT_WAIT_MS_MAX * NS_MS : 0);
     return true;
-}
-
-/* Returns whether a group that catches up would overtake one whose results it reads. The group
- * with the oldest evaluation time never waits, so groups may read each other. For the same reason,
- * no group waits for an evaluation at its own time or later, even if both results get the same
- * millisecond. It may then read the previous result, as it may when it is on time. */
-static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
-                             int64_t now_ns)
-{
-    const struct tide__group_state *state = &run->state;
-    const int64_t back_ms =
-        state->outages[0].to_ms > state->loaded_ms ? state->outages[0].to_ms : state->loaded_ms;
-    const bool is_back = eval_time_ns / NS_MS < back_ms + TIDE__STARTUP_DELAY_MS &&
-                         now_ns - eval_time_ns >= TIDE__LONG_NS && now_ns / NS_MS >= back_ms &&
-                         now_ns / NS_MS <= back_ms + INPUT_WAIT_MS_MAX;
-    /* The second bound is for a clock that was set back. */
-    const bool was_held = now_ns < run->inputs_until_ns &&
-                          run->inputs_until_ns - now_ns < INPUT_WAIT_MS_MAX * NS_MS * 2;
-
-    if (run->lacked_shards) /* Its outage has no end yet, and the other group may wait for that. */
-        return false;
-    if (!is_back && !was_held)
-        return false;
-    if (run->inputs_ns < eval_time_ns || run->inputs_ns > now_ns)
-        run->inputs_ns = tide__input_progress(ruler, state->group).next_ns;
-    return run->inputs_ns < eval_time_ns;
 }
 
 static bool take_stats(void *context, const union tide_source_response *response)
@@ -649,7 +620,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
         tide__outage_detect(ruler, run, late_ns, now_ns);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();
-        run->waits_for_inputs = waits_for_inputs(ruler, run, eval_time_ns, now_ns);
+        run->waits_for_inputs = tide__waits_for_inputs(ruler, run, eval_time_ns, now_ns);
         if (run->waits_for_inputs) {
             run->due_ns = now_ns + INPUT_POLL_NS;
             return;

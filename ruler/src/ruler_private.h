@@ -110,6 +110,7 @@ struct tide__run {
     bool lacked_shards;    /* Its last evaluation has gone on without unavailable shards. */
     int64_t inputs_ns;     /* The groups whose results it reads have evaluated all earlier times. */
     bool waits_for_inputs; /* That was not far enough at its last turn. */
+    bool has_overtaken;    /* It has stopped waiting for them, and still catches up. */
     int64_t inputs_until_ns; /* Wall clock: it has waited for samples, and so have those groups. */
     int64_t excused_ns;      /* So much of its lateness is a wait for samples, and no outage. */
 
@@ -277,6 +278,15 @@ TIDE_CHECK_RESULT enum tide_err tide__group_progress_read(const struct tide_rule
  * error they are 0 and false. */
 struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
                                                  const struct tide__group *group);
+
+/* After it was loaded, or after an outage, a group that catches up waits at most this long for the
+ * groups whose results it reads. They may be stuck. */
+#define TIDE__INPUT_WAIT_MS_MAX 30000
+/* Returns whether a group that catches up must wait, so as not to overtake one whose results it
+ * reads. Logs a warning if it has waited long enough, and does overtake. Times are of the wall
+ * clock. */
+bool tide__waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
+                            int64_t now_ns);
 
 /* ---- orphaned_state.c: rules whose file or group was renamed ---- */
 

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "api/api_private.h"
+#include "support_log.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
@@ -498,7 +499,7 @@ static void test_ruler__a_group_with_partial_responses_has_a_grace_period(void *
 /* The result of the first rule is stored before the second one reads it. */
 #define CHAINED_RULES "{record: r, expr: vector(1)}, {alert: A, expr: r > 1}"
 
-static void reload(struct tide_ruler *ruler, const char *text)
+static void reload_for(struct tide_ruler *ruler, const char *tenant, const char *text)
 {
     Ruler__Files__File file = RULER__FILES__FILE__INIT, *list[] = {&file};
     Ruler__Files files = RULER__FILES__INIT;
@@ -507,9 +508,14 @@ static void reload(struct tide_ruler *ruler, const char *text)
     file.text = tide_proto_bytes(tide_slice_str(text));
     files.files = list;
     files.n_files = 1;
-    files.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    files.tenant = tide_proto_bytes(tide_slice_str(tenant));
     files.interval_ms = 1000;
     assert_int_equal(tide__ruler_apply(ruler, &files, NULL, NULL, NULL), TIDE_OK);
+}
+
+static void reload(struct tide_ruler *ruler, const char *text)
+{
+    reload_for(ruler, "t", text);
 }
 
 /* Evaluates the only group, and adds its result to the data. Returns the time of that result. */
@@ -598,6 +604,88 @@ static void test_ruler__a_run_that_has_found_no_state_replaces_none(void **state
 
     (void)state;
     run(&w, "", save_after_outages);
+}
+
+#define SECOND_NS INT64_C(1000000000)
+#define OVERTAKING "no longer waits for a group whose results it reads"
+
+/* Makes a group that has stopped ten minutes ago, and returns one that reads its results. */
+static struct tide__run *begin_reader(struct tide_ruler *ruler, const char *tenant, int64_t now_ns)
+{
+    struct tide__run *input = NULL, *reader = NULL;
+    struct tide_diag diag = {{0}};
+
+    tide_worker_stop(ruler->worker);
+    tide_worker_stop(ruler->spares);
+    reload_for(ruler, tenant,
+               "groups: [{name: input, rules: [{record: r, expr: m}]},"
+               " {name: reader, rules: [{record: s, expr: r}]}]");
+    for (size_t i = 0; i < 2; i++) {
+        if (tide_slice_eq(ruler->runs[i]->state.group->name, TIDE_SLICE("input")))
+            input = ruler->runs[i];
+        else
+            reader = ruler->runs[i];
+    }
+    assert_true(input != NULL && reader != NULL);
+    input->state.eval_time_ns = now_ns - 600 * SECOND_NS;
+    assert_int_equal(tide__run_save(ruler, input, &diag), TIDE_OK);
+    return reader;
+}
+
+/* Checks a reader that may wait for 30 s from now_ns on. */
+static void expect_overtaking(struct tide_ruler *ruler, struct tide__run *reader, int64_t now_ns)
+{
+    const int64_t missed_ns = now_ns - 300 * SECOND_NS, later_ns = now_ns + 31 * SECOND_NS;
+    bool waits_at_first, waits_behind, waits_on_time, waits_later;
+
+    capture_log();
+    waits_at_first = tide__waits_for_inputs(ruler, reader, missed_ns, now_ns + 29 * SECOND_NS);
+    waits_behind = tide__waits_for_inputs(ruler, reader, now_ns - 700 * SECOND_NS, later_ns);
+    waits_on_time = tide__waits_for_inputs(ruler, reader, later_ns, later_ns);
+    assert_false(has_logged(OVERTAKING));
+    assert_true(waits_at_first);
+    assert_false(waits_behind);
+    assert_false(waits_on_time);
+
+    capture_log();
+    waits_later = tide__waits_for_inputs(ruler, reader, missed_ns, later_ns);
+    assert_true(has_logged(OVERTAKING));
+    assert_false(waits_later);
+    /* The next outage has its own wait. */
+    reader->state.outages[0].to_ms = later_ns / 1000000;
+    assert_true(tide__waits_for_inputs(ruler, reader, missed_ns, later_ns));
+}
+
+static void overtake_after_restart(struct world *w, struct tide_ruler *ruler)
+{
+    const int64_t now_ms = tide_clock_wall_ms(), now_ns = now_ms * 1000000;
+    struct tide__run *reader = begin_reader(ruler, "restarted", now_ns);
+
+    (void)w;
+    reader->state.loaded_ms = now_ms;
+    expect_overtaking(ruler, reader, now_ns);
+}
+
+static void overtake_after_late_samples(struct world *w, struct tide_ruler *ruler)
+{
+    const int64_t now_ns = tide_clock_wall_ms() * 1000000;
+    struct tide__run *reader = begin_reader(ruler, "held", now_ns);
+
+    (void)w;
+    reader->inputs_until_ns = now_ns + 30 * SECOND_NS;
+    expect_overtaking(ruler, reader, now_ns);
+}
+
+static void test_ruler__warns_when_a_group_overtakes_its_input(void **state)
+{
+    static struct world restarted = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                                     .changed = PTHREAD_COND_INITIALIZER};
+    static struct world held = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                                .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&restarted, "", overtake_after_restart);
+    run(&held, "", overtake_after_late_samples);
 }
 
 static void rename_and_remove(struct world *w, struct tide_ruler *ruler)
@@ -1020,6 +1108,7 @@ int main(void)
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
         cmocka_unit_test(test_ruler__a_run_that_has_found_no_state_replaces_none),
+        cmocka_unit_test(test_ruler__warns_when_a_group_overtakes_its_input),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),
         cmocka_unit_test(test_api__checks_parameters),
         cmocka_unit_test(test_api__large_responses_count_against_the_tenant),
