@@ -60,7 +60,8 @@ struct tide__eval_context {
 
 struct tide__rule_state {
     struct tide__alerts alerts;
-    struct tide_map held; /* The alerts that wait for senders: see outage/held_alerts.c. */
+    struct tide_map held;      /* The alerts that wait for senders: see outage/held_alerts.c. */
+    bool has_failed_lag_check; /* The last check for such senders could not read its data. */
     /* This hashes the series that the last query of an alerting rule has returned. */
     uint64_t result_hash;
     struct tide__outputs outputs;
@@ -191,8 +192,9 @@ TIDE_CHECK_RESULT enum tide_err tide__backfill_batch(struct tide__backfill *back
 /* ---- outage/held_alerts.c ---- */
 
 /* Sets is_held in the alerts of rule i, and in those that an evaluation has found, whose change
- * could be due to data that is missing after an outage. Errors: TIDE_ERR_NO_MEMORY, and
- * nothing is set. */
+ * could be due to data that is missing after an outage. Errors, after which nothing is set:
+ * TIDE_ERR_NO_MEMORY, and a transient error of a read, unless the previous call has had one, too.
+ */
 TIDE_CHECK_RESULT enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i,
                                                          const struct tide__eval_context *env,
                                                          int64_t eval_time_ns,

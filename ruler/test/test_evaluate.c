@@ -571,19 +571,41 @@ static void test_outage__alerts_wait_for_senders_within_the_query_offset(void **
     assert_int_equal(evaluate_until(w, OUTAGE + GRACE), TIDE__ALERT_INACTIVE);
 }
 
-/* The query of a rule needs no old samples, so it works without the object store. */
-static void test_outage__all_series_may_lag_after_a_failed_read(void **state)
+/* Tries evaluation 1, in which A would resolve and B begin, while old samples cannot be read. The
+ * query of a rule needs none, so it works without the object store. */
+static void fail_lag_check(struct world *w)
 {
-    struct world *w = *state;
-
     send_samples(w, "m", 0, 0, 1);
     send_samples(w, "m", 1, 1, 9);
     begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: 'm + m + m < 5'},"
                     " {alert: B, expr: 'm > 5'}]}]");
     w->old_err = TIDE_ERR_UNAVAILABLE;
-    assert_int_equal(evaluate_until(w, 1), TIDE__ALERT_FIRING);
+    assert_int_equal(tide__rule_group_evaluate(&w->run.state, &w->ruler.environment,
+                                               time_of(w, 1) * 1000000, NULL),
+                     TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(w->run.state.rules[0].alerts.list[0].state, TIDE__ALERT_FIRING);
     assert_int_equal(w->run.state.rules[1].alerts.count, 1);
     assert_int_equal(w->old_selections, 1);
+}
+
+static void test_outage__a_failed_read_is_retried(void **state)
+{
+    struct world *w = *state;
+
+    fail_lag_check(w);
+    w->old_err = TIDE_OK;
+    assert_int_equal(evaluate_until(w, 1), TIDE__ALERT_INACTIVE);
+}
+
+static void test_outage__all_series_may_lag_after_a_failed_retry(void **state)
+{
+    struct world *w = *state;
+
+    fail_lag_check(w);
+    assert_int_equal(evaluate_until(w, 1), TIDE__ALERT_FIRING);
+    assert_int_equal(w->old_selections, 2);
+    assert_int_equal(evaluate_until(w, 2), TIDE__ALERT_FIRING);
+    assert_int_equal(w->old_selections, 3);
 }
 
 /* Each evaluation takes two intervals. */
@@ -729,7 +751,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(
             test_outage__alerts_wait_for_senders_within_the_query_offset, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_outage__all_series_may_lag_after_a_failed_read, setup,
+        cmocka_unit_test_setup_teardown(test_outage__a_failed_read_is_retried, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_outage__all_series_may_lag_after_a_failed_retry, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
             test_outage__a_group_that_is_always_slow_does_not_wait_for_ever, setup, teardown),

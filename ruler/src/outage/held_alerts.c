@@ -55,6 +55,7 @@ struct check {
     /* Data explains none of the changes unless its `begins` has one of these bits. */
     unsigned begins_mask;
     unsigned unread; /* The `begins` of all data from the first read on that failed. It may lag. */
+    enum tide_err read_err; /* The error of that read. */
     struct tide_arena *arena;
     struct input inputs[INPUTS_MAX];
     size_t input_count;
@@ -419,7 +420,11 @@ static enum tide_err check_expr(struct check *check, const struct input *input,
     enum tide_err err = TIDE_OK;
 
     if (tide__is_logql_call(expr, &logql)) {
-        if (check->env->logs != NULL && (check->unread != 0 || check_logs(&scan, logql) != TIDE_OK))
+        if (check->env->logs == NULL)
+            return TIDE_OK;
+        if (check->read_err == TIDE_OK)
+            check->read_err = check_logs(&scan, logql);
+        if (check->read_err != TIDE_OK)
             check->unread |= TIDE__APPEARS | TIDE__VANISHES;
         return TIDE_OK;
     }
@@ -431,7 +436,9 @@ static enum tide_err check_expr(struct check *check, const struct input *input,
             err = add_recorders(check, tenant, input, &expr->u.selector, influence, &behind_ms);
         raise_to(&behind_ms, expr->u.selector.shift.offset_ms);
         scan.time_ms = check->data_ms - behind_ms;
-        if (check->unread != 0 || check_series(&scan, &expr->u.selector) != TIDE_OK)
+        if (check->read_err == TIDE_OK)
+            check->read_err = check_series(&scan, &expr->u.selector);
+        if (check->read_err != TIDE_OK)
             check->unread |= influence->begins;
         return err;
     }
@@ -520,6 +527,17 @@ static void expire_outages(struct tide__group_state *state, int64_t grace_ms, in
     }
 }
 
+/* Returns the error of a check's read if the evaluation should be retried. A shard may have gone
+ * just after the rule's query, and the retry waits for it. But if old samples stay unreadable while
+ * the query works, more retries would stop the whole group, so its alerts are held instead. */
+static enum tide_err retry_once(struct tide__rule_state *rule, enum tide_err read_err)
+{
+    const bool had_failed = rule->has_failed_lag_check;
+
+    rule->has_failed_lag_check = read_err != TIDE_OK;
+    return !had_failed && tide__rule_error_is_transient(read_err) ? read_err : TIDE_OK;
+}
+
 static enum tide_err hold(struct tide__group_state *state, size_t i,
                           const struct tide__eval_context *env, int64_t eval_time_ns,
                           struct tide__alerts *found)
@@ -534,6 +552,8 @@ static enum tide_err hold(struct tide__group_state *state, size_t i,
     of_reads.deadline_mono_ms = tide__rule_deadline(env); /* For all of them together. */
     if (err == TIDE_OK && check.changes.count > 0)
         err = check_rule(&check, &state->group->rules[i]);
+    if (err == TIDE_OK)
+        err = retry_once(&state->rules[i], check.read_err);
     tide_map_clear(err == TIDE_OK ? &state->rules[i].held : &check.changes, tide_mem_free);
     if (err != TIDE_OK)
         return err;
