@@ -208,6 +208,9 @@ bool tide__missing_any(const struct call *call);
 /* For responses that cannot have a warning. Errors with call->diag: TIDE_ERR_UNAVAILABLE, if the
  * call has read a time that is still being replayed. */
 TIDE_CHECK_RESULT enum tide_err tide__call_require_complete(struct call *call);
+/* Like tide__call_retry() with call->diag, for queries that require complete data. It does not wait
+ * for a replay, which can take minutes: the tenant's other queries would have no thread. */
+bool tide__call_retry_unless_replaying(struct call *call, enum tide_err *err);
 /* Writes an array with a warning for each missing shard, and one if a shard is still replaying. */
 void tide__missing_write(struct call *call, struct tide_json *json);
 

@@ -67,6 +67,11 @@ bool tide__call_retry(struct call *call, enum tide_err *err, const struct tide_d
     return true;
 }
 
+bool tide__call_retry_unless_replaying(struct call *call, enum tide_err *err)
+{
+    return !atomic_load(&call->limits.is_incomplete) && tide__call_retry(call, err, &call->diag);
+}
+
 /* ---- Missing ---- */
 
 static void note_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)

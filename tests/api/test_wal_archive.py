@@ -19,10 +19,11 @@ import history
 import logs
 import tiers
 import traces
+from aging import read_request
 from clocks import PASSED_TIME, Clock
 from object_store import KEYS, Proxy, Server, change_answer, say
 from tail import Tail
-from tidemark import V2, Tidemark, histogram, v1_series, v2_request
+from tidemark import V2, Tidemark, histogram, snappy, v1_series, v2_request
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, unmounted, write
 from traces import MS, Span
 from waiting import answered, eventually, wait_until
@@ -1027,10 +1028,20 @@ class Bucket(Case):
         self.assertIn(WARNING, warnings(NOW_MS + 5000)[0])
         self.expect_partial_traces(node, known_id=NOW_MS + 20000)
         self.assertIn(WARNING.encode(), node.get("/api/v1/metadata", "a").body)
+        self.expect_refusals_without_retries(node)
         self.proxy.always.clear()
         node.await_idle()
         self.assertEqual(warnings(NOW_MS + 5000), [])
         self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000, 20000)], [ALL] * 4)
+
+    def expect_refusals_without_retries(self, node):
+        """These responses have no place for a warning. While they waited, other queries would have no thread."""
+        retries = node.metrics()["tide_querier_query_retries_total"]
+        body = snappy(read_request(NOW_MS, NOW_MS + 10000, "m", streamed=False))
+        headers = {"X-Scope-OrgID": "a", "Content-Type": "application/x-protobuf", "Content-Encoding": "snappy"}
+        for reply in node.request("POST", "/api/v1/read", body, headers), node.get("/federate", "a", match="m"):
+            self.assertEqual((reply.status, WARNING.encode() in reply.body), (503, True), reply)
+        self.assertEqual(node.metrics()["tide_querier_query_retries_total"], retries)
 
     def expect_partial_traces(self, node, known_id):
         headers = {"X-Scope-OrgID": "a", "Accept": "application/protobuf"}

@@ -386,7 +386,7 @@ void tide__handle_federate(void *context, struct tide_http_exchange *x)
         err = gather_all(&items);
         if (err == TIDE_END && tide__call_require_complete(&call) != TIDE_OK)
             err = TIDE_ERR_UNAVAILABLE;
-    } while (tide__call_retry(&call, &err, &call.diag));
+    } while (tide__call_retry_unless_replaying(&call, &err));
     if (err == TIDE_END) {
         tide__list_sort(&items, compare, true);
         response(&items);

@@ -381,7 +381,7 @@ static void response(struct reading *r)
         err = TIDE_OK;
         for (size_t i = 0; err == TIDE_OK && i < r->request.query_count; i++)
             err = read_query(r, i);
-    } while (!r->streaming && tide__call_retry(call, &err, &call->diag));
+    } while (!r->streaming && tide__call_retry_unless_replaying(call, &err));
     log_downsampled(r);
     if (err == TIDE_OK && r->request.streamed)
         err = flush(r);

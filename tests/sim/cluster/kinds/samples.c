@@ -121,7 +121,6 @@ static bool list_by_remote_read(struct query *query)
     post_compress(&post);
     request = post_request(&post, query->tenant);
     request.into = &response;
-    request.waits_for_replay = true; /* Remote read has no place for the warning. */
     is_compared = query_send(query, request, NULL);
     if (is_compared)
         note_read_response(query, tide_buf_view(&response));
