@@ -1,6 +1,8 @@
 # Builds the image from the sources: docker build -t tidemark .
 # scripts/package.sh makes the same image without Docker, and reads the settings below.
 FROM debian:12 AS build
+# It installs the compiler, CMake, Python and Node.js, which are newer than those of Debian.
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/bin
 COPY . /src
 RUN /src/scripts/package.sh
 

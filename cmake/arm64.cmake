@@ -1,8 +1,12 @@
-# The toolchain of the preset arm64: Debian's cross compiler, and the libraries that scripts/get-arm64-sysroot.sh unpacks.
+# The toolchain of the preset arm64: clang, and the libraries that scripts/get-arm64-sysroot.sh unpacks. Debian 12's cross
+# compiler, GCC 12, lacks most of C23.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
-set(CMAKE_C_COMPILER aarch64-linux-gnu-gcc)
-set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)
+set(CMAKE_C_COMPILER clang-22)
+set(CMAKE_CXX_COMPILER clang++-22)
+set(CMAKE_C_COMPILER_TARGET aarch64-linux-gnu)
+set(CMAKE_CXX_COMPILER_TARGET aarch64-linux-gnu)
+set(CMAKE_STRIP aarch64-linux-gnu-strip CACHE FILEPATH "")
 set(CMAKE_LIBRARY_ARCHITECTURE aarch64-linux-gnu)
 set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE arm64)
 
@@ -13,8 +17,5 @@ set(CMAKE_FIND_ROOT_PATH_MODE_LIBRARY ONLY)
 set(CMAKE_SKIP_RPATH ON)
 set(ENV{PKG_CONFIG_SYSROOT_DIR} ${CMAKE_SYSROOT})
 set(ENV{PKG_CONFIG_LIBDIR} ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu/pkgconfig:${CMAKE_SYSROOT}/usr/share/pkgconfig)
-# The compiler brings a C library of its own, which gets no updates. That of the sysroot comes first, and the headers of C++ before it.
-set(CMAKE_C_FLAGS_INIT "-isystem ${CMAKE_SYSROOT}/usr/include/aarch64-linux-gnu -isystem ${CMAKE_SYSROOT}/usr/include")
-set(CMAKE_CXX_FLAGS_INIT "-isystem /usr/aarch64-linux-gnu/include/c++/12 ${CMAKE_C_FLAGS_INIT}")
-set(CMAKE_EXE_LINKER_FLAGS_INIT -B${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu)
+set(CMAKE_EXE_LINKER_FLAGS_INIT -fuse-ld=lld)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS_PRIVATE_DIRS ${CMAKE_SYSROOT}/lib/aarch64-linux-gnu ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu)

@@ -45,7 +45,11 @@ def output(*words):
 
 def shared_libraries(program, sysroot):
     """Returns the paths of the dynamic loader and of all libraries that it loads for the program."""
-    lines = output(sysroot + "/run", "-E", "LD_TRACE_LOADED_OBJECTS=1", program) if sysroot else output("ldd", program)
+    if sysroot:
+        lines = output(sysroot + "/run", "-E", "LD_TRACE_LOADED_OBJECTS=1", program)
+    else:
+        # The loader's cache may prefer the libraries of a compiler that is not Debian's.
+        lines = output("env", "LD_LIBRARY_PATH=/lib/" + output("cc", "-print-multiarch").strip(), "ldd", program)
     if "not found" in lines:
         sys.exit("bundle: a library is missing:\n" + lines)
     return sorted({sysroot + path for path in re.findall(r"(?:=> |^\s+)(/\S+)", lines, re.M)})

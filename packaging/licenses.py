@@ -15,6 +15,9 @@ import subprocess
 import sys
 
 COMMON = pathlib.Path("/usr/share/common-licenses")
+# These come with the compiler, which need not be of Debian. The GCC Runtime Library Exception asks for no notice of
+# the static ones, and the program loads the shared ones from Debian.
+COMPILER_RUNTIME = re.compile(r"/(crt(begin|end)S?\.o|libgcc[\w.]*|libatomic[\w.]*|libstdc\+\+\.so)$")
 RECORD = """Package: ${Package}
 Status: install ok installed
 Architecture: ${Architecture}
@@ -86,8 +89,9 @@ def notice(introduction, files, sysroot):
 
 def main():
     words = pathlib.Path(sys.argv[1]).read_text(encoding="utf-8").split()
-    # The files of the build have relative paths.
-    files = [word for word in words if word.startswith("/") and not word.endswith(":")]
+    # The files of the build have relative paths. With the sysroot /, some others begin with two slashes.
+    files = ["/" + word.lstrip("/") for word in words if word.startswith("/") and not word.endswith(":")]
+    files = [file for file in files if not COMPILER_RUNTIME.search(file)]
     sysroot = "".join(sys.argv[2:])
     for name, text in (
         (

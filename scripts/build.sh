@@ -4,6 +4,7 @@
 #   scripts/build.sh [TARGET...]    also builds these targets of the release preset
 set -eu
 cd "$(dirname "$0")/.."
+. scripts/toolchain.sh
 scripts/install-deps.sh
 mkdir -p build/release
 exec 9>build/release/lock

@@ -18,9 +18,9 @@ def export(build):
     """Returns the counts of all programs for the lines of `tidemark`, in the format of lcov."""
     merged = build / "coverage.profdata"
     # A process that was killed while it started may leave an incomplete file.
-    subprocess.run(["llvm-profdata", "merge", "-failure-mode=all", "-o", merged, build / "profiles"], check=True)
+    subprocess.run(["llvm-profdata-22", "merge", "-failure-mode=all", "-o", merged, build / "profiles"], check=True)
     command = [
-        "llvm-cov",
+        "llvm-cov-22",
         "export",
         "-format=lcov",
         "-skip-functions",

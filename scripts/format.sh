@@ -4,6 +4,7 @@
 #   scripts/format.sh [--check]    with --check it changes nothing, and also runs the linters
 set -eu
 cd "$(dirname "$0")/.."
+. scripts/toolchain.sh
 
 files() { git ls-files --cached --others --exclude-standard "$@"; }
 c_files() { files '*.c' '*.h' '*.cc'; }

@@ -6,7 +6,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 root=$(pwd -P)/build/arm64-sysroot
-libraries="$(scripts/install-deps.sh --libraries) libcmocka-dev libraft-dev/bookworm-backports"
+libraries="$(scripts/install-deps.sh --libraries) libstdc++-12-dev libcmocka-dev libraft-dev/bookworm-backports"
 
 [ "$(cat "$root/complete" 2>/dev/null)" != "$root $libraries" ] || exit 0
 echo "get-arm64-sysroot: downloading the libraries"

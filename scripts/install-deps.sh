@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs the packages that are needed to build Tidemark, and those of the given groups. Exits immediately if they are installed. It
-# works on Debian 12 and 13, and on other systems with apt whose archive has the same packages.
+# works on Debian 12 and 13, and on other systems with apt whose archive has the same packages. scripts/get-toolchain.sh sees to
+# GCC, CMake, Python and Node.js.
 #
 #   scripts/install-deps.sh [GROUP...]
 #   scripts/install-deps.sh --libraries    only prints the packages of the libraries, except libraft-dev
@@ -14,9 +15,9 @@
 #   bootstrap    what makes and boots a bare Debian, and builds images
 #   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
-#   clients      virtual environments of Python, and rsyslog
+#   clients      rsyslog
 #   coverage     llvm-cov
-#   arm64        the cross compiler and qemu-user
+#   arm64        clang as the cross compiler, and qemu-user
 #   kernel       QEMU, and what makes the disks and the initramfs of its guests
 #
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
@@ -31,9 +32,7 @@ libraries="
     echo "$libraries"
     exit 0
 }
-packages="cmake ninja-build gcc g++ pkg-config git python3 ca-certificates tzdata protobuf-c-compiler $libraries"
-# Some machines have Node.js from another source, which conflicts with Debian's npm.
-command -v npm >/dev/null || packages="$packages nodejs npm"
+packages="ninja-build binutils libc6-dev pkg-config git ca-certificates tzdata protobuf-c-compiler $libraries"
 for group in "$@"; do
     case $group in
     quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
@@ -41,13 +40,13 @@ for group in "$@"; do
     format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
     unit) more="curl libcmocka-dev lld openssl" ;;
     system) more="iproute2 openssl python3-swift chromium zsh fish" ;;
-    tooling) more="mmdebstrap python3-venv systemd valgrind" ;;
+    tooling) more="mmdebstrap systemd valgrind" ;;
     bootstrap) more="buildah iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
-    clang) more="clang clang-tidy libclang-rt-dev" ;;
-    clients) more="python3-venv rsyslog rsyslog-elasticsearch" ;;
-    coverage) more="llvm" ;;
-    arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
+    clang) more="clang-22 clang-tidy-22 libclang-rt-22-dev" ;;
+    clients) more="rsyslog rsyslog-elasticsearch" ;;
+    coverage) more="llvm-22" ;;
+    arm64) more="binutils-aarch64-linux-gnu clang-22 lld-22 qemu-user" ;;
     kernel) more="e2fsprogs kmod qemu-system-x86 xfsprogs" ;;
     *)
         echo "install-deps: unknown group \"$group\"" >&2
@@ -84,6 +83,7 @@ candidate() { LC_ALL=C apt-cache policy "$1" | awk '$1 == "Candidate:" && $2 != 
 install() { as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
 
 command -v apt-get >/dev/null || fail "this system has no apt"
+"$(dirname "$0")/get-toolchain.sh" || fail "the toolchain is incomplete"
 missing=""
 for package in $packages; do
     installed "$package" || missing="$missing $package"

@@ -2,6 +2,7 @@
 # Functions for quickstart.sh and cluster.sh, which source this file from the top directory. It creates a temporary directory and removes
 # it when the script ends, together with the processes that the script started.
 
+. scripts/toolchain.sh
 dir=$(mktemp -d)
 pids=""
 

@@ -11,6 +11,7 @@
 # The time of all files is that of the commit.
 set -eu
 cd "$(dirname "$0")/.."
+. scripts/toolchain.sh
 
 if [ "${1:-}" = --arm64 ]; then
     out=${2:-build/packages-arm64} build=build/arm64 sysroot=$(pwd -P)/build/arm64-sysroot

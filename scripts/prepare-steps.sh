@@ -40,8 +40,7 @@ prepare_tidy() {
     # The static analyzer follows the paths of a function until it has seen so many states. Its default of 225000 takes over ten times
     # as long as the short mode.
     if [ "${TEST_LONG:-}" = 1 ]; then nodes=225000; else nodes=5000; fi
-    # Each process checks one file. With several files, clang-tidy 14 reports false errors about va_list.
-    xargs -r -P "$cores" -n 1 clang-tidy --quiet -p "$folder" --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang \
+    xargs -r -P "$cores" -n 1 clang-tidy-22 --quiet -p "$folder" --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang \
         --extra-arg="max-nodes=$nodes" <"$folder/tidy.files" 2>/dev/null
 }
 

@@ -58,6 +58,7 @@
 # tests/tiers.cmake says which tests a step runs.
 set -eu
 cd "$(dirname "$0")/.."
+. scripts/toolchain.sh
 
 default_steps="format unit system"
 ci_steps="$default_steps extended upgrade sim"

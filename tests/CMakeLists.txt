@@ -34,8 +34,8 @@ if(CMAKE_CROSSCOMPILING_EMULATOR)
     string(APPEND program -emulated)
 endif()
 
-# Tests spend much of their time in Python. The system's is built with optimizations that others, such as pyenv's, usually lack.
-find_program(TIDE_PYTHON python3 HINTS /usr/bin REQUIRED)
+set(Python3_FIND_UNVERSIONED_NAMES FIRST)
+find_package(Python3 3.15 REQUIRED)
 
 set(environment
     TIDEMARK=${program}
@@ -95,7 +95,7 @@ endfunction()
 file(GLOB python_tests CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */test_*.py)
 foreach(test IN LISTS python_tests)
     string(REGEX REPLACE "\\.py$" "" name ${test})
-    system_test(${name} ${TIDE_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${test})
+    system_test(${name} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${test})
 endforeach()
 system_test(scripts/quickstart ${CMAKE_SOURCE_DIR}/scripts/quickstart.sh --once)
 system_test(scripts/cluster ${CMAKE_SOURCE_DIR}/scripts/cluster.sh --once)
@@ -103,8 +103,8 @@ system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 
 # These repeat two conformance tests with the newest Prometheus, which is built from its Go module.
 system_test(clients/differential sh -c "PROMETHEUS3=$(python3 tests/support/programs.py prometheus) && export PROMETHEUS3 && \
-    exec ${TIDE_PYTHON} tests/conformance/test_differential.py")
-system_test(clients/promql_scripts env PROMQLTEST_UPSTREAM=1 ${TIDE_PYTHON} tests/conformance/test_promqltest.py Upstream)
+    exec ${Python3_EXECUTABLE} tests/conformance/test_differential.py")
+system_test(clients/promql_scripts env PROMQLTEST_UPSTREAM=1 ${Python3_EXECUTABLE} tests/conformance/test_promqltest.py Upstream)
 
 # It needs the default TCP port. Without network namespaces, an ingester of another test could take that.
 set_tests_properties(cluster/test_services PROPERTIES RUN_SERIAL ON)

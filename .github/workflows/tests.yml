@@ -53,7 +53,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           fetch-depth: 0 # The previous release is built from the history.
-      - name: Install micromamba, with which tests get Go and the servers that Debian lacks
+      - name: Install micromamba, with which the scripts get the toolchain and the servers that Debian lacks
         uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none

@@ -1,5 +1,6 @@
 """Builds the current commit on bare systems: by the two commands of README.md as a user with sudo, and by the
-Dockerfile. `scripts/test.sh sources` runs this, with the network of this machine. Exits with 77 if it is skipped.
+Dockerfile. `scripts/test.sh sources` runs this, with the network and the micromamba of this machine. Exits with 77 if
+it is skipped.
 
 TEST_PART needs an odd number of parts. The last one has the Dockerfile, and the others take turns between the two
 systems. Each builds everything, and runs a part of the tests."""
@@ -17,7 +18,8 @@ from debian import ROOT
 
 # A site may need its own certificate authorities to reach the archives of packages.
 AUTHORITIES = "usr/local/share/ca-certificates"
-NODE_AUTHORITIES = "NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt"
+TRUST = [name + "=/etc/ssl/certs/ca-certificates.crt" for name in ("NODE_EXTRA_CA_CERTS", "MAMBA_SSL_VERIFY")]
+MICROMAMBA = shutil.which("micromamba")
 
 
 def bare_system(folder, release, *packages):
@@ -34,12 +36,13 @@ def clone(folder):
 def prepare_user(root, release):
     bare_system(root, release, "sudo")
     (root / "etc/sudoers.d/user").write_text("user ALL=(ALL) NOPASSWD: ALL\n", encoding="ascii")
+    shutil.copy(MICROMAMBA, root / "usr/local/bin")
     clone(root / "home/user")
     debian.run_online(root, "useradd user; chown -R user: /home/user")
 
 
 def as_user(root, command):
-    debian.run_online(root, f"runuser --login user --command '{NODE_AUTHORITIES} {command}'")
+    debian.run_online(root, f"runuser --login user --command '{' '.join(TRUST)} {command}'")
 
 
 class Sources(unittest.TestCase):
@@ -67,12 +70,15 @@ class Sources(unittest.TestCase):
         return done.stdout.strip()
 
     def test_dockerfile(self):
-        """The base image is made here, so that no registry is needed."""
+        """The base images are made here, so that no registry is needed."""
         bare_system(self.root, "bookworm")
         base = self.buildah("from", "scratch")
         self.buildah("copy", base, self.root, "/")
-        self.buildah("config", "--env", NODE_AUTHORITIES, base)
+        self.buildah("config", *("--env=" + variable for variable in TRUST), base)
         self.buildah("commit", base, "debian:12")
+        installer = self.buildah("from", "scratch")
+        self.buildah("copy", installer, MICROMAMBA, "/bin/micromamba")
+        self.buildah("commit", installer, "mambaorg/micromamba:2")
         clone(self.folder / "source")
         self.buildah("build", "--pull=never", "--tag=tidemark", self.folder / "source")
         commit = subprocess.check_output(["git", "rev-parse", "--short=12", "HEAD"], cwd=self.folder / "source")
@@ -92,7 +98,7 @@ def load_tests(_loader, tests, _pattern):
 
 
 if __name__ == "__main__":
-    if os.geteuid() != 0:
-        print("SKIPPED, no bare system was tested: needs root permissions")
+    if os.geteuid() != 0 or not MICROMAMBA:
+        print("SKIPPED, no bare system was tested: needs root permissions and micromamba")
         sys.exit(77)
     unittest.main(verbosity=2)

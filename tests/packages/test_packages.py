@@ -201,7 +201,7 @@ class Packages(unittest.TestCase):
             layer = self.folder / "layer"
             layer.write_bytes(blob(manifest["layers"][0]))
         with tarfile.open(layer) as files:
-            files.extractall(root)
+            files.extractall(root, filter="tar")  # The default drops owners.
         self.check_licences(root / "usr/share/doc/tidemark", bundled=True)
         (root / "proc").mkdir()
         self.assertEqual((root / "var/lib/tidemark").stat().st_uid, int(config["User"].split(":")[0]))

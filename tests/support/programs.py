@@ -18,7 +18,7 @@ import conda
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCES, FOLDER = ROOT / "tests/programs", ROOT / "build/programs"
-GO_VERSION = (1, 24, 0)  # It reads our files go.mod, and downloads the toolchain that they ask for.
+GO_VERSION = (1, 27, 0)  # It reads our files go.mod, and downloads the toolchain that they ask for.
 # The last arguments of `go build`. Optimization and the discovery of clouds would take minutes longer to compile.
 GO_BUILDS = {
     "fakegcs": ["-gcflags=all=-N -l -dwarf=false", "-tags=disable_grpc_modules", "github.com/fsouza/fake-gcs-server"],

@@ -10,5 +10,5 @@ target_include_directories(tide_base_faults PUBLIC include PRIVATE src)
 target_compile_definitions(tide_base_faults PRIVATE TIDE_TEST_FAULTS)
 target_link_libraries(tide_base_faults PRIVATE PkgConfig::pkg_re2 PkgConfig::pkg_libxxhash PkgConfig::pkg_libisal
                       PkgConfig::pkg_libutf8proc Threads::Threads m)
-# With two commands for a file, clang-tidy 14 reports false errors about va_list.
+# With two commands for a file, clang-tidy would check it twice.
 set_target_properties(tide_base_faults PROPERTIES EXPORT_COMPILE_COMMANDS OFF)

@@ -17,7 +17,7 @@ static inline struct tide_slice tide_slice_split(struct tide_slice *rest, uint8_
     const uint8_t *end = rest->len > 0 ? memchr(rest->ptr, separator, rest->len) : NULL;
     const struct tide_slice part = {rest->ptr, end != NULL ? (size_t)(end - rest->ptr) : rest->len};
 
-    *rest = tide_slice_from(*rest, part.len + (end != NULL));
+    *rest = tide_slice_from(*rest, part.len < rest->len ? part.len + 1 : part.len);
     return part;
 }
 
