@@ -10,7 +10,6 @@
 #include "tide/signal/block_name.h"
 #include "tide/signal/block_ops.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -26,8 +26,8 @@
 /* Without any room a job begins after this time, because blocks must not pile up for ever. */
 #define MEMORY_WAIT_MS 30000
 
-_Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_PARALLEL_MAX,
-               "too many small jobs at once");
+static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_PARALLEL_MAX,
+              "too many small jobs at once");
 
 struct turn {
     struct tide_compactor *compactor;

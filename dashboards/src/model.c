@@ -14,7 +14,7 @@
 #define TAG_BYTES_MAX 64u
 /* Real dashboards have about 12 levels. */
 #define DEPTH_MAX 48u
-_Static_assert(DEPTH_MAX < TIDE_JSON_DEPTH_MAX, "the writer must be able to write a dashboard");
+static_assert(DEPTH_MAX < TIDE_JSON_DEPTH_MAX, "the writer must be able to write a dashboard");
 
 /* Returns whether the containers in a value are nested at most `levels` deep. */
 static bool is_within_depth(const struct tide_json_value *value, uint32_t levels)

@@ -6,11 +6,11 @@ enum reaction { DROPS, RETRIES, NEVER };
 /* No sender may lose what would be stored later. And where waiting is futile, Prometheus and the
  * Collector must go on. vmagent retries until an operator has mended the cause. */
 #define CHECK(name, waiting, plain, otlp_http, otlp_grpc, prometheus, vmagent, collector, reason)  \
-    _Static_assert((waiting) == FUTILE ||                                                          \
-                       ((prometheus) != DROPS && (vmagent) != DROPS && (collector) != DROPS),      \
-                   #name ": a sender drops what would be stored later");                           \
-    _Static_assert((waiting) == HELPS || ((prometheus) != RETRIES && (collector) != RETRIES),      \
-                   #name ": a sender retries in vain");
+    static_assert((waiting) == FUTILE ||                                                           \
+                      ((prometheus) != DROPS && (vmagent) != DROPS && (collector) != DROPS),       \
+                  #name ": a sender drops what would be stored later");                            \
+    static_assert((waiting) == HELPS || ((prometheus) != RETRIES && (collector) != RETRIES),       \
+                  #name ": a sender retries in vain");
 TIDE__REFUSAL_MAP(CHECK)
 
 #define ROW(name, waiting, plain, otlp_http, otlp_grpc, ...)                                       \

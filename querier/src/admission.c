@@ -7,6 +7,8 @@
 #include "tide/logengine/engine.h"
 #include "tide/logql/parse.h"
 
+#include <stdckdint.h>
+
 /* ---- All languages ---- */
 
 enum tide_err tide__range_check(struct call *call, int64_t range_ms)
@@ -139,7 +141,7 @@ static int64_t window_of(const struct tide_expr *expr)
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
         window_ms = tide_max_i64(window_ms, window_of(child));
     if (expr->kind == TIDE_EXPR_SUBQUERY &&
-        __builtin_add_overflow(window_ms, expr->u.subquery.range_ms, &window_ms))
+        ckd_add(&window_ms, window_ms, expr->u.subquery.range_ms))
         window_ms = INT64_MAX;
     return window_ms;
 }

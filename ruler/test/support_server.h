@@ -3,7 +3,6 @@
 #define TIDE_RULER_SUPPORT_SERVER_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 struct support_server {
     /* Takes a body of up to 8000 bytes. Returns whether the status is 200; else it is 400. */

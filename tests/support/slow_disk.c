@@ -5,7 +5,6 @@
  * symbolic link to "stalled", "failing", "stuck", "reads" or the milliseconds of a sync. */
 #include <dlfcn.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,7 +43,7 @@ static bool read_fault(const char *blocking, char out[FAULT_BYTES])
 /* 5 ms each second time, 400 ms each twentieth. */
 static void wait_for_the_disk(void)
 {
-    static _Thread_local unsigned seed;
+    static thread_local unsigned seed;
     struct timespec time;
     unsigned percent;
 

@@ -2,7 +2,6 @@
 #ifndef TIDE_SUPPORT_ROUNDS_H
 #define TIDE_SUPPORT_ROUNDS_H
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #ifndef TIDE_TIDEMARK_SPILL_FILE_H
 #define TIDE_TIDEMARK_SPILL_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

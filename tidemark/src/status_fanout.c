@@ -6,8 +6,8 @@
 #include "tide/base/mem.h"
 #include "tide/cluster/broadcast.h"
 
-_Static_assert(TIDE_QUERIER_LIST_BYTES_MAX <= TIDE_CLUSTER_RESPONSE_BYTES_MAX,
-               "the responses are too large");
+static_assert(TIDE_QUERIER_LIST_BYTES_MAX <= TIDE_CLUSTER_RESPONSE_BYTES_MAX,
+              "the responses are too large");
 
 #define SENDERS "senders"
 

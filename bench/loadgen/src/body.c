@@ -19,7 +19,7 @@
 
 #define SYMBOL_TIME ((uint32_t)1 << 30)
 #define SYMBOL_VALUE ((uint32_t)1 << 31)
-_Static_assert(TIDE_BODY_CLOCKS_MAX <= SYMBOL_TIME >> 3, "the number of a clock does not fit");
+static_assert(TIDE_BODY_CLOCKS_MAX <= SYMBOL_TIME >> 3, "the number of a clock does not fit");
 
 #define MATCH_MIN 4
 #define COPY_MAX 64

@@ -145,7 +145,7 @@ static const char *const target_labels[] = {"cluster",   "env", "instance", "job
 
 /* ---- The fleet ---- */
 
-_Static_assert(SHAPE_COUNT <= TIDE_FLEET_SHAPES_MAX, "an instance has more kinds of series");
+static_assert(SHAPE_COUNT <= TIDE_FLEET_SHAPES_MAX, "an instance has more kinds of series");
 
 bool tide_fleet_choose(struct tide_fleet *fleet, const char *metrics)
 {

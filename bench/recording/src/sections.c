@@ -23,7 +23,7 @@ const char *tide__section_name(enum tide__section section)
     static const char *const names[] = {"end",     "summary",   "targets", "samples",
                                         "queries", "omissions", "logs",    "spans"};
 
-    _Static_assert(sizeof(names) / sizeof(names[0]) == TIDE__SECTION_COUNT, "a name is missing");
+    static_assert(sizeof(names) / sizeof(names[0]) == TIDE__SECTION_COUNT, "a name is missing");
     return names[section];
 }
 

@@ -170,8 +170,8 @@ static const struct field span_fields[] = {{"traceId", 1, ID, false, NULL},
                                            {"status", 15, MESSAGE, false, status_fields},
                                            {"flags", 16, UINT64, false, NULL},
                                            END};
-_Static_assert(sizeof(span_fields) == (FIELDS_MAX + 1) * sizeof(struct field),
-               "this is the message with the most fields");
+static_assert(sizeof(span_fields) == (FIELDS_MAX + 1) * sizeof(struct field),
+              "this is the message with the most fields");
 /* Spans are stored with all of their scope and resource, so nothing in these is optional. */
 static const struct field span_scope_fields[] = {{"name", 1, TEXT, false, NULL},
                                                  {"version", 2, TEXT, false, NULL},

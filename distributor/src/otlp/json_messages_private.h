@@ -2,7 +2,6 @@
 #ifndef TIDE_DISTRIBUTOR_OTLP_JSON_MESSAGES_PRIVATE_H
 #define TIDE_DISTRIBUTOR_OTLP_JSON_MESSAGES_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,7 @@
 
 /* Shards fit 12 bits of a slot. */
 #define TIDE_REF_CACHE_SHARDS_MAX 4096u
-_Static_assert(TIDE_SHARDS_MAX <= TIDE_REF_CACHE_SHARDS_MAX, "a slot has no room for the shard");
+static_assert(TIDE_SHARDS_MAX <= TIDE_REF_CACHE_SHARDS_MAX, "a slot has no room for the shard");
 /* Stands in place of a reference if relabeling drops the series. References have 31 bits. */
 #define TIDE__REF_DROPPED UINT32_MAX
 

@@ -8,8 +8,8 @@
 
 #include "history.pb-c.h"
 
-_Static_assert((int)MARK_DELETED == HISTORY__BLOCK__STATE__DELETED, "the same numbers");
-_Static_assert((int)MARK_ERASED == HISTORY__BLOCK__REASON__ERASED, "the same numbers");
+static_assert((int)MARK_DELETED == HISTORY__BLOCK__STATE__DELETED, "the same numbers");
+static_assert((int)MARK_ERASED == HISTORY__BLOCK__REASON__ERASED, "the same numbers");
 
 /* ---- Writing ---- */
 

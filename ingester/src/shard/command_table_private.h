@@ -68,7 +68,7 @@ enum command_kind {
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
 
 #define CHECK_KIND(name, byte, message, uses_reserve)                                              \
-    _Static_assert((byte) <= TIDE__ITEM_LAST, "TIDE__ITEM_LAST must be " #name);
+    static_assert((byte) <= TIDE__ITEM_LAST, "TIDE__ITEM_LAST must be " #name);
 TIDE__COMMANDS(CHECK_KIND)
 #undef CHECK_KIND
 

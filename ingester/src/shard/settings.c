@@ -181,7 +181,7 @@ bool tide__shard_settings_keep_less(const struct shard_settings *before,
 
 /* No program could apply a setting of a level that does not exist yet. */
 #define CHECK_LEVEL(type, name, third, fourth, level)                                              \
-    _Static_assert((level) <= TIDE_FORMAT_LAST, "raise TIDE_FORMAT_LAST for " #name);
+    static_assert((level) <= TIDE_FORMAT_LAST, "raise TIDE_FORMAT_LAST for " #name);
 TIDE__SHARD_SETTINGS(CHECK_LEVEL)
 TIDE_SHARD_LIMITS(CHECK_LEVEL)
 #undef CHECK_LEVEL

@@ -4,8 +4,6 @@
 #ifndef SIM_COVERAGE_H
 #define SIM_COVERAGE_H
 
-#include <stdbool.h>
-
 /* Maps a file with two 64-bit numbers for each function: its address, in rising order, and whether
  * it was entered. The processes of all seeds share the mapping. Returns false if that fails, or if
  * the processor is not an amd64. */

@@ -2,8 +2,6 @@
 #ifndef SIM_PROBES_H
 #define SIM_PROBES_H
 
-#include <stdbool.h>
-
 /* Makes all seeds that start from now on append to a file: one line with the name of each probe
  * that they reach. So several runs can add to the same file. Returns false, with errno set, if it
  * cannot be opened. The schedule of a seed does not change. */

@@ -1,8 +1,6 @@
 #ifndef SIM_SCENARIOS_H
 #define SIM_SCENARIOS_H
 
-#include <stdbool.h>
-
 struct scenario {
     const char *name;
     void (*run)(void);

@@ -6,6 +6,7 @@
 #include "tide/base/utf8.h"
 #include "tide/labels/labels.h"
 
+#include <stdckdint.h>
 #include <unistd.h>
 
 #define OWN_OPTIONS_MAX 8u
@@ -50,8 +51,7 @@ void query_range(const struct query_options *options, int64_t *start_ms, int64_t
     *end_ms = options->to_ms != QUERY_UNSET ? options->to_ms : tide_clock_wall_ms();
     *start_ms = options->from_ms;
     if (*start_ms == QUERY_UNSET &&
-        __builtin_sub_overflow(
-            *end_ms, options->since_ms != QUERY_UNSET ? options->since_ms : HOUR_MS, start_ms))
+        ckd_sub(start_ms, *end_ms, options->since_ms != QUERY_UNSET ? options->since_ms : HOUR_MS))
         *start_ms = *end_ms;
 }
 

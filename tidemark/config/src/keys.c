@@ -989,6 +989,6 @@ static const struct config_key keys[] = {
 const struct config_table tide__config_root_table = {keys, COUNT(keys), false};
 const struct config_table tide__config_tenant_table = {keys, COUNT(keys), true};
 
-_Static_assert(COUNT(keys) <= TIDE_CONFIG_KEYS_MAX, "struct config_flags has a value for each row");
-_Static_assert(offsetof(struct tide_config, defaults) == 0,
-               "tenants use the offsets of struct config");
+static_assert(COUNT(keys) <= TIDE_CONFIG_KEYS_MAX, "struct config_flags has a value for each row");
+static_assert(offsetof(struct tide_config, defaults) == 0,
+              "tenants use the offsets of struct config");

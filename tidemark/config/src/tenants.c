@@ -432,9 +432,9 @@ static enum tide_err resolve_tenant(struct tide_config *c, const struct tide_con
 /* Compares two structs that begin with the name of a tenant. */
 static int by_tenant(const void *a, const void *b)
 {
-    _Static_assert(offsetof(struct tide_tenant_retention, tenant) == 0 &&
-                       offsetof(struct tide_limits_override, tenant) == 0,
-                   "the name comes first");
+    static_assert(offsetof(struct tide_tenant_retention, tenant) == 0 &&
+                      offsetof(struct tide_limits_override, tenant) == 0,
+                  "the name comes first");
     return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
 }
 

@@ -24,7 +24,7 @@
 /* The longest response with one label name or one series. It may have a warning for each shard. */
 #define JSON_BYTES_MAX ((size_t)16 << 20)
 
-_Static_assert(TIDE_OPTION_TEXTS_MAX <= TIDE_READ_QUERIES_MAX, "each selector needs a query");
+static_assert(TIDE_OPTION_TEXTS_MAX <= TIDE_READ_QUERIES_MAX, "each selector needs a query");
 
 struct tide_export {
     struct tide_client *client;

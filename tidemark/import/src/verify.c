@@ -225,8 +225,8 @@ static enum tide_err on_windows(struct import_sink *sink, const struct import_wi
     double *counts;
     enum tide_err err = TIDE_OK;
 
-    _Static_assert(TIDE_DOWNSAMPLE_SUM + 1 == TIDE_DOWNSAMPLE_AGGREGATES,
-                   "the counts get the times of the last aggregate");
+    static_assert(TIDE_DOWNSAMPLE_SUM + 1 == TIDE_DOWNSAMPLE_AGGREGATES,
+                  "the counts get the times of the last aggregate");
     tide_arena_reset(c->arena);
     for (enum tide_downsample_aggregate a = 0; err == TIDE_OK && a < TIDE_DOWNSAMPLE_AGGREGATES;
          a++) {

@@ -170,7 +170,7 @@ static enum tide_err reserve_port(struct reserved_port *port, struct tide_diag *
 
 /* Runs in the child, which may only make calls that are safe after fork() in a process with
  * threads. It gets a process group of its own, so that Ctrl-C reaches only its parent. */
-static _Noreturn void become_node(pid_t parent, int log, const char *const *words)
+[[noreturn]] static void become_node(pid_t parent, int log, const char *const *words)
 {
     static const char failure[] = "cannot run this program again by the name that it was given\n";
 
@@ -338,7 +338,7 @@ static enum tide_err start(struct testbed *t, const char *config, struct tide_di
     enum tide_err err = tide_file_save(path_of(t, 0, ".yaml").text, tide_slice_str(config), diag);
     char seeds[160];
 
-    _Static_assert(MEASURED_NODES == 3, "the list of seeds has three addresses");
+    static_assert(MEASURED_NODES == 3, "the list of seeds has three addresses");
     (void)snprintf(seeds, sizeof(seeds), "cluster.seeds=[\"%s\",\"%s\",\"%s\"]",
                    t->nodes[0].rpc.address, t->nodes[1].rpc.address, t->nodes[2].rpc.address);
     for (uint32_t i = 0; err == TIDE_OK && i < t->options.nodes; i++)

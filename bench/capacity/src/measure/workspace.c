@@ -69,7 +69,7 @@ double tide__tree_bytes(const char *path)
 
 /* Runs in the cleaner. It has a session of its own, so that it survives a signal to the whole
  * process group, such as Ctrl-C. */
-static _Noreturn void clean_up_at_end(const char *path, int lifeline)
+[[noreturn]] static void clean_up_at_end(const char *path, int lifeline)
 {
     char byte;
 

@@ -4,7 +4,6 @@
 
 #include "tide/base/err.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define WORKSPACE_PATH_BYTES 1024

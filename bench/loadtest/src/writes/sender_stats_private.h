@@ -5,7 +5,6 @@
 #include "store/latency_private.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 struct sender_stats {
     /* These only grow. */

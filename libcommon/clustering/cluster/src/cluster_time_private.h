@@ -11,7 +11,6 @@
 #ifndef TIDE_CLUSTER_CLUSTER_TIME_PRIVATE_H
 #define TIDE_CLUSTER_CLUSTER_TIME_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

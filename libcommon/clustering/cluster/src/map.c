@@ -18,8 +18,8 @@
 #define ID_BYTES 16u
 #define CRC_BYTES 4u
 
-_Static_assert((int)TIDE_NODE_REMOVED == CLUSTER__NODE__STATE__REMOVED, "the same numbers");
-_Static_assert((int)TIDE_REPLICA_LEAVING == CLUSTER__REPLICA__STATE__LEAVING, "the same numbers");
+static_assert((int)TIDE_NODE_REMOVED == CLUSTER__NODE__STATE__REMOVED, "the same numbers");
+static_assert((int)TIDE_REPLICA_LEAVING == CLUSTER__REPLICA__STATE__LEAVING, "the same numbers");
 
 /* The message that a map was read from. It is kept only if it has fields that this program does not
  * know. The map and all its copies share it. */

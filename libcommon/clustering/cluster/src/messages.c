@@ -6,8 +6,8 @@
 
 #define ID_BYTES 16u
 
-_Static_assert((int)TIDE_CLUSTER_NOTE_RECOVERY == CLUSTER__COMMAND__WHAT__NOTE_RECOVERY,
-               "the same numbers");
+static_assert((int)TIDE_CLUSTER_NOTE_RECOVERY == CLUSTER__COMMAND__WHAT__NOTE_RECOVERY,
+              "the same numbers");
 
 static bool is_text(const char *text, size_t room)
 {

@@ -69,9 +69,9 @@ static void test_node__applies_each_proposal_once_and_in_order(void **state)
     test_dir_remove(dir);
 }
 
-static _Thread_local size_t items_on_this_thread;
+static thread_local size_t items_on_this_thread;
 
-static _Thread_local struct tide__wal *log_to_fail;
+static thread_local struct tide__wal *log_to_fail;
 
 static bool count_item(void *context, struct tide_slice item)
 {

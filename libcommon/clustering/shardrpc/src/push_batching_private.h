@@ -14,7 +14,6 @@
 #ifndef TIDE_SHARDRPC_PUSH_BATCHING_PRIVATE_H
 #define TIDE_SHARDRPC_PUSH_BATCHING_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,7 @@ struct chunk {
     struct chunk *next;
     size_t bytes; /* Size of the whole chunk, header included. */
 };
-_Static_assert(sizeof(struct chunk) % ALIGN_BYTES == 0, "what follows must be aligned");
+static_assert(sizeof(struct chunk) % ALIGN_BYTES == 0, "what follows must be aligned");
 
 struct tide_arena {
     uint8_t *at; /* Free space of the current chunk: [at, end). */

@@ -15,7 +15,7 @@
 static const int signals[SIGNAL_COUNT] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
 static struct sigaction previous_actions[SIGNAL_COUNT];
 static _Atomic int file = -1;
-static _Thread_local const struct tide_crash_scope *volatile current;
+static thread_local const struct tide_crash_scope *volatile current;
 
 static void on_crash(int number, siginfo_t *info, void *context)
 {

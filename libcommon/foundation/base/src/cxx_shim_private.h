@@ -3,7 +3,6 @@
 #ifndef TIDE_BASE_CXX_SHIM_PRIVATE_H
 #define TIDE_BASE_CXX_SHIM_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #ifdef __cplusplus

@@ -110,7 +110,7 @@ enum tide_err tide_diag_err(struct tide_diag *diag, enum tide_err err, const cha
     return err;
 }
 
-_Noreturn void tide_assert_fail(const char *expr, const char *file, int line)
+[[noreturn]] void tide_assert_fail(const char *expr, const char *file, int line)
 {
     tide_log_flush(ASSERT_FLUSH_MS);
     fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, expr);

@@ -4,7 +4,6 @@
 #define TIDE_BASE_FAULT_PRIVATE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 /* Sequentially consistent, which is slow but only tests run it. */
 struct tide__fault {

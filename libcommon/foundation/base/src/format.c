@@ -1,7 +1,6 @@
 #include "tide/base/format.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -22,7 +22,7 @@ struct iteration {
     uint64_t check;
     char note[TIDE__IDLE_NOTE_BYTES]; /* Empty: the worker has not called itself busy. */
 };
-static _Thread_local struct iteration *present;
+static thread_local struct iteration *present;
 
 /* ---- Workers ---- */
 

@@ -1,8 +1,8 @@
 #include "tide/base/knobs.h"
 
 #define CHECK_ROW(name, type, standard, min, max, unit, reason)                                    \
-    _Static_assert(0 <= (min) && (min) < (max), #name " has no range");                            \
-    _Static_assert(sizeof(unit) > 1 && sizeof(reason) > 1, #name " lacks its unit or reason");
+    static_assert(0 <= (min) && (min) < (max), #name " has no range");                             \
+    static_assert(sizeof(unit) > 1 && sizeof(reason) > 1, #name " lacks its unit or reason");
 TIDE_KNOB_MAP(CHECK_ROW)
 
 #define DEFAULT(name, type, standard, min, max, unit, reason) .name = (standard),

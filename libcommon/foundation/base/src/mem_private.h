@@ -4,7 +4,6 @@
 
 #include "tide/base/memory_policy.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -21,7 +21,7 @@
 #define RESERVE_BYTES ((size_t)64 << 20)
 #define WAIT_MS 20
 
-static _Thread_local bool nofail;
+static thread_local bool nofail;
 
 /* Guards reserve. No other lock is taken while it is held. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

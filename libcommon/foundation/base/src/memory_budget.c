@@ -81,7 +81,7 @@ static struct {
             .consumers_lock = PTHREAD_MUTEX_INITIALIZER,
             .decision_lock = PTHREAD_MUTEX_INITIALIZER};
 
-static _Thread_local struct tide_memory_consumer *current;
+static thread_local struct tide_memory_consumer *current;
 
 static uint64_t get(const _Atomic uint64_t *value)
 {

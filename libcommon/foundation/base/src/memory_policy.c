@@ -11,7 +11,7 @@
 #define EARLY_SPILL_PERCENT 20u
 
 #define ASSERT_BELOW(lower, higher)                                                                \
-    _Static_assert((int)(lower) < (int)(higher), #lower " must be below " #higher)
+    static_assert((int)(lower) < (int)(higher), #lower " must be below " #higher)
 ASSERT_BELOW(TIDE_MEMORY_MODERATE_PERCENT, TIDE_MEMORY_HIGH_PERCENT);
 ASSERT_BELOW(TIDE_MEMORY_HIGH_PERCENT, TIDE_MEMORY_CRITICAL_PERCENT);
 ASSERT_BELOW(TIDE_MEMORY_CRITICAL_PERCENT, 100);

@@ -32,8 +32,8 @@
 /* A process that was merely full needs about its write limit, and spills little or nothing. So only
  * heads that need more than this percentage of the capacity are expected to spill. */
 #define EXPECTED_PERCENT 93u
-_Static_assert(EXPECTED_PERCENT > TIDE_MEMORY_LARGE_QUERIES_PERCENT,
-               "heads below the highest threshold for spilling would be expected to spill");
+static_assert(EXPECTED_PERCENT > TIDE_MEMORY_LARGE_QUERIES_PERCENT,
+              "heads below the highest threshold for spilling would be expected to spill");
 /* If the expected memory is not needed within this time, the expectation was wrong. */
 #define EXPECTED_MS 600000
 
@@ -55,7 +55,7 @@ static struct {
     struct gate others;
 } spill;
 
-static _Thread_local size_t uncounted_bytes;
+static thread_local size_t uncounted_bytes;
 
 static void gate_reset(struct gate *gate)
 {

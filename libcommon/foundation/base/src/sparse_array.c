@@ -3,7 +3,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define PAGE_ITEMS TIDE_SPARSE_PAGE_ITEMS

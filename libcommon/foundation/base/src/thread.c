@@ -31,7 +31,7 @@
 
 static void nice_set(int niceness)
 {
-    static _Thread_local int last_set;
+    static thread_local int last_set;
 
     if (niceness == last_set)
         return;
@@ -129,7 +129,7 @@ struct tide_thread_pool {
 /* ---- Temporary helpers ---- */
 
 #define TEMPORARY_HELPERS_MAX TIDE_THREAD_IO_LOOP_MAX
-_Static_assert(TIDE_THREAD_PARALLEL_MAX - 1 <= TEMPORARY_HELPERS_MAX, "too many helpers");
+static_assert(TIDE_THREAD_PARALLEL_MAX - 1 <= TEMPORARY_HELPERS_MAX, "too many helpers");
 
 struct tide_thread_pool tide_thread_pool_default = {
     .loop_helpers_max = TIDE_THREAD_PARALLEL_MAX - 1,

@@ -5,6 +5,7 @@
 #include "tide/base/number.h"
 
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 /* Longest number with separators or in hexadecimal, which is copied to be read. */
@@ -84,8 +85,7 @@ static bool add_time_part(struct tide_slice text, size_t *at, uint64_t *sum)
     size_t digits = 0;
 
     for (; *at < text.len && tide_is_digit(text.ptr[*at]); (*at)++, digits++)
-        if (__builtin_mul_overflow(whole, 10u, &whole) ||
-            __builtin_add_overflow(whole, (unsigned)(text.ptr[*at] - '0'), &whole))
+        if (ckd_mul(&whole, whole, 10u) || ckd_add(&whole, whole, (unsigned)(text.ptr[*at] - '0')))
             return false;
     if (*at < text.len && text.ptr[*at] == '.')
         for ((*at)++; *at < text.len && tide_is_digit(text.ptr[*at]); (*at)++, digits++)
@@ -95,9 +95,8 @@ static bool add_time_part(struct tide_slice text, size_t *at, uint64_t *sum)
             }
     unit = read_time_unit(text, at);
     fraction = (uint64_t)((double)fraction * ((double)unit / (double)scale));
-    return digits > 0 && unit > 0 && !__builtin_mul_overflow(whole, unit, &whole) &&
-           !__builtin_add_overflow(whole, fraction, &whole) &&
-           !__builtin_add_overflow(*sum, whole, sum);
+    return digits > 0 && unit > 0 && !ckd_mul(&whole, whole, unit) &&
+           !ckd_add(&whole, whole, fraction) && !ckd_add(sum, *sum, whole);
 }
 
 bool tide_units_parse_duration(struct tide_slice text, int64_t *out_ns)

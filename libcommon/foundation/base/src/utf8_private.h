@@ -2,7 +2,6 @@
 #ifndef TIDE_BASE_UTF8_PRIVATE_H
 #define TIDE_BASE_UTF8_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,8 +4,8 @@
 
 #include <stddef.h>
 
-static _Thread_local struct tide_waiter current;
-static _Thread_local uint64_t waits;
+static thread_local struct tide_waiter current;
+static thread_local uint64_t waits;
 
 struct tide_waiter tide_waiter_set(struct tide_waiter waiter)
 {

@@ -18,8 +18,8 @@
 #define COLD_BYTES (sizeof(COLD "0123456789abcdef-") - 1)
 /* Longest text for slashes, numbers, the prefixes of links and of cold blocks, and END. */
 #define REST_BYTES_MAX 136u
-_Static_assert(FOLDER_NAME_BYTES_MAX + REST_BYTES_MAX <= TIDE_BLOCK_NAME_BYTES_MAX,
-               "names may be too long");
+static_assert(FOLDER_NAME_BYTES_MAX + REST_BYTES_MAX <= TIDE_BLOCK_NAME_BYTES_MAX,
+              "names may be too long");
 
 /* Returns whether a byte may stay unencoded: these are the characters that Mimir allows in tenant
  * names. */

@@ -83,8 +83,8 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
 
 /* ---- Matchers ---- */
 
-_Static_assert((int)STORE__MATCHER__OP__EQ == TIDE_MATCH_EQ, "the message has the same numbers");
-_Static_assert((int)STORE__MATCHER__OP__NRE == TIDE_MATCH_NRE, "the message has the same numbers");
+static_assert((int)STORE__MATCHER__OP__EQ == TIDE_MATCH_EQ, "the message has the same numbers");
+static_assert((int)STORE__MATCHER__OP__NRE == TIDE_MATCH_NRE, "the message has the same numbers");
 
 Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, size_t count,
                                            struct tide_arena *arena)

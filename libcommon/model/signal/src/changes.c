@@ -4,7 +4,6 @@
 #include "tide/base/search.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* Writers read it under the lock of their data, and readers change it before they take that lock.

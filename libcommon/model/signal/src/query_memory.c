@@ -4,6 +4,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 
+#include <stdckdint.h>
+
 /* Memory is charged ahead in multiples of this, because all threads share the counters of a query.
  */
 #define CHARGE_BYTES ((uint64_t)16 << 10)
@@ -281,7 +283,7 @@ static size_t array_bytes(size_t count, size_t bytes_each)
 {
     size_t bytes;
 
-    return __builtin_mul_overflow(count, bytes_each, &bytes) ? SIZE_MAX : bytes;
+    return ckd_mul(&bytes, count, bytes_each) ? SIZE_MAX : bytes;
 }
 
 static void *block_new(struct tide_query_memory *memory, void *(*allocate)(size_t bytes),

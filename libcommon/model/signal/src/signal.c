@@ -41,9 +41,9 @@ const char *tide_signal_incomplete_table(const struct tide_signal *signal)
     const size_t count = sizeof(tables) / sizeof(tables[0]);
 
     /* The tables of blocks and of reads are not in the list. */
-    _Static_assert(sizeof(*signal) - offsetof(struct tide_signal, lifecycle) ==
-                       (sizeof(tables) / sizeof(tables[0]) + 2) * sizeof(void *),
-                   "each table of struct tide_signal needs a row above");
+    static_assert(sizeof(*signal) - offsetof(struct tide_signal, lifecycle) ==
+                      (sizeof(tables) / sizeof(tables[0]) + 2) * sizeof(void *),
+                  "each table of struct tide_signal needs a row above");
     for (size_t i = 0; i < count; i++) {
         if (tables[i].table == NULL && tables[i].need == REQUIRED)
             return tables[i].name;

@@ -144,7 +144,7 @@ static void log_in(struct tide_http_exchange *x)
 
 static int64_t check_next(void *context)
 {
-    static _Thread_local bool low_priority;
+    static thread_local bool low_priority;
     struct tide__http_logins *logins = context;
     struct tide_http_exchange *x;
 

@@ -82,7 +82,7 @@ static void run(struct tide_http_exchange *x)
 /* ---- Threads ---- */
 
 /* State of the current thread. */
-static _Thread_local struct tide_http_slot {
+static thread_local struct tide_http_slot {
     struct tide__http_pool *pool; /* NULL if the thread does not belong to a pool. */
     /* Guarded by the pool's lock. */
     uint16_t *running;       /* Number of running requests of its tenant. */

@@ -84,7 +84,7 @@ static bool receive_until(int fd, struct tide_buf *out, const char *ending)
 
 const char *client_header(const struct client_answer *answer, const char *name)
 {
-    static _Thread_local char value[512];
+    static thread_local char value[512];
     size_t len = strlen(name);
 
     for (const char *line = (const char *)answer->head.ptr; line != NULL;

@@ -119,7 +119,7 @@ struct tide_rpc_caller tide_rpc_call_caller(const struct tide_rpc_call *call)
     struct tide_rpc_caller caller = {.name = ""};
     struct tide_buf names = {0};
 
-    _Static_assert(sizeof(caller.address) >= TIDE__RPC_ADDRESS_BYTES, "an address does not fit");
+    static_assert(sizeof(caller.address) >= TIDE__RPC_ADDRESS_BYTES, "an address does not fit");
     tide__rpc_peer(call->call, caller.address, NULL);
     tide__rpc_caller_names(call, &names);
     if (!names.failed && names.len > 0)

@@ -227,7 +227,7 @@ void tide__rpc_channel_set_node(struct tide_rpc_channel *channel, uint32_t node)
 {
     char text[TIDE__RPC_NODE_BYTES];
 
-    _Static_assert(sizeof(text) <= GRPC_SLICE_INLINED_SIZE, "the slice is never released");
+    static_assert(sizeof(text) <= GRPC_SLICE_INLINED_SIZE, "the slice is never released");
     snprintf(text, sizeof(text), "%u", node);
     channel->metadata[channel->metadata_count++] =
         (grpc_metadata){.key = grpc_slice_from_static_string(TIDE__RPC_NODE_KEY),

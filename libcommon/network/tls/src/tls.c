@@ -222,8 +222,8 @@ enum tide_err tide_tls_use(const struct tide_tls_pems *pems, bool announces_cas,
 
 /* ---- Versions ---- */
 
-_Static_assert(TIDE_TLS_1_0 == TLS1_VERSION && TIDE_TLS_1_3 == TLS1_3_VERSION,
-               "OpenSSL numbers the versions differently");
+static_assert(TIDE_TLS_1_0 == TLS1_VERSION && TIDE_TLS_1_3 == TLS1_3_VERSION,
+              "OpenSSL numbers the versions differently");
 
 bool tide_tls_version_parse(struct tide_slice name, enum tide_tls_version *out)
 {

@@ -1,7 +1,6 @@
 #ifndef TIDE_BACKUP_SCHEDULE_PRIVATE_H
 #define TIDE_BACKUP_SCHEDULE_PRIVATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The KV entry of a schedule: the message backup.Schedule. */

@@ -33,8 +33,8 @@
 /* If so many files in a row cannot be opened, the fault is not theirs. */
 #define IO_ERRORS_MAX 3u
 
-_Static_assert(TIDE_FRAGMENT_MEAN_BYTES_MIN / MIN_PART_OF_MEAN >= WINDOW_BYTES,
-               "the window of the first possible cut is within the fragment");
+static_assert(TIDE_FRAGMENT_MEAN_BYTES_MIN / MIN_PART_OF_MEAN >= WINDOW_BYTES,
+              "the window of the first possible cut is within the fragment");
 
 struct saving {
     const char *path;

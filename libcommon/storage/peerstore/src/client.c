@@ -205,7 +205,7 @@ static uint64_t bit_of(uint32_t node)
 
 /* The node that this thread has read from last; 0: this one. Several threads may find damage at the
  * same time, and each must report the copy that it has read. */
-static _Thread_local uint32_t last_node;
+static thread_local uint32_t last_node;
 
 static void note_read(struct origin *origin, uint32_t node, int64_t duration_ms)
 {

@@ -36,8 +36,8 @@ struct entry_head {
     int64_t time_ns;
     uint32_t line_bytes, metadata_bytes;
 };
-_Static_assert(sizeof(struct entry_head) == TIDE_LOGS_ENTRY_OVERHEAD_BYTES,
-               "a piece has the same size in a chunk");
+static_assert(sizeof(struct entry_head) == TIDE_LOGS_ENTRY_OVERHEAD_BYTES,
+              "a piece has the same size in a chunk");
 
 /* A run of the chunk that is being built. */
 struct slot {

@@ -17,7 +17,7 @@
 /* A smaller chunk would get no text index. */
 #define ENTRIES 560u
 #define LEVEL_PAIR "\x0e" TIDE_LOGS_LEVEL "\4"
-_Static_assert(sizeof(TIDE_LOGS_LEVEL) - 1 == 0x0e, "the length in LEVEL_PAIR is wrong");
+static_assert(sizeof(TIDE_LOGS_LEVEL) - 1 == 0x0e, "the length in LEVEL_PAIR is wrong");
 
 static char path[64];
 

@@ -111,4 +111,4 @@ bool tide__logs_templates_may_contain(struct tide__logs_input *input,
     return false;
 }
 
-_Static_assert(COMPARED_BYTES_MAX + VECTOR_BYTES <= TIDE_LOGS_PADDING, "reads end in the padding");
+static_assert(COMPARED_BYTES_MAX + VECTOR_BYTES <= TIDE_LOGS_PADDING, "reads end in the padding");

@@ -23,7 +23,7 @@
 #define PREDICTABLE_PENALTY 3u
 #define PLACE_BITS 8
 
-_Static_assert(WINDOW_BYTES <= TIDE_LOGS_PADDING, "the last window ends in the padding");
+static_assert(WINDOW_BYTES <= TIDE_LOGS_PADDING, "the last window ends in the padding");
 
 const uint64_t tide__logs_powers_of_ten[] = {
     UINT64_C(1),

@@ -4,6 +4,7 @@
 
 #include "range/values_private.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 
 struct evaluation {
@@ -120,9 +121,9 @@ static enum tide_err evaluate_leaf(const struct evaluation *evaluation,
                                 .diag = diag};
     enum tide_err err;
 
-    if (__builtin_mul_overflow(call->start_ms, TIDE_NS_PER_MS, &request.start_ns) ||
-        __builtin_add_overflow(request.start_ns, evaluation->shift_ns, &request.start_ns) ||
-        __builtin_mul_overflow(call->step_ms, TIDE_NS_PER_MS, &request.step_ns))
+    if (ckd_mul(&request.start_ns, call->start_ms, TIDE_NS_PER_MS) ||
+        ckd_add(&request.start_ns, request.start_ns, evaluation->shift_ns) ||
+        ckd_mul(&request.step_ns, call->step_ms, TIDE_NS_PER_MS))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "logs have no times beyond the year 2262");
     err = tide__windows_init(&windows, range, request.start_ns, request.step_ns, call->step_count,
                              diag);

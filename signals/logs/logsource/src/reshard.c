@@ -13,8 +13,8 @@
 /* A new block ends when it may have this size. The store's compactor merges them later. */
 #define BLOCK_BYTES ((uint64_t)8 << 20)
 /* A batch takes at most its size, and half of that for its Bloom filter. */
-_Static_assert(BLOCK_BYTES + TIDE_LOGS_CHUNK_BYTES_MAX * 3 / 2 <= TIDE_RESHARD_BLOCK_BYTES_MAX,
-               "a block may be too large to be sent");
+static_assert(BLOCK_BYTES + TIDE_LOGS_CHUNK_BYTES_MAX * 3 / 2 <= TIDE_RESHARD_BLOCK_BYTES_MAX,
+              "a block may be too large to be sent");
 
 struct resharding {
     const struct tide_reshard *job;

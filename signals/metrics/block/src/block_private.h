@@ -9,7 +9,7 @@
 #include "tide/blockfile/file.h"
 #include "tide/blockfile/index.h"
 
-_Static_assert(TIDE_VALUES_PAD <= TIDE_PAGE_PADDING, "values are decoded in their pages");
+static_assert(TIDE_VALUES_PAD <= TIDE_PAGE_PADDING, "values are decoded in their pages");
 
 /* The entry points of a block, each in the format of its reader. */
 struct tide__roots {

@@ -3,7 +3,7 @@
 
 #include "tide/base/assert.h"
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they stand");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they stand");
 
 #define WORDS (TIDE_SEGMENT_DATA_BYTES / 4)
 /* The number of leading zeros is stored in 5 bits. */

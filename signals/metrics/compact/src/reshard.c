@@ -12,8 +12,8 @@
 #define PART_BYTES ((uint64_t)12 << 20)
 /* Most memory for the samples that are added to a block at once. They are smaller in the file. */
 #define READ_BYTES_MAX ((uint64_t)8 << 20)
-_Static_assert(PART_BYTES + 2 * READ_BYTES_MAX <= TIDE_RESHARD_BLOCK_BYTES_MAX,
-               "a block may be too large to be sent");
+static_assert(PART_BYTES + 2 * READ_BYTES_MAX <= TIDE_RESHARD_BLOCK_BYTES_MAX,
+              "a block may be too large to be sent");
 /* The index of a block takes at most this much for a label, besides its text. */
 #define LABEL_BYTES_MAX 16u
 

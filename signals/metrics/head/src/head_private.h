@@ -53,7 +53,7 @@ struct tide__record {
     uint8_t misfits;
     uint8_t generation; /* That of the head, or the one before if it awaits a truncation. */
 };
-_Static_assert(sizeof(struct tide__record) == 64, "a sample touches one cache line");
+static_assert(sizeof(struct tide__record) == 64, "a sample touches one cache line");
 
 /* The clock of an open timed chunk: state for encoding its timestamps. */
 struct tide__clock {

@@ -21,8 +21,8 @@
  * samples. A slab for each isolated sample would take forty times the memory of the sample. */
 #define TIDE__PARTITIONS_FREE 64u
 #define TIDE__PARTITION_SAMPLES_MIN 8u
-_Static_assert(TIDE__PARTITIONS_MAX < TIDE__SLABS_FILL_MAX - TIDE__SLABS_MAX / 4,
-               "most slabs are for data");
+static_assert(TIDE__PARTITIONS_MAX < TIDE__SLABS_FILL_MAX - TIDE__SLABS_MAX / 4,
+              "most slabs are for data");
 
 /* Header of a sealed chunk, followed by its stream. The chunk is timed or follows a column. Timed:
  * `first` is the offset of the first sample from the start of the partition, and the stream is
@@ -37,9 +37,9 @@ struct tide__sealed {
     uint8_t timed;
     uint8_t packed; /* Never set if timed. */
 };
-_Static_assert(sizeof(struct tide__sealed) == 16, "the overhead of a chunk");
-_Static_assert(TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX) + 4 <= UINT16_MAX,
-               "bytes is too narrow");
+static_assert(sizeof(struct tide__sealed) == 16, "the overhead of a chunk");
+static_assert(TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX) + 4 <= UINT16_MAX,
+              "bytes is too narrow");
 
 struct tide__partition {
     int64_t start_ms;

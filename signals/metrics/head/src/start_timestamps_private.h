@@ -6,7 +6,6 @@
 
 #include "tide/base/sparse_array.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,10 +10,10 @@
 /* A batch ends with the chunk that reaches this size. */
 #define BATCH_BYTES ((size_t)256 << 10)
 #define ALIGNMENT 8u
-_Static_assert(BATCH_BYTES + CHUNK_BYTES_MAX +
-                       TIDE_KNOB_MAX(head_mapping_batch_chunks) * ALIGNMENT <=
-                   TIDE__EXTENT_BYTES_MAX,
-               "a batch is one extent");
+static_assert(BATCH_BYTES + CHUNK_BYTES_MAX +
+                      TIDE_KNOB_MAX(head_mapping_batch_chunks) * ALIGNMENT <=
+                  TIDE__EXTENT_BYTES_MAX,
+              "a batch is one extent");
 
 /* ---- Extents ---- */
 

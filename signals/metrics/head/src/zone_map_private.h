@@ -9,8 +9,6 @@
 
 #include "tide/base/sparse_array.h"
 
-#include <stdbool.h>
-
 /* About the series of a pod in one shard. */
 #define TIDE__ZONE_REFS 64u
 

@@ -11,7 +11,7 @@
 
 /* An item is the slot of the owner plus 1, and this bit if the series is exempt from limits. */
 #define EXEMPT 0x8000u
-_Static_assert(TIDE_OWNER_SLOTS_MAX < EXEMPT, "a slot leaves room for the flag");
+static_assert(TIDE_OWNER_SLOTS_MAX < EXEMPT, "a slot leaves room for the flag");
 
 static uint16_t *item_of(const struct tenant *tenant, uint32_t ref)
 {

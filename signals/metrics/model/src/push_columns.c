@@ -8,7 +8,7 @@
 #include "tide/base/integer.h"
 #include "tide/model/sample.h"
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "columns are copied as they stand");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "columns are copied as they stand");
 
 /* ---- Integers: timestamps and references ---- */
 

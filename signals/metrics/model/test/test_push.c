@@ -201,8 +201,8 @@ static void check_columns(uint64_t *seed, int shape, uint32_t count, struct tide
         assert_memory_equal(p.refs, refs, count * sizeof(*refs));
         assert_memory_equal(p.times_ms, times, count * sizeof(*times));
         assert_memory_equal(p.bits, bits, count * sizeof(*bits));
-        assert_int_equal((uintptr_t)p.times_ms % _Alignof(int64_t), 0);
-        assert_int_equal((uintptr_t)p.bits % _Alignof(uint64_t), 0);
+        assert_int_equal((uintptr_t)p.times_ms % alignof(int64_t), 0);
+        assert_int_equal((uintptr_t)p.bits % alignof(uint64_t), 0);
     }
     tide_buf_deinit(&bytes);
     tide_mem_free(refs);

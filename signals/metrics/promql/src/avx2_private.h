@@ -2,8 +2,6 @@
 #ifndef TIDE_PROMQL_AVX2_PRIVATE_H
 #define TIDE_PROMQL_AVX2_PRIVATE_H
 
-#include <stdbool.h>
-
 /* The body of both functions. */
 #define TIDE__TWICE static inline __attribute__((always_inline))
 

@@ -242,7 +242,7 @@ static void at(struct generator *g, struct tide_buf *out)
             tide_buf_printf(out, " @ %s", pick(g, edges, COUNT_OF(edges)));
             break;
         }
-        /* fall through */
+        [[fallthrough]];
     default:
         tide_buf_printf(out, " @ %u.%u", (unsigned)generator_below(g, 10000),
                         (unsigned)generator_below(g, 10));

@@ -28,7 +28,7 @@ unsigned support_pass_in_turn(uint64_t round)
     enum { PERIOD = 23 };
     const unsigned turn = (unsigned)(round % PERIOD);
 
-    _Static_assert(2 * TIDE_PASSES <= PERIOD, "some pass would never be disabled");
+    static_assert(2 * TIDE_PASSES <= PERIOD, "some pass would never be disabled");
     return turn % 2 == 0 || turn / 2 >= TIDE_PASSES ? 0 : TIDE_PASS_BIT(turn / 2);
 }
 

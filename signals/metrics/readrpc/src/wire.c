@@ -3,10 +3,10 @@
 
 #define MATCHERS_MAX 1024
 
-_Static_assert((int)SERIES__QUERY__KIND__DELAYS == TIDE_REQUEST_DELAYS,
-               "the message has the same numbers");
-_Static_assert((int)SERIES__METADATA__KIND__STATESET == TIDE_KIND_STATESET,
-               "the message has the same numbers");
+static_assert((int)SERIES__QUERY__KIND__DELAYS == TIDE_REQUEST_DELAYS,
+              "the message has the same numbers");
+static_assert((int)SERIES__METADATA__KIND__STATESET == TIDE_KIND_STATESET,
+              "the message has the same numbers");
 
 /* ---- Queries ---- */
 

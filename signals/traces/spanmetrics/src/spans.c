@@ -5,6 +5,8 @@
 #include "tide/base/log.h"
 #include "tide/tracemodel/source.h"
 
+#include <stdckdint.h>
+
 /* Spans that are prefetched together. */
 #define GROUP_SPANS 16u
 /* OpenTelemetry's Collector retries for so long by default. */
@@ -47,7 +49,7 @@ enum tide_err tide__observe(const struct counting *c, struct label_set *set, uns
 
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (__builtin_mul_overflow(end->duration_us, cell.count, &cell.sum_us))
+    if (ckd_mul(&cell.sum_us, end->duration_us, cell.count))
         cell.sum_us = UINT64_MAX;
     /* The slowest span of a batch becomes its exemplar. */
     if (first_slot == 0 &&

@@ -10,10 +10,10 @@
 /* A typed chunk ends at this size, or with tide_knobs.trace_chunk_spans. */
 #define TYPED_BYTES_TARGET ((size_t)8 << 20)
 
-_Static_assert(TYPED_BYTES_TARGET + TIDE__TRACE_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX &&
-                   3 * (TIDE_SPAN_BYTES_MAX + TIDE_SPAN_OVERHEAD_BYTES) <
-                       TIDE_TRACES_CHUNK_BYTES_MAX,
-               "a piece may not fit into a chunk");
+static_assert(TYPED_BYTES_TARGET + TIDE__TRACE_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX &&
+                  3 * (TIDE_SPAN_BYTES_MAX + TIDE_SPAN_OVERHEAD_BYTES) <
+                      TIDE_TRACES_CHUNK_BYTES_MAX,
+              "a piece may not fit into a chunk");
 
 struct tide__traces_writer {
     struct tide_block_entry entry;

@@ -8,8 +8,8 @@
 #define PAGE_BYTES_MIN 1024u
 /* The most bytes of the code of a text or of a parent. */
 #define CODE_BYTES_MAX 3u
-_Static_assert(2 * TIDE__SPANS_MAX + TIDE__PARENT_ROW < 1u << 7 * CODE_BYTES_MAX,
-               "a code may be longer");
+static_assert(2 * TIDE__SPANS_MAX + TIDE__PARENT_ROW < 1u << 7 * CODE_BYTES_MAX,
+              "a code may be longer");
 
 struct tide_traces_decoder *tide_traces_decoder_new(void)
 {
@@ -487,11 +487,11 @@ bool tide__section_decode(struct tide_traces_decoder *d, enum tide__section sect
 
 /* ---- Spans ---- */
 
-_Static_assert(TIDE_SPAN_COLUMN_ATTRIBUTES == 1 << TIDE__ATTRIBUTES &&
-                   TIDE_SPAN_COLUMN_EVENTS == 1 << TIDE__EVENTS &&
-                   TIDE_SPAN_COLUMN_LINKS == 1 << TIDE__LINKS &&
-                   TIDE_SPAN_COLUMN_REST == 1 << TIDE__REST,
-               "a set of columns is a set of sections");
+static_assert(TIDE_SPAN_COLUMN_ATTRIBUTES == 1 << TIDE__ATTRIBUTES &&
+                  TIDE_SPAN_COLUMN_EVENTS == 1 << TIDE__EVENTS &&
+                  TIDE_SPAN_COLUMN_LINKS == 1 << TIDE__LINKS &&
+                  TIDE_SPAN_COLUMN_REST == 1 << TIDE__REST,
+              "a set of columns is a set of sections");
 
 /* Sets what is always read, in zeroed spans. */
 static void spans_get(const struct tide_traces_decoder *restrict d, uint32_t row, size_t count,

@@ -14,9 +14,8 @@ static bool is_extended(struct tide_slice push)
     return push.len > 0 && push.ptr[0] % TIDE_PUSH_KINDS == TIDE_TRACES_PUSH_KIND_EXTENDED;
 }
 
-_Static_assert(TIDE_TRACES_PUSH_BYTES_TARGET + 2 * TIDE_SPAN_BYTES_MAX <
-                   TIDE_TRACES_CHUNK_BYTES_MAX,
-               "the last span of a push may not fit");
+static_assert(TIDE_TRACES_PUSH_BYTES_TARGET + 2 * TIDE_SPAN_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX,
+              "the last span of a push may not fit");
 
 /* The table is valid. */
 static struct tide_key_range keys_of(struct tide_slice bytes, uint64_t identity_seed)

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-_Static_assert((int)TIDE_PLACE_EVENTS == TIDE__EVENTS && (int)TIDE_PLACE_LINKS == TIDE__LINKS,
-               "these places are sections");
+static_assert((int)TIDE_PLACE_EVENTS == TIDE__EVENTS && (int)TIDE_PLACE_LINKS == TIDE__LINKS,
+              "these places are sections");
 
 uint32_t tide__place_count(struct tide_traces_decoder *d, enum tide_attribute_place place)
 {

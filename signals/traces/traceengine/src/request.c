@@ -4,14 +4,16 @@
 
 #include "traces.pb-c.h"
 
+#include <stdckdint.h>
+
 static bool has_whole_steps(const struct tide__traces_request *request)
 {
     int64_t length_ns;
 
     /* Widening the range adds up to two steps. */
     return request->step_ns > 0 && request->start_ns > -request->step_ns &&
-           !__builtin_sub_overflow(request->end_ns, request->start_ns, &length_ns) &&
-           length_ns > 0 && length_ns % request->step_ns == 0 &&
+           !ckd_sub(&length_ns, request->end_ns, request->start_ns) && length_ns > 0 &&
+           length_ns % request->step_ns == 0 &&
            length_ns / request->step_ns <= TIDE_TRACES_STEPS_MAX + 2;
 }
 

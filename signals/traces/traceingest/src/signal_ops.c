@@ -140,8 +140,8 @@ static void collect(void *context, struct tide_buf *out)
 
 static uint8_t push_kind_last(void)
 {
-    _Static_assert(TIDE_SPAN_COMMAND_KIND_EXTENDED > TIDE_TRACES_PUSH_KIND_EXTENDED,
-                   "return the newer one");
+    static_assert(TIDE_SPAN_COMMAND_KIND_EXTENDED > TIDE_TRACES_PUSH_KIND_EXTENDED,
+                  "return the newer one");
     return TIDE_SPAN_COMMAND_KIND_EXTENDED;
 }
 

@@ -1,5 +1,7 @@
 #include "tide/tracemodel/span.h"
 
+#include <stdckdint.h>
+
 uint32_t tide_trace_id_key(struct tide_trace_id id, uint64_t identity_seed)
 {
     uint8_t bytes[16];
@@ -52,8 +54,7 @@ bool tide_span_event_next(struct tide_reader *events, int64_t span_start_ns,
 {
     if (events->rest.len == 0)
         return false;
-    if (__builtin_add_overflow(span_start_ns, tide_get_varint(events), &out->time_ns) ||
-        out->time_ns < 0)
+    if (ckd_add(&out->time_ns, span_start_ns, tide_get_varint(events)) || out->time_ns < 0)
         tide_get_fail(events);
     out->name = tide_get_bytes(events);
     out->attributes = tide_get_bytes(events);

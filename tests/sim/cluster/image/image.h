@@ -6,7 +6,7 @@
 
 struct sim_image {
     int (*main)(int argc, char **argv);
-    __typeof__(tide__rpc_proxy_open) *proxy_open;
+    typeof(tide__rpc_proxy_open) *proxy_open;
     struct tide_knobs *knobs;
     const char *code, *code_end;
     char *data, *data_end;

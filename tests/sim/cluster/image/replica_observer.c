@@ -21,9 +21,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-__typeof__(tide__shard_app) __real_tide__shard_app, __wrap_tide__shard_app;
-__typeof__(tide__checkpoint_take) __real_tide__checkpoint_take, __wrap_tide__checkpoint_take;
-__typeof__(tide__state_read) __real_tide__state_read, __wrap_tide__state_read;
+typeof(tide__shard_app) __real_tide__shard_app, __wrap_tide__shard_app;
+typeof(tide__checkpoint_take) __real_tide__checkpoint_take, __wrap_tide__checkpoint_take;
+typeof(tide__state_read) __real_tide__state_read, __wrap_tide__state_read;
 
 static enum tide_err (*apply_item)(void *shard, uint64_t index, struct tide_slice item,
                                    void *token);

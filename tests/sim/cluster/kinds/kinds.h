@@ -65,7 +65,7 @@ bool query_send(struct query *query, struct request request, json_t **out);
 json_t *query_get(struct query *query, const struct url *url);
 /* Checks that an item of a response was written with this series, time and weight, and notes it. */
 void query_note(struct query *query, int64_t index, const struct item *as_found);
-_Noreturn void query_fail(const struct query *query, size_t index, const char *what);
+[[noreturn]] void query_fail(const struct query *query, size_t index, const char *what);
 
 /* Chooses whether a sum is made of the steps of a range query, which the results cache keeps. If
  * so, it widens the query to multiples of the step. Returns the step, or else 0. */

@@ -97,7 +97,7 @@ void sim_log(const char *format, ...) TIDE_PRINTF(1, 2);
 /* Gives each line that a process logs to one observer, which must not wait. */
 void sim_observe_log(void (*observer)(int network, struct tide_slice line));
 /* Prints why the run has failed, and aborts. */
-_Noreturn void sim_fail(const char *format, ...) TIDE_PRINTF(1, 2);
+[[noreturn]] void sim_fail(const char *format, ...) TIDE_PRINTF(1, 2);
 
 /* ---- Observations ---- */
 

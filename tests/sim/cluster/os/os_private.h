@@ -14,7 +14,8 @@
 
 /* Makes the program call sim_NAME() in place of NAME(). The compiler compares their types. The
  * simulator's own calls are not affected. */
-#define REPLACE(name) __typeof__(name) __wrap_##name __attribute__((alias("sim_" #name)))
+#define REPLACE(name)                                                                              \
+    typeof(name) __wrap_##name __attribute__((alias("sim_" #name), copy(sim_##name)))
 /* The same with a function that ignores its arguments and returns 0. */
 #define REPLACE_WITH_NOOP(name)                                                                    \
     long __wrap_##name(void);                                                                      \

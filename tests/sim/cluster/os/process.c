@@ -59,7 +59,7 @@ static void end(struct sim_machine *machine, int status, bool is_silent)
     os_threads_kill(process);
 }
 
-static _Noreturn void sim__exit(int status)
+[[noreturn]] static void sim__exit(int status)
 {
     sim_log("exit status %d", status);
     end(os_process->machine, status, false);

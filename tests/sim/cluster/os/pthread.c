@@ -12,7 +12,7 @@ struct lock {
     int readers, waiting_writers;
     bool prefers_writers;
 };
-_Static_assert(sizeof(struct lock) <= sizeof(pthread_mutex_t), "a mutex is too small");
+static_assert(sizeof(struct lock) <= sizeof(pthread_mutex_t), "a mutex is too small");
 
 static int sim_pthread_create(pthread_t *thread, const pthread_attr_t *attributes,
                               void *(*function)(void *), void *argument)
@@ -264,7 +264,7 @@ struct semaphore {
     unsigned count;
     struct tide_list waiters;
 };
-_Static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "a semaphore is too small");
+static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "a semaphore is too small");
 
 static int sim_sem_init(sem_t *semaphore, int is_shared, unsigned count)
 {

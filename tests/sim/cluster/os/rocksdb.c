@@ -13,13 +13,13 @@
 #include <unistd.h>
 
 /* These are the replacements in path.c and file.c. */
-__typeof__(open) __wrap_open;
-__typeof__(mkdir) __wrap_mkdir;
-__typeof__(rename) __wrap_rename;
-__typeof__(unlink) __wrap_unlink;
-__typeof__(read) __wrap_read;
-__typeof__(write) __wrap_write;
-__typeof__(fsync) __wrap_fsync;
+typeof(open) __wrap_open;
+typeof(mkdir) __wrap_mkdir;
+typeof(rename) __wrap_rename;
+typeof(unlink) __wrap_unlink;
+typeof(read) __wrap_read;
+typeof(write) __wrap_write;
+typeof(fsync) __wrap_fsync;
 
 typedef unsigned char filter_function(void *context, int level, const char *key, size_t key_len,
                                       const char *value, size_t value_len, char **new_value,

@@ -66,10 +66,10 @@ struct tide_rpc_stream {
     struct tide_diag detail;
 };
 
-__typeof__(tide_rpc_stream_open) sim_tide_rpc_stream_open;
-__typeof__(tide_rpc_stream_send_last) sim_tide_rpc_stream_send_last;
-__typeof__(tide_rpc_stream_finish) sim_tide_rpc_stream_finish;
-__typeof__(tide_rpc_stream_cancel) sim_tide_rpc_stream_cancel;
+typeof(tide_rpc_stream_open) sim_tide_rpc_stream_open;
+typeof(tide_rpc_stream_send_last) sim_tide_rpc_stream_send_last;
+typeof(tide_rpc_stream_finish) sim_tide_rpc_stream_finish;
+typeof(tide_rpc_stream_cancel) sim_tide_rpc_stream_cancel;
 
 struct tide_rpc_env *rpc_env_of(const struct sim_machine *machine);
 /* Passes a new stream to its method, or finishes it with an error. */

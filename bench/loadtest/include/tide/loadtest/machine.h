@@ -2,8 +2,6 @@
 #ifndef TIDE_LOADTEST_MACHINE_H
 #define TIDE_LOADTEST_MACHINE_H
 
-#include <stdbool.h>
-
 /* Sums over all processors since the machine was started. */
 struct tide_machine_times {
     double cpu_s, io_wait_s;

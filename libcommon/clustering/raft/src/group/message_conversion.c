@@ -6,12 +6,12 @@
 #define CONF_VERSION 1
 #define CONF_ADDRESS_BYTES_MAX 64 /* Includes the NUL. */
 
-_Static_assert((int)TIDE__ROLE_STANDBY == (int)RAFT_STANDBY, "roles are the library's");
-_Static_assert((int)TIDE__ROLE_VOTER == (int)RAFT_VOTER, "roles are the library's");
-_Static_assert((int)TIDE__ROLE_SPARE == (int)RAFT_SPARE, "roles are the library's");
-_Static_assert((int)TIDE__ENTRY_COMMAND == (int)RAFT_COMMAND, "types are the library's");
-_Static_assert((int)TIDE__ENTRY_BARRIER == (int)RAFT_BARRIER, "types are the library's");
-_Static_assert((int)TIDE__ENTRY_CHANGE == (int)RAFT_CHANGE, "types are the library's");
+static_assert((int)TIDE__ROLE_STANDBY == (int)RAFT_STANDBY, "roles are the library's");
+static_assert((int)TIDE__ROLE_VOTER == (int)RAFT_VOTER, "roles are the library's");
+static_assert((int)TIDE__ROLE_SPARE == (int)RAFT_SPARE, "roles are the library's");
+static_assert((int)TIDE__ENTRY_COMMAND == (int)RAFT_COMMAND, "types are the library's");
+static_assert((int)TIDE__ENTRY_BARRIER == (int)RAFT_BARRIER, "types are the library's");
+static_assert((int)TIDE__ENTRY_CHANGE == (int)RAFT_CHANGE, "types are the library's");
 
 void tide__address(uint64_t replica, char out[TIDE__ADDRESS_BYTES])
 {

@@ -51,7 +51,7 @@
 #define HOLD_CHECKS_MIN CHECKS(5)
 #define HOLD_CHECKS_MAX CHECKS(160)
 #define FORGET_CHECKS CHECKS(300)
-_Static_assert(HOLD_CHECKS_MAX < FORGET_CHECKS, "a hold must end before it is forgotten");
+static_assert(HOLD_CHECKS_MAX < FORGET_CHECKS, "a hold must end before it is forgotten");
 
 /* ---- Peers ---- */
 

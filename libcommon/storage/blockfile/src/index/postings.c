@@ -6,6 +6,8 @@
 
 #include "tide/base/knobs.h"
 
+#include <stdckdint.h>
+
 /* Rows are the places to which a reader can skip. */
 #define ROW_BYTES 64u
 
@@ -164,8 +166,7 @@ static enum tide_err row_take(struct intersection *x, const struct tide_btree_cu
         const uint64_t count = (token & 1) != 0 ? tide_get_uvarint_max(&r, INT64_MAX) + 2 : 1;
         uint64_t distance;
 
-        if (r.failed || step == 0 || __builtin_mul_overflow(step, count, &distance) ||
-            distance > INT64_MAX - last)
+        if (r.failed || step == 0 || ckd_mul(&distance, step, count) || distance > INT64_MAX - last)
             return tide_block_index_corrupt(cursor->reader, "postings are out of range");
         last += distance;
         if (last >= x->next)

@@ -4,6 +4,8 @@
 
 #include "tide/base/assert.h"
 
+#include <stdckdint.h>
+
 /* Returns the vector aggregation whose value over several series is that of the range aggregation
  * over all their entries, or TIDE_LOGQL_VECTOR_OPS. */
 static enum tide_logql_vector_op merging_op(const struct tide_logql_range *range)
@@ -52,12 +54,11 @@ enum tide_err tide__windows_init(struct tide__windows *windows,
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "a range aggregation needs a positive step, and at most %u steps",
                              TIDE__STEPS_MAX);
-    if (__builtin_sub_overflow(first_step_ns, range->offset_ns, &first_end_ns) ||
-        __builtin_sub_overflow(first_end_ns, range->range_ns, &start_ns) ||
-        __builtin_mul_overflow(step_ns, (int64_t)count - 1, &span_ns) ||
-        __builtin_add_overflow(span_ns, range->range_ns, &span_ns) ||
-        __builtin_add_overflow(span_ns, 1, &span_ns) ||
-        __builtin_add_overflow(start_ns, span_ns, &end_ns))
+    if (ckd_sub(&first_end_ns, first_step_ns, range->offset_ns) ||
+        ckd_sub(&start_ns, first_end_ns, range->range_ns) ||
+        ckd_mul(&span_ns, step_ns, (int64_t)count - 1) ||
+        ckd_add(&span_ns, span_ns, range->range_ns) || ckd_add(&span_ns, span_ns, 1) ||
+        ckd_add(&end_ns, start_ns, span_ns))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the times of %s are out of range: check its range and offset",
                              tide_logql_range_op_text(range->op));

@@ -13,7 +13,7 @@
 #define PLAN_MISSES 3u
 /* Values are sorted by counting if their range is at most this many times their number. */
 #define CLOSE_RANGE 16u
-_Static_assert(TIDE__MINI <= UINT8_MAX, "places in a mini-block fit into a byte");
+static_assert(TIDE__MINI <= UINT8_MAX, "places in a mini-block fit into a byte");
 
 static unsigned width_of(uint64_t range)
 {

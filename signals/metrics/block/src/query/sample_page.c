@@ -6,6 +6,8 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
+#include <stdckdint.h>
+
 static uint32_t number(struct tide_reader *r, uint64_t max)
 {
     return (uint32_t)tide_get_uvarint_max(r, max);
@@ -146,7 +148,7 @@ static bool step_set(struct tide__column *column, uint64_t step_ms)
     uint64_t length_ms;
 
     column->step_ms = step_ms;
-    if (step_ms == 0 || __builtin_mul_overflow(step_ms, (uint64_t)column->count - 1, &length_ms))
+    if (step_ms == 0 || ckd_mul(&length_ms, step_ms, (uint64_t)column->count - 1))
         return false;
     column->max_ms = (int64_t)((uint64_t)column->min_ms + length_ms);
     return column->max_ms >= column->min_ms;

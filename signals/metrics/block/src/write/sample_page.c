@@ -56,8 +56,8 @@ enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t fir
 
 /* The lists at the start of a page. Each has numbers of one kind, which compresses best. */
 enum list { CHUNK_COUNTS, KINDS, PLACES, LENGTHS, COLUMN_COUNTS, REFS, STARTS, STEPS, LISTS };
-_Static_assert(sizeof(((struct tide__page_build *)0)->lists) == LISTS * sizeof(struct tide_buf),
-               "one buffer for each list");
+static_assert(sizeof(((struct tide__page_build *)0)->lists) == LISTS * sizeof(struct tide_buf),
+              "one buffer for each list");
 
 /* A slot in the hash table of the page's columns. */
 struct tide__page_column {

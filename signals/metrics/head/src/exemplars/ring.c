@@ -25,7 +25,7 @@ struct entry {
 };
 
 /* Packing adds at most the lengths, and a pair has at least two bytes. */
-_Static_assert(4 * TIDE_EXEMPLAR_LABELS_BYTES_MAX <= UINT16_MAX, "labels_bytes is too narrow");
+static_assert(4 * TIDE_EXEMPLAR_LABELS_BYTES_MAX <= UINT16_MAX, "labels_bytes is too narrow");
 
 struct tide_exemplars {
     pthread_mutex_t lock; /* Level 6 in docs/design/locks.md. Guards all fields. */

@@ -59,7 +59,7 @@ struct tide_chunk_file {
 
 /* ---- Chunks that are lost ---- */
 
-static _Noreturn void exit_to_restore(const char *why)
+[[noreturn]] static void exit_to_restore(const char *why)
 {
     tide_log(TIDE_LOG_ERROR, "head",
              "failed to read a memory-mapped file; exiting, so that the next start restores the "

@@ -37,7 +37,7 @@ struct tide__ooo {
     uint32_t leaf_count, leaf_capacity;
     uint32_t chunk_count, chunk_capacity;
 };
-_Static_assert(sizeof(struct tide__ooo) == 64, "an entry is one cache line");
+static_assert(sizeof(struct tide__ooo) == 64, "an entry is one cache line");
 
 /* Entries of neighbouring references are allocated together. Single ones would lie between the
  * first leaves, which are as large and soon freed, and would keep that memory from other uses. */

@@ -20,7 +20,7 @@
 
 /* The most series of a slice, and the most records that are read together. */
 #define SLICE_MAX TIDE_KNOB_MAX(head_read_slice_series)
-_Static_assert(SLICE_MAX >= TIDE__REPLICAS_MAX, "the records of a series are read together");
+static_assert(SLICE_MAX >= TIDE__REPLICAS_MAX, "the records of a series are read together");
 /* Margins are this times a power of two: a little more than three of the usual intervals. There are
  * few of them, because the reader forgets the timestamps that series share at each change. */
 #define MARGIN_MS_MIN 12000

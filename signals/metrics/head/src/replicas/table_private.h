@@ -47,8 +47,8 @@ struct tide__tail {
     uint32_t earlier_distance_ms : 24; /* The same for that sample. */
     uint32_t earlier_type : 2;
 };
-_Static_assert(TIDE__CONTEXT_SAMPLES == 3, "a tail has three samples");
-_Static_assert(TIDE__CONTEXT_MS_MAX < 1 << 24, "the distances of a tail are too narrow");
+static_assert(TIDE__CONTEXT_SAMPLES == 3, "a tail has three samples");
+static_assert(TIDE__CONTEXT_MS_MAX < 1 << 24, "the distances of a tail are too narrow");
 
 /* The samples of a replica record that have arrived since the seal of a flush, and are before its
  * cut. The flush must not choose among them: its vacuum could not tell which of them it has seen.

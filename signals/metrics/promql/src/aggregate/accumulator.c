@@ -18,7 +18,7 @@ bool tide__accumulator_new(enum tide_aggregate op, size_t step_count, struct tid
     *accumulator = (struct tide__accumulator){0};
     if (values == NULL)
         return false;
-    _Static_assert(sizeof(double) == 8 && sizeof(uint64_t) == 8, "one block holds both");
+    static_assert(sizeof(double) == 8 && sizeof(uint64_t) == 8, "one block holds both");
     accumulator->present = (uint64_t *)(void *)values;
     if (tide__accumulator_has_count(op))
         accumulator->n = values + words;

@@ -11,6 +11,7 @@
 
 #include <pthread.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 
 /* Maximum number of threads that may work on one query, regardless of the pool's size. */
 #define TIDE__SLOTS_MAX 64
@@ -157,7 +158,7 @@ static inline int64_t tide__saturating_sub(int64_t a, int64_t b)
 {
     int64_t difference;
 
-    if (__builtin_sub_overflow(a, b, &difference))
+    if (ckd_sub(&difference, a, b))
         return b < 0 ? INT64_MAX : INT64_MIN;
     return difference;
 }

@@ -117,7 +117,7 @@ static void sort_few(const struct sorter *sorter, size_t first, size_t count)
 {
     const struct tide__row **pointers = (const struct tide__row **)(void *)sorter->spare;
 
-    _Static_assert(sizeof(struct tide__row *) <= sizeof(*sorter->spare), "pointers fit in there");
+    static_assert(sizeof(struct tide__row *) <= sizeof(*sorter->spare), "pointers fit in there");
     for (size_t i = 0; i < count; i++)
         pointers[i] = &sorter->rows[(uint32_t)sorter->items[first + i]];
     qsort(pointers, count, sizeof(struct tide__row *), compare_pointers);

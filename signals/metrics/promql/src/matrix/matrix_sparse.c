@@ -16,7 +16,7 @@ struct tide__sparse_row {
     bool has_histograms;
 };
 
-_Static_assert(sizeof(struct tide_histogram *) <= sizeof(double), "all columns have 8 bytes");
+static_assert(sizeof(struct tide_histogram *) <= sizeof(double), "all columns have 8 bytes");
 
 static size_t block_bytes(const struct tide__sparse_row *layout)
 {

@@ -19,6 +19,6 @@
 /* The kinds of points in a row with histograms. */
 enum tide__point { TIDE__POINT_FLOAT, TIDE__POINT_HISTOGRAM, TIDE__POINT_AS_BEFORE, TIDE__POINTS };
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "values are copied as they stand");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "values are copied as they stand");
 
 #endif

@@ -3,7 +3,6 @@
 #ifndef TIDE_DOCTOR_HOST_H
 #define TIDE_DOCTOR_HOST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Two processes have the same id if they run on the same kernel, even in different containers.

@@ -3,7 +3,7 @@
 #ifndef TIDE_BASE_ASSERT_H
 #define TIDE_BASE_ASSERT_H
 
-_Noreturn void tide_assert_fail(const char *expr, const char *file, int line);
+[[noreturn]] void tide_assert_fail(const char *expr, const char *file, int line);
 
 #define TIDE_ASSERT(expr) ((expr) ? (void)0 : tide_assert_fail(#expr, __FILE__, __LINE__))
 

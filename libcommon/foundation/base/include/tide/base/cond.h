@@ -6,7 +6,6 @@
 #include "tide/base/clock.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Initialises a condition variable for the waits below. Destroy it with pthread_cond_destroy(). */

@@ -2,8 +2,6 @@
 #ifndef TIDE_BASE_ERR_H
 #define TIDE_BASE_ERR_H
 
-#include <stdbool.h>
-
 #define TIDE_CHECK_RESULT __attribute__((warn_unused_result))
 #define TIDE_PRINTF(format_index, args_index)                                                      \
     __attribute__((format(printf, format_index, args_index)))

@@ -4,7 +4,6 @@
 #ifndef TIDE_BASE_FAIR_SHARE_H
 #define TIDE_BASE_FAIR_SHARE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef TIDE_BASE_FORECAST_H
 #define TIDE_BASE_FORECAST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TIDE_FORECAST_POINTS 60u

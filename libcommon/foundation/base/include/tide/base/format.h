@@ -15,7 +15,6 @@
 
 #include "tide/base/err.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The lowest and the highest level that are described above. */

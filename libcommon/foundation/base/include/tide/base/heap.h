@@ -3,7 +3,6 @@
 #ifndef TIDE_BASE_HEAP_H
 #define TIDE_BASE_HEAP_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* Returns whether item a belongs nearer to the root than item b. */

@@ -2,6 +2,7 @@
 #ifndef TIDE_BASE_INTEGER_H
 #define TIDE_BASE_INTEGER_H
 
+#include <stdckdint.h>
 #include <stdint.h>
 
 /* These two compute modulo 2^64, so a difference can always be added back. */
@@ -20,7 +21,7 @@ static inline int64_t tide_saturating_add(int64_t a, int64_t b)
 {
     int64_t sum;
 
-    if (__builtin_add_overflow(a, b, &sum))
+    if (ckd_add(&sum, a, b))
         return b < 0 ? INT64_MIN : INT64_MAX;
     return sum;
 }

@@ -2,8 +2,6 @@
 #ifndef TIDE_BASE_MEM_RETRY_H
 #define TIDE_BASE_MEM_RETRY_H
 
-#include <stdbool.h>
-
 /* Returns whether to try a failed allocation again. If the calling thread is in nofail mode,
  * releases the reserve first, or waits a little if that is used up. Threads: any. */
 bool tide_mem_should_retry(void);

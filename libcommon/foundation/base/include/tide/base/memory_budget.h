@@ -15,7 +15,6 @@
 #include "tide/base/memory_policy.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* ---- The budget ---- */

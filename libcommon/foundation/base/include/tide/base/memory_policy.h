@@ -4,7 +4,6 @@
 #ifndef TIDE_BASE_MEMORY_POLICY_H
 #define TIDE_BASE_MEMORY_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The thresholds of pinned memory, in percent of the write limit. enum tide_memory_pressure says

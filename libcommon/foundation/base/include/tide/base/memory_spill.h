@@ -6,7 +6,6 @@
 #ifndef TIDE_BASE_MEMORY_SPILL_H
 #define TIDE_BASE_MEMORY_SPILL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,14 +10,14 @@
  * is_before is an expression with the index mid. It must not be true again after it was false. */
 #define TIDE_SEARCH(low, high, mid, is_before)                                                     \
     while ((low) < (high)) {                                                                       \
-        const __typeof__(low) mid = (low) + ((high) - (low)) / 2;                                  \
+        const typeof(low) mid = (low) + ((high) - (low)) / 2;                                      \
                                                                                                    \
         if (is_before)                                                                             \
             (low) = mid + 1;                                                                       \
         else                                                                                       \
             (high) = mid;                                                                          \
     }                                                                                              \
-    _Static_assert(sizeof(low) == sizeof(high), "both are indices")
+    static_assert(sizeof(low) == sizeof(high), "both are indices")
 
 /* Sets the size_t `at` to the index of a wanted item among count sorted ones, or to SIZE_MAX.
  * order is an expression that compares the item at `at` with the wanted one, as strcmp() does. */
@@ -33,7 +33,7 @@
         else                                                                                       \
             high_ = at;                                                                            \
     }                                                                                              \
-    _Static_assert(sizeof(at) == sizeof(size_t), "it is an index")
+    static_assert(sizeof(at) == sizeof(size_t), "it is an index")
 /* NOLINTEND(bugprone-macro-parentheses) */
 
 /* Returns the first index whose time is at_ms or later, or count. The times must not decrease. */

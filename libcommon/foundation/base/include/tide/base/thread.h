@@ -7,7 +7,6 @@
 
 #include "tide/base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* ---- Priorities ---- */

@@ -2,7 +2,6 @@
 #ifndef TIDE_BASE_TRACE_CONTEXT_H
 #define TIDE_BASE_TRACE_CONTEXT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct tide_trace_context {

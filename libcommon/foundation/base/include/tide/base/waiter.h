@@ -6,7 +6,6 @@
 
 #include "tide/base/err.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A store has stalled if it has not responded for this long. */

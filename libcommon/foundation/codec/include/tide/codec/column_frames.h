@@ -14,7 +14,7 @@ enum tide_frame_compression {
     TIDE_FRAME_DENSE, /* For blocks. */
 };
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they stand");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they stand");
 
 /* ---- Writing ---- */
 

@@ -15,7 +15,6 @@
 #ifndef TIDE_TENANT_SHARD_LIMITS_H
 #define TIDE_TENANT_SHARD_LIMITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TIDE_SHARD_LIMITS(X)                                                                       \

@@ -5,7 +5,6 @@
 #ifndef TIDE_BACKUP_KEEP_H
 #define TIDE_BACKUP_KEEP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct tide_backup_keep {

@@ -29,7 +29,7 @@ struct tide_chunk_open {
     uint8_t width; /* and number of meaningful bits; 0 if there is no window yet. */
     uint8_t owner; /* Not used here: free for the owner of the chunk. */
 };
-_Static_assert(sizeof(struct tide_chunk_open) == 48, "it is most of the head's hot record");
+static_assert(sizeof(struct tide_chunk_open) == 48, "it is most of the head's hot record");
 
 /* Additional state of a timed chunk. Offsets are milliseconds from a time that the owner knows, and
  * increase strictly. */

@@ -11,7 +11,7 @@ struct tide_segment {
     uint32_t next; /* Id of the next segment, or 0. */
     uint8_t data[TIDE_SEGMENT_DATA_BYTES];
 };
-_Static_assert(sizeof(struct tide_segment) == 32, "two segments fill a cache line");
+static_assert(sizeof(struct tide_segment) == 32, "two segments fill a cache line");
 
 /* A zeroed pool is empty. Ids begin with 1. Threads: one at a time may change the pool; others may
  * read segments only while no thread changes it. */

@@ -13,7 +13,6 @@
 
 #include "tide/base/err.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct tide_chunk_file;

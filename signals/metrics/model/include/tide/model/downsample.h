@@ -12,7 +12,6 @@
 #include "tide/model/sample.h"
 #include "tide/signal/catalog.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum tide_downsample_aggregate {
