@@ -113,7 +113,7 @@ function extensions(props: () => EditorProps, language: Extension) {
 export const editorFor = (language: () => Extension) =>
   function Editor(props: EditorProps) {
     const host = useRef<HTMLDivElement>(null);
-    const view = useRef<EditorView>();
+    const view = useRef<EditorView | undefined>(undefined);
     const latest = useRef(props);
     latest.current = props;
 

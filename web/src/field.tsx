@@ -1,6 +1,6 @@
 /* The field for a query. It is a plain one until CodeMirror, which is large, has been loaded. */
-import type { ComponentChildren, ComponentType } from "preact";
-import { useLayoutEffect, useMemo, useRef, useState, type MutableRef } from "preact/hooks";
+import type { ComponentChildren, ComponentType, RefObject } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api";
 import { later } from "./parts";
 
@@ -11,7 +11,7 @@ export interface EditorProps {
   /** An error that the server has found, and its place in the text. */
   problem: { at: number; text: string } | null;
   /** The selection in the field, or null if it does not have the focus. The plain field that is there first leaves it to the editor. */
-  caret: MutableRef<{ anchor: number; head: number } | null>;
+  caret: RefObject<{ anchor: number; head: number } | null>;
   onChange(value: string): void;
   onRun(): void;
 }

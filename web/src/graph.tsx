@@ -195,7 +195,7 @@ export function nearest(u: uPlot, columns: (number | null | undefined)[][], at: 
 export function Graph(props: GraphProps) {
   const { times, lines, stack, unit, focus, marks } = props;
   const host = useRef<HTMLDivElement>(null);
-  const chart = useRef<uPlot>();
+  const chart = useRef<uPlot | undefined>(undefined);
   const [hover, setHover] = useState<Hover | null>(null);
   const zoom = useRef(props.onZoom);
   zoom.current = props.onZoom;
@@ -252,7 +252,9 @@ export function Graph(props: GraphProps) {
     );
     openTraces(made, () => markAt(made, marks));
     chart.current = made;
-    const watch = new ResizeObserver(() => made.setSize({ width: host.current!.clientWidth, height: made.height }));
+    const watch = new ResizeObserver(
+      () => host.current && made.setSize({ width: host.current.clientWidth, height: made.height }),
+    );
     watch.observe(host.current!);
     return () => {
       watch.disconnect();

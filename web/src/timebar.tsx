@@ -36,7 +36,7 @@ function Field({
 }: {
   label: string;
   value: string;
-  type?: string;
+  type?: "text" | "datetime-local";
   hint?: string;
   list?: string;
   onCommit(text: string): boolean;

@@ -32,7 +32,7 @@ function Grid({
   children(placed: Placed, move: Move): ComponentChildren;
 }) {
   const host = useRef<HTMLDivElement>(null);
-  const grid = useRef<GridStack>();
+  const grid = useRef<GridStack | undefined>(undefined);
   const items = useRef<GridItemHTMLElement[]>([]).current;
   useLayoutEffect(() => {
     const made = GridStack.init(

@@ -78,7 +78,7 @@ export interface FrameProps {
   onEdit?: () => void;
 }
 
-function useInView(element: RefObject<HTMLElement>): boolean {
+function useInView(element: RefObject<HTMLElement | null>): boolean {
   const [inView, set] = useState(false);
   useEffect(() => {
     const watch = new IntersectionObserver((changes) => set(changes.at(-1)!.isIntersecting), { rootMargin: "150px" });
@@ -104,7 +104,7 @@ export function PanelFrame(props: FrameProps) {
   const [open, setOpen] = useState(false);
   const title = interpolate(panel.title ?? panel.libraryPanel?.name ?? "", scope, "text").trim();
   /* A panel that is out of view keeps what it has, and so sends no queries. */
-  const seen = useRef<FrameProps>();
+  const seen = useRef<FrameProps | undefined>(undefined);
   if (useInView(element) || open) seen.current = props;
   const isSmall = w <= 6 && /^(stat|singlestat|gauge)$/.test(panel.type);
   return (

@@ -103,7 +103,7 @@ export function ServiceMap({ services, databases, calls, marked }: MapProps) {
         <svg
           viewBox={`0 0 ${map.width} ${map.height}`}
           class={focus ? "focused" : ""}
-          style={{ maxWidth: map.width * 1.1, minWidth: map.width * SHRINK_MAX }}
+          style={{ maxWidth: `${map.width * 1.1}px`, minWidth: `${map.width * SHRINK_MAX}px` }}
         >
           {drawn.filter((call) => !hasErrors(call)).map(lineOf)}
           {[...map.boxes.values()].map(({ name, x, y, width }) => {

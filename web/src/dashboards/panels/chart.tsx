@@ -200,7 +200,7 @@ function drawingOptions(
 
 export function Chart({ series, period, marks, annotations, focus, tooltip, label, onZoom }: ChartProps) {
   const host = useRef<HTMLDivElement>(null);
-  const chart = useRef<uPlot>();
+  const chart = useRef<uPlot | undefined>(undefined);
   const [hover, setHover] = useState<Hover | null>(null);
   const { times, traces } = useMemo(() => tracesOf(series), [series]);
   const zoom = useRef(onZoom);
