@@ -1,21 +1,25 @@
 // Checks of rendered Kubernetes objects. Each function returns a list of errors.
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { validate as httpRouteSchema } from "./node_modules/@kubernetes-models/gateway-api/_schemas/IoK8sSigsGatewayApiApisV1HTTPRoute.js";
 
 const require = createRequire(import.meta.url);
 const folders = ["kubernetes-models", "@kubernetes-models/prometheus-operator"].map((name) =>
-  dirname(require.resolve(name)),
+  dirname(fileURLToPath(import.meta.resolve(name))),
 );
 
 /** Returns the function that checks objects of this kind against the schema of Kubernetes. */
 function schemaOf({ apiVersion, kind }) {
   if (kind === "HTTPRoute") return httpRouteSchema;
   const [version, group] = apiVersion.split("/").reverse();
-  const own = group !== "monitoring.coreos.com";
-  const part = own ? (group ?? "core").split(".").slice(0, 1) : group.split(".");
-  const name = [...part, version, kind].map((word) => word[0].toUpperCase() + word.slice(1)).join("");
-  return require(own ? `${folders[0]}/_schemas/IoK8sApi${name}.js` : `${folders[1]}/_schemas/${name}.js`).validate;
+  const [folder, prefix] =
+    group === "monitoring.coreos.com"
+      ? [folders[1], "ComGithubPrometheusOperatorPrometheusOperatorPkgApis"]
+      : [folders[0], "IoK8sApi"];
+  const words = [(group ?? "core").split(".")[0], version, kind];
+  const name = words.map((word) => word[0].toUpperCase() + word.slice(1)).join("");
+  return require(`${folder}/_schemas/${prefix}${name}.js`).validate;
 }
 
 /** Checks an object against its schema. The schema reads every key that it knows, so keys that it has not read are unknown. */

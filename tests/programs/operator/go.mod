@@ -1,7 +1,7 @@
 // The source of the Prometheus Operator, for its resource definitions and its tests.
 module tidemark/tests/operator
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/prometheus-operator/prometheus-operator v0.93.0

@@ -30,7 +30,6 @@ async function opentelemetry(app, exporterPackage) {
 }
 
 async function elasticsearch(index) {
-  globalThis.File ??= require("node:buffer").File; // Node.js 18, which Debian 12 has, lacks this global.
   const client = new (require("@elastic/elasticsearch").Client)({ node: url + "/elasticsearch" });
   const documents = lines.map((message, i) => ({
     "@timestamp": new Date(),
