@@ -82,6 +82,7 @@ enum tide_err tide__run_reset(struct run *run, struct tide_diag *diag)
     run->samples = run->counted = 0;
     run->sent_targets = run->next_scrape = 0;
     tide__progress_set(run->progress, "resetting the store");
+    /* NOLINTNEXTLINE(bugprone-command-processor): the user has given a shell command. */
     if (system(o->reset) != 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the command of --reset has failed");
     client.retry_for_ms = START_MS;

@@ -182,6 +182,7 @@ static bool has_unread(const struct tide__tcp_stream *stream)
 {
     uint8_t byte;
 
+    /* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): it does not wait. */
     return recv(stream->socket.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
 }
 

@@ -135,6 +135,7 @@ static void decimals_take(const uint64_t *bits, size_t count, unsigned e, int64_
     exceptions->count = 0;
     for (size_t i = 0; i < count; i++) {
         bool fits = !is_special(bits[i]) && scaled(tide_value(bits[i]), e, &x[i]);
+        /* NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): scaled() has set x[i]. */
         int64_t rest = fits ? ulps_between(bits[i], x[i], e) : 0;
 
         if (fits && ulps == NULL)
