@@ -40,6 +40,10 @@ elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
     add_compile_options($<$<CONFIG:Release>:-mbranch-protection=standard>)
 endif()
 set(tide_c_warnings -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wmissing-prototypes -Wvla)
+if(CMAKE_C_COMPILER_ID STREQUAL Clang) # GCC accepts the same code, and it is as intended.
+    list(APPEND tide_c_warnings -Wno-enum-enum-conversion -Wno-enum-float-conversion -Wno-format-zero-length
+        -Wno-missing-field-initializers -Wno-string-concatenation)
+endif()
 foreach(warning IN LISTS tide_c_warnings)
     add_compile_options($<$<COMPILE_LANGUAGE:C>:${warning}>)
 endforeach()

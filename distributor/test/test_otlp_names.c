@@ -11,7 +11,7 @@
 struct metric_case {
     const char *name;
     const char *unit;
-    int suffix;
+    unsigned suffix;
     const char *wanted[4];
 };
 

@@ -205,14 +205,14 @@ static void test_waiting_queries__are_listed_and_canceled(void **state)
 }
 
 /* How far test_beginning_queries__are_canceled() is. */
-static _Atomic enum { IDLE, TAKEN, ASKED } stage;
+static _Atomic enum stage { IDLE, TAKEN, ASKED } stage;
 
 /* Holds the query between the queue and the list of running queries until it is to be canceled. */
 static enum tide_err slow_tenant(const struct tide_http_exchange *x, struct tide_slice *out,
                                  struct tide_diag *diag)
 {
     const struct timespec pause = {.tv_nsec = 50000000};
-    int idle = IDLE;
+    enum stage idle = IDLE;
 
     if (tide_slice_eq(tide_http_path(x), TIDE_SLICE("/api/v1/query"))) {
         if (atomic_compare_exchange_strong(&stage, &idle, TAKEN))
