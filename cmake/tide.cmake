@@ -33,6 +33,8 @@ if(TIDE_LLD)
 endif()
 # Results must be the same bits everywhere: no fused multiply-add where the source has two operations.
 add_compile_options(-ffp-contract=off -fno-omit-frame-pointer)
+# clang would turn pow(2, x) into exp2(x), whose last bits differ between amd64 and arm64.
+add_compile_options($<$<C_COMPILER_ID:Clang>:-fno-builtin-pow>)
 # The preset `release` has the options for hardening that do not depend on the processor.
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
     add_compile_options($<$<CONFIG:Release>:-fcf-protection=full>)
