@@ -5,8 +5,9 @@ import importlib
 import logging
 import sys
 
-from opentelemetry.sdk._logs import LoggerProvider, LoggingHandler
-from opentelemetry.sdk._logs.export import BatchLogRecordProcessor
+from opentelemetry.instrumentation.logging.handler import LoggingHandler
+from opentelemetry.sdk.logs import LoggerProvider
+from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import PeriodicExportingMetricReader
 from opentelemetry.sdk.metrics.view import ExponentialBucketHistogramAggregation, View
@@ -21,7 +22,7 @@ def exporters(name):
 
 traces, logs = TracerProvider(), LoggerProvider()
 traces.add_span_processor(BatchSpanProcessor(exporters("trace").OTLPSpanExporter()))
-logs.add_log_record_processor(BatchLogRecordProcessor(exporters("_log").OTLPLogExporter()))
+logs.add_log_record_processor(BatchLogRecordProcessor(exporters("log").OTLPLogExporter()))
 metrics = MeterProvider(
     [PeriodicExportingMetricReader(exporters("metric").OTLPMetricExporter())],
     views=[View(instrument_name="order.value", aggregation=ExponentialBucketHistogramAggregation())],
