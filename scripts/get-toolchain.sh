@@ -26,7 +26,7 @@ install() {
         set -- "$@" "$package=$version"
     done
     rm -rf "${folder:?}/$name"
-    micromamba create --yes --quiet --prefix "$folder/$name" --override-channels --channel conda-forge "$@" >/dev/null
+    micromamba create --yes --root-prefix "$folder/cache" --prefix "$folder/$name" --override-channels --channel conda-forge "$@" >/dev/null
     mkdir -p "$folder/bin"
 }
 

@@ -82,13 +82,16 @@ candidate() { LC_ALL=C apt-cache policy "$1" | awk '$1 == "Candidate:" && $2 != 
 # sudo drops the environment.
 install() { as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
 
+# It comes last, because its downloads need the package ca-certificates.
+get_toolchain() { "$(dirname "$0")/get-toolchain.sh" || fail "the toolchain is incomplete"; }
+
 command -v apt-get >/dev/null || fail "this system has no apt"
-"$(dirname "$0")/get-toolchain.sh" || fail "the toolchain is incomplete"
 missing=""
 for package in $packages; do
     installed "$package" || missing="$missing $package"
 done
 if [ -z "$missing" ] && raft_installed; then
+    get_toolchain
     echo "install-deps: all packages are installed"
     exit 0
 fi
@@ -124,4 +127,5 @@ echo "install-deps: installing; this can take a few minutes"
 # shellcheck disable=SC2086 # A list of words.
 install $missing
 raft_installed || fail "libraft-dev $raft_version is not available"
+get_toolchain
 echo "install-deps: done"
