@@ -19,6 +19,11 @@ option(TIDE_CHECKS "Slow assertions" OFF)
 option(TIDE_COVERAGE "Count how often each line runs (clang)" OFF)
 option(TIDE_LIBFUZZER "Link the fuzz targets with libFuzzer (clang) instead of the replayer" OFF)
 
+# CMake also searches its own installation for libraries. One from conda-forge has some, which would hide those of the system.
+cmake_path(SET cmake_prefix NORMALIZE ${CMAKE_ROOT}/../..)
+if(EXISTS ${cmake_prefix}/conda-meta)
+    list(APPEND CMAKE_IGNORE_PATH ${cmake_prefix}lib)
+endif()
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 enable_testing()
