@@ -32,7 +32,7 @@ libraries="
     echo "$libraries"
     exit 0
 }
-packages="ninja-build binutils libc6-dev pkg-config git ca-certificates tzdata protobuf-c-compiler $libraries"
+packages="ninja-build binutils libatomic1 libc6-dev pkg-config git ca-certificates tzdata protobuf-c-compiler $libraries"
 for group in "$@"; do
     case $group in
     quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
