@@ -304,6 +304,7 @@ class StoreRepair(unittest.TestCase):
             flush(tide)
             admin(tide, "tsdb/delete_series?match[]=m{n='1'}")
             write(tide, NOW_MS)
+            tide.await_idle()  # A later upload to the WAL archive would look like a change by the dry run.
             self.assertRegex(store_command(store, "show")[1], r"may still be running[\s\S]*data: +metrics from")
             lost = min(name for name in tiers.names(store) if name.endswith(".1.block"))
             os.unlink(os.path.join(store, lost))
