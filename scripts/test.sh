@@ -1,5 +1,6 @@
 #!/bin/sh
 # Builds and tests Tidemark. Works on a fresh Debian 12 or 13, because it installs the packages that its steps need.
+# The machine needs micromamba, or the tools that scripts/get-toolchain.sh would install with it.
 #
 #   scripts/test.sh quick          three minutes after a build: all unit tests, and the fastest system tests
 #   scripts/test.sh                the steps format, unit and system
