@@ -98,6 +98,11 @@ class Pages(unittest.TestCase):
                     METRICS_ONLY=metrics_only,
                 )
 
+    @own_loopback()
+    def test_interaction(self):
+        with Tidemark() as store:
+            run_in_browser("typing.test.mjs", STORE=store)
+
 
 if __name__ == "__main__":
     unittest.main()

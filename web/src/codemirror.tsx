@@ -1,5 +1,5 @@
 /* What the editors of all query languages share. */
-import { autocompletion, closeBrackets, closeBracketsKeymap } from "@codemirror/autocomplete";
+import { autocompletion, closeCompletion, type CompletionSource } from "@codemirror/autocomplete";
 import { defaultKeymap, history, historyKeymap, insertNewline } from "@codemirror/commands";
 import { bracketMatching, forceParsing, HighlightStyle, syntaxHighlighting, syntaxTree } from "@codemirror/language";
 import { forceLinting, linter, lintKeymap, type Diagnostic } from "@codemirror/lint";
@@ -69,21 +69,35 @@ function problemsOf({ problem }: EditorProps, length: number): Diagnostic[] {
   return [{ from, to: from + 1, severity: "error", message: problem.text }];
 }
 
+/** Asks the language for suggestions. The list does not open by itself where a query may be complete. */
+const suggestions: CompletionSource = async (context) => {
+  if (!context.explicit && context.matchBefore(/[\s)\]}]/)) return null;
+  const [source] = context.state.languageDataAt<CompletionSource>("autocomplete", context.pos);
+  const found = await source?.(context);
+  /* Behind a bracket, the support for PromQL can name a range that does not contain the caret, which cannot be replaced. */
+  return found && found.from <= context.pos && context.pos <= (found.to ?? context.pos) ? found : null;
+};
+
+/** Only the user changes the text: the editor closes no brackets or quotes, and chooses no suggestion. */
 function extensions(props: () => EditorProps, language: Extension) {
+  const run = (view: EditorView) => {
+    closeCompletion(view);
+    props().onRun();
+    return true;
+  };
   return [
     /* The keys of the list of completions go first: their precedence is the highest. */
     Prec.high(
       keymap.of([
-        { key: "Enter", run: () => (props().onRun(), true), shift: insertNewline },
-        { key: "Mod-Enter", run: () => (props().onRun(), true) },
+        { key: "Enter", run, shift: insertNewline },
+        { key: "Mod-Enter", run },
         /* Tab leaves the field, as everywhere else on the page. */
       ]),
     ),
-    keymap.of([...closeBracketsKeymap, ...defaultKeymap, ...historyKeymap, ...lintKeymap]),
+    keymap.of([...defaultKeymap, ...historyKeymap, ...lintKeymap]),
     history(),
     bracketMatching(),
-    closeBrackets(),
-    autocompletion(),
+    autocompletion({ override: [suggestions], selectOnOpen: false, interactionDelay: 0 }),
     language,
     linter((view) => problemsOf(props(), view.state.doc.length), {
       /* On a busy machine the text is parsed in pieces, and the end of a piece looks like a mistake until the next one is parsed. */

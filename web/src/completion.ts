@@ -18,11 +18,10 @@ export function languageOf(
   styles: Parameters<typeof styleTags>[0],
   suggest: (before: string) => Suggestions | null,
 ) {
-  const autocomplete = async ({ state, pos, explicit }: CompletionContext) => {
+  const autocomplete = async ({ state, pos }: CompletionContext) => {
     const before = state.sliceDoc(0, pos);
     const found = suggest(before);
-    /* After a space the list opens only on request, so that Enter runs the query. */
-    if (!found || (!explicit && /(^|\s)$/.test(before))) return null;
+    if (!found) return null;
     const words = await Promise.resolve(found.words()).catch(
       () => [],
     ); /* The query itself will show what is wrong with the server. */

@@ -9,7 +9,8 @@ import { chromium } from "playwright-core";
 export const HOSTILE = '"><img src=x onerror=document.title="stolen"><script>document.title="stolen"</script>';
 export const DESK = { viewport: { width: 1280, height: 800 } };
 export const PHONE = { viewport: { width: 320, height: 640 } };
-export const TIMEOUT_MS = 120000;
+/** A shorter time in the variable lets a test that is being written fail sooner. */
+export const TIMEOUT_MS = Number(process.env.BROWSER_TIMEOUT_MS ?? 120000);
 const AXE = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 
 /* The first four would load the pages of Chromium's own address bar for every window. The list replaces that of Playwright, which has the others. */
@@ -34,7 +35,7 @@ const UNUSED = [
 
 export const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM,
-  timeout: TIMEOUT_MS,
+  timeout: 120000,
   args: [`--disable-features=${UNUSED}`],
 });
 after(() => browser.close());
@@ -85,6 +86,7 @@ export async function open(t, address, { viewport = DESK.viewport, colorScheme =
     if (page.url() !== "about:blank") await page.evaluate(() => localStorage.clear());
     for (const event of [...listeners.map(([name]) => name), "request", "dialog"])
       page.removeAllListeners(event); /* Those of the test, too. */
+    await page.unrouteAll({ behavior: "ignoreErrors" });
     if (isShared) await page.goto("about:blank").then(() => idle.push(page));
     else await (context === usual ? page : context).close();
     assert.deepEqual(
@@ -161,16 +163,12 @@ export async function checkHarmless(page) {
   assert.doesNotMatch(await page.title(), /stolen/);
 }
 
-/** Accepts with Enter what the editor suggests first, once that is this word. */
+/** Chooses with the keys what the editor suggests first, once that is this word. */
 export async function complete(page, word) {
   await page
-    .locator(".cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) [aria-selected]", { hasText: word })
+    .locator(".cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) li:first-child", { hasText: word })
     .waitFor();
-  await page.evaluate(() => {
-    /* CodeMirror ignores keys for a moment after a list appears. This lets the moment pass. */
-    const { now } = Date;
-    Date.now = () => now() + 100;
-  });
+  await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");
 }
 

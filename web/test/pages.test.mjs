@@ -44,7 +44,7 @@ async function firstMinutes(t, base) {
   await checkAddress(page, /g0\.end_input=\d{4}-\d\d-\d\d\+/);
   if (base === ALONE) await checkAccess(page, "graph");
 
-  /* Completion finds the metric and its label. Enter accepts, and runs the query the next time. */
+  /* Completion finds the metric and its label. Enter accepts what is chosen, and else runs the query. */
   const editor = await loadedEditor(page);
   await editor.press("Control+a");
   await editor.pressSequentially("sum by (fr");
