@@ -1,14 +1,17 @@
 #!/bin/sh
-# Formats all C, Python, shell, TypeScript and documents. `scripts/install-deps.sh format` installs the tools.
+# Formats all C, Python, shell, TypeScript and documents. scripts/linters.py installs the tools.
 #
-#   scripts/format.sh [--check]    with --check it changes nothing, and also runs the linters
+#   scripts/format.sh [--check]    with --check it changes nothing, and also runs the linters that all files get
+#
+# scripts/lint.py has the linters of the new files.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/toolchain.sh
 
 files() { git ls-files --cached --others --exclude-standard "$@"; }
 c_files() { files '*.c' '*.h' '*.cc'; }
-python_files() { files '*.py'; }
+older_python_files() { scripts/new_files.py --older '*.py'; }
+new_python_files() { scripts/new_files.py '*.py'; }
 shell_files() { files '*.sh' .ci/run 'packaging/post*' packaging/prerm; }
 web_files() { files '*.ts' '*.tsx' '*.mjs' '*.js'; }
 
@@ -16,36 +19,34 @@ web_files() { files '*.ts' '*.tsx' '*.mjs' '*.js'; }
 each() {
     list=$1
     shift
-    "$list" | xargs -P "$(nproc)" -n 500 "$@"
-    echo "${1##*/}: $("$list" | wc -l) files"
+    names=$("$list") # In a pipe, a failure of the list would go unnoticed.
+    echo "$names" | xargs -r -P "$(nproc)" -n 500 "$@"
+    echo "$1: $(echo "$names" | wc -w) files"
 }
 
-# has_version PROGRAM PATTERN: other versions than those of Debian 12 format differently.
-has_version() {
-    version=$("$1" --version) || exit
-    echo "$version" | grep -Eq "$2" && return
-    echo "$1: SKIPPED, because its version is not that of Debian 12"
-    return 1
-}
-
-web/build.sh "$PWD/build/web" # It installs Prettier and TypeScript.
+scripts/linters.py clang-format-14 black pyflakes ruff shellcheck shfmt prettier tsc
+PATH=$PWD/build/linters:$PATH
 case ${1:-} in
 "")
-    if has_version clang-format 'version 14\.'; then each c_files clang-format -i; fi
-    if has_version black 'black, 23\.'; then each python_files black --quiet; fi
+    each c_files clang-format-14 -i
+    each older_python_files black --quiet
+    each new_python_files ruff format --quiet
     each shell_files shfmt -i 4 -w
-    each web_files web/node_modules/.bin/prettier --log-level warn --write
+    each web_files prettier --log-level warn --write
     scripts/wrap_markdown.py
     ;;
 --check)
-    if has_version clang-format 'version 14\.'; then each c_files clang-format --dry-run -Werror; fi
-    if has_version black 'black, 23\.'; then each python_files black --quiet --check --diff; fi
-    each python_files pyflakes3
-    each shell_files shfmt -i 4 -d
-    each shell_files shellcheck -x
-    each web_files web/node_modules/.bin/prettier --log-level warn --check
-    web/node_modules/.bin/tsc -p web
+    # The fastest come first.
     scripts/wrap_markdown.py --check
+    each shell_files shfmt -i 4 -d
+    each new_python_files ruff format --quiet --diff
+    each shell_files shellcheck -x
+    tsc -p web
+    echo "tsc: $(files 'web/src/*.ts' 'web/src/*.tsx' | wc -l) files"
+    each older_python_files pyflakes
+    each web_files prettier --log-level warn --check
+    each c_files clang-format-14 --dry-run -Werror
+    each older_python_files black --quiet --check --diff
     ;;
 *)
     echo "usage: scripts/format.sh [--check]" >&2
