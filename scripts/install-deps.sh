@@ -8,7 +8,7 @@
 #
 #   quickstart   Prometheus, its node exporter and Alertmanager
 #   package      what scripts/package.sh needs
-#   format       formatters and linters
+#   lint         clang-tidy
 #   unit         what the tests of the quick tier need
 #   system       what system tests need, such as a browser and an S3 server
 #   tooling      what the tests of the packages and of the benchmarks need
@@ -37,7 +37,7 @@ for group in "$@"; do
     case $group in
     quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
     package) more="dpkg-dev file" ;;
-    format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
+    lint) more="clang-tidy-22" ;;
     unit) more="curl libcmocka-dev lld openssl" ;;
     system) more="iproute2 openssl python3-swift chromium zsh fish" ;;
     tooling) more="mmdebstrap systemd valgrind" ;;

@@ -13,8 +13,12 @@ shift
 cores=$(nproc)
 
 prepare_upgrade() {
-    # With the status 77, the step is skipped, and says so itself.
+    # With the status 77, the history lacks the release, and the step says so itself.
     [ -n "${TIDEMARK_PREVIOUS:-}" ] || scripts/build-previous.sh || [ $? -eq 77 ]
+}
+
+prepare_asan_unit() {
+    cmake --preset asan >/dev/null && cmake --build --preset asan --target unit_tests -j "$((cores + 1))" -- --quiet
 }
 
 prepare_asan() {

@@ -61,7 +61,8 @@ STEPS = {
     "extended": Step(NOT_SYSTEM, parts=4, reads=WEB_PAGES),
     "upgrade": Step(NOT_DEPLOYED),
     "sim": Step((*NOT_C, *UNIT_TESTS), search=SEEDS),
-    "asan": Step((*NOT_CTEST, *CLUSTER_TESTS, CONFORMANCE), parts=4),
+    "asan_unit": Step((*NOT_C, SIMULATOR), parts=2),
+    "asan": Step((*NOT_CTEST, *CLUSTER_TESTS, CONFORMANCE), parts=3),
     "tooling": Step(
         (*NOT_SYSTEM, *CLUSTER_TESTS, CONFORMANCE),
         parts=3,

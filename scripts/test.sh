@@ -1,26 +1,29 @@
 #!/bin/sh
 # Builds and tests Tidemark. Works on a fresh Debian 12 or 13, because it installs the packages that its steps need.
-# The machine needs micromamba, or the tools that scripts/get-toolchain.sh would install with it.
+# The machine needs micromamba, and the clone its git history.
 #
 #   scripts/test.sh quick          three minutes after a build: all unit tests, and the fastest system tests
-#   scripts/test.sh                the steps format, unit and system
-#   scripts/test.sh ci             those, and the steps that CI adds. This is .ci/run
+#   scripts/test.sh lint           seconds: the linters of the new files
+#   scripts/test.sh                the steps lint, format, unit and system
+#   scripts/test.sh ci             those, and the steps that CI adds, with TEST_NO_SKIP and TEST_WERROR. This is .ci/run
 #   scripts/test.sh full           those, and the steps that pull requests add
 #   scripts/test.sh nightly        all steps, with the long mode of each test. It takes hours
 #   scripts/test.sh STEP...        only these steps
 #   scripts/test.sh --list TIER    prints the steps of `ci`, `full`, `nightly` or `release`; with `internet`, those that need the internet
 #
 # The steps that run by default:
+#   lint     ruff, oxlint, mypy and clang-tidy on the files that scripts/new_files.py calls new
 #   format   formatters and linters for C, Python, shell, TypeScript and documents
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults
 # The steps that CI adds:
-#   extended the system tests that take longest: models, splits, gray failures, users, and queries compared with Prometheus
+#   extended the system tests that take longest: models, splits, gray failures, users, the web pages, and queries compared with Prometheus
 #   upgrade  the previous release, built from the git history, in one cluster with this program
 #   sim      more seeds of the simulations
+#   asan_unit  the unit tests with the address and undefined-behaviour sanitizers
 # The steps that the full tier adds:
-#   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
-#   asan     the tests of `unit` and the fastest ones of the API, with the address and undefined-behaviour sanitizers
+#   tooling  the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
+#   asan     the fuzz corpora, the simulator and the fastest tests of the API, with the same sanitizers
 #   asan_api the other tests of the API, with the same sanitizers
 #   clients  the real Collector, SDKs, other senders, the newest Prometheus and Schemathesis, from Go modules, npm and PyPI
 #   tsan     unit tests and a cluster with the thread sanitizer
@@ -54,15 +57,17 @@
 #   documents   the tests of other steps that read documents
 #   packages    builds the packages for amd64 and arm64
 #
-# TEST_LONG=1 selects the long mode, and TEST_SEED the seed of the random system tests. With TEST_NO_SKIP=1, a skipped step fails.
+# TEST_LONG=1 selects the long mode, and TEST_SEED the seed of the random system tests. With TEST_NO_SKIP=1, a skipped step fails,
+# and so do system tests that lack a program or root permissions. With TEST_WERROR=1, a compiler warning fails the release build.
 # TEST_PART=2/3 runs the second of three parts of a step. A step that cannot be divided runs as a whole.
 # tests/tiers.cmake says which tests a step runs.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/toolchain.sh
 
-default_steps="format unit system"
-ci_steps="$default_steps extended upgrade sim"
+# The fastest steps come first. The sanitizers come last, so that their build can fill the idle time of all other steps.
+default_steps="lint format unit system"
+ci_steps="$default_steps extended upgrade sim asan_unit"
 full_steps="$ci_steps tooling asan asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
 nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods acceptance discovery fleet sources $internet_steps"
@@ -93,8 +98,10 @@ case $* in
     exit 0
     ;;
 "") steps=$default_steps ;;
-ci) steps=$ci_steps ;;
-full) steps=$full_steps ;;
+ci | full)
+    if [ "$1" = ci ]; then steps=$ci_steps; else steps=$full_steps; fi
+    TEST_NO_SKIP=1 TEST_WERROR=1
+    ;;
 nightly)
     steps=$nightly_steps
     export TEST_LONG=1
@@ -150,7 +157,11 @@ build() {
     case "$configured " in
     *" $preset "*) ;;
     *)
-        cmake --preset "$preset" >/dev/null
+        # The option changes every command, so that no object file with a warning is left. CMake keeps it for the folder, so later
+        # builds without TEST_WERROR compile nothing again.
+        werror=""
+        [ -z "${TEST_WERROR:-}" ] || [ "$preset" != release ] || werror=-DCMAKE_COMPILE_WARNING_AS_ERROR=ON
+        cmake --preset "$preset" ${werror:+"$werror"} >/dev/null
         configured="$configured $preset"
         ;;
     esac
@@ -169,7 +180,10 @@ run_tests() {
 
 # Notes that this machine lacks what the present step needs. With TEST_NO_SKIP, the script exits with 77.
 skip() {
-    [ -z "${TEST_NO_SKIP:-}" ] || exit 77
+    [ -z "${TEST_NO_SKIP:-}" ] || {
+        echo "test: FAILED, because this machine lacks what the tests need, and this run may skip nothing" >&2
+        exit 77
+    }
     skipped="$skipped $step"
 }
 
@@ -198,7 +212,7 @@ preparation_start() {
             sources | grep -E '/(src|cli|config)/.*\.c$' | awk "NR % $part_count == $part_number - 1" >"$results/tidy.files"
             cp build/release/compile_commands.json "$results" # Other steps write the file again.
             ;;
-        upgrade | asan | asan_api | tsan) ;;
+        upgrade | asan_unit | asan | asan_api | tsan) ;;
         *) continue ;;
         esac
         to_prepare="$to_prepare $name"
@@ -220,15 +234,38 @@ preparation_wait() {
     }
 }
 
+# Prints what the system tests need and this machine lacks. Without it, they would skip cases and pass.
+missing_for_system_tests() {
+    [ "$(id -u)" -eq 0 ] || echo "root permissions, for faults of disks and networks"
+    for name in chromium ip openssl prlimit prometheus prometheus-alertmanager promtool; do
+        command -v "$name" >/dev/null || echo "$name"
+    done
+    /usr/bin/python3 -c 'import swift' 2>/dev/null || echo "python3-swift"
+    [ -n "${PROMETHEUS3:-}" ] || scripts/get-prometheus3.sh >/dev/null || echo "Prometheus 3"
+}
+
 step_install() {
     # shellcheck disable=SC2086 # A list of words.
     scripts/install-deps.sh $packages
+    [ -n "${TEST_NO_SKIP:-}" ] || return 0
+    case " $steps " in *" system "* | *" extended "*) ;; *) return 0 ;; esac
+    missing=$(missing_for_system_tests)
+    [ -z "$missing" ] || {
+        printf 'test: the system tests need:\n%s\n' "$missing" >&2
+        skip
+    }
 }
 
 step_quick() {
     say "All unit tests, and the fastest system tests"
     build release
     run_tests release $((5 * cores)) -LE slow
+}
+
+step_lint() {
+    say "The linters of the new files"
+    build release proto_generated
+    scripts/lint.py
 }
 
 step_format() {
@@ -244,11 +281,6 @@ step_unit() {
 
 # run_system_tests LABEL
 run_system_tests() {
-    # Without root permissions, the tests skip their faults of disks and networks.
-    [ -z "${TEST_NO_SKIP:-}" ] || [ "$(id -u)" -eq 0 ] || {
-        echo "$step: SKIPPED, TEST_NO_SKIP needs root permissions"
-        skip
-    }
     build release
     # In the long mode, many tests keep up their load for minutes.
     if is_long; then at_once=$((2 * cores)); else at_once=$((4 * cores)); fi
@@ -261,20 +293,26 @@ step_system() {
 }
 
 step_extended() {
-    say "The system tests that take longest"
+    say "The system tests that take longest, and the web pages"
     run_system_tests extended
 }
 
 step_tooling() {
-    say "The web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks"
+    say "The packages, the Helm chart, the examples of the documents, the quick start and the benchmarks"
     build release
     run_tests release $((3 * cores)) -L tooling
 }
 
-step_asan() {
-    say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
+step_asan_unit() {
+    say "Unit tests and model tests with the address and undefined-behaviour sanitizers"
     preparation_wait
-    run_tests asan $((2 * cores)) -LE "$system_labels"
+    run_tests asan $((2 * cores)) -L unit
+}
+
+step_asan() {
+    say "Fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
+    preparation_wait
+    run_tests asan $((2 * cores)) -LE "unit|$system_labels"
     say "The fastest tests of the API with the same sanitizers"
     run_tests asan $((2 * cores)) -L '^asan$'
 }
@@ -535,9 +573,10 @@ step_tidy() {
 packages=""
 for step in $steps; do
     case $step in
-    format) packages="$packages format" ;;
+    format) ;; # scripts/format.sh installs what it needs.
+    lint) packages="$packages lint unit" ;;
     quick) packages="$packages unit quickstart" ;;
-    unit | tsan | sim) packages="$packages unit" ;;
+    unit | asan_unit | tsan | sim) packages="$packages unit" ;;
     coverage) packages="$packages unit system quickstart clang coverage" ;;
     system | extended | asan | asan_api) packages="$packages unit system quickstart" ;;
     tooling) packages="$packages unit system quickstart package tooling" ;;

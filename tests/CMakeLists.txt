@@ -46,11 +46,18 @@ set(environment
     PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support
     PYTHONDONTWRITEBYTECODE=) # Otherwise each test may compile the shared modules again.
 
+# Sets `listed` to the name under which tiers.cmake has a test. All tests of the web pages share one.
+function(listed_name name)
+    string(REGEX REPLACE "^api/test_web.*" "api/test_web" listed ${name})
+    return(PROPAGATE listed)
+endfunction()
+
 # Sets `labels` to the steps of scripts/test.sh that run a system test, by the lists of tiers.cmake. The label `slow` keeps it out of `quick`.
 function(find_labels name)
+    listed_name(${name})
     if(name IN_LIST tide_tooling_tests)
         set(labels tooling)
-    elseif(name IN_LIST tide_extended_tests)
+    elseif(listed IN_LIST tide_extended_tests)
         set(labels extended)
     elseif(name IN_LIST tide_clients_tests OR name MATCHES "^clients/")
         set(labels clients)
@@ -82,12 +89,13 @@ endfunction()
 function(system_test name)
     add_test(NAME ${name} COMMAND ${launcher} ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
     find_labels(${name})
+    listed_name(${name})
     # See support/seed.py. The tests of the other steps mostly run the programs of others.
-    if(labels MATCHES "^(system|extended)" AND NOT name IN_LIST tide_real_clock_tests)
+    if(labels MATCHES "^(system|extended)" AND NOT listed IN_LIST tide_real_clock_tests)
         list(APPEND environment TEST_TIME_OF_DAY=seeded)
     endif()
     set_tests_properties(${name} PROPERTIES TIMEOUT 1800 LABELS "${labels}" ENVIRONMENT "${environment}")
-    if(name IN_LIST tide_first_tests)
+    if(listed IN_LIST tide_first_tests)
         set_tests_properties(${name} PROPERTIES COST 1000)
     endif()
 endfunction()

@@ -1,7 +1,7 @@
 # Which tests each step of scripts/test.sh runs. tests/README.md says which steps each tier has.
 #
-# A test that is not named here needs no entry: a unit test runs in the steps `quick`, `unit`, `asan` and `tsan`, and a system test in
-# `system`. The lists become labels of CTest.
+# A test that is not named here needs no entry: a unit test runs in the steps `quick`, `unit`, `asan_unit` and `tsan`, and a system test
+# in `system`. The lists become labels of CTest. Where they name api/test_web, they mean each test whose name begins like that.
 
 # `quick` runs these system tests, too. Each takes a few seconds of processor time, and needs no browser or S3 server.
 # tests/scripts/test_tiers.py checks that `quick` has a test for every library.
@@ -37,6 +37,7 @@ set(tide_quick_tests
     cluster/test_trace_queries
     scripts/test_folders
     scripts/test_layout
+    scripts/test_new_files
     scripts/test_symbols
     scripts/test_tiers)
 
@@ -45,6 +46,7 @@ set(tide_extended_tests
     api/test_auth
     api/test_demo
     api/test_downsample
+    api/test_web
     cluster/test_attach
     cluster/test_blocks_crash
     cluster/test_catching_up
@@ -69,7 +71,6 @@ set(tide_tooling_tests
     api/test_bench_queries
     api/test_bench_replay
     api/test_capacity
-    api/test_web # api/test_demo has the pages in a browser, too.
     cluster/test_examples
     cluster/test_operators_day
     cluster/test_tutorials
@@ -162,6 +163,7 @@ set(tide_real_clock_tests
     api/test_record
     api/test_silences
     api/test_stack_alerts
+    api/test_web
     cluster/test_doctor
     cluster/test_ha_pairs
     cluster/test_prometheus

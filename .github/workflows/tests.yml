@@ -52,7 +52,7 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
-          fetch-depth: 0 # The previous release is built from the history.
+          fetch-depth: 0 # The previous release is built from the history, which also tells the linters which files are new.
       - name: Install micromamba, with which the scripts get the toolchain and the servers that Debian lacks
         uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
@@ -60,4 +60,7 @@ jobs:
       - if: env.TIER == 'nightly'
         name: Select the long mode, with another seed each night
         run: printf 'TEST_LONG=1\nTEST_SEED=%s\n' "$GITHUB_RUN_NUMBER" >>"$GITHUB_ENV"
+      - if: env.TIER == 'full'
+        name: Fail on a skipped step or a compiler warning, as `scripts/test.sh full` does
+        run: printf 'TEST_NO_SKIP=1\nTEST_WERROR=1\n' >>"$GITHUB_ENV"
       - run: scripts/test.sh ${{ matrix.step }}

@@ -121,6 +121,7 @@ class Inputs(unittest.TestCase):
     def test_the_web_pages_are_inputs_of_the_steps_that_run_their_code(self):
         runs_pages = re.compile(r"^(import|from) web\b|which\(.chromium", re.M)
         users = {file.stem for file in ROOT.glob("tests/**/*.py") if runs_pages.search(file.read_text("utf-8"))}
+        users = {re.sub("^test_web.*", "test_web", name) for name in users}
         self.assertEqual(users, {"web", "test_auth", "test_demo", "test_web", "fleet", "mixins"}, "see WEB_PAGES")
         self.assertEqual(
             readers_of("web/src/activity.tsx"),

@@ -49,6 +49,13 @@ class Tiers(unittest.TestCase):
         self.assertEqual(named - set(tests()), set())
         self.assertGreater(len(named), 50)
 
+    def test_ci_runs_the_tests_of_the_pages_and_the_unit_tests_with_sanitizers(self):
+        steps = subprocess.check_output([ROOT / "scripts/test.sh", "--list", "ci"], text=True).split()
+        self.assertLessEqual({"lint", "format", "extended", "asan_unit"}, set(steps))
+        pages = {"api/" + path.stem for path in ROOT.glob("tests/api/test_web*.py")}
+        self.assertIn("api/test_web", pages)
+        self.assertLessEqual(pages, set(tests("-L", "extended")))
+
     def test_no_two_tests_have_the_same_name(self):
         """CTest would give both the labels of one of them. The library `cluster` and tests/cluster share a prefix."""
         self.assertEqual([name for name, count in collections.Counter(tests()).items() if count > 1], [])
