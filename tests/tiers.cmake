@@ -36,6 +36,7 @@ set(tide_quick_tests
     cluster/test_log_storage # Ingesters crash, and one is replaced.
     cluster/test_trace_queries
     scripts/test_folders
+    scripts/test_known_limits_page
     scripts/test_layout
     scripts/test_new_files
     scripts/test_symbols
