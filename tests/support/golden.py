@@ -325,14 +325,17 @@ def alerts(tide):
     }
 
 
+def process(program, folder, data, env=None, args=()):
+    """Returns a process that has not started yet. A relative path of its data starts at the folder."""
+    # Alert state belongs to the path of its rule file, so that must be the same in any folder.
+    tide = Tidemark(data, args=["--config.file", "tidemark.yaml", *args], prefix=["env", "-C", str(folder)], env=env)
+    tide.program = os.path.abspath(program)
+    return tide
+
+
 @contextlib.contextmanager
 def running(program, folder, data, env=None):
-    # Alert state belongs to the path of its rule file, so that must be the same in any folder.
-    tide = Tidemark(
-        str(folder / data), args=["--config.file", "tidemark.yaml"], prefix=["env", "-C", str(folder)], env=env
-    )
-    tide.program = os.path.abspath(program)
-    with tide:
+    with process(program, folder, str(folder / data), env) as tide:
         yield tide
 
 
@@ -385,6 +388,11 @@ def unpack(version, parent):
     return pathlib.Path(parent, "golden")
 
 
+def compare_response(test, found, expected):
+    # In pieces, for a readable difference.
+    test.assertEqual(found.split("},"), expected.split("},"))
+
+
 def compare_responses(test, tide, folder, source):
     """Asserts that a process gives the responses that are recorded in the folder."""
     answers = json.loads((folder / "answers.json").read_text(encoding="ascii"))
@@ -393,8 +401,7 @@ def compare_responses(test, tide, folder, source):
             found = ask(tide, request)
             if re.match("/tempo/.*quantile_over_time", request) and "fine_quantiles" not in answers:
                 found, expected = coarse_quantiles(found), coarse_quantiles(expected)
-            # In pieces, for a readable difference.
-            test.assertEqual(found.split("},"), expected.split("},"))
+            compare_response(test, found, expected)
 
 
 def cluster_of(version, parent):
