@@ -3,7 +3,7 @@
 #
 #   scripts/format.sh [--check]    with --check it changes nothing, and also runs the linters that all files get
 #
-# scripts/lint.py has the linters of the new files.
+# scripts/lint.py has the linters of the new files. Exits with 77 without the git history.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/toolchain.sh
@@ -24,6 +24,8 @@ each() {
     echo "$1: $(echo "$names" | wc -w) files"
 }
 
+# Only the history tells which formatter a Python file has. A shallow clone and a source archive lack it.
+scripts/new_files.py '*.py' >/dev/null || exit 77
 scripts/linters.py clang-format-14 black pyflakes ruff shellcheck shfmt prettier tsc
 PATH=$PWD/build/linters:$PATH
 case ${1:-} in

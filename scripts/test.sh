@@ -1,10 +1,10 @@
 #!/bin/sh
 # Builds and tests Tidemark. Works on a fresh Debian 12 or 13, because it installs the packages that its steps need.
-# The machine needs micromamba, and the clone its git history.
+# The machine needs micromamba.
 #
 #   scripts/test.sh quick          three minutes after a build: all unit tests, and the fastest system tests
 #   scripts/test.sh lint           seconds: the linters of the new files
-#   scripts/test.sh                the steps lint, format, unit and system
+#   scripts/test.sh                the steps format, unit and system
 #   scripts/test.sh ci             those, and the steps that CI adds, with TEST_NO_SKIP and TEST_WERROR. This is .ci/run
 #   scripts/test.sh full           those, and the steps that pull requests add
 #   scripts/test.sh nightly        all steps, with the long mode of each test. It takes hours
@@ -12,11 +12,11 @@
 #   scripts/test.sh --list TIER    prints the steps of `ci`, `full`, `nightly` or `release`; with `internet`, those that need the internet
 #
 # The steps that run by default:
-#   lint     ruff, oxlint, mypy and clang-tidy on the files that scripts/new_files.py calls new
 #   format   formatters and linters for C, Python, shell, TypeScript and documents
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults
 # The steps that CI adds:
+#   lint     ruff, oxlint, mypy and clang-tidy on the files that scripts/new_files.py calls new
 #   extended the system tests that take longest: models, splits, gray failures, users, the web pages, and queries compared with Prometheus
 #   upgrade  the previous release, built from the git history, in one cluster with this program
 #   sim      more seeds of the simulations
@@ -66,8 +66,8 @@ cd "$(dirname "$0")/.."
 . scripts/toolchain.sh
 
 # The fastest steps come first. The sanitizers come last, so that their build can fill the idle time of all other steps.
-default_steps="lint format unit system"
-ci_steps="$default_steps extended upgrade sim asan_unit"
+default_steps="format unit system"
+ci_steps="lint $default_steps extended upgrade sim asan_unit"
 full_steps="$ci_steps tooling asan asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
 nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods acceptance discovery fleet sources $internet_steps"
@@ -270,7 +270,10 @@ step_lint() {
 
 step_format() {
     say "Formatters and linters"
-    scripts/format.sh --check
+    code=0
+    scripts/format.sh --check || code=$?
+    [ "$code" -eq 77 ] || return "$code"
+    skip
 }
 
 step_unit() {
