@@ -6,8 +6,8 @@ set -eu
 cd "$(dirname "$0")/.."
 . scripts/toolchain.sh
 
-version=0.3.0
-commit=cb25a56bc374bb5d3e34ada4a827e26306992761
+version=0.4.0
+commit=1afe330909317f353d9dbc9c85d4705c10ec6696
 folder=$PWD/build/tidemark-$version
 
 build_tidemark() {
@@ -38,12 +38,6 @@ if [ ! -e "$folder/$wanted" ]; then
     git archive "$commit" | tar -x -C "$folder/source"
     (
         cd "$folder/source"
-        # The packaging of that release only accepts a compiler and libraries from Debian's packages.
-        if [ "$wanted" = packages ]; then
-            scripts/install-deps.sh package >&2
-            LD_LIBRARY_PATH=/lib/$(cc -print-multiarch)
-            export PATH="/usr/bin:$PATH" LD_LIBRARY_PATH
-        fi
         # With -O1, it builds sooner. The tests that run it have a light load, and open no web page.
         cmake --preset release -DTIDE_WEB=OFF -DCMAKE_C_FLAGS_RELEASE="-O1 -fPIE" -DCMAKE_CXX_FLAGS_RELEASE="-O1 -fPIE" >/dev/null
         "build_$wanted" >&2

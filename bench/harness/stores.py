@@ -173,7 +173,7 @@ class Tidemark(Store):
 
         def removed():
             self.compact()
-            self.reader.post("/api/v1/admin/blocks/purge?force=true")
+            self.reader.post("/api/v1/admin/blocks/purge")
             names = {
                 path.name for node in self.nodes for path in pathlib.Path(node.data_dir).glob("blocks/*/*/*.block")
             }

@@ -55,7 +55,7 @@ def await_moved(store):
 
     def removed():
         folders = [node.data_dir + "/blocks" for node in store.nodes]
-        store.reader.post("/api/v1/admin/blocks/purge?force=true")
+        store.reader.post("/api/v1/admin/blocks/purge")
         names = {path.name for folder in folders for path in pathlib.Path(folder).glob("*/*/*.block")}
         return len(names) <= blocks()["blocks"] - blocks()["coldBlocks"]
 

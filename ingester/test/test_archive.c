@@ -10,8 +10,6 @@
 #include "archive/archive_parts_private.h"
 #include "support_dir.h"
 
-#include "tide/base/format.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -307,7 +305,6 @@ static void test_deletion__a_replica_whose_backlog_has_overflowed_keeps_the_tomb
     struct shard_state *state;
 
     (void)unused;
-    tide_format_set(TIDE_FORMAT_0_4);
     assert_int_equal(tide__state_new(&ingester, &state), TIDE_OK);
     tide__archive_note_deletion(state);
     assert_int_equal(state->marked.archive_floor, 0);

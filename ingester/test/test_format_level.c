@@ -80,11 +80,12 @@ static void test_format_level__a_new_store_has_the_newest_level(void **state)
     assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
 }
 
-static void test_format_level__levels_6_and_7_are_left_at_once_and_8_after_the_delay(void **state)
+static void test_format_level__levels_that_are_only_read_are_left_at_once(void **state)
 {
     static const char *const files[] = {"level 6\nnext 7\nwaited-ms 5\nprogram 0.2.0\n",
                                         "level 7\nnext 0\nwaited-ms 0\nprogram 0.2.0\n",
-                                        "level 7\nnext 8\nwaited-ms 5\nprogram 0.3.0\n"};
+                                        "level 7\nnext 8\nwaited-ms 5\nprogram 0.3.0\n",
+                                        "level 8\nnext 9\nwaited-ms 5\nprogram 0.4.0\n"};
     struct store *store = *state;
     struct tide_format_state saved;
 
@@ -95,8 +96,8 @@ static void test_format_level__levels_6_and_7_are_left_at_once_and_8_after_the_d
         assert_int_equal(tide__text_write(store->dir, "format", files[i], NULL), TIDE_OK);
         store_open(store);
         assert_int_equal(tide__format_read(store->dir, &saved, NULL), TIDE_OK);
-        assert_int_equal(saved.level, 8);
-        assert_int_equal(tide_format(), 8);
+        assert_int_equal(saved.level, TIDE_FORMAT_WRITABLE_MIN);
+        assert_int_equal(tide_format(), TIDE_FORMAT_WRITABLE_MIN);
     }
 }
 
@@ -133,13 +134,13 @@ static void test_format_level__a_store_of_a_development_build_is_refused(void **
                                       "level 5\nnext 0\nwaited-ms 0\nprogram 0.1.0\n", NULL),
                      TIDE_OK);
     assert_int_equal(store_open_err(store, &old), TIDE_ERR_UNSUPPORTED);
-    assert_non_null(strstr(old.text, "level 5, by a development build"));
+    assert_non_null(strstr(old.text, "level 5, which no release has used"));
     assert_int_equal(tide_ingester_inspect_dir(store->dir, &dir, NULL), TIDE_ERR_UNSUPPORTED);
 
     (void)snprintf(path, sizeof(path), "%s/format", store->dir);
     assert_int_equal(remove(path), 0); /* The first builds wrote no such file. */
     assert_int_equal(store_open_err(store, &missing), TIDE_ERR_CORRUPT);
-    assert_non_null(strstr(missing.text, "development build"));
+    assert_non_null(strstr(missing.text, "format is missing"));
 }
 
 int main(void)
@@ -151,8 +152,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_format_level__a_new_store_has_the_newest_level,
                                         store_setup, teardown),
         cmocka_unit_test_setup_teardown(
-            test_format_level__levels_6_and_7_are_left_at_once_and_8_after_the_delay, store_setup,
-            teardown),
+            test_format_level__levels_that_are_only_read_are_left_at_once, store_setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_format_level__a_store_stays_closed_until_its_level_is_saved, store_setup,
             teardown),

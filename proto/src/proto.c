@@ -42,7 +42,7 @@ static void write_message(const void *message, bool sized, struct tide_buf *out)
     uint8_t *room;
     size_t bytes;
 
-    if (tide_format_supported() > TIDE_FORMAT_LAST && (arena = tide_arena_new(0)) != NULL)
+    if (tide_format_simulates_next_version() && (arena = tide_arena_new(0)) != NULL)
         message = tide__proto_grown(message, arena);
     bytes = protobuf_c_message_get_packed_size(message);
     if (sized)

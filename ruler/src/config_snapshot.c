@@ -38,7 +38,6 @@ struct layer {
 struct section {
     struct tide_ruler_settings settings; /* First, so that AT() holds for it, too. */
     const struct yaml_node_s *alertmanagers, *relabel;
-    int64_t ignored_ms; /* For a key of 0.1.0 that has no effect any more. */
 };
 
 #define AT(member) offsetof(struct section, settings.member)
@@ -61,7 +60,6 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"max_ingestion_wait", tide_yaml_duration, AT(wait_ms)},
         {"max_scraper_wait", tide_yaml_duration, AT(scraper_wait_ms)},
         {"backfill_window", tide_yaml_duration, AT(backfill_window_ms)},
-        {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, ignored_ms)},
         {"outage_grace_period", tide_yaml_duration, AT(grace_ms)},
         {"external_url", tide_yaml_string, AT(external_url)},
         {"external_labels", tide_yaml_labels, AT(external_labels)},
@@ -184,7 +182,6 @@ static enum tide_err read_settings(struct tide_slice text,
     if (err == TIDE_OK && source->prometheus_path != NULL) {
         settings->tenant =
             tide_arena_copy(settings->arena, tide_slice_str(source->prometheus_tenant));
-        settings->prometheus_tenant = settings->tenant;
         err = settings->tenant.ptr == NULL
                   ? TIDE_ERR_NO_MEMORY
                   : read_prometheus(source->prometheus_path, settings, prometheus_diag);
@@ -272,9 +269,8 @@ static enum tide_err read_rules(const char *path, struct tide_buf *known, struct
 struct file_kind {
     const char *key;
     bool is_logql;
-    struct tide_slice tenant; /* Empty: that of the settings. */
-    struct tide_buf *known;   /* As for read_rules(). */
-    bool may_be_missing;      /* A path without wildcards need not exist. */
+    struct tide_buf *known; /* As for read_rules(). */
+    bool may_be_missing;    /* A path without wildcards need not exist. */
 };
 
 /* Appends a file to the message. */
@@ -293,7 +289,6 @@ static enum tide_err add_file(const char *path, const struct file_kind *kind,
     if (err == TIDE_OK) {
         ruler__files__file__init(file);
         file->is_slo = kind->known != NULL;
-        file->tenant = tide_proto_bytes(kind->tenant);
         file->path = tide_proto_bytes(tide_slice_str(tide_arena_printf(arena, "%s", path)));
         copy = tide_arena_copy(arena, tide_buf_view(&text));
         *(kind->is_logql ? &file->logql_text : &file->text) = tide_proto_bytes(copy);
@@ -354,13 +349,9 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
     const struct file_kind promql = {.key = "rule_files"};
     const struct file_kind slo = {.key = "slo_files", .known = &known};
     /* Prometheus runs without such a file, and the default of its Helm chart names four. */
-    struct file_kind prometheus = {.key = "rule_files", .may_be_missing = true};
+    const struct file_kind prometheus = {.key = "rule_files", .may_be_missing = true};
     enum tide_err err = TIDE_OK;
 
-    /* Until 0.2.0, this tenant had to be set for the alerts about Tidemark. It was never meant for
-     * the rules of a prometheus.yml, which would find none of their series there. */
-    if (tide_slice_eq(settings->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
-        prometheus.tenant = settings->prometheus_tenant;
     ruler__files__init(out);
     out->tenant = tide_proto_bytes(settings->tenant);
     out->interval_ms = settings->interval_ms;

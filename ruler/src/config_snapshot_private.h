@@ -22,7 +22,6 @@ struct tide_ruler_settings {
     struct tide_yaml_strings logql_files; /* The same for rule files whose expressions are LogQL. */
     struct tide_yaml_strings slo_files;   /* The same for SLO files. */
     struct tide_yaml_strings prometheus_files; /* The rule_files of a prometheus.yml. */
-    struct tide_slice prometheus_tenant;       /* The tenant of the samples that its jobs scrape. */
     struct tide__alertmanager_configs alertmanagers;
     int64_t interval_ms;
     int64_t offset_ms;

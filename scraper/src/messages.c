@@ -5,10 +5,9 @@
 
 #include <zstd.h>
 
-/* Version 1 was the packed form of 0.2.0. */
 #define VERSION 2u
-/* A request for the status begins with two numbers and four texts that have no use. 0.3.0 expects
- * them, and fills them in. */
+/* A request for the status begins with two numbers and four texts that have no use. The previous
+ * release skips them. */
 #define UNUSED_NUMBERS 2
 #define UNUSED_TEXTS 4
 /* The fastest level is enough, because targets are much alike. */

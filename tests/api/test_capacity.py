@@ -221,10 +221,6 @@ class Planning(unittest.TestCase):
             "--recording r --size 2k --size 1k": "larger than the one before",
             "--recording r --size 2k": "needs --save",
             "--recording r --topology single": "needs --replicas 1",
-            "--from http://prometheus:9090": "--from was removed: use `tidemark record`",
-            "--profile p.yaml": "--profile was removed: use `tidemark record`",
-            "--series 1M --costs c.json": "--measurements",
-            "--series 1M --prices p.json": "--prices was removed",
         }.items():
             done = run("capacity", *words.split())
             self.assertEqual(done.returncode, 2, words)

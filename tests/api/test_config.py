@@ -45,7 +45,7 @@ class Config(unittest.TestCase):
         for role in ("distributor", "ingester", "querier", "distributor,querier"):
             self.assert_refused("target: '%s'" % role, "target:", "cluster.seeds")
         self.assertEqual(check("target: all")[0], 0)
-        self.assertEqual(check("target: 'ingester,distributor,querier,compactor,ruler'")[0], 0)
+        self.assertEqual(check("target: 'ingester,distributor,querier,compactor,ruler,scraper'")[0], 0)
 
     def test_roles_there_are(self):
         for role in ("merger", "ingester,", "Ingester", "ingester querier"):
@@ -364,7 +364,7 @@ class Config(unittest.TestCase):
         )
         self.assert_refused("query:\n  timeot: 1m\n", 'FILE:2:3: unknown key "timeot"; did you mean query.timeout?')
         self.assert_refused("ruler: {rule_file: []}", "did you mean ruler.rule_files?")
-        self.assert_refused("query: {lookback: 1m}", "did you mean query.lookback_delta?")  # old name
+        self.assert_refused("ruler: {rule_query_offset: 1m}", "did you mean ruler.query_offset?")  # Prometheus' name
         self.assert_refused("query.timeout: 1m", "nested mappings")
         self.assert_refused("query: {}\nquery: {}\n", 'FILE:2:1: key "query" occurs twice')
         self.assert_refused("blocks: {downsample: flase}", "FILE:1:22: blocks.downsample: expected true or false")

@@ -318,7 +318,6 @@ class Expositions(RecordTest):
         self.fails("expected a source", code=2)
         self.fails("--senders must be", "x", "--senders=3", code=2)
         self.fails("cannot create /nowhere/x", "http://127.0.0.1:1", "-o", "/nowhere/x")
-        self.assertIn("tidemark record", run("profile", "http://127.0.0.1:1").stderr)
         pathlib.Path(self.file).write_text("jobs: [{metrics: [{name: up}]}]")
         self.assertIn("recording: this is not a recording", run("record", "--show", self.file).stderr)
 

@@ -8,7 +8,6 @@ import pathlib
 import re
 import shutil
 import signal
-import tarfile
 import tempfile
 import time
 import unittest
@@ -20,7 +19,7 @@ import logs
 import tiers
 import traces
 from aging import read_request
-from clocks import PASSED_TIME, Clock
+from clocks import Clock
 from object_store import KEYS, Proxy, Server, change_answer, say
 from tail import Tail
 from tidemark import V2, Tidemark, histogram, snappy, v1_series, v2_request
@@ -476,24 +475,6 @@ class Lifecycle(Case):
         delete_lines_twice(node)
         node.await_idle()
         self.assertEqual(counts(self.replace(node), NOW_MS), (COUNT, 0, COUNT))
-
-    def test_a_deletion_just_before_format_level_9_holds_for_it(self):
-        """A process keeps the records of its first minute for the archive, so the level must rise within that."""
-        clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
-        node = self.start(env=clock.env)
-        node.stop()
-        with tarfile.open(pathlib.Path(__file__).parents[1] / "golden/0.3.0.tar.gz") as golden:
-            pathlib.Path(node.data_dir, "format").write_bytes(golden.extractfile("golden/data/format").read())
-        pathlib.Path(node.config_path).write_text(self.config(RARELY) + "format_upgrade_delay: 30s\n")
-        write(node.start().wait_for("/-/ready"), NOW_MS)
-        write(node, NOW_MS + 5000)  # The series stay.
-        admin(node, "tsdb/delete_series?match[]=m&end=%d" % (NOW_MS // 1000))
-        if "level 8" not in pathlib.Path(node.data_dir, "format").read_text():
-            self.skipTest("the machine has stalled for 30 s, so the deletion came too late")
-        clock.move(30)
-        wait_until(lambda: "level 9" in pathlib.Path(node.data_dir, "format").read_text())
-        node.await_idle()
-        self.assertEqual(counts(self.replace(node), NOW_MS)[0], 0)
 
     def test_a_purge_of_empty_heads_leaves_no_flush_for_the_next_write(self):
         node = self.start()

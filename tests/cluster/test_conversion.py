@@ -105,19 +105,19 @@ class Conversion(unittest.TestCase):
             self.assertEqual(answered(lambda: old.request("POST", "/api/v1/admin/backup?flush=true")).status, 200)
             self.assertEqual(samples(old), expected)
 
-    def test_a_cluster_of_level_6_opens_no_shard_before_level_8(self):
+    def test_a_cluster_of_level_6_opens_no_shard_before_level_9(self):
         cluster, folder = golden.cluster_of("0.1.0", self.enterContext(tempfile.TemporaryDirectory()))
         self.addCleanup(cluster.close)
         for node in cluster.ingesters:
             node.launch()
         # The order of the log lines proves nothing: the control leader logs the upgrade only after it has taken effect.
         cluster.ingesters[0].wait_for_log("opened a replica")
-        self.assertEqual(saved_format_level(cluster.ingesters[0]), 8)
+        self.assertEqual(saved_format_level(cluster.ingesters[0]), 9)
         cluster.wait_ready()
         for node in cluster.ingesters:
             node.wait_for_log("cannot write the format level of the cluster")
         wait_until(lambda: any("upgraded the format level" in node.whole_log() for node in cluster.ingesters))
-        self.assertEqual(cluster.status()["format"]["level"], 8)
+        self.assertEqual(cluster.status()["format"]["level"], 9)
         golden.compare_responses(self, cluster.ingesters[1], folder, "cluster")
 
     def test_it_goes_on_after_a_crash(self):

@@ -1,5 +1,5 @@
 """Two versions of Tidemark beside each other, under load: a cluster is upgraded process by process, goes back, and is
-upgraded for good. The newer version is the same program under a test variable (libcommon/foundation/base/src/format.c): each of
+upgraded for good. The newer version is the same program under a test variable (libcommon/foundation/base/src/program_version.c): each of
 its messages has a field that the other one does not know, and it begins the next format level, which has new kinds of
 pushes and of log entries.
 

@@ -167,7 +167,7 @@ class Upgrade(OnMachine):
     UPGRADE, GO_BACK = "Upgrading the package", "Going back to the old package"
     RESTORE = "Going back after the first day"
     # With this, the configuration differs from the packaged one, and names a packaged file.
-    OWN_ALERTS = "ruler: {rule_files: [/usr/share/doc/tidemark/alerts.yaml], tenant: _tidemark}"
+    OWN_ALERTS = "ruler: {rule_files: [/usr/share/doc/tidemark/alerts.yaml]}"
 
     @classmethod
     def setUpClass(cls):

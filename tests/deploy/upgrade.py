@@ -8,12 +8,12 @@ import json
 import os
 import subprocess
 import sys
-import shutil
 import tempfile
 import threading
 import time
 import unittest
 
+import backups
 import golden
 import history
 import label_access
@@ -30,7 +30,7 @@ from steps import START_MS, Load, Watcher, time_ms, value
 from targets import Targets, targets_of, write_json
 from tidemark import PROGRAM, Tidemark, v1_series
 from under_load import Retrying
-from waiting import TIMEOUT_S, answered, eventually, wait_until
+from waiting import answered, eventually, wait_until
 
 SERIES = 101  # Odd, so that the median is one of the values.
 RULES = {
@@ -193,7 +193,7 @@ class Upgrade(WithPrevious):
 
 
 class Settings(WithPrevious):
-    def test_what_a_command_has_set_outlasts_the_upgrade_and_the_files_apply_afterwards(self):
+    def test_overrides_outlast_the_upgrade_and_the_way_back(self):
         cluster = self.cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1, more="retention: 1y\n")
         (node,) = cluster.ingesters
         self.switch(node, False)
@@ -208,8 +208,10 @@ class Settings(WithPrevious):
             self.assertEqual(node.request("POST", "/-/reload").status, 200)
             wait_until(lambda: "limits.max_tenants=77\n" in cluster.cli("set")[1])
             self.assertIn("\nretention=2y\n", cluster.cli("set")[1])
-            self.restart([node], False)  # That version would give the key its default.
-            self.assertIn("the value in the files is not known", cluster.cli("set", "retention=", check=False)[1])
+            self.restart([node], False)
+            self.assertIn("\nretention=2y\n", cluster.cli("set")[1])
+            cluster.cli("set", "retention=")
+            self.assertIn("\nretention=1y\n", cluster.cli("set")[1])
 
 
 class Manifests(WithPrevious):
@@ -239,43 +241,23 @@ class Manifests(WithPrevious):
             self.assertEqual(tiers.counts(attached.wait_for("/-/ready")), history.EXPECTED[0])
             self.assertGreater(load.check(attached), 0)
 
-    def test_an_upgraded_reader_warns_about_what_clients_have_written_to_it(self):
-        store = self.enterContext(tempfile.TemporaryDirectory())
-        for is_reader in False, True:
-            config = tiers.SETTINGS + "blocks: {store: '%s', read_only: %s}\n" % (store, json.dumps(is_reader))
-            tide = self.enterContext(contextlib.closing(Tidemark(config=config)))
-            self.switch(tide, False)
-            tiers.write(tide.start().wait_for("/-/ready"), tiers.OLD_MS)
-            if not is_reader:
-                tiers.flush(tide)
-            tide.stop()
-            self.switch(tide, True)
-            tide.start().wait_for("/-/ready").stop()
-            self.assertEqual("a reader of 0.3.0 is upgraded" in tide.whole_log(), is_reader)
-
-    def test_the_previous_release_cannot_harm_a_store_after_its_upgrade(self):
-        store, copy = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
-        config = tiers.SETTINGS + "format_upgrade_delay: 0s\nblocks: {store: '%s', deletion_delay: 0s}\n" % store
-        tide = self.enterContext(contextlib.closing(Tidemark(config=config)))
-        self.switch(tide, False)
-        history.fill(tide.start())
-        tide.stop()
-        shutil.copytree(tide.data_dir, copy, dirs_exist_ok=True)
-        self.switch(tide, True)
-        tide.start().wait_for_log("raised the format level")
-        tiers.flush(tide)
-        tide.stop()
-        before = tiers.names(store), history.manifests(store)
-
-        new, clone = (self.enterContext(contextlib.closing(Tidemark(each, config))) for each in (None, copy))
-        for old in new, clone:
-            self.switch(old, False)
-        self.assertEqual(new.launch().process.wait(TIMEOUT_S), 1)
-        clone.start()
-        for path in "tsdb/delete_series?match[]=m", "compact?wait=true", "blocks/purge?force=true":
-            self.assertGreaterEqual(clone.request("POST", "/api/v1/admin/" + path, headers=history.TENANT).status, 400)
-        self.assertEqual((tiers.names(store), history.manifests(store)), before)
-        history.check(tide.start())
+    def test_each_version_takes_over_the_store_and_restores_the_backup_of_the_other(self):
+        for newer in True, False:
+            store, place = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
+            config = tiers.SETTINGS + "blocks: {store: '%s'}\n" % store
+            writer, heir, restored = (
+                self.enterContext(contextlib.closing(Tidemark(config=each, args=args)))
+                for each, args in ((config, []), (config, history.take_over()), (tiers.SETTINGS, []))
+            )
+            self.switch(writer, newer)
+            history.fill(writer.start())
+            backups.run("backup", writer, place, program=writer.program)
+            writer.kill()
+            for tide in heir, restored:
+                self.switch(tide, not newer)
+            history.check(heir.start())
+            backups.run("restore", restored.start(), place, program=restored.program)
+            history.check(restored)
 
 
 class PairWriter(threading.Thread):
@@ -422,7 +404,7 @@ class Doctor(WithPrevious):
             self.assertEqual(done.returncode, 3, done.stderr)
             findings = {check["name"]: check for check in json.loads(done.stdout)["checks"]}
             self.assertEqual(findings["versions"]["outcome"], "failed")
-            self.assertIn("runs 0.3.0", findings["versions"]["seen"])
+            self.assertIn("runs 0.4.0", findings["versions"]["seen"])
             self.assertNotEqual(findings["authentication"]["outcome"], "unchecked")
 
         with cluster:
@@ -430,11 +412,11 @@ class Doctor(WithPrevious):
                 eventually(lambda: check(querier))
 
 
-class Level7(WithPrevious):
-    """A cluster of 0.3.0 in its first day after 0.2.0. This program cannot write its format level."""
+class Level8(WithPrevious):
+    """A cluster of the previous release in its first day after 0.3.0. This program cannot write its format level."""
 
     def setUp(self):
-        self.cluster, self.folder = golden.cluster_of("0.2.0", self.enterContext(tempfile.TemporaryDirectory()))
+        self.cluster, self.folder = golden.cluster_of("0.3.0", self.enterContext(tempfile.TemporaryDirectory()))
         for node in self.cluster.nodes.values():
             self.switch(node, False)
 
@@ -451,7 +433,7 @@ class Level7(WithPrevious):
             self.switch(first, True)
             first.launch().wait_for_log("tidemark cluster set format_upgrade_delay=0s")
             self.restart([first], False, kill=True)  # It has written nothing that keeps it from going back.
-            self.check(level=7)
+            self.check(level=8)
 
             self.assertEqual(first.stop(), 0)
             self.switch(first, True)
@@ -463,15 +445,15 @@ class Level7(WithPrevious):
             cluster.compare_digests()
             golden.compare_responses(self, first, self.folder, "cluster")
 
-    def test_a_stopped_cluster_moves_to_level_8(self):
+    def test_a_stopped_cluster_moves_to_level_9(self):
         with self.cluster as cluster:
-            self.assertEqual(cluster.wait_settled()["format"]["level"], 7)
+            self.assertEqual(cluster.wait_settled()["format"]["level"], 8)
             for node in cluster.ingesters:
                 node.kill()
             for node in cluster.ingesters:
                 self.switch(node, True)
             cluster.start()
-            self.check(level=8)
+            self.check(level=9)
 
 
 if __name__ == "__main__":

@@ -304,9 +304,7 @@ class PreviousRelease(Installed):
             self.assertEqual(self.assert_runs(load, newer=True), 0)
 
             self.assertEqual(self.level(), old_level)
-            release.follow("kubectl annotate configmap")
             release.follow("helm rollback metrics --wait")
-            release.kubectl("get", "configmap", NAME + "-installation")  # New pods need it until they are replaced.
             self.assert_runs(load, newer=False)
             self.assert_passes_helm_test()
 
@@ -316,19 +314,8 @@ class PreviousRelease(Installed):
             release.cluster("set", "format_upgrade_delay=0s")
             wait_until(lambda: self.level() == programs.format_level())  # It may be that of the previous release.
             self.assert_runs(load, newer=True)
-            if self.level() > old_level:
-                self.assert_a_rollback_is_stopped()
         release.cluster("digest")
         self.assert_passes_helm_test()
-
-    def assert_a_rollback_is_stopped(self):
-        """The chart of 0.3.0 has a job for rollbacks, with the old image, which refuses the cluster."""
-        release = self.release
-        pods, running = release.uids(), release.revision()
-        self.assertIn(NAME + "-drain", release.helm("rollback", *WAIT, check=False).stderr)
-        self.assertIn("is written in format level", release.kubectl("logs", "job/%s-drain" % NAME))
-        release.helm("rollback", running, *WAIT)  # Ends the state pending-rollback.
-        self.assertEqual(release.uids(), pods)
 
 
 @unittest.skipIf(SOAK_SECONDS, "the soak runs")

@@ -57,7 +57,7 @@ def hours_pass(store, but_last=0):
 def collect_garbage(node, *stores):
     """Asks for the deletion of all marked blocks, and removes the unreferenced ones in some directories, which killed
     processes leave. A request may fail, so callers repeat this until they see what they expect."""
-    node.request("POST", "/api/v1/admin/blocks/purge?force=true")
+    node.request("POST", "/api/v1/admin/blocks/purge")
     for store in stores:
         hours_pass(store)
     reply = node.get("/api/v1/admin/blocks/unreferenced")

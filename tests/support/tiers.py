@@ -79,5 +79,5 @@ def names(store):
 def purge(node):
     """Has all marked blocks deleted, without their delays."""
     node.await_idle()
-    admin(node, "blocks/purge?force=true")
+    admin(node, "blocks/purge")
     node.await_idle()

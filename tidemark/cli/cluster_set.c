@@ -1,7 +1,6 @@
 #include "cluster_set.h"
 
 #include "tide/admin/cluster_status.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/cluster/declaration.h"
@@ -123,20 +122,12 @@ static void print_declared(struct tide_slice changes, const struct tide_cluster_
                    TIDE_SLICE_ARGS(setting.key));
 }
 
-/* Appends the declared settings, unless a leader may not know them: 0.3.0 would give a key its
- * default in place of the declared value. Errors: TIDE_ERR_NO_MEMORY. */
-static enum tide_err declared_for_all(const struct tide_cluster_status *status,
-                                      struct tide_buf *out)
+/* Appends the declared settings, if the map has them. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err declared_if_known(const struct tide_cluster_status *status,
+                                       struct tide_buf *out)
 {
-    enum tide_err err;
+    const enum tide_err err = tide_cluster_map_declared(status->map, out);
 
-    for (size_t i = 0; i < status->known->n_processes; i++) {
-        const Cluster__Process *process = status->known->processes[i];
-
-        if (process->level < TIDE_FORMAT_0_4 && strstr(process->roles, "ingester") != NULL)
-            return TIDE_OK;
-    }
-    err = tide_cluster_map_declared(status->map, out);
     return err == TIDE_ERR_NOT_FOUND ? TIDE_OK : err;
 }
 
@@ -147,7 +138,7 @@ static enum tide_err change(struct tide_cluster_view *view,
 {
     struct tide_cluster_status after;
     struct tide_buf declared = {0};
-    enum tide_err err = declared_for_all(before, &declared);
+    enum tide_err err = declared_if_known(before, &declared);
 
     if (err == TIDE_OK)
         err = tide_declaration_check_changes(tide_buf_view(&declared), command->settings, diag);

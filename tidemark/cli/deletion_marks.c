@@ -125,10 +125,7 @@ int purge_cli(int argc, char **argv)
     struct tide_client_options client = {
         .command = "purge", .url = "http://localhost:9009", .body = TIDE_CLIENT_BODY_FORM};
     const char *tenant = NULL;
-    bool force = false;
     const struct tide_option_row rows[] = {
-        {"--force", TIDE_OPTION_FLAG, &force,
-         "Only for ingesters of 0.3.0, which otherwise delete nothing in their first hour."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &tenant, TENANT_HELP},
         {"--url URL", TIDE_OPTION_TEXT, &client.url, URL_HELP},
         TIDE_CLIENT_LOGIN_OPTION(&client.login),
@@ -139,7 +136,7 @@ int purge_cli(int argc, char **argv)
 
     if (tide_options_read(TIDE_OPTIONS(purge_usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
         return tide_options_failure("purge", diag.text);
-    tide_buf_printf(&path, "/api/v1/admin/blocks/purge?force=%s", force ? "true" : "false");
+    tide_buf_str(&path, "/api/v1/admin/blocks/purge");
     if (!post(&client, &path, tenant, &counts))
         return EXIT_FAILED;
     printf("purged %lld blocks with %lld bytes\n", counts.blocks, counts.bytes);

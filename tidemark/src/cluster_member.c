@@ -243,15 +243,14 @@ static void log_level_wait(const struct member *member, const struct tide_cluste
             node->level >= TIDE_FORMAT_WRITABLE_MIN)
             continue;
         tide_log(TIDE_LOG_ERROR, "tidemark",
-                 "cannot serve beside an ingester that last ran 0.2.0 or older; waiting: start all "
-                 "ingesters with this version, or go back and upgrade the cluster to 0.3.0 first",
+                 "waiting for an ingester that last ran a version which is too old to run beside "
+                 "this one: start it with this version, or go back (docs/how-to/upgrading.md)",
                  "node=%u address=%s", node->id, node->address);
         return;
     }
     tide_log(TIDE_LOG_WARN, "tidemark",
              "cannot write the format level of the cluster; waiting for the next one: if this "
-             "lasts, stop all processes older than 0.3.0, and run: tidemark cluster set "
-             "format_upgrade_delay=0s",
+             "lasts, run: tidemark cluster set format_upgrade_delay=0s",
              "level=%u", map->format.level);
 }
 

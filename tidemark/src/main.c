@@ -145,8 +145,6 @@ static int unknown_command(const char *name)
     fprintf(stderr, "tidemark: unknown command \"%.*s\"", (int)strcspn(name, "="), name);
     if (name[0] == '-')
         fputs("; to start the server, use `tidemark run [options]`.", stderr);
-    else if (strcmp(name, "profile") == 0)
-        fputs("; it was replaced by `tidemark record URL -o FILE`.", stderr);
     else if (nearest != NULL)
         fprintf(stderr, "; did you mean %s?", nearest);
     fputs("\nRun `tidemark --help` for usage.\n", stderr);

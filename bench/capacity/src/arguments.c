@@ -19,11 +19,6 @@
 /* The configuration refuses to keep downsampled data longer than samples that are kept for less. */
 #define DOWNSAMPLED_AFTER_S (30 * DAY_S)
 
-#define USE_RECORDING "use `tidemark record` and --recording"
-#define USE_MEASUREMENTS "use --recording on such a machine, and later --measurements"
-#define USE_BENCH "long queries are measured by `tidemark bench --history`"
-#define USE_BULK_BENCH "measure them with `tidemark bench logs` or `tidemark bench traces`"
-
 static const char usage[] =
     "Usage: tidemark capacity --recording FILE [--multiple FACTOR] [options]\n"
     "       tidemark capacity --measurements FILE [--multiple FACTOR] [options]\n"
@@ -121,31 +116,6 @@ static enum tide_err read_options(int argc, char **argv, struct capacity_argumen
         {"--report FILE", TIDE_OPTION_TEXT, &a->report,
          "Also write the plan as a self-contained HTML page, with plots of the fits."},
 
-        TIDE_OPTION_WAS("--from", USE_RECORDING),
-        TIDE_OPTION_WAS("--watch", USE_RECORDING),
-        TIDE_OPTION_WAS("--tenant", USE_RECORDING),
-        TIDE_OPTION_WAS("--http-config-file", USE_RECORDING),
-        TIDE_OPTION_WAS("--profile", USE_RECORDING),
-        TIDE_OPTION_WAS("--targets", USE_RECORDING),
-        TIDE_OPTION_WAS("--churn", USE_RECORDING),
-        TIDE_OPTION_WAS("--lifetime", USE_RECORDING),
-        TIDE_OPTION_WAS("--native-histograms", USE_RECORDING),
-        TIDE_OPTION_WAS("--histogram-buckets", USE_RECORDING),
-        TIDE_OPTION_WAS("--queries", USE_RECORDING ", with --viewers"),
-        TIDE_OPTION_WAS("--samples-read", USE_RECORDING),
-        TIDE_OPTION_WAS("--scrape", "scraping is not measured; use --recording, and add its cores"),
-        TIDE_OPTION_WAS("--shards", "a cluster splits its shards by itself; see --nodes"),
-        TIDE_OPTION_WAS("--costs", USE_MEASUREMENTS),
-        TIDE_OPTION_WAS("--cost", USE_MEASUREMENTS),
-        TIDE_OPTION_WAS("--prices", "compare plans for other --cores, --memory and --disk"),
-        TIDE_OPTION_WAS("--long-range", USE_BENCH),
-        TIDE_OPTION_WAS("--long-step", USE_BENCH),
-        TIDE_OPTION_WAS("--long-offset", USE_BENCH),
-        TIDE_OPTION_WAS("--long-series", USE_BENCH),
-        TIDE_OPTION_WAS("--long-groups", USE_BENCH),
-        TIDE_OPTION_WAS("--long-queries", USE_BENCH),
-        TIDE_OPTION_WAS("--logs-scanned", USE_BULK_BENCH),
-        TIDE_OPTION_WAS("--spans-scanned", USE_BULK_BENCH),
     };
 
     return tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, NULL, diag);

@@ -43,8 +43,7 @@ spec:
       app.kubernetes.io/component: {{ $role }}
   template: {{- include "tidemark.pod" (dict "root" $ "role" $role) | nindent 4 }}
   {{- if eq $role "scraper" }}
-  {{- /* The values of an older release, with --reuse-values, have no persistence. */}}
-  {{- $persistence := $settings.persistence | default dict }}
+  {{- $persistence := $settings.persistence }}
   serviceName: {{ $name }}
   podManagementPolicy: Parallel
   volumeClaimTemplates:
@@ -58,7 +57,7 @@ spec:
         {{- with $persistence.storageClass | default $.Values.ingester.persistence.storageClass }}
         storageClassName: {{ . }}
         {{- end }}
-        resources: {requests: {storage: {{ $persistence.size | default "5Gi" }}}}
+        resources: {requests: {storage: {{ $persistence.size }}}}
   {{- end }}
 {{- if $settings.autoscaling.enabled }}
 ---

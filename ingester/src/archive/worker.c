@@ -64,16 +64,16 @@ static int64_t interval_ms(struct tide_ingester *ingester)
     return interval;
 }
 
-/* Returns whether this process knows its stores and the format level for the archive. */
-static bool is_possible(const struct tide_ingester *ingester)
+/* Returns whether this process knows its stores. */
+static bool knows_stores(const struct tide_ingester *ingester)
 {
-    return tide__tier_store(ingester, TIER_HOT) != NULL && tide_format() >= TIDE_FORMAT_0_4;
+    return tide__tier_store(ingester, TIER_HOT) != NULL;
 }
 
 /* Returns the tier to which this process uploads, or TIERS. */
 static enum tier upload_tier(struct tide_ingester *ingester)
 {
-    return is_possible(ingester) && interval_ms(ingester) > 0 &&
+    return knows_stores(ingester) && interval_ms(ingester) > 0 &&
                    !tide__stores_are_read_only(ingester)
                ? tide__archive_tier(ingester)
                : TIERS;
@@ -221,7 +221,7 @@ static int64_t upload_turn(void *context)
     struct tide_ingester *ingester = archive->ingester;
     const enum tier tier = upload_tier(ingester);
     const bool is_starting =
-        !is_possible(ingester) && tide_clock_mono_ms() - archive->started_ms < START_MS;
+        !knows_stores(ingester) && tide_clock_mono_ms() - archive->started_ms < START_MS;
     bool is_current;
 
     if (archive->stop || is_starting)
@@ -293,7 +293,7 @@ static int64_t replay_turn(void *context)
 {
     struct archive *archive = context;
 
-    if (archive->stop || !is_possible(archive->ingester))
+    if (archive->stop || !knows_stores(archive->ingester))
         return POLL_MS;
     if (!tide__stores_are_read_only(archive->ingester) && is_collection_due(archive))
         collect_garbage(archive);
@@ -306,7 +306,7 @@ enum tide_err tide__archive_prepare_writer(const struct new_writer *writer, stru
 {
     struct tide_ingester *ingester = writer->ingester;
 
-    if (!is_possible(ingester) || writer->tier != tide__archive_tier(ingester))
+    if (!knows_stores(ingester) || writer->tier != tide__archive_tier(ingester))
         return TIDE_OK;
     return tide__rollback_check(&ingester->archive->rollback, writer, interval_ms(ingester) == 0,
                                 diag);
@@ -359,8 +359,9 @@ enum tide_err tide__archive_prepare_purge(struct tide_ingester *ingester, uint32
     struct shard_state *state = tide__history_led_state(ingester, shard);
     enum tide_err err = TIDE_OK;
 
-    *tombstones =
-        state == NULL || !is_possible(ingester) ? 0 : tide__archive_count_tombstones(state, tenant);
+    *tombstones = state == NULL || !knows_stores(ingester)
+                      ? 0
+                      : tide__archive_count_tombstones(state, tenant);
     tide__state_unref(state);
     if (tier == TIERS)
         return TIDE_OK;
@@ -381,7 +382,7 @@ enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t id)
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
 
-    if (ingester->archive == NULL || !is_possible(ingester))
+    if (ingester->archive == NULL || !knows_stores(ingester))
         return TIDE_OK;
     atomic_store(&ingester->archive->purged_ms, tide_clock_mono_ms());
     change.what_case = ARCHIVE__CHANGE__WHAT_PURGE;

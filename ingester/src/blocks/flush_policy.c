@@ -4,7 +4,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
-#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/signal/block_name.h"
@@ -78,7 +77,7 @@ int64_t tide__flush_awaits_since(const struct tide_shard *shard, struct shard_st
 
     if (tide__eviction_is_stuck(shard->ingester)) /* The replica could never catch up. */
         return 0;
-    return tide_format() < TIDE_FORMAT_0_4 || now_ms == INT64_MIN ? 0 : now_ms - AWAITED_MS_MAX;
+    return now_ms == INT64_MIN ? 0 : now_ms - AWAITED_MS_MAX;
 }
 
 bool tide__flush_note_open(const struct flush_job *job)

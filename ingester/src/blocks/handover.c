@@ -4,7 +4,6 @@
  * and neither does a restarted process. Only a manifest of a higher epoch ends it. */
 #include "blocks_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 
 #include <stdio.h>
@@ -20,11 +19,6 @@ static enum tide_err check_possible(struct tide_ingester *ingester, struct tide_
     if (tide__tier_is_migrating(ingester))
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "the migration to blocks.store is not complete yet");
-    /* Older programs do not know TIDE__ITEM_STOP_WRITES. */
-    if (tide_format() < TIDE_FORMAT_0_4)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "a handover needs format level %u: set format_upgrade_delay to 0s",
-                             TIDE_FORMAT_0_4);
     return TIDE_OK;
 }
 

@@ -198,7 +198,7 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
 /* Returns whether an adoption begins a replay of the WAL archive. That of a reader goes on. */
 static bool begins_replay(const struct adoption *adoption)
 {
-    return tide_format() >= TIDE_FORMAT_0_4 && tide__archive_tier(adoption->ingester) != TIERS &&
+    return tide__archive_tier(adoption->ingester) != TIERS &&
            (!is_reader(adoption) || atomic_load(&adoption->state->is_attaching));
 }
 
@@ -447,7 +447,7 @@ static enum tide_err adopt_repair(const struct adoption *adoption, const struct 
 /* ---- Choosing and checking ---- */
 
 /* A data directory is made at the first start, even if its takeover is then refused. A store of
- * 0.3.0 has no record that would fence it at a later start without the setting. */
+ * format level 8 has no record that would fence it at a later start without the setting. */
 static enum tide_err check_declared(const struct adoption *adoption, const struct chain *chain,
                                     struct tide_diag *diag)
 {

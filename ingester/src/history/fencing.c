@@ -47,7 +47,7 @@ static bool is_attempt(const struct last_manifest *logged, struct tide_manifest_
 }
 
 /* A shard logs each number once, and remembers those that have not reached the store. So any other
- * manifest with one of these numbers is of another copy. 0.3.0 remembers only the last one. */
+ * manifest with one of these numbers is of another copy. Format level 8 has only the last one. */
 bool tide__manifest_has_rival(const struct tide_manifest_list *manifests,
                               const struct last_manifest *logged)
 {

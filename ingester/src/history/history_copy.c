@@ -2,7 +2,6 @@
  * state, and then proposes the difference. */
 #include "history_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 
@@ -328,8 +327,6 @@ enum tide_err tide__history_lose_archive(struct tide_ingester *ingester, uint32_
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
 
-    if (tide_format() < TIDE_FORMAT_0_4)
-        return TIDE_OK;
     change.what_case = ARCHIVE__CHANGE__WHAT_IS_LOST;
     change.is_lost = true;
     return tide__history_propose(ingester, shard, TIDE__ITEM_ARCHIVE, &change);

@@ -272,7 +272,6 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     manifest.shard = writer->shard;
     manifest.id = &item.id;
     manifest.logged = comparison->is_replicated ? NULL : &item.message;
-    manifest.writer_age_ms = TIDE__LEGACY_WRITER_AGE_MS;
     manifest.description = tide_proto_bytes(description);
     tide__history_changes_to_manifest(changes, &coverage, &manifest);
     (void)temp_path(writer, path);

@@ -211,14 +211,14 @@ static enum tide_err put_snapshot(const struct repair_run *run, uint32_t id, str
     id_message.number = object.id.number;
     id_message.chain = object.id.chain;
     history__manifest__init(&manifest);
-    /* The level of a live store stays, so that the repair does not prevent a downgrade. */
-    manifest.format_level = inventory->format_level == 0 || inventory->holds_backups
-                                ? tide_format_supported()
+    /* The level of a live store stays if it can, so that the repair does not prevent a downgrade.
+     */
+    manifest.format_level = inventory->format_level < TIDE_FORMAT_WRITABLE_MIN
+                                ? TIDE_FORMAT_WRITABLE_MIN
                                 : inventory->format_level;
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
     manifest.shard = id;
     manifest.id = &id_message;
-    manifest.writer_age_ms = TIDE__LEGACY_WRITER_AGE_MS;
     manifest.description = tide_proto_bytes(tide_buf_view(&description));
     tide__history_changes_to_manifest(&changes, &coverage, &manifest);
     if (err == TIDE_OK)

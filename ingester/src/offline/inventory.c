@@ -178,8 +178,9 @@ static enum tide_err list_stores(struct inventory *inventory, struct tide_diag *
         if (err != TIDE_OK)
             return err;
         if (!inventory->holds_backups && listing.has_legacy_backups && listing.claim.store_id == 0)
-            return tide_diag_err(diag, TIDE_ERR_INVALID,
-                                 "the store holds backups of 0.2.0: use `tidemark restore`");
+            return tide_diag_err(
+                diag, TIDE_ERR_INVALID,
+                "the store holds backups without manifests: use `tidemark restore`");
     }
     if (inventory->store == NULL)
         return tide_diag_err(
@@ -436,8 +437,7 @@ static enum tide_err check_markers(struct inventory *inventory, struct tide_diag
     if (inventory->claim.store_id == 0)
         tide__inventory_damage(inventory, "missing: store/identity-%016" PRIx64 "-…",
                                inventory->identity_seed);
-    /* Programs that write manifests of this level also write pointers and writer records. */
-    if (inventory->format_level < TIDE_FORMAT_0_4)
+    if (inventory->format_level < TIDE_FORMAT_POINTERS)
         return TIDE_OK;
     if (!record.exists || record.epoch < inventory->writer.epoch)
         tide__inventory_damage(inventory, "missing: " TIDE_WRITER_PREFIX "%06" PRIu32 "-…",

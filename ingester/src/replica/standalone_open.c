@@ -7,7 +7,6 @@
 #include "replica_state_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
@@ -138,12 +137,6 @@ enum tide_err tide__standalone_split(struct tide_ingester *ingester, struct tide
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
                              "a process without a cluster can have only %u shards",
                              TIDE__SHARDS_MAX_STANDALONE);
-    /* Older programs would open the directory without the new shards. */
-    if (tide_format() < TIDE_FORMAT_0_4)
-        return tide_diag_err(diag, TIDE_ERR_EXISTS,
-                             "a split needs format level %u: wait for that, or start with an empty "
-                             "data directory",
-                             TIDE_FORMAT_0_4);
     parent = ingester->shards[split.parent];
     err = complete_split(parent, diag); /* An earlier call may have got as far as the entry. */
     if (err != TIDE_OK || ingester->shard_count > child)

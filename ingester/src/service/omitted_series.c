@@ -2,7 +2,6 @@
 #include "service_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 struct omission {
@@ -90,17 +89,6 @@ static bool is_memory_first(const struct tide_push_result *result)
     return false;
 }
 
-/* A distributor of 0.3.0 takes an unknown error for a failure, and its sender would retry for ever.
- * It treats a series limit as it should treat this refusal. */
-static void report_as_series_limit(struct tide_buf *rejects)
-{
-    struct tide_push_reject *list = (void *)rejects->ptr;
-
-    for (size_t i = 0; i < rejects->len / sizeof(*list); i++)
-        if (list[i].why == TIDE_ERR_MEMORY_LIMIT)
-            list[i].why = TIDE_ERR_SERIES_LIMIT;
-}
-
 void tide__omission_done(void *context, const struct tide_push_result *shorter)
 {
     struct omission *omission = context;
@@ -120,9 +108,6 @@ void tide__omission_done(void *context, const struct tide_push_result *shorter)
         result.refusal = tide_buf_view(&omission->refusal);
         result.is_owner_limit = false;
     }
-    /* All distributors know TIDE_ERR_MEMORY_LIMIT from this format level on. */
-    if (tide_format() < TIDE_FORMAT_0_4)
-        report_as_series_limit(&rejects);
     /* A sender that retries must do so with the whole push, so it never gets the shorter one. */
     if (shorter->err != TIDE_OK || refs.failed || rejects.failed)
         result = (struct tide_push_result){.err = shorter->err != TIDE_OK ? shorter->err

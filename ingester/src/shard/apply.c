@@ -213,8 +213,7 @@ static void shard_recovery_item(void *context, struct tide_buf *item)
 
     /* The archive may have pushes that only the lost replicas had, even all that it has. */
     recovery.replays =
-        tide_format() >= TIDE_FORMAT_0_4 &&
-        (shard->state->marked.archive_floor != 0 || atomic_load(&shard->ingester->archives));
+        shard->state->marked.archive_floor != 0 || atomic_load(&shard->ingester->archives);
     tide__item_write(TIDE__ITEM_RECOVERY, &recovery, item);
 }
 

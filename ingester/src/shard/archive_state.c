@@ -4,7 +4,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 
@@ -116,13 +115,6 @@ void tide__archive_note_deletion(struct shard_state *state)
 {
     if (!may_upload_earlier(state))
         return;
-    /* A process that has just started keeps records at any level. Below that of the archive, no
-     * tombstone can be kept for them. */
-    if (tide_format() < TIDE_FORMAT_0_4) {
-        for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
-            tide__backlog_drop(state, signal);
-        return;
-    }
     pthread_rwlock_wrlock(&state->lock);
     keep_tombstones(state);
     pthread_rwlock_unlock(&state->lock);
@@ -313,17 +305,13 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
     struct archive_state *archive = &state->archive;
     enum tide_err err = TIDE_OK;
 
+    /* A checkpoint of format level 8 does not say whether clients have written to its heads. */
     if (message == NULL || message->coverage == NULL) {
         const bool was_reader = state->manifests[TIER_HOT].origin == MANIFEST_FOLLOWED ||
                                 state->manifests[TIER_COLD].origin == MANIFEST_FOLLOWED;
 
         for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
             archive->backlogs[signal].has_client_writes = !was_reader;
-        if (was_reader)
-            tide_log(TIDE_LOG_WARN, "ingester",
-                     "a reader of 0.3.0 is upgraded; if clients have written to it, export their "
-                     "data now, because it is dropped when the writer has flushed its time",
-                     NULL);
         tide__backlog_lose_archive(state, state->next_index);
         return TIDE_OK;
     }

@@ -79,9 +79,7 @@ enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
     /* The file is made before the log is. */
     if (lines[0] == '\0' && has_log(dir))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "%s/format is missing: it was lost, or a development build before "
-                             "0.1.0 wrote the directory",
-                             dir);
+                             "%s/format is missing, although the directory has a log", dir);
     /* In a new store there is nothing to go back to. */
     *out = (struct tide_format_state){.level = tide_format_supported()};
     if (lines[0] == '\0')

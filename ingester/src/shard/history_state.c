@@ -21,7 +21,7 @@ void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *
     history__last_manifest__init(out);
     out->tier = tier;
     out->id = id;
-    out->writer_age_ms = last->origin == MANIFEST_WRITTEN ? TIDE__LEGACY_WRITER_AGE_MS : 0;
+    out->written = last->origin == MANIFEST_WRITTEN;
     out->is_recovering = last->origin == MANIFEST_RECOVERING;
     out->epoch = last->epoch;
     out->catalog_index = last->catalog_index;
@@ -38,17 +38,17 @@ void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *
 
 static bool is_valid(const History__LastManifest *message)
 {
-    return message->tier < TIERS && message->id != NULL && message->writer_age_ms >= 0 &&
+    return message->tier < TIERS && message->id != NULL && message->written >= 0 &&
            message->n_attempt_numbers == message->n_attempt_chains &&
            message->n_attempt_numbers <= TIDE__MANIFEST_ATTEMPTS_MAX &&
            message->epoch <= TIDE_WRITER_EPOCH_MAX &&
            message->catalog_index < TIDE_TOMBSTONE_RETENTION / 2;
 }
 
-/* 0.3.0 does not say why it has adopted a manifest. It may have been fenced, so that is assumed. */
+/* Format level 8 does not say why a manifest was adopted, so the shard counts as a reader. */
 static enum manifest_origin origin_of(const History__LastManifest *message)
 {
-    if (message->writer_age_ms > 0)
+    if (message->written > 0)
         return MANIFEST_WRITTEN;
     return message->is_recovering || message->id->number == 0 ? MANIFEST_RECOVERING
                                                               : MANIFEST_FOLLOWED;
@@ -257,7 +257,7 @@ enum tide_err tide__history_state_restore(struct shard_state *state, uint32_t sh
     struct tide_arena *arena;
     enum tide_err err;
 
-    if (bytes.len == 0) /* A checkpoint of 0.2.0 or earlier has none. */
+    if (bytes.len == 0) /* A checkpoint below format level 8 has none. */
         return tide__archive_state_restore(state, NULL);
     message = tide_proto_read_new(&history__state__descriptor, bytes, &arena, &err);
     if (message != NULL)

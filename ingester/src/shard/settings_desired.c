@@ -115,11 +115,7 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
 {
     struct desired_settings *desired = tide__desired_settings_use(ingester);
     const struct shard_settings settings = tide__desired_shard_settings(ingester, desired);
-    const uint32_t level = tide_format();
 
-    /* A cluster with a lower level raises it without a wait. */
-    tide__shard_settings_write_for(
-        &settings, ingester->initial_count,
-        level > TIDE_FORMAT_WRITABLE_MIN ? level : TIDE_FORMAT_WRITABLE_MIN, out);
+    tide__shard_settings_write_for(&settings, ingester->initial_count, tide_format(), out);
     tide__desired_settings_unref(desired);
 }

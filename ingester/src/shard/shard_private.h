@@ -76,9 +76,6 @@ enum manifest_origin {
     MANIFEST_FOLLOWED    /* It has adopted that manifest as a reader. */
 };
 
-/* What 0.3.0 has to find in the place of the age of a writer, so that it yields to this one. */
-#define TIDE__LEGACY_WRITER_AGE_MS INT64_C(3600000)
-
 #define TIDE__MANIFEST_ATTEMPTS_MAX 16u
 
 /* The last manifest that a shard has written or adopted: the message history.LastManifest. */

@@ -1,5 +1,5 @@
 tide_library(base PACKAGES re2 libxxhash libisal libutf8proc)
-set_property(SOURCE src/format.c src/metrics.c APPEND PROPERTY COMPILE_DEFINITIONS
+set_property(SOURCE src/program_version.c src/metrics.c APPEND PROPERTY COMPILE_DEFINITIONS
              TIDE_VERSION="${PROJECT_VERSION}")
 
 # The same library for test programs, in which tests can make allocations and file operations fail. The linker takes its objects first,

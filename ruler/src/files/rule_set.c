@@ -122,14 +122,14 @@ static enum tide_err add_files(struct tide__rule_set *set, const struct tide__ru
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the rules have no interval");
     for (size_t i = 0; i < files->n_files && err == TIDE_OK; i++) {
         const Ruler__Files__File *file = files->files[i];
-        const struct tide__rule_defaults defaults = {
-            .tenant = tide_proto_slice(file->tenant.len > 0 ? file->tenant : files->tenant),
-            .ignores_file_tenant = set->options.ignores_file_tenants,
-            .file = tide_proto_slice(file->path),
-            .interval_ms = files->interval_ms,
-            .offset_ms = files->offset_ms,
-            .is_slo = file->is_slo,
-            .is_logql = file->logql_text.len > 0};
+        const struct tide__rule_defaults defaults = {.tenant = tide_proto_slice(files->tenant),
+                                                     .ignores_file_tenant =
+                                                         set->options.ignores_file_tenants,
+                                                     .file = tide_proto_slice(file->path),
+                                                     .interval_ms = files->interval_ms,
+                                                     .offset_ms = files->offset_ms,
+                                                     .is_slo = file->is_slo,
+                                                     .is_logql = file->logql_text.len > 0};
 
         err =
             add_text(set, old, tide_proto_slice(defaults.is_logql ? file->logql_text : file->text),

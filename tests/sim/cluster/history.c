@@ -11,8 +11,6 @@
 #include "workload.h"
 #include "workloads/workloads.h"
 
-#include "tide/base/format.h"
-
 #include <inttypes.h>
 
 /* So long a history has complete block ranges, which can be downsampled. */
@@ -140,54 +138,52 @@ void history_recover(void)
 
 /* ---- Two versions ---- */
 
-static void restart_as(struct sim_machine *machine, bool is_one_behind)
+static void restart_as(struct sim_machine *machine, bool is_upgraded)
 {
     cluster_stop(machine, sim_one_in(4) ? sim_kill : sim_terminate);
-    machine->is_one_behind = is_one_behind;
+    machine->is_upgraded = is_upgraded;
     cluster_start(machine);
     cluster_await_stable();
 }
 
 /* A single process does not report its level. */
-static void await_last_level(void)
+static void await_next_level(void)
 {
     for (int seconds = 0; !cluster_is_single(); seconds++) {
         const json_t *format = json_object_get(cluster_status(), "format");
 
-        if (json_number_value(json_object_get(format, "level")) == TIDE_FORMAT_LAST)
+        if (json_number_value(json_object_get(format, "level")) == SIM_FORMAT_NEXT)
             return;
         if (seconds == 120)
-            sim_fail("the last format level has not begun after the upgrade");
+            sim_fail("the next format level has not begun after the upgrade");
         sim_sleep(SIM_SECOND);
     }
 }
 
-/* The installation fills and cleans its stores at the level before the last. It is upgraded process
- * by process under load, with a downgrade in between, and then begins the last level. */
+/* The installation fills and cleans its stores. It is upgraded process by process under load, with
+ * a downgrade in between, and then begins the next level. */
 void history_upgrade(void)
 {
-    for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
-        machine->is_one_behind = true;
     create(random_size(), false);
     cluster_compact();
     workload_await_deletions();
     cluster_compact();
-    restart_as(&sim_machines[0], false);
+    restart_as(&sim_machines[0], true);
     if (sim_one_in(2))
-        restart_as(&sim_machines[0], true);
+        restart_as(&sim_machines[0], false);
     if (!cluster_is_single())
         faults_split();
-    if (sim_machines[ingester_count - 1].is_one_behind)
+    if (!sim_machines[ingester_count - 1].is_upgraded)
         faults_fast_forward(SIM_HOUR);
     for (int i = 0; i < ingester_count; i++) {
-        restart_as(&sim_machines[i], false);
+        restart_as(&sim_machines[i], true);
         cluster_compact();
     }
-    restart_as(cluster_entry(), false);
-    for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
-        machine->is_one_behind = false;
+    restart_as(cluster_entry(), true);
+    for (int i = 0; i < SIM_MACHINES_MAX; i++)
+        sim_machines[i].is_upgraded = true;
     cluster_change_setting("format_upgrade_delay=0s");
-    await_last_level();
+    await_next_level();
     begin_checks();
     reader_check();
     operations_run(2);

@@ -4,7 +4,6 @@
 #include "cluster.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
@@ -80,12 +79,12 @@ static void apply_changes(struct newest_manifest *newest, bool is_marked, Protob
             catalogs_tombstone_index(changes->removed_tombstones[i]), is_marked);
 }
 
-/* A process that is one level behind could not read a manifest of the last level. */
+/* A process that is not upgraded could not read a manifest of the next level. */
 static void check_level(const History__Manifest *manifest, const char *key)
 {
-    for (int i = 0; manifest->format_level == TIDE_FORMAT_LAST && i < SIM_MACHINES_MAX; i++)
-        if (sim_machines[i].is_running && sim_machines[i].is_one_behind)
-            sim_fail("%s has the last format level while %s is one level behind", key,
+    for (int i = 0; manifest->format_level == SIM_FORMAT_NEXT && i < SIM_MACHINES_MAX; i++)
+        if (sim_machines[i].is_running && !sim_machines[i].is_upgraded)
+            sim_fail("%s has the next format level while %s is not upgraded", key,
                      sim_machines[i].name);
 }
 

@@ -399,13 +399,9 @@ static void handle_purge(void *context, struct tide_http_exchange *x)
 {
     Shard__Request request = SHARD__REQUEST__INIT;
     struct tide_diag diag = {""};
-    bool force;
-    enum tide_err err = read_choice(x, "force", "false", "true", &force, &diag);
+    const enum tide_err err = tide_random_bytes(&request.index, sizeof(request.index), &diag);
 
-    if (err == TIDE_OK)
-        err = tide_random_bytes(&request.index, sizeof(request.index), &diag);
     request.ask = SHARD__REQUEST__METHOD__PURGE;
-    request.force = force;
     if (err == TIDE_OK)
         edit_marks(context, x, request);
     else
@@ -455,8 +451,8 @@ void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes
          FORM_BYTES_MAX, handle_remove, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/undelete?cause&within&tenant&dry_run", TIDE_HTTP_ADMIN_ALL,
          TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api, TIDE_HTTP_REFUSES},
-        {"POST", "/api/v1/admin/blocks/purge?tenant&force", TIDE_HTTP_ADMIN_ALL,
-         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_purge, api, TIDE_HTTP_REFUSES},
+        {"POST", "/api/v1/admin/blocks/purge?tenant", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_purge, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/handover", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_handover, api, TIDE_HTTP_REFUSES},
     };

@@ -131,8 +131,7 @@ static enum tide_err decommission(struct tide_cluster_view *view, uint32_t node,
     return tide_cluster_command(view, &order, ORDER_MS, diag);
 }
 
-/* Makes ingesters keep the replicas that the shard has replaced earlier. A control leader of 0.4.0
- * or older refuses the command, which must not prevent the recovery. */
+/* Makes ingesters keep the replicas that the shard has replaced earlier. */
 static enum tide_err note_recovery(struct tide_cluster_view *view, uint32_t shard,
                                    struct tide_diag *diag)
 {
@@ -140,12 +139,8 @@ static enum tide_err note_recovery(struct tide_cluster_view *view, uint32_t shar
     struct tide_diag why = {""};
     const enum tide_err err = tide_cluster_command(view, &order, ORDER_MS, &why);
 
-    if (err != TIDE_OK && err != TIDE_ERR_INVALID)
+    if (err != TIDE_OK)
         return tide_diag_err(diag, err, "shard %" PRIu32 ": %s", shard, why.text);
-    if (err == TIDE_ERR_INVALID)
-        printf("This cluster is too old to keep the replaced replicas of shard %" PRIu32
-               ". Copy the data directory of an ingester that was down before you start it.\n",
-               shard);
     return TIDE_OK;
 }
 

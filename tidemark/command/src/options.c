@@ -70,7 +70,6 @@ static bool read_value(const struct tide_option_row *row, const char *value)
 
     switch (row->kind) {
     case TIDE_OPTION_HEADING:
-    case TIDE_OPTION_REMOVED:
     case TIDE_OPTION_COMMAND:
     case TIDE_OPTION_FLAG:
         break;
@@ -226,9 +225,6 @@ static enum tide_err fail_unknown(const struct tide_options *options, const char
         const struct tide_slice name = name_of(&options->rows[i], &placeholder);
         const size_t typos = tide_slice_starts(name, given) ? 1 : tide_options_typos(given, name);
 
-        if (options->rows[i].kind == TIDE_OPTION_REMOVED && is_named(&options->rows[i], given))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "%.*s was removed: %s",
-                                 TIDE_SLICE_ARGS(name), options->rows[i].help);
         if (is_option(&options->rows[i]) && typos < fewest) {
             fewest = typos;
             nearest = name;
@@ -269,7 +265,7 @@ void tide_options_print_help(const struct tide_options *options, FILE *out)
 
         if (row->kind == TIDE_OPTION_HEADING || i == 0)
             fprintf(out, "\n%s:\n", row->kind == TIDE_OPTION_HEADING ? row->name : "Options");
-        if (row->kind != TIDE_OPTION_HEADING && row->kind != TIDE_OPTION_REMOVED)
+        if (row->kind != TIDE_OPTION_HEADING)
             print_row(row, out);
     }
 }

@@ -23,7 +23,6 @@ static const struct tide_option_row rows[] = {
     {"--memory SIZE", TIDE_OPTION_BYTES, &values.bytes, ""},
     {"--step DURATION", TIDE_OPTION_DURATION, &values.step_ms, ""},
     {"--churn FRACTION", TIDE_OPTION_FRACTION, &values.churn, ""},
-    TIDE_OPTION_WAS("--like", "use --match"),
 };
 static char *argv[32];
 static int rest_count;
@@ -62,8 +61,6 @@ static void test_options__names_the_successor_of_a_removed_option(void **state)
     FILE *out = fmemopen(help, sizeof(help), "w");
 
     (void)state;
-    assert_string_equal(read_line("--like x"), "--like was removed: use --match");
-    assert_string_equal(read_line("--like=x"), "--like was removed: use --match");
     assert_string_equal(read_line("--lake x"), "unknown option --lake");
     tide_options_print_help(TIDE_OPTIONS("", rows), out);
     assert_int_equal(fclose(out), 0);

@@ -129,8 +129,6 @@ enum tide_err tide__config_resolve_cluster(struct tide_config *c, struct tide_di
 {
     enum tide_err err = resolve_roles(c, diag);
 
-    if (!c->in_cluster) /* A list of all roles from 0.1.0 lacks this one. */
-        c->roles |= TIDE_CONFIG_ROLE_SCRAPER;
     if (err == TIDE_OK && c->in_cluster)
         err = resolve_section(c, diag);
     else if (err == TIDE_OK && c->roles != TIDE_CONFIG_ROLES_ALL)

@@ -48,11 +48,6 @@ static const struct {
     {"loggerLevel", "use --log.level"},
     {"loggerFormat", "use --log.format"},
     {"envflag.enable", "use --config.expand-env, and ${VAR} in the configuration file"},
-    /* Former names. */
-    {"config", "use --config.file"},
-    {"http-listen", "use --web.listen-address"},
-    {"role", "use --target"},
-    {"metrics-interval", "use --self-scrape.interval"},
 };
 
 const char **tide_config_flag(struct tide_config_flags *flags, const char *key)

@@ -60,7 +60,7 @@ struct config_key {
     const char *flag;
     const char *flag_value; /* What the help shows behind it. NULL: that follows from the type. */
     const char *default_help;
-    /* Former names and other systems' names, without sections, separated by spaces. They are not
+    /* The names that other systems have for it, without sections, separated by spaces. They are not
      * accepted, but the error suggests this key. */
     const char *also_known_as;
 };

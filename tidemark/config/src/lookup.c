@@ -49,8 +49,8 @@ static bool is_known_as(const struct config_key *key, struct tide_slice leaf)
 
 struct tide_slice tide__config_key_suggest(const struct config_table *table, struct tide_slice name)
 {
-    /* The lowest cost wins. A former name in the same section costs 0, each typo 2, and the right
-     * name in another section 3. */
+    /* The lowest cost wins. Another system's name in the same section costs 0, each typo 2, and the
+     * right name in another section 3. */
     const struct tide_slice leaf = leaf_of(name), section = {name.ptr, name.len - leaf.len};
     struct tide_slice best = {NULL, 0};
     size_t best_cost = SIZE_MAX;

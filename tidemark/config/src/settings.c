@@ -129,11 +129,11 @@ enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_dia
 {
     enum tide_err err = TIDE_OK;
 
-    /* This default is not in the table of keys, because 0.2.0 would refuse to change settings that
-     * have the key. */
+    /* These defaults are not in the table of keys, so that a cluster has them among its settings
+     * only if they are given. */
     if (tide__config_given(c->values, "blocks.deletion_delay") == NULL)
         c->blocks_deletion_delay_ms = DELETION_DELAY_MS;
-    if (tide__config_given(c->values, "blocks.archive_interval") == NULL) /* Likewise for 0.3.0. */
+    if (tide__config_given(c->values, "blocks.archive_interval") == NULL)
         c->blocks_archive_interval_ms = ARCHIVE_INTERVAL_MS;
     if (c->blocks_archive_interval_ms > 0 &&
         c->blocks_archive_interval_ms < ARCHIVE_INTERVAL_MS_MIN)

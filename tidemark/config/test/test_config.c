@@ -90,11 +90,9 @@ static void test_unknown_names_lead_to_the_nearest_key(void **state)
     assert_suggests(&tide__config_root_table, "log.levle", "log.level");
     assert_suggests(&tide__config_root_table, "qeury", "query");
     assert_suggests(&tide__config_root_table, "rule_files", "ruler.rule_files");
-    assert_suggests(&tide__config_root_table, "query.memory_bytes_max",
-                    "query.max_memory_per_query");
-    assert_suggests(&tide__config_root_table, "storage.memory_bytes_max", "storage.memory_limit");
-    assert_suggests(&tide__config_root_table, "metrics", "self_scrape.interval");
-    assert_suggests(&tide__config_tenant_table, "series_max", "max_global_series_per_user");
+    assert_suggests(&tide__config_root_table, "ruler.rule_query_offset", "ruler.query_offset");
+    assert_suggests(&tide__config_root_table, "retention_period", "retention");
+    assert_suggests(&tide__config_tenant_table, "ingestion_rate_mb", "log_ingestion_rate");
     assert_suggests(&tide__config_root_table, "giraffe", "");
 }
 

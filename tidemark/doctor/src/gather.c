@@ -47,9 +47,7 @@ static void explain_status(const char *path, const struct tide_client_answer *an
         tide_diag_set(out, "The user needs the permission to read all tenants: %.200s",
                       answer->text);
     else if (answer->status == 404)
-        tide_diag_set(out,
-                      "This process lacks %.*s. It is not a querier, or is of an older version.",
-                      path_len, path);
+        tide_diag_set(out, "This process lacks %.*s. It is not a querier.", path_len, path);
     else
         tide_diag_set(out, "%.*s has the status %ld: %.200s", path_len, path, answer->status,
                       answer->text);

@@ -29,11 +29,10 @@ enum tide_err tide_declaration_check_changes(struct tide_slice declared, struct 
 
     while (declared.len == 0 && tide_settings_next(&changes, &setting))
         if (setting.value.len == 0)
-            return tide_diag_err(
-                diag, TIDE_ERR_INVALID,
-                "%.*s: the value in the files is not known until all ingesters are "
-                "upgraded and have the same file; wait for that, or give a value",
-                TIDE_SLICE_ARGS(setting.key));
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "%.*s: the value in the files is not known until all ingesters "
+                                 "have the same file; wait for that, or give a value",
+                                 TIDE_SLICE_ARGS(setting.key));
     return TIDE_OK;
 }
 

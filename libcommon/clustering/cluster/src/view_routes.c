@@ -145,12 +145,9 @@ bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
 
 /* ---- Proxies ---- */
 
-/* Older nodes may run while this process waits for the format level. As a target, one of 0.1.0
- * would grant a caller the rights of the proxy. */
-static bool supports_proxies(const struct tide_cluster_node *node)
+static bool is_member(const struct tide_cluster_node *node)
 {
-    return node != NULL && node->state != TIDE_NODE_REMOVED &&
-           node->level >= TIDE_FORMAT_WRITABLE_MIN;
+    return node != NULL && node->state != TIDE_NODE_REMOVED;
 }
 
 struct tide_rpc_channel *tide__cluster_view_resolve(void *context, uint32_t node)
@@ -163,7 +160,7 @@ struct tide_rpc_channel *tide__cluster_view_resolve(void *context, uint32_t node
     watch = tide__view_watch_of(view, node);
     /* A refusal lets the caller try the next proxy without waiting for a timeout. */
     if (watch != NULL && !watch->lost && view->map != NULL &&
-        supports_proxies(tide_cluster_map_node(view->map, node)))
+        is_member(tide_cluster_map_node(view->map, node)))
         channel = watch->channel;
     pthread_mutex_unlock(&view->lock);
     return channel;
@@ -182,7 +179,7 @@ static uint32_t list_proxies(const struct tide_cluster_view *view,
         const struct tide_cluster_node *node = &map->nodes[(first + i) % map->node_count];
         struct watch *watch;
 
-        if ((node->copyset == target->copyset) != (i < map->node_count) || !supports_proxies(node))
+        if ((node->copyset == target->copyset) != (i < map->node_count) || !is_member(node))
             continue;
         watch = tide__view_watch_of(view, node->id);
         if (watch != NULL && !watch->lost)
@@ -197,9 +194,8 @@ struct tide_rpc_channel *tide__view_next_proxy(struct watch *watch, int64_t now_
     const struct tide_cluster_node *target =
         view->map == NULL ? NULL : tide_cluster_map_node(view->map, watch->node);
     struct watch *proxies[PROXIES_MAX], *proxy;
-    const uint32_t count = now_ms >= watch->proxy_at_ms && supports_proxies(target)
-                               ? list_proxies(view, target, proxies)
-                               : 0;
+    const uint32_t count =
+        now_ms >= watch->proxy_at_ms && is_member(target) ? list_proxies(view, target, proxies) : 0;
 
     if (count == 0)
         return NULL;

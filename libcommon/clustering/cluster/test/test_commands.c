@@ -105,8 +105,6 @@ static void test_command__recreates_only_a_shard_without_a_quorum(void **state)
     struct tide_cluster_map *map = new_map(3);
 
     (void)state;
-    assert_int_equal(apply(&map, recreate), TIDE_ERR_UNSUPPORTED);
-    map->format.level = TIDE_FORMAT_MANIFESTS;
     for (uint32_t i = 0; i < map->shards[2].replica_count; i++)
         map->shards[2].replicas[i].state = TIDE_REPLICA_VOTER;
     map->shards[2].initial_count = 0;

@@ -479,22 +479,6 @@ static void test_db__refuses_a_format_it_does_not_know(void **state)
     test_dir_remove(dir);
 }
 
-static void test_db__refuses_the_folder_of_a_database(void **state)
-{
-    char dir[TEST_PATH_BYTES], path[TEST_PATH_BYTES + 16];
-    uint64_t last;
-    FILE *file;
-
-    (void)state;
-    test_dir_make(dir);
-    snprintf(path, sizeof(path), "%s/CURRENT", dir);
-    file = fopen(path, "w");
-    assert_non_null(file);
-    fclose(file);
-    assert_int_equal(try_open(dir, &last), TIDE_ERR_UNSUPPORTED);
-    test_dir_remove(dir);
-}
-
 /* ---- A model ---- */
 
 #define GROUPS 4u
@@ -691,7 +675,6 @@ int main(void)
         cmocka_unit_test(test_db__finds_every_damaged_byte),
         cmocka_unit_test(test_db__drops_an_incomplete_batch_at_the_end),
         cmocka_unit_test(test_db__refuses_a_format_it_does_not_know),
-        cmocka_unit_test(test_db__refuses_the_folder_of_a_database),
         cmocka_unit_test(test_db__has_what_was_written),
         cmocka_unit_test(test_node__applies_nothing_of_a_spoiled_entry),
     };

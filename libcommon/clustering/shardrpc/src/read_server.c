@@ -383,7 +383,7 @@ static enum tide_err signal_open(struct responses *responses, const Read__Reques
                                            .results = &responses->message,
                                            .context = responses,
                                            .flush = responses_flush};
-    const uint32_t signal = request->signal & ~TIDE__READ_RESTRICTED;
+    const uint32_t signal = request->signal;
     enum tide_err err;
 
     if (signal >= TIDE_SIGNALS || options->services[signal].ops == NULL)

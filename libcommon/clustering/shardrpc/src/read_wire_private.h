@@ -7,9 +7,6 @@
 
 #include "read.pb-c.h"
 
-/* 0.3.0 sets this flag in the signal of a request whose tenant is restricted. It is ignored. */
-#define TIDE__READ_RESTRICTED 256u
-
 /* The first byte of a server's message. A new layout gets a new number. */
 enum tide__read_kind {
     TIDE__READ_COMPRESSED, /* One of the next two, compressed by tide__compress(). */

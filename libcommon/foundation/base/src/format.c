@@ -1,34 +1,12 @@
 #include "tide/base/format.h"
 
 #include <stdatomic.h>
-#include <stdlib.h>
-#include <string.h>
 
 /* The waiting time is saved this many times, so that a restart loses little of it. */
 #define PARTS 24
 
 /* Relaxed access is enough, because all readers support a level before it is used. */
 static atomic_uint_least32_t in_force = TIDE_FORMAT_WRITABLE_MIN;
-
-/* Environment variable for tests/cluster/test_rolling.py. If it has this value, the program writes
- * data that no release can read: messages with an unknown field and, from level TIDE_FORMAT_LAST +
- * 1 on, new kinds of pushes and of log entries. */
-static bool simulates_next_version(void)
-{
-    const char *value = getenv("TIDEMARK_TEST_NEXT_FORMAT");
-
-    return value != NULL && strcmp(value, "no release can read this data") == 0;
-}
-
-uint32_t tide_format_supported(void)
-{
-    return TIDE_FORMAT_LAST + simulates_next_version();
-}
-
-const char *tide_format_program_version(void)
-{
-    return simulates_next_version() ? TIDE_VERSION "+next" : TIDE_VERSION;
-}
 
 uint32_t tide_format(void)
 {
@@ -45,9 +23,8 @@ enum tide_err tide_format_check(uint32_t level, const char *place, const char *p
 {
     if (level < TIDE_FORMAT_FIRST)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "%s is written in format level %u, by a development build before "
-                             "0.1.0: take a backup with Tidemark 0.1.0, and restore it",
-                             place, level);
+                             "%s is written in format level %u, which no release has used", place,
+                             level);
     if (level > tide_format_supported())
         return tide_diag_err(diag, TIDE_ERR_NEWER,
                              "%s is written in format level %u, and this is Tidemark %s, which "

@@ -238,11 +238,6 @@ static enum tide_err read_file(struct tide__provider *p, const char *path, struc
         group->is_listed = true;
     if (err == TIDE_OK)
         err = put_list(p, origin, tide_buf_view(&text), is_json, &why);
-    /* 0.1.0 accepted YAML in any file. JSON is never empty, so such a file is being written. */
-    if (err == TIDE_ERR_INVALID && is_json && text.len > 0) {
-        why.text[0] = '\0';
-        err = put_list(p, origin, tide_buf_view(&text), false, &why);
-    }
     tide_buf_deinit(&text);
     return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
 }

@@ -228,15 +228,8 @@ static enum tide_err put_bytes(const struct tide_repository *repository, const c
 /* Each backup writes the marker again, so that it outlasts all blocks under a lifecycle rule. */
 static enum tide_err write_marker(const struct tide_repository *repository, struct tide_diag *diag)
 {
-    struct tide_buf content = {0};
-    enum tide_err err;
-
-    tide__legacy_write_marker(&content);
-    err = tide_buf_ok(&content);
-    if (err == TIDE_OK)
-        err = put_bytes(repository, TIDE_OBJECTS_REPOSITORY, tide_buf_view(&content), diag);
-    tide_buf_deinit(&content);
-    return err;
+    return put_bytes(repository, TIDE_OBJECTS_REPOSITORY,
+                     TIDE_SLICE("This store holds backups. They are in store/manifests.\n"), diag);
 }
 
 static enum tide_err lock(struct tide_repository *repository, struct tide_diag *diag)
@@ -340,8 +333,8 @@ static enum tide_err check_blocks_exist(const struct tide_repository *repository
     return TIDE_OK;
 }
 
-/* Returns the number of a new backup. It is the time, so that it is in order with the backups that
- * 0.2.0 adds after a downgrade, but is above all others even if a clock was wrong. */
+/* Returns the number of a new backup. It is the time, by which legacy backups are ordered, too,
+ * but is above all others even if a clock was wrong. */
 static uint64_t next_number(const struct tide_repository *repository)
 {
     const uint64_t now_ms = (uint64_t)tide_max_i64(tide_clock_wall_ms(), 1);

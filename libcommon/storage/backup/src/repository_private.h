@@ -7,7 +7,7 @@
  */
 #define TIDE__LOCKS_PREFIX "backups/running/"
 
-/* ---- legacy.c: the backups of 0.1.0 and 0.2.0 ---- */
+/* ---- legacy/backup_object.c: the backups below format level 8 ---- */
 
 /* Returns whether an object is such a backup, and then gets its time from its name, or 0. */
 bool tide__legacy_parse_name(const char *name, uint64_t *time_ms);
@@ -16,8 +16,6 @@ TIDE_CHECK_RESULT enum tide_err tide__legacy_read(struct tide_objects *objects, 
                                                   struct tide_arena *arena,
                                                   struct Backup__Backup **out,
                                                   struct tide_diag *diag);
-/* Appends the content of the object TIDE_OBJECTS_REPOSITORY. */
-void tide__legacy_write_marker(struct tide_buf *out);
 
 /* ---- snapshots.c ---- */
 

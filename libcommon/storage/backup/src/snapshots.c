@@ -160,7 +160,7 @@ static enum tide_err put(const struct tide_repository *repository, const struct 
     id_message.number = id.number;
     id_message.chain = id.chain;
     history__manifest__init(&manifest);
-    manifest.format_level = TIDE_FORMAT_MANIFESTS;
+    manifest.format_level = TIDE_FORMAT_WRITABLE_MIN;
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
     manifest.shard = snapshot->shard;
     manifest.id = &id_message;

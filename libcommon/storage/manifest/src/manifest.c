@@ -197,7 +197,7 @@ enum tide_err tide_manifest_decode(struct tide_slice bytes, struct tide_arena *a
         return tide_format_check(manifest->format_level, "the manifest", manifest->program, diag);
     if (manifest->id == NULL || manifest->catalog_index >= NUMBER_MAX ||
         manifest->catalog_index % 2 != 0 || manifest->uptime_ms < 0 ||
-        (uint64_t)manifest->uptime_ms >= NUMBER_MAX || manifest->writer_age_ms < 0)
+        (uint64_t)manifest->uptime_ms >= NUMBER_MAX)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a number in its header is out of range");
     *out = manifest;
     return TIDE_OK;
@@ -386,7 +386,7 @@ enum tide_err tide_manifest_pointer_get(struct tide_objects *store, uint32_t sha
 
 /* Checks a shard whose pointer was not found. A writer of pointers stores one before the first
  * manifest. So the pointer is lost then, and later manifests may be lost with it. The exception is
- * the snapshot with which such a writer continues the manifests of 0.3.0. */
+ * a snapshot of format level 8, which may continue manifests without a pointer. */
 static enum tide_err check_without_pointer(struct tide_objects *store,
                                            const struct tide_manifest_object *newest,
                                            struct tide_diag *diag)
@@ -407,7 +407,7 @@ static enum tide_err check_without_pointer(struct tide_objects *store,
     /* Only writers of pointers set `logged`. One may have been replacing the pointer just now. A
      * store has this format level only some time after its writers have begun to store them. */
     if (err == TIDE_OK && manifest->logged != NULL &&
-        (!newest->is_snapshot || manifest->format_level >= TIDE_FORMAT_0_4))
+        (!newest->is_snapshot || manifest->format_level >= TIDE_FORMAT_POINTERS))
         err = tide_manifest_pointer_get(store, newest->shard, &named, diag);
     tide_arena_free(arena);
     if (err != TIDE_END)

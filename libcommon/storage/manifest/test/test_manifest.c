@@ -23,7 +23,7 @@ static void test_manifest__any_one_damaged_byte_is_survived(void **state)
     (void)state;
     id.number = 7;
     manifest.id = &id;
-    manifest.format_level = TIDE_FORMAT_MANIFESTS;
+    manifest.format_level = TIDE_FORMAT_LAST;
     tide_manifest_encode(&manifest, &bytes);
     for (size_t i = 0; i < bytes.len / 2; i++) {
         bytes.ptr[i] ^= 1;

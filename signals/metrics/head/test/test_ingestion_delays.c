@@ -1,8 +1,6 @@
 /* Tests of the statistics that a head keeps about how late samples arrive. */
 #include "support_model.h"
 
-#include "tide/base/format.h"
-
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -65,7 +63,6 @@ static void test_ingestion_delays__they_outlast_a_restart(void **state)
     struct model m;
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_0_4);
     model_init(&m, 1);
     observe(m.head, 100000, 9);
     observe(m.head, 130000, 9);

@@ -118,8 +118,8 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
 }
 
 /* Returns whether a series of an HA pair has only older samples in the head. It may have flushed
- * later ones, whose time ranges would make their replacements look like duplicates. Only format
- * level 9 has named replicas, so an ingester of 0.3.0 applies a deletion alike. */
+ * later ones, whose time ranges would make their replacements look like duplicates. The
+ * pushes of format level 8 name no replicas to the head, so its logs are applied as they were. */
 static bool is_older_pair(const struct deleting *d, uint32_t ref)
 {
     uint32_t replicas[TIDE_HEAD_REPLICAS_MAX];

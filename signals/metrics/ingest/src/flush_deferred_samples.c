@@ -383,45 +383,6 @@ enum tide_err tide__deferred_read_late(struct tenant *tenant, uint32_t ref,
     return err == TIDE_OK ? tide_head_read(tenant->deferred->head, late_ref, batch) : err;
 }
 
-/* Series are created in the order of identity, which is the same on every replica. */
-enum tide_err tide__deferred_put_back(struct tenant *tenant)
-{
-    const struct tide_select all = {
-        .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    struct tide_batch batch = {.arena = tide_arena_new(0)};
-    struct tide_arena *arena = tide_arena_new(0);
-    struct tide_series_set *set = NULL;
-    enum tide_err err = batch.arena == NULL || arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    if (err == TIDE_OK)
-        err = tide_head_select(tenant->deferred->head, &all, NULL, &set);
-    tide_head_series_max_set(tenant->head, UINT32_MAX); /* The limit was checked before. */
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        struct tide_labels labels;
-        uint32_t ref;
-
-        tide_arena_reset(arena);
-        err = set->ops->labels(set, i, arena, &labels);
-        if (err == TIDE_OK)
-            err = tide_head_series(
-                tenant->head,
-                tide_labels_identity(tenant->name, labels, tenant->ingest->identity_seed), labels,
-                &ref);
-        if (err == TIDE_OK)
-            err = set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch);
-        if (err == TIDE_OK)
-            err = tide__append_series(tenant->head, ref, &batch.series[0]);
-    }
-
-    if (set != NULL)
-        set->ops->free(set);
-    tide_arena_free(arena);
-    tide_arena_free(batch.arena);
-    TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=
-                                      tide_head_sample_count(tenant->deferred->head));
-    return err;
-}
-
 static bool last_flushed(void *table, uint32_t ref, struct tide_head_last_flushed *out)
 {
     const struct tide__ha_series *series = tide__series_table_find(table, ref);

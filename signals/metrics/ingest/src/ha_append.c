@@ -1,5 +1,6 @@
 /* Appends the samples of a push that names its HA replicas. */
 #include "ingest_private.h"
+#include "legacy/pushes/ha_tracker_private.h"
 
 #include "tide/base/log.h"
 #include "tide/base/mem.h"

@@ -116,7 +116,7 @@ void tide__tenant_prune(struct tenant *tenant)
         tide__series_table_prune(&tenant->tables[i], tenant->head);
 }
 
-static enum tide_err truncate_head(struct tenant *tenant, int64_t before_ms)
+enum tide_err tide__truncate_keeping_idle(struct tenant *tenant, int64_t before_ms)
 {
     const enum tide_err err = tide_head_truncate_keeping(tenant->head, before_ms, is_idle, tenant);
 
@@ -133,7 +133,7 @@ enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
         if (idle->newest_ms < before_ms)
             tide__series_table_remove(table, ref);
     (void)tide__evicted_expire(tenant, INT64_MIN, before_ms);
-    return truncate_head(tenant, before_ms);
+    return tide__truncate_keeping_idle(tenant, before_ms);
 }
 
 enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs, size_t count)
@@ -261,18 +261,6 @@ enum tide_err tide__idle_decide(struct tenant *tenant, const struct idle_rules *
     }
     tide__series_table_remove(&tenant->tables[TABLE_IDLE], ref);
     return err;
-}
-
-enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_commit *commit)
-{
-    struct idle_rules rules = tide__idle_rules(commit);
-    enum tide_err err = TIDE_OK;
-
-    if (rules.evicts)
-        (void)tide__idle_count(tenant, &rules, &(uint32_t){0}, &(int64_t){INT64_MAX});
-    for (uint32_t ref = 0; err == TIDE_OK && tide_head_next(tenant->head, &ref); ref++)
-        err = tide__idle_decide(tenant, &rules, ref, false);
-    return err == TIDE_OK ? truncate_head(tenant, rules.cut_ms) : err;
 }
 
 /* ---- Expiry ---- */

@@ -360,9 +360,9 @@ TIDE_CHECK_RESULT enum tide_err tide__idle_decide(struct tenant *tenant,
                                                   const struct idle_rules *rules, uint32_t ref,
                                                   bool is_in_use);
 bool tide__is_idle(const struct tenant *tenant, uint32_t ref);
-/* Drops all samples before the cut at once, and the series that are not idle then. */
-TIDE_CHECK_RESULT enum tide_err tide__tenant_flush(struct tenant *tenant,
-                                                   const struct tide_flush_commit *commit);
+/* Drops the samples before a time, and the series that are then neither idle nor have others. */
+TIDE_CHECK_RESULT enum tide_err tide__truncate_keeping_idle(struct tenant *tenant,
+                                                            int64_t before_ms);
 /* Drops what tide_head_truncate() drops, and the idle series that have no later sample. */
 TIDE_CHECK_RESULT enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms);
 /* Remove all that the tenant has for one series that leaves the head, or for all that have left. */
@@ -465,8 +465,6 @@ TIDE_CHECK_RESULT enum tide_err tide__defer_late(struct applier *applier, struct
 /* Reads the late samples of a series into batch. Returns TIDE_END if it has none. */
 TIDE_CHECK_RESULT enum tide_err tide__deferred_read_late(struct tenant *tenant, uint32_t ref,
                                                          struct tide_batch *batch);
-/* Appends all late samples to the head, and creates their series if necessary. */
-TIDE_CHECK_RESULT enum tide_err tide__deferred_put_back(struct tenant *tenant);
 /* Appends samples to the series with this reference, whatever their age. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,

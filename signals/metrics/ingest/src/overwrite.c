@@ -1,8 +1,6 @@
-/* Pushes whose samples replace others. Only samples in the head can be changed. Blocks cannot, but
- * if a push has all results of a rule for a range of time, a tombstone hides the results in blocks.
- * Only rulers of 0.1.0 sent such ranges. They are in its Raft logs, and all replicas must apply
- * them alike. */
+/* Pushes whose samples replace others. Only samples in the head can be changed. */
 #include "ingest_private.h"
+#include "legacy/pushes/rule_range_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -90,7 +88,7 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
         if (err != TIDE_OK)
             return err;
     }
-    /* A push of format level 6 keeps a positive NaN, as it did when 0.1.0 applied it. */
+    /* A push of format level 6 keeps a positive NaN, as it did when it was acknowledged. */
     if (push->raises && !push->generated && isnan(s->values[at]) && !signbit(s->values[at]) &&
         !tide_value_is_stale(s->values[at]))
         return TIDE_OK;
@@ -215,41 +213,15 @@ static enum tide_err refuse_old(struct applier *applier, const struct tide_push 
     return err;
 }
 
-/* Adds a tombstone that hides the results of the rule range in blocks. */
-static enum tide_err hide_range(struct applier *applier, const struct tide_push *push)
-{
-    const struct tide_push_rule_range *range = push->rule_range;
-    struct tide_matcher *matchers =
-        tide_arena_new_array(applier->arena, range->labels.count + 1, sizeof(*matchers));
-    const struct tide_tombstone tombstone = {.signal = TIDE_SIGNAL_METRICS,
-                                             .tenant = push->tenant,
-                                             .min_ms = range->min_ms,
-                                             .max_ms = range->max_ms,
-                                             .step_ms = range->step_ms,
-                                             .matchers = matchers,
-                                             .matcher_count = range->labels.count};
-
-    if (matchers == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < range->labels.count; i++)
-        matchers[i] = (struct tide_matcher){.op = TIDE_MATCH_EQ,
-                                            .name = range->labels.pairs[i].name,
-                                            .value = range->labels.pairs[i].value};
-    return tide_shard_tombstone_add(applier->shard, &tombstone);
-}
-
 enum tide_err tide__overwrite_check(const struct applier *applier, const struct tide_push *push)
 {
     /* A flush could drop a raised sample, and keep an earlier one that is higher than the rest. */
     if (push->raises && tide__has_sealed(applier, push))
         return TIDE_ERR_LIMIT;
-    if (push->rule_range == NULL)
-        return TIDE_OK;
-    /* New samples of this time are set aside until the blocks are published, and the old ones may
-     * be in these blocks. */
-    if (push->rule_range->min_ms < applier->bounds.sealed_ms)
+    if (push->rule_range != NULL &&
+        !tide__rule_range_can_apply(applier->shard, push, applier->bounds.sealed_ms))
         return TIDE_ERR_LIMIT;
-    return tide_shard_tombstone_fits(applier->shard, push->tenant) ? TIDE_OK : TIDE_ERR_LIMIT;
+    return TIDE_OK;
 }
 
 /* ---- All of them ---- */
@@ -270,5 +242,6 @@ enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
     if (push->rule_range == NULL)
         return refuse_old(applier, push, begin_ms);
     /* Readers see old or new results, but never none: see tide_pinned_blocks_begin(). */
-    return applier->rejects.count == 0 ? hide_range(applier, push) : TIDE_OK;
+    return applier->rejects.count == 0 ? tide__rule_range_hide(applier->shard, push, applier->arena)
+                                       : TIDE_OK;
 }

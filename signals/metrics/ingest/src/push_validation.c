@@ -2,6 +2,7 @@
  * to apply what is committed, now and at each start. So the leader decodes the push, and limits
  * what else could stop a replica or a flush. */
 #include "ingest_private.h"
+#include "legacy/pushes/rule_range_private.h"
 
 uint32_t tide__metadata_key(const struct ingest *ingest, struct tide_slice tenant,
                             struct tide_slice metric)
@@ -35,29 +36,6 @@ static enum tide_err check_ha_replicas(const struct tide_push *push, struct tide
         if (!tide_push_text_is_valid(push->ha_replicas[i].cluster) ||
             !tide_push_text_is_valid(push->ha_replicas[i].replica))
             return broken(diag, "has an invalid HA cluster or replica name");
-    }
-    return TIDE_OK;
-}
-
-/* Samples outside of the rule range would be replaced in memory, but not in blocks. */
-static enum tide_err check_rule_range(const struct tide_push *push, struct tide_diag *diag)
-{
-    const struct tide_push_rule_range *range = push->rule_range;
-
-    if (range == NULL)
-        return TIDE_OK;
-    for (size_t i = 0; i < range->labels.count; i++) /* Its values may be empty. */
-        if (!tide_push_text_is_valid(range->labels.pairs[i].name) ||
-            !tide_push_text_is_valid(range->labels.pairs[i].value))
-            return broken(diag, "has a rule range with invalid labels");
-    for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
-        const int64_t ts_ms = i < push->sample_count
-                                  ? push->times_ms[i]
-                                  : push->histogram_times_ms[i - push->sample_count];
-
-        if (ts_ms < range->min_ms || ts_ms > range->max_ms ||
-            ((uint64_t)ts_ms - (uint64_t)range->min_ms) % (uint64_t)range->step_ms != 0)
-            return broken(diag, "has samples outside of its rule range");
     }
     return TIDE_OK;
 }
@@ -119,7 +97,7 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
     if (err == TIDE_OK)
         err = check_ha_replicas(&push, diag);
     if (err == TIDE_OK)
-        err = check_rule_range(&push, diag);
+        err = tide__rule_range_validate(&push, diag);
     tide_arena_free(arena);
     return err;
 }

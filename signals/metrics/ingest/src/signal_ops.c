@@ -1,5 +1,6 @@
 /* The table of the metrics signal, and those of its operations that are short. */
 #include "ingest_private.h"
+#include "legacy/flush_at_once_private.h"
 
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -235,6 +236,12 @@ static enum tide_err decompress(void *context, void *head, struct tide_slice com
     return tide_push_decompress(compressed, &dictionary, ingest->identity_seed, known, out);
 }
 
+static enum tide_err flush_commit(void *head, const struct tide_flush_commit *commit)
+{
+    return commit->vacuums ? tide__flush_commit(head, commit)
+                           : tide__flush_commit_at_once(head, commit);
+}
+
 static const struct tide_lifecycle_ops lifecycle_ops = {
     .open = ingest_open,
     .close = ingest_close,
@@ -278,7 +285,7 @@ static const struct tide_checkpoint_ops checkpoint_ops = {
 
 static const struct tide_flush_ops flush_ops = {
     .flush = tide__flush,
-    .flush_commit = tide__flush_commit,
+    .flush_commit = flush_commit,
     .unseal = tide__unseal,
 };
 

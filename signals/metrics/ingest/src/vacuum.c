@@ -381,32 +381,14 @@ enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step)
 
 /* ---- What begins a vacuum ---- */
 
-/* Ends a flush that was logged at format level 7 or below. No leader begins such a flush any more,
- * but a vacuum cannot replay it: this gives other references to the series with deferred samples,
- * and the pushes that follow in the log use those. Readers wait meanwhile. */
-static enum tide_err commit_at_once(struct tenant *tenant, const struct tide_flush_commit *commit)
-{
-    enum tide_err err;
-
-    tide_head_flush_begin(tenant->head, commit->cut_ms);
-    err = tide__tenant_flush(tenant, commit);
-    if (err == TIDE_OK && tenant->deferred != NULL)
-        err = tide__deferred_put_back(tenant);
-    if (err == TIDE_OK)
-        err = tide__owners_assign_new(tenant);
-    tide_head_flush_end(tenant->head);
-    return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
-}
-
 enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit)
 {
     struct tenant *tenant = head;
     enum tide_err err;
 
+    TIDE_ASSERT(commit->vacuums);
     if (commit->evicts)
         tide__evicted_count_flush(tenant);
-    if (!commit->vacuums)
-        return commit_at_once(tenant, commit);
     /* Readers that have selected series before may lack the new blocks, and must begin again. */
     tide_head_flush_begin(tenant->head, commit->cut_ms);
     tide_head_flush_end(tenant->head);

@@ -295,6 +295,8 @@ void request_send(struct request *request, int64_t now_ms, struct outcome *out)
         assert_int_equal(tide_push_encode(&request->builders[i], tide_slice_str(request->tenant),
                                           now_ms, &bytes),
                          TIDE_OK);
+        if (request->store->push_kind != 0)
+            bytes.ptr[0] = request->store->push_kind;
         if (request->rule_range != NULL)
             add_rule_range(request->rule_range, &bytes);
         tide_push_builder_reset(&request->builders[i]);

@@ -14,6 +14,7 @@ struct store {
     char dir[64];
     struct tide_ingester_options options;
     struct tide_ingester *ingester; /* NULL: closed. */
+    uint8_t push_kind; /* If set, pushes get this kind, as those of an earlier format level. */
 };
 
 /* Makes the folder; options are small, retention and limits off. The clock is the machine's. */

@@ -342,7 +342,7 @@ static bool exemplar_keeps_head(uint32_t format_level)
 
     store_init(&store);
     store_open(&store);
-    tide_format_set(format_level);
+    tide_format_set(format_level); /* The log gets the settings of that level. */
     store_reload(&store);
     for (shard = 0; shard < STORE_SHARDS; shard++) /* As after a flush, at either level. */
         assert_int_equal(tide__vacuum_propose(store.ingester->shards[shard]), TIDE_OK);
@@ -359,12 +359,13 @@ static bool exemplar_keeps_head(uint32_t format_level)
     return stays;
 }
 
-/* Whether a replica still has an exemplar depends on its own limit. But 0.3.0 keeps such a head. */
+/* Whether a replica still has an exemplar depends on its own limit. But old logs keep such a head.
+ */
 static void test_delete__an_exemplar_keeps_a_head_only_up_to_level_8(void **state)
 {
     (void)state;
-    assert_true(exemplar_keeps_head(TIDE_FORMAT_0_4 - 1));
-    assert_false(exemplar_keeps_head(TIDE_FORMAT_0_4));
+    assert_true(exemplar_keeps_head(8));
+    assert_false(exemplar_keeps_head(9));
 }
 
 /* ---- The memory of deleted series ---- */

@@ -7,11 +7,11 @@
 #include <cmocka.h>
 
 #include "archive/archive_parts_private.h"
+#include "legacy/pushes/ha_tracker_private.h"
 #include "support_ingester.h"
 #include "support_log.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/integer.h"
 
 /* In this cluster, `a` has the higher priority. */
@@ -78,7 +78,7 @@ static void test_ha_dedup__go_on_from_what_the_tracker_has_stored(void **state)
 
     store_open(store);
     for (int64_t t = 10000; t <= 60000; t += 10000) {
-        tide_format_set(t <= 30000 ? TIDE_FORMAT_0_4 - 1 : TIDE_FORMAT_0_4);
+        store->push_kind = t <= 30000 ? TIDE_PUSH_HA_INTERVALS : 0;
         send(store, "a", 0, t, 1);
         send(store, "b", 0, t + 2000, 2);
         send(store, "b", 1, t, 2);
@@ -94,7 +94,7 @@ static void test_ha_dedup__go_on_from_what_the_tracker_has_stored(void **state)
     }
 }
 
-/* An ingester of 0.3.0 in the same shard must decide alike. The hash is what its tracker gives. */
+/* The hash is what the tracker of 0.3.0 gives, whose logs must be replayed alike. */
 static void test_ha_dedup__the_tracker_decides_as_in_0_3_0(void **state)
 {
     struct series_table table = {.type = &tide__ha_series_type};

@@ -299,10 +299,8 @@ static uint8_t kind_of(const struct tide_push_builder *b)
         return TIDE_PUSH_REPLACES;
     if (b->results)
         return TIDE_PUSH_RULE_RESULTS;
-    if (b->ha_replica_count > 0 && tide_format() >= TIDE_FORMAT_0_4)
-        return TIDE_PUSH_HA_KEPT;
     if (b->ha_replica_count > 0)
-        return TIDE_PUSH_HA_INTERVALS;
+        return TIDE_PUSH_HA_KEPT;
     if (b->scraped)
         return TIDE_PUSH_SCRAPED;
     return tide_format() > TIDE_FORMAT_LAST ? KIND_NEXT : TIDE_PUSH_SAMPLES;

@@ -456,13 +456,12 @@ static void test_push__names_its_ha_replicas(void **state)
 
     (void)state;
     for (int i = 0; i < 3; i++) { /* The builder forgets them. */
-        tide_format_set(i < 2 ? TIDE_FORMAT_0_4 - 1 : TIDE_FORMAT_0_4);
         tide_buf_reset(&bytes);
         fill_senders(&b);
         assert_int_equal(tide_push_encode(&b, TIDE_SLICE("t"), 0, &bytes), TIDE_OK);
-        assert_int_equal(bytes.ptr[0], i < 2 ? TIDE_PUSH_HA_INTERVALS : TIDE_PUSH_HA_KEPT);
-        if (i == 1) /* A push of format level 7 differs only in its kind. */
-            bytes.ptr[0] = TIDE_PUSH_HA_REPLICAS;
+        assert_int_equal(bytes.ptr[0], TIDE_PUSH_HA_KEPT);
+        if (i < 2) /* A push of an earlier format level differs only in its kind. */
+            bytes.ptr[0] = i == 0 ? TIDE_PUSH_HA_INTERVALS : TIDE_PUSH_HA_REPLICAS;
         assert_int_equal(tide_push_decode(tide_buf_view(&bytes), arena, &p), TIDE_OK);
         assert_int_equal(p.has_rules_0_3, i == 0);
         assert_int_equal(p.keeps_replicas, i == 2);

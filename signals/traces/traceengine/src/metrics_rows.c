@@ -82,7 +82,7 @@ enum tide_err tide__traces_rows_send(const struct tide__traces_rows *rows, struc
         tide_buf_byte(record, TIDE__RECORD_EXEMPLAR);
         tide_buf_bytes(record, slot->row->node.key);
         tide__buf_trace_id(record, slot->trace_id);
-        tide_buf_u64(record, 0); /* Unused, but queriers of 0.3.0 expect these bytes. */
+        tide_buf_u64(record, 0); /* Unused, but the previous release skips these bytes. */
         tide_buf_uvarint(record, (uint64_t)slot->start_ns);
         put_double(record, slot->value);
         err = tide_record_send(sink, record);

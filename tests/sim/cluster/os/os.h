@@ -3,6 +3,7 @@
 #ifndef SIM_OS_H
 #define SIM_OS_H
 
+#include "tide/base/format.h"
 #include "tide/base/slice.h"
 
 #define SIM_MACHINES_MAX 11
@@ -12,6 +13,8 @@
 #define SIM_HOUR (60 * SIM_MINUTE)
 #define SIM_DAY (24 * SIM_HOUR)
 #define SIM_NEVER INT64_MAX
+/* The format level of a version that does not exist yet. */
+#define SIM_FORMAT_NEXT (TIDE_FORMAT_LAST + 1)
 /* Clients and commands send this token. It only matters if the installation has users. */
 #define SIM_TOKEN "operator-of-the-simulation-0123456789"
 
@@ -42,8 +45,8 @@ struct sim_machine {
     int exit_status; /* The last process has ended so; 128 + SIGKILL after sim_kill(). */
 
     /* Scenarios may change these while there is no process. */
-    int network;        /* Machines reach only those of their network, and the S3 server. */
-    bool is_one_behind; /* The program supports all format levels but the last. */
+    int network;      /* Machines reach only those of their network, and the S3 server. */
+    bool is_upgraded; /* The program supports SIM_FORMAT_NEXT. */
     /* With more resident memory, the process is killed. 0: so much that it never is. */
     int64_t memory_bytes;
 

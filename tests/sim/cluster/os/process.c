@@ -295,7 +295,7 @@ REPLACE(tide_memory_use);
 
 static uint32_t sim_tide_format_supported(void)
 {
-    return os_process->machine->is_one_behind ? TIDE_FORMAT_LAST - 1 : TIDE_FORMAT_LAST;
+    return os_process->machine->is_upgraded ? SIM_FORMAT_NEXT : TIDE_FORMAT_LAST;
 }
 REPLACE(tide_format_supported);
 

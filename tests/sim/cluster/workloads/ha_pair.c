@@ -14,8 +14,6 @@
 #include "../workload.h"
 #include "workloads.h"
 
-#include "tide/base/format.h"
-
 #include <inttypes.h>
 
 #define TENANT "pair"
@@ -42,8 +40,6 @@ struct round {
 
 static struct round rounds[ROUNDS_MAX];
 static int round_count; /* Those that are acknowledged. */
-/* The run begins at a format level that chooses by arrival. Then only the digests are compared. */
-static bool begins_with_tracker;
 /* When the original has last warned that it cannot know what blocks have of a series, or 0. */
 static int64_t warned_us;
 
@@ -271,8 +267,6 @@ static void verify(void)
     struct outcome outcome;
     int checked = 0, unflushed = 0;
 
-    if (begins_with_tracker)
-        return;
     outcome = query_after_vacuums();
     for (int id = 0; id < round_count * SERIES && queries_were_expected_since(outcome.sent_us);
          id++) {
@@ -305,7 +299,6 @@ static void configure(const struct workload_plan *plan)
 static void start(const struct workload_plan *plan)
 {
     (void)plan;
-    begins_with_tracker = sim_machines[0].is_one_behind && TIDE_FORMAT_LAST == TIDE_FORMAT_0_4;
     sim_observe_log(note_warning);
     stores_add_tenant(TENANT);
     sim_spawn(send_rounds, NULL);

@@ -263,7 +263,7 @@ struct finding tide__check_backup(const struct facts *facts)
     if (last_s <= 0 && is_set(&settings->backup))
         return FAILED("Backups to %.200s are scheduled, but none has been completed.",
                       settings->backup.url);
-    if (last_s <= 0) /* There may be one all the same, because 0.2.0 does not record its backups. */
+    if (last_s <= 0)
         return FAILED("No backup of all tenants is recorded, and none is scheduled.");
     age_ms = (double)settings->time_ms - last_s * 1000;
     if (age_ms < (double)-HOUR_MS)

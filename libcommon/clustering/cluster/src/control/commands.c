@@ -217,10 +217,6 @@ static enum tide_err recreate_shard(struct tide_cluster_map *map,
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", command->shard);
     if (node == NULL || node->state == TIDE_NODE_REMOVED)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no node %u", command->node);
-    if (map->format.level < TIDE_FORMAT_MANIFESTS)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "a cluster below format level %u has no manifests",
-                             TIDE_FORMAT_MANIFESTS);
     return replace_replicas(map, command, map->shard_count, changed, diag);
 }
 

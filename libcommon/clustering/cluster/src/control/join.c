@@ -387,10 +387,6 @@ static enum tide_err find_origin(const struct tide_control *control,
 static enum tide_err attach(struct tide_cluster_map *map,
                             const struct tide_store_description *store, struct tide_diag *diag)
 {
-    if (map->format.level < TIDE_FORMAT_MANIFESTS)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "the object store has manifests, which one of the seeds cannot read: "
-                             "upgrade it");
     map->store_id = store->store_id;
     map->split_count = store->shard_count - store->initial_count;
     for (uint32_t i = 0; i < map->shard_count; i++) {

@@ -349,7 +349,7 @@ static uint32_t find_host(struct planner *planner, uint32_t shard,
 {
     uint32_t best = 0, best_steps = UINT32_MAX;
 
-    if (shard == TIDE_CLUSTER_CONTROL || planner->map->format.level < TIDE_FORMAT_MANIFESTS)
+    if (shard == TIDE_CLUSTER_CONTROL)
         return 0;
     /* An earlier run has chosen one, which has not opened the replica yet. */
     if (replicas->replica_count == 1 && replicas->replicas[0].state == TIDE_REPLICA_INITIAL &&

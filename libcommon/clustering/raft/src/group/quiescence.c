@@ -4,8 +4,7 @@
  *
  * When nothing was written for a short time and all members have the whole log, the leader offers
  * in its heartbeats to quiesce. A follower that has applied the whole log accepts in its response,
- * and quiesces. When all have accepted, the leader quiesces, too. Old versions ignore the offer, so
- * groups with them do not quiesce.
+ * and quiesces. When all have accepted, the leader quiesces, too.
  *
  * Any message except those for reads wakes a replica, and so does any event that libraft must
  * process. It also wakes if, according to hooks.heard, the others have been silent for too long.

@@ -83,7 +83,6 @@ static enum tide_err find_segments(struct tide__segments *segments, struct tide_
 {
     DIR *dir = opendir(segments->dir);
     uint32_t least = UINT32_MAX, most = 0, count = 0;
-    bool is_rocksdb = false;
     const struct dirent *entry;
 
     if (dir == NULL)
@@ -92,7 +91,6 @@ static enum tide_err find_segments(struct tide__segments *segments, struct tide_
         char name[16];
         const uint32_t number = (uint32_t)strtoul(entry->d_name, NULL, 10);
 
-        is_rocksdb = is_rocksdb || strcmp(entry->d_name, "CURRENT") == 0;
         (void)snprintf(name, sizeof(name), "%010u.log", (unsigned)number);
         if (number == 0 || strcmp(name, entry->d_name) != 0)
             continue;
@@ -101,11 +99,6 @@ static enum tide_err find_segments(struct tide__segments *segments, struct tide_
         count++;
     }
     (void)closedir(dir);
-    if (is_rocksdb)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "raft log: %s is a RocksDB database, which only development versions "
-                             "before 0.1.0 read and wrote",
-                             segments->dir);
     segments->first = count == 0 ? 1 : least;
     if (count > 0 && most - least + 1 != count)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,

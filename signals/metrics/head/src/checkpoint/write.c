@@ -13,7 +13,6 @@
 #include "head_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -805,7 +804,7 @@ static enum tide_err write_replicas(struct output *out)
 
 static enum tide_err write_delays(struct output *out)
 {
-    if (out->frozen->delays_since_ms == 0 || tide_format() < TIDE_FORMAT_0_4)
+    if (out->frozen->delays_since_ms == 0)
         return TIDE_OK;
     tide_buf_varint(&out->series, out->frozen->delays_since_ms);
     for (size_t i = 0; i < TIDE__DELAY_PERIODS; i++)

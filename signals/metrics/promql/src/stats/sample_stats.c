@@ -205,7 +205,7 @@ void tide__sample_stats_forget(struct tide__eval *eval, const struct tide__sampl
 }
 
 /* ---- Between processes. The message has three columns of steps and one more number, because
- * 0.3.0 expects them. Only the first step of the last two columns has a use. ----
+ * the previous release expects them. Only the first step of the last two columns has a use. ----
  */
 
 static void write_column(uint64_t first, size_t step_count, struct tide_buf *out)

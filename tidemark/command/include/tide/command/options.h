@@ -17,7 +17,6 @@ struct tide_option_texts {
 /* With what option_row.to points to. */
 enum tide_option_kind {
     TIDE_OPTION_HEADING,  /* Nothing. It begins a section of the help. */
-    TIDE_OPTION_REMOVED,  /* Nothing. See TIDE_OPTION_WAS(). */
     TIDE_OPTION_COMMAND,  /* Anything, for the caller of tide_options_command(). It is no option. */
     TIDE_OPTION_FLAG,     /* bool */
     TIDE_OPTION_TEXT,     /* const char * */
@@ -43,14 +42,6 @@ struct tide_option_row {
 #define TIDE_OPTION_SECTION(title)                                                                 \
     {                                                                                              \
         title, TIDE_OPTION_HEADING, NULL, NULL                                                     \
-    }
-
-/* An option of an earlier release, such as "--like". It is neither in the help nor completed.
- * Whoever gives it gets the error "--like was removed: " and the advice, which names the successor
- * and has no full stop. */
-#define TIDE_OPTION_WAS(name, advice)                                                              \
-    {                                                                                              \
-        name, TIDE_OPTION_REMOVED, NULL, advice                                                    \
     }
 
 struct tide_options {

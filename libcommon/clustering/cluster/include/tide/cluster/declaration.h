@@ -25,7 +25,7 @@ TIDE_CHECK_RESULT enum tide_err tide_declaration_check_changes(struct tide_slice
 /* Appends the effective settings of a map. */
 void tide_cluster_map_effective(const struct tide_cluster_map *map, struct tide_buf *out);
 /* Appends the declared settings of a map. They differ from the effective ones in the overrides.
- * Errors: TIDE_ERR_NOT_FOUND, they are not known, because 0.3.0 has changed the settings last;
+ * Errors: TIDE_ERR_NOT_FOUND, they are not known, because the map is from format level 8;
  * TIDE_ERR_NO_MEMORY. Nothing is appended then. */
 TIDE_CHECK_RESULT enum tide_err tide_cluster_map_declared(const struct tide_cluster_map *map,
                                                           struct tide_buf *out);

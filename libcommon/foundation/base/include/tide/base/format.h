@@ -3,12 +3,7 @@
  * level. docs/reference/format-levels.md, "Activation", says when the level rises. New
  * fields in Protocol Buffers need no new level, because older programs ignore them.
  *
- * Level 6 has the formats of 0.1.0. Lower levels belonged to development builds.
- * Level 7 has those of 0.2.0, which docs/reference/format-levels.md lists. Both are only read.
- * Level 8 stores checkpoints in fragments, and their sealed chunks by time.
- * It also adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
- * Level 9 keeps the samples of each HA replica in the head, and chooses among them by their
- * timestamps. It also adds the WAL archive.
+ * docs/reference/format-levels.md also says what each level has.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -17,18 +12,19 @@
 
 #include <stdint.h>
 
-/* The lowest and the highest level that are described above. */
+/* The lowest and the highest level that this program reads. */
 #define TIDE_FORMAT_FIRST 6u
 #define TIDE_FORMAT_LAST 9u
-#define TIDE_FORMAT_MANIFESTS 8u
-/* The level of version 0.4.0. docs/reference/format-levels.md lists all that it adds. */
-#define TIDE_FORMAT_0_4 9u
+/* A store with a manifest of this level has writer records, and a pointer for each shard. */
+#define TIDE_FORMAT_POINTERS 9u
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */
-#define TIDE_FORMAT_WRITABLE_MIN 8u
+#define TIDE_FORMAT_WRITABLE_MIN 9u
 
+/* Returns whether a test has asked this process to act as the next version. */
+bool tide_format_simulates_next_version(void);
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
- * simulate the next version (format.c). */
+ * simulate the next version (program_version.c). */
 uint32_t tide_format_supported(void);
 /* Return and set the current level. It is TIDE_FORMAT_WRITABLE_MIN until this process learns of
  * another one. */

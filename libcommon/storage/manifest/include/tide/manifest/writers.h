@@ -17,7 +17,7 @@
 #define TIDE_WRITER_HEARTBEAT_MS INT64_C(600000)
 
 struct tide_writer_record {
-    bool exists; /* False: the store is new, or only 0.3.0 has written it. The rest is 0. */
+    bool exists; /* False: the store is new, or it is of format level 8. The rest is 0. */
     uint32_t epoch;
     uint64_t id;
 };

@@ -20,7 +20,7 @@
 #define TIDE_PUSH_REPLACES 7
 /* The kind of pushes that name their HA replicas, up to format level 7. It is only read. */
 #define TIDE_PUSH_HA_REPLICAS 8
-/* The kind of pushes with a rule range. Only 0.1.0 wrote them. */
+/* The kind of pushes with a rule range, at format level 6. It is only read. */
 #define TIDE_PUSH_RULE_RANGE 9
 /* The kind of pushes whose samples only raise earlier ones. */
 #define TIDE_PUSH_RAISES 10
@@ -30,11 +30,10 @@
 #define TIDE_PUSH_GENERATED 12
 /* The kind of pushes from scrapers. */
 #define TIDE_PUSH_SCRAPED 13
-/* The kind that replaces TIDE_PUSH_HA_REPLICAS from format level 8 on. It is encoded in the same
- * way, but the shard learns scrape intervals from both replicas. */
+/* The kind of such pushes at format level 8, at which the shard learns scrape intervals from both
+ * replicas. It is only read. */
 #define TIDE_PUSH_HA_INTERVALS 14
-/* The kind that replaces both from TIDE_FORMAT_0_4 on. It is encoded in the same way, but
- * the shard keeps the samples of all replicas. */
+/* The kind of pushes that name their HA replicas. The shard keeps the samples of all of them. */
 #define TIDE_PUSH_HA_KEPT 15
 /* The newest kind. */
 #define TIDE_PUSH_KIND_LAST TIDE_PUSH_HA_KEPT

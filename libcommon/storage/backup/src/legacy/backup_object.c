@@ -1,4 +1,4 @@
-/* Reads the backups of 0.1.0 and 0.2.0, each of which is one object in the folder "backups". */
+/* Reads the backups below format level 8, each of which is one object in the folder "backups". */
 #include "repository_private.h"
 
 #include "tide/base/hash.h"
@@ -78,13 +78,4 @@ enum tide_err tide__legacy_read(struct tide_objects *objects, const char *name,
         *out = tide_proto_read(&backup__backup__descriptor, message, arena, &err);
     tide_buf_deinit(&bytes);
     return err;
-}
-
-/* Those versions know nothing of manifests, so their --keep would delete the blocks of newer
- * backups. They take the marker for a backup of a later version, and then delete no block. Its name
- * sorts before all times, so they still find their own backups first, and can restore them. */
-void tide__legacy_write_marker(struct tide_buf *out)
-{
-    tide_buf_str(out, HEADER "2\nThis store holds backups. They are in store/manifests.\n");
-    tide_buf_u32(out, tide_crc32c(0, tide_buf_view(out)));
 }

@@ -1,12 +1,12 @@
 /* The deduplication of format level 8 and before, which decides by the order of arrival. It applies
- * only the pushes of those levels, because an ingester of 0.3.0 in the same shard must get the same
- * result. So nothing here may change.
+ * only the pushes of those levels, whose replay must give what was acknowledged then. So nothing
+ * here may change.
  *
  * A series takes the samples of one replica at a time. Another one takes over when its sample is
  * nearly a scrape interval newer than the last one taken, and the rest are dropped. The interval is
  * learned from the samples. The time ranges of the series cover what was taken, as they cover what
  * was flushed at later levels. */
-#include "ha_private.h"
+#include "ha_tracker_private.h"
 
 /* A replica lives if it has sent a value within this many intervals. */
 #define LIVES_INTERVALS 3
