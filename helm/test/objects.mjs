@@ -181,3 +181,35 @@ export function addressErrors(address, objects) {
     (!second || (first === `${set?.metadata.name}-${number}` && number < set.spec.replicas));
   return good ? [] : [`${address} leads nowhere`];
 }
+
+/**
+ * Returns the ports that a client reaches, as sorted texts ROLE:PORT, by the rules of Kubernetes for network policies.
+ * The objects are in `namespace`. The client is a pod {namespace, labels}, or {} for an address outside the cluster.
+ */
+export function reachablePorts(objects, namespace, client) {
+  const selects = ({ matchLabels = {}, ...others }, labels = {}) => {
+    if (Object.keys(others).length > 0) throw new Error("only matchLabels can be evaluated");
+    return Object.entries(matchLabels).every(([key, value]) => labels[key] === value);
+  };
+  const isClient = ({ ipBlock, namespaceSelector, podSelector = {} }) => {
+    if (ipBlock) return ipBlock.cidr === "0.0.0.0/0";
+    if (!client.namespace || !selects(podSelector, client.labels)) return false;
+    if (!namespaceSelector) return client.namespace === namespace;
+    return selects(namespaceSelector, { "kubernetes.io/metadata.name": client.namespace });
+  };
+  // A list that is missing or empty allows everything.
+  const allows = (list, matches) => !list?.length || list.some(matches);
+  const policies = objects.filter((o) => o.kind === "NetworkPolicy" && o.spec.policyTypes.includes("Ingress"));
+  const reached = [];
+  for (const { metadata, spec } of objects.map(podOf).filter(Boolean)) {
+    const own = policies.filter((policy) => selects(policy.spec.podSelector, metadata.labels));
+    for (const { name, containerPort, protocol = "TCP" } of spec.containers.flatMap((c) => c.ports ?? [])) {
+      const isPort = (entry) =>
+        (entry.protocol ?? "TCP") === protocol && [undefined, name, containerPort].includes(entry.port);
+      const admits = (rule) => allows(rule.from, isClient) && allows(rule.ports, isPort);
+      if (allows(own, (policy) => policy.spec.ingress?.some(admits)))
+        reached.push(`${metadata.labels["app.kubernetes.io/component"]}:${name}`);
+    }
+  }
+  return reached.toSorted();
+}

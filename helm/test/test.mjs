@@ -15,7 +15,7 @@ import {
   writeFiles,
   writeSecrets,
 } from "./chart.mjs";
-import { addressErrors, podOf, referenceErrors, schemaErrors, securityErrors } from "./objects.mjs";
+import { addressErrors, podOf, reachablePorts, referenceErrors, schemaErrors, securityErrors } from "./objects.mjs";
 
 before(writeSecrets);
 
@@ -153,9 +153,10 @@ const sets = {
   "a role for the bucket": role,
   "a single process with a role for the bucket": { mode: "single", ...role },
   secrets: secrets,
+  "TLS in place of a join token": { tls: secrets.tls, joinToken: { create: false } },
   "access from outside": outside,
   "access to everybody": {
-    networkPolicy: { enabled: true },
+    networkPolicy: { namespaces: ["*"] },
     config: { otlp: { grpc_listen: "0.0.0.0:4317" }, jaeger: { thrift_compact_listen: ":6831" } },
   },
   "rules and dashboards": {
@@ -215,7 +216,11 @@ test("config is merged into what the chart sets", async () => {
     }),
   );
   assert.equal(config.retention, "90d");
-  assert.deepEqual(config.http, { shutdown_delay: "3s", web_config_file: "/etc/tidemark/web/web.yaml" });
+  assert.deepEqual(config.http, {
+    listen: ":9009",
+    shutdown_delay: "3s",
+    web_config_file: "/etc/tidemark/web/web.yaml",
+  });
   assert.equal(config.cluster.dead_node_timeout, "1h");
   assert.equal(config.cluster.seeds.length, 3);
   assert.equal(config.cluster.tls.server_name, "other");
@@ -282,7 +287,7 @@ test("the Operator's resources and Secrets can be read only where the values say
 test("pods use the role of the service account", async () => {
   for (const mode of ["cluster", "single"]) {
     const objects = await render({ mode, ...role });
-    const { metadata } = objects.find((o) => o.kind === "ServiceAccount");
+    const { metadata } = objects.find((o) => o.kind === "ServiceAccount" && o.metadata.name === "metrics-tidemark");
     assert.deepEqual(metadata.annotations, role.serviceAccount.annotations);
     for (const object of objects.filter((o) => ["Deployment", "StatefulSet"].includes(o.kind))) {
       const { serviceAccountName, containers } = podOf(object).spec;
@@ -307,7 +312,7 @@ test("compactors exist only with a store that needs them", async () => {
 });
 
 test("the chart depends on nothing but its values, and gives the same bytes each time", async () => {
-  const templates = readdirSync(`${chart}/templates`).filter((name) => name.includes("."));
+  const templates = readdirSync(`${chart}/templates`).filter((name) => /\.(yaml|tpl)$/.test(name));
   const text = templates.map((name) => readFileSync(`${chart}/templates/${name}`, "utf8")).join("");
   assert.doesNotMatch(text, /\blookup\b|\.Release\.(Is|Revision)|\.Capabilities|helm\.sh\/hook/);
   const values = {
@@ -317,10 +322,117 @@ test("the chart depends on nothing but its values, and gives the same bytes each
     rules,
     operator: { spec: { ruleSelector: {} }, secretNamespaces: ["b", "a"] },
   };
-  const [first, second] = [await helm(["template", "metrics"], values), await helm(["template", "metrics"], values)];
-  assert.match(first.stdout, /kind: Secret/);
-  assert.equal(first.stdout, second.stdout);
+  for (const each of [values, {}]) {
+    const first = await helm(["template", "metrics"], each);
+    const second = await helm(["template", "metrics"], each, ["--is-upgrade"]);
+    assert.match(first.stdout, /kind: Secret/);
+    assert.equal(first.stdout, second.stdout);
+  }
 });
+
+/** Returns the different volumes from which the pods that talk to ingesters have their join token. */
+function joinVolumes(objects) {
+  const pods = objects.filter((o) => podOf(o)?.metadata.annotations["tidemark/config"]).map(podOf);
+  const volumes = pods.map(({ spec }) => spec.volumes.find((v) => v.name === "join")?.secret ?? null);
+  return [...new Set(volumes.map((volume) => JSON.stringify(volume)))].map((text) => JSON.parse(text));
+}
+
+test("a cluster requires a join token that Kubernetes makes for an account without rights", async () => {
+  const name = "metrics-tidemark-join-token";
+  for (const values of [
+    {},
+    { s3, ...scraping, operator: { spec: { ruleSelector: {} } }, serviceAccount: { create: false } },
+  ]) {
+    const objects = await render(values);
+    const { join_token_file, join_token_optional } = configOf(objects).cluster;
+    assert.deepEqual([join_token_file, join_token_optional], ["/etc/tidemark/join/token", false]);
+    assert.deepEqual(joinVolumes(objects), [{ secretName: name, items: [{ key: "token", path: "token" }] }]);
+    // The order matters, because Kubernetes deletes such a Secret if its account does not exist yet.
+    const [account, secret] = objects.filter((o) => o.metadata.name === name);
+    assert.deepEqual([account.kind, secret.type], ["ServiceAccount", "kubernetes.io/service-account-token"]);
+    assert.equal(secret.metadata.annotations["kubernetes.io/service-account.name"], name);
+    assert.deepEqual([secret.data, secret.stringData], [undefined, undefined]);
+    // Kubernetes takes the Secrets that an account lists for its own, and removes those that it sees unused.
+    assert.equal(account.secrets, undefined);
+    for (const { metadata } of [account, secret]) assert.equal(metadata.annotations["helm.sh/resource-policy"], "keep");
+    const used = objects.flatMap((o) => [podOf(o)?.spec.serviceAccountName, ...(o.subjects ?? []).map((s) => s.name)]);
+    assert.ok(!used.includes(name));
+  }
+  assert.equal(configOf(await render({ joinToken: { optional: true } })).cluster.join_token_optional, true);
+});
+
+test("the chart makes no join token that is not needed", async () => {
+  for (const [values, volume] of [
+    [{ joinToken: { secret: "mine" } }, { secretName: "mine" }],
+    [{ joinToken: { create: false }, envFrom: [{ secretRef: { name: "token" } }] }, null],
+    [{ mode: "single" }, null],
+  ]) {
+    const objects = await render(values);
+    assert.doesNotMatch(JSON.stringify(objects), /-join-token/);
+    assert.deepEqual(joinVolumes(objects), [volume]);
+    assert.equal(configFile(objects).includes("join_token_file"), volume !== null);
+  }
+});
+
+// The names of the ports that each client reaches. A pod of the release reaches all of them in each case.
+const all = ["http", "jaeger-binary", "jaeger-compact", "otlp-grpc", "rpc", "streams"];
+const receivers = all.slice(0, 4);
+const guarded = ["http", "otlp-grpc"];
+const listed = { namespaces: ["monitoring", "2027"] };
+const monitoring = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "monitoring" } } };
+const access = {
+  "no values": [{}, { own: receivers }],
+  "named namespaces": [{ networkPolicy: listed }, { own: receivers, monitoring: receivers }],
+  "all namespaces": [
+    { networkPolicy: { namespaces: ["*"] } },
+    { own: receivers, monitoring: receivers, other: receivers },
+  ],
+  "peers in place of the own namespace": [{ networkPolicy: { from: [monitoring] } }, { monitoring: receivers }],
+  "an Ingress for a named namespace": [
+    { ingress: outside.ingress, networkPolicy: listed },
+    { own: receivers, monitoring: receivers },
+  ],
+  "users and an Ingress": [
+    { web: secrets.web, ingress: outside.ingress },
+    { own: receivers, monitoring: guarded, other: guarded, outside: guarded },
+  ],
+  "users and named namespaces": [
+    { web: secrets.web, networkPolicy: listed },
+    { own: receivers, monitoring: receivers },
+  ],
+  "users and peers": [{ web: secrets.web, networkPolicy: { from: [monitoring] } }, { monitoring: receivers }],
+  "no policy": [{ networkPolicy: { enabled: false } }, { own: all, monitoring: all, other: all, outside: all }],
+};
+for (const [name, [values, expected]] of Object.entries(access)) {
+  test(`who reaches which port with ${name}`, async () => {
+    const config = {
+      otlp: { grpc_listen: ":4317" },
+      jaeger: { thrift_compact_listen: ":6831", thrift_binary_listen: ":6832" },
+    };
+    const labels = { "app.kubernetes.io/name": "tidemark", "app.kubernetes.io/instance": "metrics" };
+    const clients = {
+      release: { namespace: "own", labels },
+      own: { namespace: "own" },
+      monitoring: { namespace: "monitoring" },
+      other: { namespace: "other", labels }, // Everybody can give a pod these labels.
+      outside: {},
+    };
+    for (const mode of ["cluster", "single"]) {
+      const objects = await render({ mode, s3, ...scraping, config, ...values }, ["--namespace=own"]);
+      const unprotected = objects.filter((o) => o.kind !== "NetworkPolicy");
+      const ports = reachablePorts(unprotected, "own", {});
+      assert.equal(ports.length, mode === "single" ? 4 : 11);
+      assert.deepEqual(objects.flatMap(schemaErrors), []);
+      for (const [who, client] of Object.entries(clients)) {
+        const names = { release: all, ...expected }[who] ?? [];
+        assert.deepEqual(
+          { mode, who, ports: reachablePorts(objects, "own", client) },
+          { mode, who, ports: ports.filter((port) => names.includes(port.split(":")[1])) },
+        );
+      }
+    }
+  });
+}
 
 test("pods with another mode or name lack their key in the immutable ConfigMap", async () => {
   const installed = (await render({})).find((o) => o.immutable);
@@ -417,7 +529,15 @@ const wrong = {
   "an address that the chart sets": [{ config: { http: { listen: ":80" } } }, /listen/],
   "an unknown key of the configuration": [{ config: { query: { timeot: "1m" } } }, /timeot/],
   "a malformed duration": [{ config: { retention: "soon" } }, /retention/],
-  "an HTTPRoute without a Gateway": [{ httpRoute: { enabled: true } }, /parentRefs/],
+  "an HTTPRoute without a Gateway": [{ httpRoute: { enabled: true }, web: secrets.web }, /parentRefs/],
+  "an Ingress without users or clients": [{ ingress: outside.ingress }, /web.secret.*networkPolicy.namespaces/],
+  "an HTTPRoute without users, clients or a policy": [
+    { httpRoute: outside.httpRoute, networkPolicy: { enabled: false } },
+    /web.secret.*networkPolicy.namespaces/,
+  ],
+  "a pattern for a namespace": [{ networkPolicy: { namespaces: ["team-*"] } }, /namespaces/],
+  "a cluster without a join token or TLS": [{ joinToken: { create: false } }, /needs a join token or TLS/],
+  "the values of a chart without a join token": [{ joinToken: { create: null } }, /reset-then-reuse-values/],
   "the values of an older chart": [{ ingester: { drainTimeoutSeconds: null } }, /reset-then-reuse-values/],
   "too few ingesters": [
     { ingester: { replicas: 2 } },
@@ -542,5 +662,6 @@ test("the values of the pilot", async () => {
     const service = objects.find((o) => o.kind === "Service" && `${o.metadata.name}.tidemark` === hostname);
     assert.equal(service.spec.selector["app.kubernetes.io/component"], role);
     assert.ok(service.spec.ports.some((each) => each.port === Number(port)));
+    assert.ok(reachablePorts(objects, "tidemark", { namespace: "monitoring" }).includes(`${role}:http`));
   }
 });

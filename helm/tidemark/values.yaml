@@ -52,16 +52,17 @@ backup:
   keep_weekly: 0             # also the newest one of so many weeks
   keep_monthly: 0
 
-# The name of a Secret with ca.crt, tls.crt and tls.key, as cert-manager makes them: mutual TLS between all processes.
-# The certificate must be for serverName. A running cluster goes through the modes allow and prefer first (docs/how-to/kubernetes.md).
+# Mutual TLS: a Secret with ca.crt, and tls.crt and tls.key for serverName. A running cluster needs the modes allow and prefer first.
 tls: {secret: "", serverName: tidemark, mode: require}
 
-# The name of a Secret with `token`, at least 16 characters. Processes without this token cannot join the cluster.
-# In a running cluster, it is optional first.
-joinToken: {secret: "", optional: false}
+# Only processes with this token can join. A running cluster without one needs `optional` first.
+joinToken:
+  create: true               # Kubernetes makes it, unless there is `secret`
+  secret: ""                 # a Secret with `token`, at least 16 characters
+  optional: false
 
-# The name of a Secret with web.yaml (docs/how-to/security.md) and the files that it names: HTTPS, users and rights. Set https if web.yaml
-# has a tls_server_config. Clients without a certificate must be allowed, because the probes of Kubernetes have none.
+# Users: a Secret with web.yaml (docs/how-to/security.md) and the files that it names. Set https if it has a tls_server_config,
+# which must admit Kubernetes' probes without a certificate.
 web: {secret: "", https: false}
 
 # Each ingester has a part of the data on its own volume. If you lower `replicas`, the data is moved first (docs/how-to/kubernetes-operations.md).
@@ -129,7 +130,7 @@ single:
   persistence: {size: 50Gi, storageClass: "", annotations: {}}
   resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 4Gi}}
 
-# One host name for everything: the paths for writes lead to the distributors, all others to the queriers.
+# One host name for writes and queries. It needs web.secret, or its controller among the clients of networkPolicy.
 ingress:
   enabled: false
   className: ""
@@ -144,17 +145,18 @@ httpRoute:
   parentRefs: []             # such as [{name: public, namespace: gateways}]
   hostnames: []              # such as [metrics.example.org]
 
-# For the Prometheus Operator.
+# For the Prometheus Operator. Its Prometheus is a client of networkPolicy.
 serviceMonitor:
   enabled: false
   labels: {}                 # those by which your Prometheus selects ServiceMonitors
   interval: 30s
   endpoint: {}               # more keys of the endpoint, such as {authorization: {credentials: {name: token, key: token}}}
 
-# Only the pods of this release reach the ports of the ingesters.
+# Only clients reach HTTP and the receivers. With web.secret and no named clients, everybody reaches HTTP and OTLP.
 networkPolicy:
-  enabled: false
-  from: []                   # who reaches the HTTP port, such as [{namespaceSelector: {}}]; default: everybody
+  enabled: true
+  namespaces: []             # clients besides the release's namespace, such as [monitoring]; ["*"] for all
+  from: []                   # clients in place of the release's namespace, such as [{ipBlock: {cidr: 10.1.0.0/16}}]
   # Lets scrapers reach only the ingesters, the name server, and what `rules` allow. Add the targets, and the API server for discovery.
   scraperEgress:
     enabled: false
@@ -187,6 +189,6 @@ containerSecurityContext:
 # More objects of the release, such as an ExternalSecret. Each is a mapping, or a text that is rendered as a template.
 extraObjects: []
 
-# `helm test` checks the cluster, writes one sample to `tenant`, and reads it back. If web.yaml has users, it needs the name of a
-# Secret with http.yaml, a file as for `tidemark smoke-test --http-config-file`. Without that, it only checks the cluster then.
+# `helm test` checks the cluster, and writes and reads one sample of `tenant`. With users, the latter needs a Secret with http.yaml,
+# as for `tidemark smoke-test --http-config-file`.
 test: {secret: "", tenant: helm-test}

@@ -59,6 +59,7 @@ RULES = {
 }
 TARGETS = "a", "b", "c", "d"
 LIMIT = "max_global_series_per_user"
+REJECTED = "join token is missing or wrong"
 kubernetes = None
 
 
@@ -145,6 +146,45 @@ class Defaults(Installed):
         wait_until(lambda: not release.pods("distributor"))
         self.assertIn("test-write-and-read", release.helm("test", check=False).stderr)
         release.helm("rollback", *WAIT)
+
+    def test_a_querier_joins_only_with_the_token_of_the_release(self):
+        release, other = self.release, Release("other")
+        self.addCleanup(other.kubectl, "delete", "pods", "--all", "--grace-period=1")
+        template = release.pods("querier").popitem()[1]["spec"]["containers"][0]
+        container = {key: template[key] for key in ("image", "securityContext", "readinessProbe", "ports")}
+        container["volumeMounts"] = [{"name": "data", "mountPath": "/var/lib/tidemark"}]
+        container["args"] = [
+            "run",
+            "--target=querier",
+            "--data-dir=/var/lib/tidemark/data",
+            "--set=http.listen=:9009",
+            "--set=cluster.seeds=[%s]" % address_of(0).replace(":", ".%s:" % release.namespace),
+        ]
+        for name, env in ("without", []), ("with", [{"name": "TIDEMARK_JOIN_TOKEN", "value": release.join_token()}]):
+            spec = {
+                "containers": [{**container, "name": name, "env": env}],
+                "volumes": [{"name": "data", "emptyDir": {}}],
+                "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
+                # The ingesters advertise names that are relative to their namespace.
+                "dnsConfig": {"searches": [release.namespace + ".svc.cluster.local"]},
+            }
+            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+            other.kubectl("create", "--filename=-", text=json.dumps(pod))
+        # Nothing enforces the network policy here, so only the token decides.
+        other.kubectl("wait", "--for=condition=Ready", "pod/with", WAIT[1])
+        wait_until(lambda: REJECTED in release.kubectl("logs", INGESTERS + "-0") or time.sleep(1))
+        self.assertFalse(is_ready(json.loads(other.kubectl("get", "pod/without", "--output=json"))))
+
+    def test_a_lost_join_token_needs_only_a_restart(self):
+        release = self.release
+        token = release.join_token()
+        with release.under_load():
+            release.kubectl("delete", "serviceaccount", NAME + "-join-token")
+            release.kubectl("wait", "--for=delete", "secret/%s-join-token" % NAME, WAIT[1])
+            release.upgrade({})
+            self.assertNotEqual(release.join_token(), token)
+            release.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=metrics", "--grace-period=60")
+            release.settle()
 
     def test_rolling_upgrade_split_scaling_and_rollbacks(self):
         release = self.release
@@ -264,8 +304,9 @@ class RenderedPreviousRelease(WithoutHelm):
         release = self.release
         with release.under_load():
             release.cluster("set", "limits.max_tenants=77")
-            release.upgrade({})
-            release.settle()
+            for optional in True, False:
+                release.upgrade({"joinToken": {"optional": optional}})
+                release.settle()
             wait_until(lambda: "override  limits.max_tenants=77 " in release.cluster("settings"))
             self.change_retention(self.DAYS)
             self.assertIn("override  limits.max_tenants=77 ", release.cluster("settings"))
@@ -295,21 +336,41 @@ class PreviousRelease(Installed):
         print("%s: level %d, %d scrapes were missed so far" % (*images, self.level(), missed))
         return missed
 
+    def assert_a_skipped_step_stops_the_rollout(self, load):
+        release, pods = self.release, self.release.pods("ingester")
+        self.assertIn("--reset-then-reuse-values", release.upgrade({}, check=False).stderr)
+        notes = release.helm("upgrade", ROOT / "helm/tidemark", "--reset-then-reuse-values")
+        self.assertIn("joinToken.optional=true", notes)
+        wait_until(lambda: REJECTED in release.kubectl("logs", INGESTERS + "-2", check=False).stdout or time.sleep(1))
+        until = time.monotonic() + 30
+        while time.monotonic() < until:
+            load.wait_for_progress()
+        now = release.pods("ingester")
+        self.assertFalse(is_ready(now[INGESTERS + "-2"]))
+        for name in INGESTERS + "-0", INGESTERS + "-1":
+            self.assertEqual(now[name]["metadata"]["uid"], pods[name]["metadata"]["uid"])
+            self.assertTrue(is_ready(now[name]))
+
     def test_upgrade_rollback_and_the_next_format_level(self):
-        release = self.release
+        release, steps = self.release, "helm upgrade metrics helm/tidemark --reset-then-reuse-values --set joinToken"
         with release.under_load() as load:
             self.assert_runs(load, newer=False)
-            old_level = self.level()
-            release.follow("helm upgrade metrics helm/tidemark --reset-then-reuse-values")
+            old_level, old_revision = self.level(), release.revision()
+            self.assert_a_skipped_step_stops_the_rollout(load)
+            release.follow(steps)
             self.assertEqual(self.assert_runs(load, newer=True), 0)
+            token = release.join_token()
 
             self.assertEqual(self.level(), old_level)
             release.follow("helm rollback metrics --wait")
+            release.helm("rollback", old_revision, *WAIT)
             self.assert_runs(load, newer=False)
             self.assert_passes_helm_test()
 
-            release.follow("helm upgrade metrics helm/tidemark --reset-then-reuse-values")
+            release.follow(steps)
+            release.follow("helm upgrade metrics helm/tidemark --reset-then-reuse-values --wait")
             self.assert_runs(load, newer=True)
+            self.assertEqual(release.join_token(), token)
             self.assertEqual(self.level(), old_level)
             release.cluster("set", "format_upgrade_delay=0s")
             wait_until(lambda: self.level() == programs.format_level())  # It may be that of the previous release.
@@ -435,22 +496,18 @@ class SecuredLater(Installed):
     def values(cls):
         return QUICK
 
-    def test_tls_and_join_token_are_turned_on_in_steps(self):
+    def test_tls_is_turned_on_in_steps(self):
         release = self.release
-        secrets, _ = cluster_secrets(release)
+        tls = cluster_secrets(release)[0]["tls"]
         with release.under_load():
             # Without the steps, the new pods cannot join, and the rollout stops at the first of each role.
             revision, pods = release.revision(), release.pods("ingester")
-            self.assertNotEqual(release.upgrade(secrets, ["--wait", "--timeout=45s"], check=False).returncode, 0)
+            self.assertNotEqual(release.upgrade({"tls": tls}, ["--wait", "--timeout=45s"], check=False).returncode, 0)
             self.assertLessEqual({pods["%s-%d" % (INGESTERS, n)]["metadata"]["uid"] for n in (0, 1)}, release.uids())
             release.helm("rollback", revision, *WAIT)
             release.settle()
-            for step in (
-                {"tls": {**secrets["tls"], "mode": "allow"}, "joinToken": {**secrets["joinToken"], "optional": True}},
-                {"tls": {"mode": "prefer"}, "joinToken": {"optional": False}},
-                {"tls": {"mode": "require"}},
-            ):
-                release.upgrade(step)
+            for mode in "allow", "prefer", "require":
+                release.upgrade({"tls": {**tls, "mode": mode}})
             release.settle()
         self.assert_passes_helm_test()
 
@@ -582,7 +639,6 @@ class WithEverything(Installed):
                 "secret": "s3",
             },
             "dashboards": {"configMap": "dashboards"},
-            "networkPolicy": {"enabled": True},
             "config": {
                 "otlp": {"grpc_listen": ":4317"},
                 "ruler": {"alertmanagers": [cls.alertmanager.url]},

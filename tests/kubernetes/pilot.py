@@ -110,6 +110,7 @@ class Pilot(unittest.TestCase):
                 output = reader.follow(block, exit_codes=[3])
                 # All pods have described themselves, and share the one node.
                 self.assertIn("critical: machines", output)
+                self.assertNotIn("critical: cluster-ports", output)
                 unchecked = re.findall(r"(?m)^unchecked: (.*)", output)
                 # There is no Alertmanager. That is a failure only once an alert has fired.
                 self.assertRegex(output, r"(?m)^(warning|unchecked): alertmanager$")

@@ -1,4 +1,5 @@
 """A release of the Helm chart, what an operator does with it, and a load of all three signals through its Services."""
+import base64
 import http.client
 import json
 import pathlib
@@ -109,6 +110,11 @@ class Release:
 
     def revision(self):
         return json.loads(self.helm("status", "--output=json"))["version"]
+
+    def join_token(self):
+        """Returns the token that Kubernetes makes for the release, once it is there."""
+        words = "get", "secret", NAME + "-join-token", "--output=jsonpath={.data.token}"
+        return base64.b64decode(wait_until(lambda: self.kubectl(*words))).decode()
 
     def pods(self, *roles):
         """Returns {name: object}, by default for all pods that run a role."""

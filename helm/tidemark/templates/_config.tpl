@@ -1,6 +1,6 @@
 {{- /* The configuration: what the chart's values say, and above it the value `config`. */ -}}
 {{- define "tidemark.config" -}}
-{{- $config := dict -}}
+{{- $config := dict "http" (dict "listen" ":9009") -}}
 {{- if eq .Values.mode "cluster" -}}
   {{- /* The first ingesters, as many as there are replicas of a shard: any of them knows all others. */ -}}
   {{- $seeds := include "tidemark.addresses" (list . (include "tidemark.replication" .)) -}}
@@ -9,16 +9,16 @@
     {{- $tls := dict "ca_file" "/etc/tidemark/tls/ca.crt" "cert_file" "/etc/tidemark/tls/tls.crt" "key_file" "/etc/tidemark/tls/tls.key" -}}
     {{- $_ := set $cluster "tls" (merge $tls (dict "server_name" .Values.tls.serverName "mode" .Values.tls.mode)) -}}
   {{- end -}}
-  {{- if .Values.joinToken.secret -}}
+  {{- if or .Values.joinToken.secret .Values.joinToken.create -}}
     {{- $_ := set $cluster "join_token_file" "/etc/tidemark/join/token" -}}
     {{- $_ := set $cluster "join_token_optional" .Values.joinToken.optional -}}
   {{- end -}}
   {{- /* A pod that stops gets requests until all nodes know of it. */ -}}
-  {{- $_ := set $config "http" (dict "shutdown_delay" "10s") -}}
+  {{- $_ := set $config.http "shutdown_delay" "10s" -}}
   {{- $_ := set $config "cluster" $cluster -}}
 {{- end -}}
 {{- if .Values.web.secret -}}
-  {{- $_ := set $config "http" (set (default dict $config.http) "web_config_file" "/etc/tidemark/web/web.yaml") -}}
+  {{- $_ := set $config.http "web_config_file" "/etc/tidemark/web/web.yaml" -}}
 {{- end -}}
 {{- if .Values.rules }}{{ $_ := set $config "ruler" (dict "rule_files" (list "/etc/tidemark/rules/*")) }}{{ end -}}
 {{- $s3 := dict -}}

@@ -34,6 +34,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ .Release.Name }}-{{ .Chart.Name }}-installation
 {{- end }}
 
+{{- /* The name of the Secret in join.yaml, if the chart makes the join token. */ -}}
+{{- define "tidemark.ownJoinSecret" -}}
+{{- if and (eq .Values.mode "cluster") .Values.joinToken.create (not .Values.joinToken.secret) }}{{ include "tidemark.fullname" . }}-join-token{{ end -}}
+{{- end }}
+
 {{- /* The addresses of the first ingesters, separated by commas. Takes a list of the root and their number. */ -}}
 {{- define "tidemark.addresses" -}}
 {{- $name := include "tidemark.statefulSet" (first .) -}}

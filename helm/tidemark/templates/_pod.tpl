@@ -9,6 +9,10 @@ tls: {secret: {secretName: {{ . }}}}
 {{- with .Values.joinToken.secret }}
 join: {secret: {secretName: {{ . }}}}
 {{- end }}
+{{- with include "tidemark.ownJoinSecret" . }}
+{{- /* With `items`, a pod waits until Kubernetes has filled in the token. */}}
+join: {secret: {secretName: {{ . }}, items: [{key: token, path: token}]}}
+{{- end }}
 {{- end }}
 
 {{- define "tidemark.mounts" -}}

@@ -1,6 +1,11 @@
 {{- $name := include "tidemark.fullname" . }}
 {{- $single := eq .Values.mode "single" }}
 {{- $writePaths := list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/v1/traces" "/api/v2/spans" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
+{{- $policy := .Values.networkPolicy }}
+{{- $namesClients := or $policy.namespaces $policy.from }}
+{{- if and (or .Values.ingress.enabled .Values.httpRoute.enabled) (not .Values.web.secret) (not $namesClients) }}
+{{- fail "without users, an Ingress or HTTPRoute lets everybody who reaches it read, change and delete all data: set web.secret, or, if the proxy admits only whom you trust, name its namespace in networkPolicy.namespaces" }}
+{{- end }}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
@@ -12,7 +17,8 @@ metadata:
   {{- end }}
 automountServiceAccountToken: false
 {{- end }}
-{{- if .Values.networkPolicy.enabled }}
+{{- if $policy.enabled }}
+{{- $receivers := include "tidemark.receiverPorts" . | fromYaml }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -28,14 +34,25 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{- include "tidemark.release" . | nindent 14 }}
-    - ports:
+    # The clients, which by default are the pods of this namespace.
+    - from:
+        {{- toYaml ($policy.from | default (list (dict "podSelector" dict))) | nindent 8 }}
+        {{- range $policy.namespaces }}
+        - namespaceSelector: {{ if eq . "*" }}{}{{ else }}{matchLabels: {kubernetes.io/metadata.name: {{ quote . }}}}{{ end }}
+        {{- end }}
+      ports:
         - {port: http}
-        {{- range $portName, $receiver := include "tidemark.receiverPorts" . | fromYaml }}
+        {{- range $portName, $receiver := $receivers }}
         - {port: {{ $portName }}, protocol: {{ $receiver.protocol }}}
         {{- end }}
-      {{- with .Values.networkPolicy.from }}
-      from: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- if and .Values.web.secret (not $namesClients) }}
+    # Everybody reaches the ports that ask for credentials. Jaeger's UDP ports cannot do that.
+    - ports:
+        - {port: http}
+        {{- if hasKey $receivers "otlp-grpc" }}
+        - {port: otlp-grpc}
+        {{- end }}
+    {{- end }}
 {{- end }}
 {{- if and .Values.networkPolicy.scraperEgress.enabled (include "tidemark.scrapes" .) }}
 {{- if $single }}{{ fail "networkPolicy.scraperEgress needs a cluster, in which the scrapers have their own pods" }}{{ end }}

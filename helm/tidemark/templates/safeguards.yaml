@@ -1,5 +1,9 @@
 {{- /* What protects the data when the values change. All of it also holds if the chart is only rendered (docs/reference/helm.md). */ -}}
 {{- $name := include "tidemark.statefulSet" . }}
+{{- /* The defaults of an older chart would leave the release without a join token and a network policy. */}}
+{{- if not (and .Values.ingester.drainTimeoutSeconds (hasKey .Values.joinToken "create")) }}
+{{- fail "the values lack defaults of this chart: upgrade with --reset-then-reuse-values in place of --reuse-values, in the steps of \"Upgrading from 0.4\" in docs/how-to/kubernetes-operations.md" }}
+{{- end }}
 # Every pod needs the key in this object, which Kubernetes does not let anybody change. So another `mode`, `nameOverride` or
 # `fullnameOverride` fails, and starts no empty store in place of the one with the data.
 apiVersion: v1

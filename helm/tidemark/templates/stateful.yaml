@@ -1,9 +1,6 @@
 {{- $role := ternary "single" "ingester" (eq .Values.mode "single") }}
 {{- $settings := index .Values $role }}
 {{- $name := include "tidemark.statefulSet" . }}
-{{- if not .Values.ingester.drainTimeoutSeconds }}
-{{- fail "the values lack defaults of this chart: upgrade with --reset-then-reuse-values in place of --reuse-values" }}
-{{- end }}
 {{- if eq $role "ingester" }}
 {{- if lt (int .Values.ingester.replicas) (include "tidemark.replication" . | int) }}
 {{- fail (printf "ingester.replicas must be at least config.cluster.replication_factor, which is %s" (include "tidemark.replication" .)) }}
