@@ -28,10 +28,11 @@ each() {
 scripts/new_files.py '*.py' >/dev/null || exit 77
 scripts/linters.py clang-format-14 black pyflakes ruff shellcheck shfmt prettier tsc
 PATH=$PWD/build/linters:$PATH
+# The check of black that a file has kept its meaning does not run on Python 3.15, so it gets --fast.
 case ${1:-} in
 "")
     each c_files clang-format-14 -i
-    each older_python_files black --quiet
+    each older_python_files black --quiet --fast
     each new_python_files ruff format --quiet
     each shell_files shfmt -i 4 -w
     each web_files prettier --log-level warn --write
@@ -48,7 +49,7 @@ case ${1:-} in
     each older_python_files pyflakes
     each web_files prettier --log-level warn --check
     each c_files clang-format-14 --dry-run -Werror
-    each older_python_files black --quiet --check --diff
+    each older_python_files black --quiet --fast --check --diff
     ;;
 *)
     echo "usage: scripts/format.sh [--check]" >&2
