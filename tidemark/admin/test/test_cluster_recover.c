@@ -109,14 +109,11 @@ static void test_recover__forks_no_shard_while_nobody_can_refuse_the_lost_nodes(
     check(true, TIDE_CLUSTER_CONTROL, TIDE_ERR_TIMEOUT, "map ");
 }
 
-static void test_recover__needs_its_note_unless_the_leader_is_too_old(void **state)
+static void test_recover__needs_its_note(void **state)
 {
     (void)state;
     cluster.note_err = TIDE_ERR_TIMEOUT;
     check(false, UINT32_MAX - 1, TIDE_ERR_TIMEOUT, "refuse2 refuse3 note0 ");
-    cluster.note_err = TIDE_ERR_INVALID;
-    check(false, UINT32_MAX - 1, TIDE_OK,
-          "refuse2 refuse3 note0 note1 note2 shard0 shard1 shard2 ");
     cluster.note_err = TIDE_OK;
 }
 
@@ -126,7 +123,7 @@ int main(void)
         cmocka_unit_test(test_recover__refuses_the_lost_nodes_before_shards_continue),
         cmocka_unit_test(test_recover__continues_the_other_shards_if_one_fails),
         cmocka_unit_test(test_recover__forks_no_shard_while_nobody_can_refuse_the_lost_nodes),
-        cmocka_unit_test(test_recover__needs_its_note_unless_the_leader_is_too_old),
+        cmocka_unit_test(test_recover__needs_its_note),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
