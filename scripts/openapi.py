@@ -193,6 +193,7 @@ PARAMETERS = {
     "version": (INTEGER, "Fail with 409 unless the stored dashboard has this version."),
     "extra_label": (STRINGS, "NAME=VALUE: a label for all that is written."),
     "db": (STRING, "Becomes the label db."),
+    "bucket": (STRING, "Becomes the label bucket."),
     "precision": (enum("ns", "us", "ms", "s", "m", "h"), "The unit of timestamps."),
     "label_fields": (STRING, "Fields that become labels, separated by commas."),
     "time_field": (STRING, "The field that has the time."),
@@ -344,7 +345,9 @@ OPERATIONS = {
             "extra_label",
             TEXT,
         ),
-        Operation("/write /api/v2/write", "Send InfluxDB line protocol", None, "precision db extra_label", TEXT, 204),
+        Operation(
+            "/write /api/v2/write", "Send InfluxDB line protocol", None, "precision db bucket extra_label", TEXT, 204
+        ),
     ],
     "promql": [
         Operation("/api/v1/query", "Instant query", RESULT, "query! time" + PROMQL),

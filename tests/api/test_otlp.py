@@ -93,16 +93,45 @@ class Otlp(unittest.TestCase):
                         ("__name__", "path_%d_bytes_total" % n),
                         ("host_name", "h1"),
                         ("http_method", "GET"),
+                        ("instance", "h1"),
                         ("job", "shop"),
                     ): "2"
                 },
             )
         self.assertEqual(
             self.series('target_info{job="shop"}'),
-            {(("__name__", "target_info"), ("host_name", "h1"), ("job", "shop")): "1"},
+            {(("__name__", "target_info"), ("host_name", "h1"), ("instance", "h1"), ("job", "shop")): "1"},
         )
         metadata = self.tide.get("/api/v1/metadata", metric="path_0_bytes_total").json()["data"]
         self.assertEqual(metadata, {"path_0_bytes_total": [{"type": "counter", "help": "Its help.", "unit": "By"}]})
+
+    def test_senders_without_an_instance_id_do_not_mix(self):
+        pod = {"k8s.namespace.name": "n", "host.name": "node", "container.id": "changes"}
+        instances = {
+            "n/a": {**pod, "k8s.pod.name": "a"},
+            "n/b": {**pod, "k8s.pod.name": "b"},
+            "n/b/sidecar": {**pod, "k8s.pod.name": "b", "k8s.container.name": "sidecar"},
+            "n/uid": {**pod, "k8s.pod.uid": "uid"},
+            "c1": {"container.id": "c1", "host.name": "h"},
+            "h/7": {"host.name": "h", "process.pid": "7"},
+            "h/8": {"host.name": "h", "process.pid": "8"},
+            "given": {**pod, "k8s.pod.name": "a", "service.instance.id": "given"},
+            "": {"os.type": "linux"},
+        }
+        for second in range(NOW - 60, NOW + 1, 10):
+            for n, resource in enumerate(instances.values()):
+                total = metric("served", 7, [number(1000.0 * n + 2 * second, second)], "", CUMULATIVE, True)
+                self.assertEqual(self.send(request(total, resource={"service.name": "many", **resource})).body, b"")
+        rates = self.tide.query("sum by (instance) (rate(served_total[1m]))", NOW)
+        self.assertEqual(
+            {one["metric"].get("instance", ""): round(float(one["value"][1]), 9) for one in rates},
+            dict.fromkeys(instances, 2),
+        )
+        self.assertEqual(len(self.series("served_total * on (job, instance) group_left target_info")), len(instances))
+
+    def test_a_derived_instance_does_not_replace_that_of_a_point(self):
+        self.send(request(metric("probed", 5, [number(1.0, labels={"instance": name}) for name in "ab"])))
+        self.assertEqual(sorted(dict(labels)["instance"] for labels in self.series("probed")), ["a", "b"])
 
     def test_histogram(self):
         self.assertEqual(

@@ -159,6 +159,29 @@ class Relabel(unittest.TestCase):
             )
             self.assertEqual(metrics["tide_ingester_ha_deduplicated_samples_total"], 6)
 
+    def test_a_pair_is_deduplicated_without_a_setting(self):
+        """A request has series without the label before and after those with it, and later ones find them all known."""
+        with Tidemark() as tide:
+            start = int(time.time()) * 1000 - 100000
+            for i in range(6):
+                for k, replica in enumerate("ab"):
+                    point = [(start + 10000 * i + 4000 * k, 1.0)]
+                    series = [
+                        {"__name__": "x", "n": "before-" + replica},
+                        {"__name__": "x", "n": "pair", "__replica__": replica},
+                        {"__name__": "x", "n": "after-" + replica},
+                    ]
+                    if i % 3 == 2:
+                        reply = tide.write(v2_request([(one, point, [], None) for one in series]), content_type=V2)
+                    else:
+                        reply = tide.write(b"".join(v1_series(one, point) for one in series))
+                    self.assertEqual(reply.status, 204, reply)
+            counts = tide.query("count_over_time(x[5m])", start / 1000 + 100)
+            self.assertCountEqual(
+                [(one["metric"], one["value"][1]) for one in counts],
+                [({"n": n}, "6") for n in ("before-a", "before-b", "pair", "after-a", "after-b")],
+            )
+
     def test_check_config_shows_the_result(self):
         with Tidemark(config=config(RULES, OWN)) as tide:
             for tenant, series, wanted in (

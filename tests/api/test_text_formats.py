@@ -210,7 +210,7 @@ class Lines(unittest.TestCase):
         line = 'cpu,host=a\\ b idle=1.5,n=2i,up=true,text="x y" %d'
         self.post("/write?db=telegraf&precision=ns", line % (at * 1000000), tenant="influx")
         self.post("/api/v2/write?org=o&bucket=b&precision=ms", line % at + "\n" + line % (at + 1), tenant="influx2")
-        for tenant, db, last in (("influx", " db=telegraf", at), ("influx2", "", at + 1)):
+        for tenant, db, last in (("influx", " db=telegraf", at), ("influx2", " bucket=b", at + 1)):
             self.assertEqual(
                 self.held(tenant),
                 {
@@ -222,6 +222,15 @@ class Lines(unittest.TestCase):
         self.assertIn("partial write: line 2, b v= 1: a field value is not", reply.json()["error"])
         self.assertEqual(set(self.held("influx3")), {"a_v", "c_v"})
         self.assertIn("precision", self.post("/write?precision=days", "a v=1", 400).json()["message"])
+
+    def test_buckets_do_not_mix(self):
+        at = self.now_ms
+        for bucket, line in 2 * [("prod", "cpu v=1"), ("staging", "cpu v=2"), ("prod", "cpu,bucket=own v=3")]:
+            self.post("/api/v2/write?precision=ms&bucket=" + bucket, "%s %d" % (line, at), tenant="buckets")
+        self.assertEqual(
+            self.held("buckets"),
+            {"cpu_v bucket=prod": ("1", at), "cpu_v bucket=staging": ("2", at), "cpu_v bucket=own": ("3", at)},
+        )
 
     def test_the_last_point_of_a_millisecond_counts(self):
         at = self.now_ms - 5000

@@ -43,7 +43,7 @@ static enum tide_err prepare(struct tide__stager *s)
 
 static uint64_t seed_of(const struct tide__stager *s)
 {
-    return tide_hash64(TIDE_SLICE("otlp"), tide_hash64(s->body->tenant, s->wire_seed));
+    return tide_hash64(TIDE_SLICE("otlp"), s->wire_seed);
 }
 
 /* ---- Samples ---- */

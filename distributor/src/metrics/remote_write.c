@@ -357,8 +357,7 @@ static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_writ
 /* ---- The body ---- */
 
 /* Stages one item that has been read. Metadata with a bad text costs no sample. */
-static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_item *item,
-                                uint64_t wire_seed)
+static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_item *item)
 {
     struct tide_hash128 key = {0, 0};
     enum tide_err err = TIDE_OK;
@@ -369,8 +368,11 @@ static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_
         return TIDE_OK;
     }
     s->new_metric.len = 0;
+    if (item->kind == TIDE_WRITE_SERIES && s->awaited_replica_label.len > 0 &&
+        tide_write_label(s->scanner, item, s->awaited_replica_label).len > 0)
+        tide__stager_begin_pairs(s);
     if (item->wire_labels.len > 0)
-        key = tide_hash_local(item->wire_labels, wire_seed);
+        key = tide_hash_local(item->wire_labels, s->wire_seed);
     if (item->kind == TIDE_WRITE_SERIES)
         err = stage_series(s, item, key);
     if (item->metadata_error != NULL)
@@ -404,8 +406,7 @@ static bool stage_known(struct tide__stager *s, const struct tide__lookup *looku
 }
 
 /* Stages the series whose cache lines have been prefetched. */
-static enum tide_err stage_lookups(struct tide__stager *s, uint64_t wire_seed,
-                                   struct tide_diag *diag)
+static enum tide_err stage_lookups(struct tide__stager *s, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -416,7 +417,7 @@ static enum tide_err stage_lookups(struct tide__stager *s, uint64_t wire_seed,
             continue;
         err = tide_write_reread(s->scanner, &s->lookups[i].series, &item, diag);
         if (err == TIDE_OK)
-            err = stage_item(s, &item, wire_seed);
+            err = stage_item(s, &item);
     }
     s->lookup_count = 0;
     return err;
@@ -426,28 +427,27 @@ static enum tide_err stage_lookups(struct tide__stager *s, uint64_t wire_seed,
  * sample and are known, so only their ends are read. They are looked up 16 at a time: with 100,000
  * series their cache lines come from main memory, and fetching 16 of them takes about as long as
  * fetching one. Returns TIDE_END after the last item. */
-static enum tide_err stage_next(struct tide__stager *s, uint64_t wire_seed, struct tide_diag *diag)
+static enum tide_err stage_next(struct tide__stager *s, struct tide_diag *diag)
 {
     struct tide__lookup *lookup = &s->lookups[s->lookup_count];
     struct tide_write_item item;
     enum tide_err err;
 
     if (tide_write_skim(s->scanner, &lookup->series)) {
-        lookup->key = tide_hash_local(lookup->series.wire_labels, wire_seed);
+        lookup->key = tide_hash_local(lookup->series.wire_labels, s->wire_seed);
         tide__ref_cache_prefetch(s->options.cache, lookup->key);
         s->lookup_count++;
-        return s->lookup_count == TIDE__LOOKUPS_MAX ? stage_lookups(s, wire_seed, diag) : TIDE_OK;
+        return s->lookup_count == TIDE__LOOKUPS_MAX ? stage_lookups(s, diag) : TIDE_OK;
     }
-    err = stage_lookups(s, wire_seed, diag);
+    err = stage_lookups(s, diag);
     if (err == TIDE_OK)
         err = tide_write_next(s->scanner, &item, diag);
-    return err == TIDE_OK ? stage_item(s, &item, wire_seed) : err;
+    return err == TIDE_OK ? stage_item(s, &item) : err;
 }
 
 /* Stages all series and metadata of the body. */
 static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
 {
-    const uint64_t wire_seed = tide_hash64(s->body->tenant, s->wire_seed);
     struct tide_diag diag = {{0}};
     enum tide_err err =
         tide_write_scanner_start(s->scanner, s->body->version, body, &s->outcome->diag);
@@ -456,7 +456,7 @@ static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
         return err;
     tide__ref_cache_begin(s->options.cache);
     do
-        err = stage_next(s, wire_seed, &diag);
+        err = stage_next(s, &diag);
     while (err == TIDE_OK);
     tide__ref_cache_end(s->options.cache);
     if (err == TIDE_END)

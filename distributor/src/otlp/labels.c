@@ -107,6 +107,53 @@ static const struct tide_label *find_attribute(const struct resource *resource, 
     return NULL;
 }
 
+/* Appends the values that a resource has of these attributes, each after a slash. */
+static void append_values(const struct resource *resource, const char *const *names,
+                          struct tide_buf *out)
+{
+    for (; *names != NULL; names++) {
+        const struct tide_label *attribute = find_attribute(resource, *names);
+
+        if (attribute != NULL && attribute->value.len > 0) {
+            tide_buf_byte(out, '/');
+            tide_buf_slice(out, attribute->value);
+        }
+    }
+}
+
+/* Makes an instance of the attributes that say where a sender runs. Without one, all pods of a
+ * service would write the same series. It stays empty if the resource has none of them. */
+static enum tide_err derive_instance(struct resource *resource)
+{
+    static const char *const pod[] = {"k8s.pod.name", "k8s.pod.uid", NULL};
+    static const char *const container[] = {"container.id", NULL};
+    static const char *const process[] = {"process.pid", NULL};
+    static const char *const in_pod[] = {"k8s.cluster.name", "k8s.namespace.name", "k8s.pod.name",
+                                         "k8s.pod.uid",      "k8s.container.name", NULL};
+    static const char *const host[] = {"k8s.node.name", "host.name", "host.id", NULL};
+    struct tide_buf text = {0};
+    enum tide_err err;
+
+    append_values(resource, pod, &text);
+    if (text.len > 0) {
+        text.len = 0;
+        append_values(resource, in_pod, &text);
+    } else {
+        append_values(resource, container, &text);
+    }
+    if (text.len == 0)
+        append_values(resource, host, &text);
+    append_values(resource, process, &text);
+    err = tide_buf_ok(&text);
+    if (err == TIDE_OK && text.len > 0) {
+        resource->instance =
+            tide_arena_copy(resource->arena, (struct tide_slice){text.ptr + 1, text.len - 1});
+        err = resource->instance.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    tide_buf_deinit(&text);
+    return err;
+}
+
 /* Sets the labels job and instance of a resource. */
 static enum tide_err identify(struct resource *resource)
 {
@@ -127,7 +174,8 @@ static enum tide_err identify(struct resource *resource)
             return TIDE_ERR_NO_MEMORY;
         resource->job = tide_slice_str(job);
     }
-    return TIDE_OK;
+    resource->is_instance_derived = resource->instance.len == 0;
+    return resource->is_instance_derived ? derive_instance(resource) : TIDE_OK;
 }
 
 /* Reads the attributes of the resource, once for all its series. */
@@ -422,11 +470,14 @@ static enum tide_err add_name(struct tide_otlp_reader *r, const struct tide_otlp
 /* Adds job and instance, which count more than attributes of the same name. */
 static enum tide_err add_identity(struct tide_otlp_reader *r)
 {
+    /* The attribute of a data point may be all that tells its series apart. */
+    const struct tide_label *own = find_label(r, TIDE_SLICE("instance"));
+    const bool keeps_own = r->resource.is_instance_derived && own != NULL && own->value.len > 0;
     enum tide_err err = TIDE_OK;
 
     if (r->resource.job.len > 0)
         err = set_label(r, TIDE_SLICE("job"), r->resource.job);
-    if (err == TIDE_OK && r->resource.instance.len > 0)
+    if (err == TIDE_OK && r->resource.instance.len > 0 && !keeps_own)
         err = set_label(r, TIDE_SLICE("instance"), r->resource.instance);
     return err;
 }
@@ -464,7 +515,7 @@ static enum tide_err settle(struct tide_otlp_reader *r, struct tide_labels *out,
 static bool has_target_info(const struct resource *resource)
 {
     if (find_attribute(resource, "service.name") == NULL &&
-        find_attribute(resource, "service.instance.id") == NULL)
+        find_attribute(resource, "service.instance.id") == NULL && resource->instance.len == 0)
         return false;
     for (size_t i = 0; i < resource->attribute_count; i++)
         if (!is_identifying(resource->attributes[i].name))

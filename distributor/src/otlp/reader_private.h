@@ -26,6 +26,7 @@ struct resource {
     size_t unreadable_count; /* Attributes whose values were left empty. */
     struct tide_slice job;
     struct tide_slice instance;
+    bool is_instance_derived; /* The resource has no service.instance.id. */
 };
 
 /* Memory for the buckets of one sign of a native histogram. */

@@ -1,5 +1,6 @@
 #include "push_builder_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
 #include "tide/base/knobs.h"
@@ -201,20 +202,30 @@ static bool changes_labels(const struct tide__stager *s)
     return s->rules.count > 0 || s->rules.replica_label.len > 0;
 }
 
-/* Finds the rules of the tenant whose request begins, and seeds the keys of its series. */
+/* Seeds the keys of the series, so that what the cache knows holds for the present rules. */
+static void seed_keys(struct tide__stager *s)
+{
+    const uint32_t version[2] = {s->limits_version, s->rules.replica_label.len > 0};
+    const uint64_t seed = tide_hash64(s->awaited_replica_label, s->label_seed);
+
+    if (changes_labels(s))
+        s->key_salt =
+            tide_hash64((struct tide_slice){(const uint8_t *)version, sizeof(version)}, seed);
+    else
+        s->key_salt = s->awaited_replica_label.len > 0 ? seed : 0;
+    s->wire_seed = tide_hash64(s->body->tenant, s->label_seed ^ s->key_salt);
+}
+
+/* Finds the rules of the tenant whose request begins. Most senders are no pair, so a request begins
+ * as if there were none: see tide__stager_begin_pairs(). */
 static void rules_begin(struct tide__stager *s)
 {
-    uint32_t version[2] = {s->limits_version, 0};
-
     s->rules = tide_tenant_relabel_find(s->options.tenant_relabel, s->body->tenant);
+    s->awaited_replica_label = s->rules.replica_label;
     if (!s->body->protocol->has_ha_replicas)
-        s->rules.replica_label.len = 0;
-    version[1] = s->rules.replica_label.len > 0;
-    s->key_salt = changes_labels(s)
-                      ? tide_hash64((struct tide_slice){(const uint8_t *)version, sizeof(version)},
-                                    s->label_seed)
-                      : 0;
-    s->wire_seed = s->label_seed ^ s->key_salt;
+        s->awaited_replica_label.len = 0;
+    s->rules.replica_label.len = 0;
+    seed_keys(s);
 }
 
 /* Sets the limits for the tenant whose request begins, after its rules. */
@@ -333,6 +344,16 @@ static void choose_lookups(struct tide__stager *s)
     s->reads_labels = s->body->with_labels || needs_owner(s);
     s->trusts_cache =
         !s->reads_labels && s->rules.replica_label.len == 0 && s->body->lost_ref_count == 0;
+}
+
+void tide__stager_begin_pairs(struct tide__stager *s)
+{
+    TIDE_ASSERT(s->awaited_replica_label.len > 0);
+    s->rules.replica_label = s->awaited_replica_label;
+    s->awaited_replica_label.len = 0;
+    seed_keys(s);
+    choose_lookups(s);
+    limits_begin(s);
 }
 
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,

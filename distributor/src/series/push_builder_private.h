@@ -59,11 +59,14 @@ struct tide__stager {
      * is tested for each sample. */
     bool trusts_cache;
     bool adds_deltas; /* The samples that are added now are deltas. */
-    /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
-     * relabeling rules, and so does key_salt. */
+    /* Seeds the keys that series have in the cache. It differs for each tenant, and for each
+     * version of its relabeling rules, as key_salt does. */
     uint64_t wire_seed;
-    uint64_t key_salt;                      /* 0 if the tenant has no rules. */
+    uint64_t key_salt;                      /* 0 if neither rules nor a replica label apply. */
     struct tide_tenant_relabel_rules rules; /* Relabeling rules of the tenant. */
+    /* The replica label, while no series of the request has had it. `rules` has none meanwhile, and
+     * the keys of that time never stand for a series with this label. */
+    struct tide_slice awaited_replica_label;
     struct tide_arena *relabelled; /* The labels that rules have made, of one series at a time. */
     struct tide_slice new_metric;  /* The metric name that rules gave the series added last. */
     struct tide_ref_cache *added;  /* Series of this request that were new. NULL: none yet. */
@@ -146,5 +149,9 @@ bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t star
  * protocol's unit. */
 bool tide__stager_rejects_time(struct tide__stager *s, int64_t ts_ms, int64_t unit_ns,
                                struct tide_diag *why);
+
+/* Makes the rest of the request look for HA replicas, which costs a look at each series' labels.
+ * Call it before a series with awaited_replica_label is added. All keys change. */
+void tide__stager_begin_pairs(struct tide__stager *s);
 
 #endif

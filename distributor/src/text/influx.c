@@ -110,7 +110,8 @@ static const struct tide__protocol influx_protocol = {.stage = stage,
                                                       .status_ok = 204,
                                                       .last_write_wins = true};
 
-/* Reads the unit of timestamps and the name of the database, which becomes the label db. */
+/* Reads the unit of timestamps and the names of the database and the bucket, which become labels.
+ */
 static enum tide_err read_head(struct tide__lines_params *head, struct tide_diag *diag)
 {
     static const struct {
@@ -126,10 +127,13 @@ static enum tide_err read_head(struct tide__lines_params *head, struct tide_diag
                  {"s", 1000000000},
                  {"m", INT64_C(60000000000)},
                  {"h", INT64_C(3600000000000)}};
-    struct tide_slice unit = {NULL, 0}, db;
+    static const char *const labels[TIDE__FALLBACK_LABELS] = {"db", "bucket"};
+    struct tide_slice unit = {NULL, 0};
 
-    if (tide_http_param(head->x, "db", &db))
-        head->fallback = (struct tide_label){TIDE_SLICE("db"), db};
+    for (size_t i = 0; i < TIDE__FALLBACK_LABELS; i++) {
+        head->fallbacks[i].name = tide_slice_str(labels[i]);
+        (void)tide_http_param(head->x, labels[i], &head->fallbacks[i].value);
+    }
     (void)tide_http_param(head->x, "precision", &unit);
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
         if (tide_slice_eq(unit, tide_slice_str(units[i].name))) {

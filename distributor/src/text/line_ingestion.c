@@ -91,9 +91,13 @@ static void add_request_labels(const struct tide__lines_params *head, struct tid
             at++;
         pairs[at < sent ? at : (*count)++] = head->labels[i];
     }
-    if (head->fallback.value.len > 0 &&
-        tide_labels_get((struct tide_labels){pairs, *count}, head->fallback.name).len == 0)
-        pairs[(*count)++] = head->fallback;
+    for (size_t i = 0; i < TIDE__FALLBACK_LABELS; i++) {
+        const struct tide_label fallback = head->fallbacks[i];
+
+        if (fallback.value.len > 0 &&
+            tide_labels_get((struct tide_labels){pairs, *count}, fallback.name).len == 0)
+            pairs[(*count)++] = fallback;
+    }
 }
 
 /* Finds the shard and the reference of a series. Returns TIDE_END if it is not stored: relabeling
@@ -253,11 +257,13 @@ enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line
 static uint64_t seed_of(const struct tide__lines *lines)
 {
     const struct tide__lines_params *head = lines->head;
-    uint64_t seed = tide_hash64(lines->s->body->tenant, lines->s->wire_seed + 1);
+    uint64_t seed = lines->s->wire_seed + 1;
 
     for (size_t i = 0; i < head->label_count; i++)
         seed = tide_hash64(head->labels[i].value, tide_hash64(head->labels[i].name, seed));
-    return tide_hash64(head->fallback.value, seed);
+    for (size_t i = 0; i < TIDE__FALLBACK_LABELS; i++)
+        seed = tide_hash64(head->fallbacks[i].value, seed);
+    return seed;
 }
 
 enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice body,
@@ -269,8 +275,8 @@ enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice bod
     lines->head = lines->s->body->lines;
     lines->seed = seed_of(lines);
     lines->pairs_max = (size_t)lines->s->limits.labels_per_series_max * EMPTY_LABELS_FACTOR;
-    lines->pairs =
-        tide_mem_array(lines->pairs_max + TIDE__REQUEST_LABELS_MAX + 1, sizeof(*lines->pairs));
+    lines->pairs = tide_mem_array(
+        lines->pairs_max + TIDE__REQUEST_LABELS_MAX + TIDE__FALLBACK_LABELS, sizeof(*lines->pairs));
     lines->arena = tide_arena_new(0);
     err = lines->pairs == NULL || lines->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     if (err == TIDE_OK && (lines->s->body->protocol->last_write_wins || lines->s->body->replaces))

@@ -8,6 +8,8 @@
 
 /* Maximum number of labels that a request may give to all its series. */
 #define TIDE__REQUEST_LABELS_MAX 32u
+/* InfluxDB's database and bucket. */
+#define TIDE__FALLBACK_LABELS 2u
 
 /* Headers and parameters that apply to all lines of a request. Lives until the response. */
 struct tide__lines_params {
@@ -15,10 +17,11 @@ struct tide__lines_params {
     struct tide_arena *arena;                           /* Holds this structure, too. */
     struct tide_label labels[TIDE__REQUEST_LABELS_MAX]; /* Replace labels of the lines. */
     size_t label_count;
-    struct tide_label fallback; /* A label for series that have none with its name; or empty. */
-    bool is_families;           /* The body has protobuf messages, not text. */
-    int64_t unit_ns;            /* The unit of timestamps. */
-    int64_t now_ms;             /* The time of samples without a timestamp. */
+    /* Labels for series that have none with their names. Those with an empty value are unused. */
+    struct tide_label fallbacks[TIDE__FALLBACK_LABELS];
+    bool is_families; /* The body has protobuf messages, not text. */
+    int64_t unit_ns;  /* The unit of timestamps. */
+    int64_t now_ms;   /* The time of samples without a timestamp. */
 };
 
 /* A request whose lines are being staged. */

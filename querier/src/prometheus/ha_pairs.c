@@ -41,10 +41,11 @@ static void write_labeled_pair(struct tide_json *json, const struct tide_labeled
 
 static void write_interleaved_pair(struct tide_json *json, size_t target_count)
 {
-    write_pair(json, target_count, TIDE_SLICE(""),
-               "Two senders write the same series, so their scrapes are mixed and stored twice. In "
-               "Tidemark, set ha.replica_label to __replica__, and leave ha.cluster_label empty. "
-               "Then give each sender its own value of the external label __replica__.");
+    write_pair(
+        json, target_count, TIDE_SLICE(""),
+        "Two senders write the same series, so their scrapes are mixed and stored twice. Give "
+        "each sender its own value of the external label in ha.replica_label, which is "
+        "__replica__ by default, and leave ha.cluster_label empty.");
 }
 
 /* Returns the series of a result in an arena, or NULL if it is full. The labels are borrowed. */

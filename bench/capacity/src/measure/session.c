@@ -17,8 +17,7 @@ struct config_text tide__session_config(const char *more_of_blocks)
 {
     struct config_text config;
 
-    (void)snprintf(config.text, sizeof(config.text),
-                   "ha: {replica_label: __replica__}\nblocks: {flush_delay: 48h%s}\n",
+    (void)snprintf(config.text, sizeof(config.text), "blocks: {flush_delay: 48h%s}\n",
                    more_of_blocks);
     return config;
 }

@@ -70,8 +70,9 @@ static void add_warnings(const struct capacity_plan *plan, struct notes *out)
         add(out, "The heads were filled for less than three hours, so the memory is too low, "
                  "the cores for blocks are too high, and the disk is uncertain.");
     if (plan->load.series > 0 && m->senders > 1)
-        add(out, "The samples of the pair are planned once. Set ha.replica_label, or they take "
-                 "more memory and twice the disk (docs/how-to/ha-deduplication.md).");
+        add(out,
+            "The samples of the pair are planned once. Unless ha.replica_label names their "
+            "label, they take more memory and twice the disk (docs/how-to/ha-deduplication.md).");
     if (plan->nodes > 1 && plan->load.replicas == 1)
         add(out, "With one replica, each node that fails takes a part of the data with it.");
     if (strcmp(m->version, TIDE_VERSION) != 0)
