@@ -4,6 +4,7 @@
 #include "verify_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/proto/proto.h"
 
 #include "backup.pb-c.h"
@@ -147,6 +148,63 @@ static enum tide_err announce(const struct tide_backup_options *options, Backup_
     return TIDE_OK;
 }
 
+/* ---- What a schedule keeps ---- */
+
+/* Gets the schedule of the newest backup of the same source that has one. Errors: TIDE_END, none
+ * has; those of tide_backup_read(). */
+static enum tide_err find_schedule(struct tide_repository *repository, const Backup__Backup *backup,
+                                   Backup__KeptPeriods *out, struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_END;
+
+    for (size_t i = repository->backup_count; err == TIDE_END && i-- > 0;) {
+        struct tide_diag cause = {""};
+        Backup__Backup *other = NULL;
+
+        tide_arena_reset(arena);
+        err = tide_backup_read(repository, &repository->backups[i], arena, &other, &cause);
+        if (err != TIDE_OK && !tide__backup_is_damage(err)) {
+            tide_diag_set(diag, "%s", cause.text);
+        } else if (err == TIDE_OK && other->schedule != NULL &&
+                   tide_backups_have_same_source(other, backup)) {
+            out->keep_weekly = other->schedule->keep_weekly;
+            out->keep_monthly = other->schedule->keep_monthly;
+        } else {
+            err = TIDE_END;
+        }
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* Gives the backup the schedule of its place, and adds the weeks and months of that to *keep. A
+ * backup that deletes others passes the schedule on, because it may delete the last one with it. */
+static enum tide_err note_schedule(const struct tide_backup_options *options,
+                                   Backup__Backup *backup, struct tide_arena *arena,
+                                   struct tide_backup_keep *keep, struct tide_diag *diag)
+{
+    Backup__KeptPeriods *schedule;
+    enum tide_err err = TIDE_OK;
+
+    if (!options->is_scheduled && keep->last == 0)
+        return TIDE_OK;
+    schedule = tide_arena_alloc(arena, sizeof(*schedule));
+    if (schedule == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    backup__kept_periods__init(schedule);
+    schedule->keep_weekly = keep->weekly;
+    schedule->keep_monthly = keep->monthly;
+    if (!options->is_scheduled)
+        err = find_schedule(options->repository, backup, schedule, diag);
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    backup->schedule = schedule;
+    keep->weekly = (uint32_t)tide_max_u64(keep->weekly, schedule->keep_weekly);
+    keep->monthly = (uint32_t)tide_max_u64(keep->monthly, schedule->keep_monthly);
+    return TIDE_OK;
+}
+
 /* ---- The whole ---- */
 
 /* Tells the store of a complete backup, and reports what does not keep it from being a good one. */
@@ -188,6 +246,8 @@ enum tide_err tide_backup_run(const struct tide_backup_options *options, struct 
         err = copy_state(options, out->manifest, arena, diag);
     if (err == TIDE_OK)
         err = announce(options, out->manifest, &timeline, diag);
+    if (err == TIDE_OK)
+        err = note_schedule(options, out->manifest, arena, &prune.keep, diag);
     if (err != TIDE_OK)
         return err;
     if (options->stop != NULL && *options->stop)

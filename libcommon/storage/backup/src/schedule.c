@@ -294,6 +294,7 @@ static enum tide_err back_up(struct run *run, bool *is_written, struct tide_diag
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     options.repository = &run->repository;
+    options.is_scheduled = true;
     options.stop = &run->is_canceled;
     options.bad_block = log_skipped;
     options.bad_copy = log_bad_copy;

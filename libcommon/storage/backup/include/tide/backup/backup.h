@@ -30,7 +30,10 @@ struct tide_backup_options {
      * most. 0: no limit. */
     uint64_t reserve_bytes, bytes_per_s;
     struct tide_backup_keep keep; /* For tide_backup_run(): see tide_repository_prune(). */
-    const _Atomic bool *stop;     /* Set it to end a call with TIDE_ERR_CANCELED. May be NULL. */
+    /* The backup records its weeks and months of `keep`, and no other one deletes what they keep.
+     */
+    bool is_scheduled;
+    const _Atomic bool *stop; /* Set it to end a call with TIDE_ERR_CANCELED. May be NULL. */
     const struct tide_backup_selection *selection; /* For a restore. NULL: everything. */
 
     /* The callbacks may be NULL. They are never called by two threads at once. */
