@@ -8,8 +8,9 @@ RUN /src/scripts/package.sh
 
 FROM scratch
 COPY --from=build /src/build/packages/image /
-# Only the volume can be written. Backups and restores need temporary files.
-ENV PATH=/usr/bin TMPDIR=/var/lib/tidemark
+# Only the volume can be written. Backups and restores need temporary files. Nothing reaches the loopback of a container, so
+# its published ports decide who is served.
+ENV PATH=/usr/bin TMPDIR=/var/lib/tidemark TIDEMARK_LISTEN=:9009
 # "nonroot" in many images. The Helm chart uses the same number.
 USER 65532:65532
 EXPOSE 9009/tcp

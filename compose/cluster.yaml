@@ -7,6 +7,8 @@ services:
     command: >-
       run --config.file /etc/tidemark/tidemark.yaml --prometheus.config /etc/tidemark/prometheus.yml
       --seeds tidemark-1:9095,tidemark-2:9095,tidemark-3:9095 --advertise tidemark-1:9095
+    environment: &token
+      TIDEMARK_JOIN_TOKEN: ${TIDEMARK_JOIN_TOKEN:?create compose/.env, as compose/README.md says}
     networks: {default: {aliases: [tidemark-1]}}
 
   tidemark-2:
@@ -14,6 +16,7 @@ services:
     command: >-
       run --config.file /etc/tidemark/tidemark.yaml --prometheus.config /etc/tidemark/prometheus.yml
       --seeds tidemark-1:9095,tidemark-2:9095,tidemark-3:9095 --advertise tidemark-2:9095
+    environment: *token
     networks: {default: {aliases: [tidemark]}}
     build: !reset null
     ports: !override ["127.0.0.1:9010:9009"]
@@ -24,6 +27,7 @@ services:
     command: >-
       run --config.file /etc/tidemark/tidemark.yaml --prometheus.config /etc/tidemark/prometheus.yml
       --seeds tidemark-1:9095,tidemark-2:9095,tidemark-3:9095 --advertise tidemark-3:9095
+    environment: *token
     networks: {default: {aliases: [tidemark]}}
     build: !reset null
     ports: !override ["127.0.0.1:9011:9009"]

@@ -12,16 +12,16 @@ retention: 0s
 # write_relabel_configs:
 #   - {source_labels: [__name__], regex: "go_.*", action: drop}
 
-# Deduplicates the samples of a Prometheus HA pair.
+# The label in which the replicas of a Prometheus HA pair differ, if it is not __replica__.
 # ha:
-#   replica_label: __replica__
+#   replica_label: prometheus_replica
 
 log:
   level: info
 
-http:
-  listen: ":9009"
-  # web_config_file: /etc/tidemark/web.yaml   # TLS, users and permissions
+# Without users, only this machine is served.
+# http:
+#   web_config_file: /etc/tidemark/web.yaml   # TLS, users and permissions
 
 query:
   timeout: 2m
@@ -54,5 +54,6 @@ ruler:
 # cluster:
 #   seeds: ["10.0.0.1:9095", "10.0.0.2:9095", "10.0.0.3:9095"]
 #   advertise: "10.0.0.1:9095"
+#   join_token_file: /etc/tidemark/token
 #   zone: zone-a
 #   replication_factor: 3

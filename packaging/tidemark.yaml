@@ -7,6 +7,7 @@ data_dir: /var/lib/tidemark
 # How long samples are kept, such as 90d or 2y. 0s keeps them forever.
 retention: 0s
 
-# Without http.web_config_file, everybody who reaches this port can read and write. Use "127.0.0.1:9009" if only this machine may.
-http:
-  listen: ":9009"
+# Only this machine is served until there are users. For others, enable these lines, add a user, and restart the service:
+#   tidemark user add prometheus --web.config.file /etc/tidemark/web.yaml
+# http:
+#   web_config_file: /etc/tidemark/web.yaml

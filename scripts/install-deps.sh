@@ -59,7 +59,7 @@ raft_version=0.22
 
 fail() {
     echo "install-deps: $1." >&2
-    echo "On any system with Docker, this runs the demo: docker build -t tidemark . && docker run -p 9009:9009 tidemark demo" >&2
+    echo "On any system with Docker, this runs the demo: docker build -t tidemark . && docker run -p 127.0.0.1:9009:9009 tidemark demo" >&2
     echo "With the libraries from elsewhere (see --libraries): cmake -B build -DCMAKE_BUILD_TYPE=Release && cmake --build build -t tidemark" >&2
     exit 1
 }

@@ -342,7 +342,8 @@ int service_request(struct service *service, const char *method, const char *ten
     int status;
 
     meet(service->memory);
-    tide_buf_printf(&text, "%s %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n", method, path);
+    tide_buf_printf(&text, "%s %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n", method,
+                    path);
     if (tenant != NULL)
         tide_buf_printf(&text, "X-Scope-OrgID: %s\r\n", tenant);
     tide_buf_str(&text, "Content-Length: 0\r\n\r\n");

@@ -23,7 +23,7 @@ from clocks import DAY, MINUTE, PASSED_TIME, Clock
 from seed import kernel_time
 from tidemark import Tidemark, block_paths
 from tiers import ALL, OLD_MS, admin, counts, write
-from waiting import wait_until
+from waiting import TIMEOUT_S, wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 QUIET = "self_scrape: {interval: 0s}\n" + tiers.SETTINGS
@@ -370,6 +370,30 @@ class Succession(Case):
         self.assertIn("are intact", run("restore", upgraded, place, "--check"))
 
 
+class FirstStart(Case):
+    def test_it_waits_until_it_has_seen_the_store(self):
+        """The store has a history, so a new installation could never flush what it acknowledges."""
+        proxy, env = self.s3()
+        config = "shards: 1\nblocks: {store: 's3://blocks/history', %s}\n"
+        first = self.start(config % "", env=env)
+        history.fill(first)
+        first.stop()
+        for more in "", "take_over: 1":
+            proxy.always.update(dict.fromkeys(("GET", "HEAD"), object_store.refuse))
+            second = Tidemark(config=QUIET + config % more, env=env)
+            self.addCleanup(second.close)
+            second.start().wait_for_log("does not start until the object store responds")
+            self.assertEqual(second.request("POST", "/api/v1/import/prometheus", b"x 1").status, 503)
+            self.assertEqual(second.stop(), 0)
+            second.start()
+            proxy.always.clear()
+            if more:
+                history.check(second.wait_for("/-/ready"))
+            else:
+                self.assertNotEqual(second.process.wait(TIMEOUT_S), 0)
+                self.assertIn("blocks.take_over=1", second.whole_log())
+
+
 class Schedule(Case):
     def scheduled(self, interval, place=None, **options):
         config = "shards: 1\nbackup: {store: '%s', interval: %s, keep: 2}\n" % (place or self.place, interval)
@@ -388,6 +412,25 @@ class Schedule(Case):
         tide.stop()
         self.assertIn(len(titles(self.place)), (2, 3))  # It may have been stopped before it had pruned.
         history.check(self.serve())
+
+    def test_a_command_leaves_the_weeks_that_the_schedule_keeps(self):
+        data_dir, clock = self.folder(), self.clock()
+        tide = self.start("shards: 1\n", data_dir=data_dir)
+        history.fill(tide)
+        for days in (21, 14):
+            clock.move(-days * DAY)
+            run("backup", tide, self.place, env=clock.env)
+        old = titles(self.place)
+        tide.stop()
+        config = "shards: 1\nbackup: {store: '%s', interval: 1s, keep: 1, keep_weekly: 4}\n" % self.place
+        tide = self.start(config, data_dir=data_dir)
+        wait_until(lambda: self.outcomes(tide), tide.log_tail)
+        tide.stop()
+        tide = self.start("shards: 1\n", data_dir=data_dir)
+        for _ in range(3):  # The last ones find no backup of the schedule any more.
+            run("backup", tide, self.place, "--keep", "1")
+        self.assertEqual(titles(self.place)[-2:], old)
+        self.assertLessEqual(len(titles(self.place)), 4)  # A week may have ended during the test.
 
     def test_a_restart_does_not_cause_a_backup(self):
         tide = self.scheduled("3s")

@@ -50,8 +50,9 @@ class AdminCalls(unittest.TestCase):
             self.assertEqual(tide.query("victim", time.time()), [])
 
     def test_a_setting_opens_or_closes_them(self):
+        config = "http: {admin: %s, allowed_hosts: [metrics.example]}\n"
         for admin, status in (("on", 200), ("off", 403)):
-            with self.subTest(admin=admin), Tidemark(config="http: {admin: %s}\n" % admin) as tide:
+            with self.subTest(admin=admin), Tidemark(config=config % admin) as tide:
                 self.assertEqual(tide.request("POST", "/-/reload", headers={"Host": "metrics.example"}).status, status)
 
 
@@ -137,7 +138,7 @@ class Requests(unittest.TestCase):
     def test_a_write_without_a_length_is_not_acknowledged(self):
         def post(path, version, body, method="POST"):
             with socket.create_connection(("127.0.0.1", self.tide.port)) as connection:
-                head = f"{method} {path} HTTP/{version}\r\nHost: t\r\nConnection: close\r\n"
+                head = f"{method} {path} HTTP/{version}\r\nHost: localhost\r\nConnection: close\r\n"
                 connection.sendall(f"{head}Content-Type: application/json\r\n\r\n{body}".encode())
                 return connection.makefile(errors="replace").read()
 

@@ -137,7 +137,9 @@ class StalledLog(unittest.TestCase):
 
     def test_a_second_signal_ends_it(self):
         with socket.create_connection((self.tide.host, self.tide.port)) as half:
-            half.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n")
+            half.sendall(
+                b"POST /api/v1/write HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n"
+            )
             self.assertIn(b" 100 ", half.recv(4096))  # The request has begun, so a stop waits for it.
             self.tide.process.terminate()
             self.assertEqual(stop_again(self.tide), 1)

@@ -254,7 +254,7 @@ class Query(unittest.TestCase):
                 path = "/api/v1/query_range?" + urllib.parse.urlencode(
                     {"query": "quantile_over_time(0.9, wide[10m])", "start": 0, "end": 10000, "step": 1}
                 )
-                s.sendall(("GET %s HTTP/1.1\r\nHost: x\r\n\r\n" % path).encode())
+                s.sendall(("GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n" % path).encode())
                 time.sleep(0.01)
         before = self.tide.cpu_seconds()
         self.still_works()

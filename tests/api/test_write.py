@@ -315,14 +315,14 @@ class Refused(Write):
 
     def test_too_large_a_body_is_refused_before_it_is_read(self):
         with socket.create_connection(("127.0.0.1", self.tide.port), timeout=20) as s:
-            s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n")
+            s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999999\r\n\r\n")
             self.assertIn(b" 413 ", s.recv(4096).split(b"\r\n")[0] + b" ")
         self.still_works()
 
     def test_chunked_body_over_the_limit(self):
         chunk = b"10000\r\n" + b"x" * 65536 + b"\r\n"
         with socket.create_connection(("127.0.0.1", self.tide.port), timeout=20) as s:
-            s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
+            s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n")
             try:
                 for _ in range(900):
                     s.sendall(chunk)
@@ -416,7 +416,7 @@ class Connections(Write):
     def test_slow_senders_hold_nobody_up(self):
         slow = [socket.create_connection(("127.0.0.1", self.tide.port)) for _ in range(50)]
         for s in slow:
-            s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\nabc")
+            s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\nabc")
         for _ in range(20):
             for s in slow:
                 s.sendall(b"d")
@@ -435,7 +435,7 @@ class Connections(Write):
         try:
             for _ in range(2000):
                 slow.append(socket.create_connection(("127.0.0.1", self.tide.port)))
-                slow[-1].sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 262144\r\n\r\nabc")
+                slow[-1].sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: localhost\r\nContent-Length: 262144\r\n\r\nabc")
             time.sleep(0.2)
             self.still_works()
         finally:

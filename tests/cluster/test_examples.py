@@ -11,12 +11,14 @@ import signal
 import textwrap
 import time
 import unittest
+import unittest.mock
 
 import certificates
 import object_store
+import strangers
 import traces
 from clocks import LIBRARY, Clock
-from cluster import namespaces_allowed
+from cluster import JOIN_TOKEN, namespaces_allowed
 from machines import Site
 from waiting import wait_until
 
@@ -26,7 +28,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 NOT_RUN = {
     r"apt install |docker (load|run) |tar xzf |tidemark-[0-9.]+/bin/": "needs the packages, which tests/packages builds, installs and starts",
     r"cp -p .*previous\.yaml|systemctl (is-active |start |stop tidemark && )": "needs systemd, under which tests/deploy/packages.py runs it",
-    r"docker compose ": "needs Docker, in which tests/deploy/packages.py runs it",
+    r'docker compose |echo "TIDEMARK_JOIN_TOKEN=': "needs Docker, in which tests/deploy/packages.py runs it",
     r"cosign verify-blob |sha256sum --check .* SHA256SUMS|gh attestation ": "needs a signed release, which only the forge makes",
     r"scripts/(quickstart|cluster)\.sh": "is a test of its own in tests/CMakeLists.txt",
     r"scripts/(test|build)\.sh|scripts/sim_coverage|.*\bctest |TIDEMARK=|python3 tests/": "builds or runs the tests, of which this is one",
@@ -84,6 +86,7 @@ remote_write: [{url: "http://localhost:9009/api/v1/write", queue_config: {batch_
 # Files that the examples name. Relative paths are in the working directory.
 FILES = {
     ".curlrc": "fail-with-body\n",  # Otherwise curl succeeds with any response.
+    "token": JOIN_TOKEN + "\n",
     "empty.yml": "{}\n",
     "tidemark.yaml": (ROOT / "docs/tidemark.yaml").read_text(encoding="utf-8"),
     "prometheus.yml": PROMETHEUS.partition("remote_write")[0],
@@ -147,6 +150,11 @@ EXAMPLES = [example for example in ALL if not any(re.match(pattern, example.text
 COMMANDS = [example for example in EXAMPLES if example.language == "sh"]
 
 
+def token_in(printed):
+    """Returns the token in the output of `tidemark user add`."""
+    return re.search(r"[0-9a-f]{64}", printed)[0]
+
+
 def is_for_cluster(example):
     """All commands of a section are for a cluster if one of them is."""
     return any(
@@ -194,11 +202,21 @@ class OnMachines(unittest.TestCase):
 
     def setUp(self):
         self.addCleanup(self.site.wipe)
+        self.enterContext(unittest.mock.patch.dict(self.site.env))
+        self.site.write(".curlrc", FILES[".curlrc"])
+        self.site["spare"].run("rm -f web.yaml")
 
     def start(self, name, command):
         """Starts a server in a working directory that no other machine uses, because its data directory may be
         there."""
-        return self.site[name].start("env -C /var/lib " + command if " --seeds " in command else command)
+        if " --seeds " not in command:
+            return self.site[name].start(command)
+        (self.site[name].root / "var/lib/web.yaml").symlink_to("/root/web.yaml")
+        return self.site[name].start("env -C /var/lib " + command)
+
+    def assert_closed(self, *names):
+        for name in names:
+            self.assertEqual(strangers.served(self.site[name]), [], name)
 
     def try_server(self, command):
         """Checks that a server gets ready, and stops when it is told to."""
@@ -253,6 +271,48 @@ class OnMachines(unittest.TestCase):
         machine.run("LD_PRELOAD=/tmp/clock.so MOVED_CLOCK=/tmp/clock tidemark backup --to /backup/tidemark")
         return machine
 
+    def test_the_process_of_the_readme(self):
+        """A real Prometheus on another machine gets what the command has printed, and nothing else."""
+        adding, running = [example.text for example in COMMANDS if example[:2] == ("README.md", "Uses")]
+        printed = self.site["tidemark"].run(adding + " --url http://tidemark:9009")
+        self.site["tidemark"].start(running).wait_ready()
+        self.assertEqual(strangers.open_ports(self.site["tidemark"]), {9009})
+        self.assert_closed("tidemark")
+        block = re.search(r"^remote_write:.*?\n\n", printed, re.S | re.M)[0].rstrip()
+        self.site.write(
+            "sender.yml", FILES["prometheus.yml"] + block + "\n    queue_config: {batch_send_deadline: 100ms}\n"
+        )
+        self.site["spare"].start("prometheus --config.file sender.yml --storage.tsdb.path /var/lib/prometheus")
+        query = "curl -u prometheus:%s http://tidemark:9009/api/v1/query?query=up" % token_in(printed)
+        wait_until(lambda: '"job":"self"' in self.site["a"].run(query))
+
+    def test_without_users_other_machines_get_nothing(self):
+        package = (ROOT / "packaging/tidemark.yaml").read_text(encoding="utf-8")
+        self.site.write("package.yaml", package)
+        commands = ["run --data-dir /var/lib/tidemark", "run --config.file package.yaml", "demo"]
+        servers = [self.site[name].start("tidemark " + command) for name, command in zip("abc", commands)]
+        for server in servers:
+            self.assertEqual(strangers.open_ports(server.wait_ready().machine), set(), server.describe())
+        self.assertIn("tidemark user add", servers[0].describe())
+
+        # The steps in the comments of the package's file.
+        self.site["b"].servers.pop().stop(signal.SIGTERM)
+        printed = self.site["b"].run(re.search(r"tidemark user add .*", package)[0].replace("web.yaml", "own.yaml"))
+        self.site.write("package.yaml", re.sub(r"(?m)^# ( *\w+:)", r"\1", package).replace("web.yaml", "own.yaml"))
+        self.site["b"].start("tidemark " + commands[1]).wait_ready()
+        self.site["a"].run("TIDEMARK_TOKEN=%s tidemark smoke-test --url http://b:9009" % token_in(printed))
+        self.assert_closed("b")
+
+    def test_a_named_address_is_open(self):
+        self.site["a"].start("tidemark run --data-dir /var/lib/tidemark --web.listen-address :9009").wait_ready()
+        self.site["spare"].run("tidemark smoke-test --url http://a:9009")
+        self.assertIn("GET /api/v1/labels", "\n".join(strangers.served(self.site["a"])))
+
+    def test_an_ingester_needs_a_token(self):
+        command = "tidemark run --seeds a:9095 --advertise a:9095 --data-dir /var/lib/tidemark"
+        with self.assertRaisesRegex(AssertionError, "needs a join token or TLS.*join_token_optional"):
+            self.site["a"].run(command)
+
     def test_commands_for_one_process(self):
         machine = self.start_with_history()
         for example in COMMANDS:
@@ -271,6 +331,18 @@ class OnMachines(unittest.TestCase):
 
     # ---- Clusters ----
 
+    def log_in(self):
+        """Creates the file of users that the examples of clusters assume. All later commands have its token."""
+        rights = "--rights read,write,rules,dashboards,admin --tenants '*'"
+        token = token_in(self.site["spare"].run("tidemark user add operator --web.config.file web.yaml " + rights))
+        self.site.env["TIDEMARK_TOKEN"] = token
+        self.site.write(".curlrc", FILES[".curlrc"] + "oauth2-bearer = %s\n" % token)
+
+    def export(self, command):
+        """Sets a variable for all later commands on all machines."""
+        name = re.match(r"export (\w+)=", command)[1]
+        self.site.env[name] = self.site["spare"].run('%s; printf %%s "$%s"' % (command, name))
+
     def run_for_cluster(self, file, heading):
         """Runs the commands of a section. Ingesters start on a, b and c, other roles on their own machines, and all
         else runs on a."""
@@ -278,7 +350,9 @@ class OnMachines(unittest.TestCase):
         self.assertTrue(commands, "%s has no commands under %r" % (file, heading))
         for command in commands:
             role = re.match(r"tidemark run --target (\w+)", command)
-            if role and role[1] == "ingester":
+            if command.startswith("export "):
+                self.export(command)
+            elif role and role[1] == "ingester":
                 self.ingester = command
                 starting += [self.start_ingester(name) for name in "abc"]
             elif role:
@@ -316,13 +390,17 @@ class OnMachines(unittest.TestCase):
         machine.run("until curl http://querier:9009/api/v1/alerts | grep -q Down; do sleep 0.2; done")
 
     def test_the_cluster_of_the_readme(self):
+        self.log_in()
         self.run_for_cluster("README.md", "As a cluster")
+        self.assertEqual(strangers.open_ports(self.site["a"]), {9085, 9095})
+        self.assert_closed("a", "b", "c", *ROLES)
         self.assert_evaluates_rules()
         self.start_ingester("d").wait_ready()
         self.run_for_cluster(*REMOVAL)
 
     def test_a_single_process_becomes_a_cluster(self):
-        empty, converting, status = [example.text for example in COMMANDS if example[:2] == CONVERSION]
+        token, empty, converting, status = [example.text for example in COMMANDS if example[:2] == CONVERSION]
+        self.export(token)
         self.site["a"].start("tidemark run --data-dir /var/lib/tidemark").wait_ready()
         self.site["a"].run("echo 'up 1' | curl --data-binary @- http://localhost:9009/api/v1/import/prometheus")
         others = [self.site[name].start(empty.replace("--advertise b:", "--advertise %s:" % name)) for name in "bc"]
@@ -336,7 +414,9 @@ class OnMachines(unittest.TestCase):
 
     def test_the_cluster_of_the_manual(self):
         own_steps = [("README.md", "As a cluster"), CREATION, CONVERSION, REMOVAL, RECOVERY]
+        self.log_in()
         self.run_for_cluster(*CREATION)
+        self.assert_closed("a", "distributor", "querier", "ruler")
         for section in dict.fromkeys(example[:2] for example in COMMANDS if is_for_cluster(example)):
             if section not in own_steps:
                 self.run_for_cluster(*section)

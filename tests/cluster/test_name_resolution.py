@@ -4,7 +4,7 @@ import signal
 import socket
 import unittest
 
-from cluster import namespaces_allowed
+from cluster import JOIN_TOKEN, namespaces_allowed
 from machines import Site
 from waiting import wait_until
 
@@ -13,6 +13,7 @@ from waiting import wait_until
 class SilentNameServer(unittest.TestCase):
     def setUp(self):
         self.site = Site(["a", "b", "c", "querier"])
+        self.site.env.update(TIDEMARK_JOIN_TOKEN=JOIN_TOKEN, TIDEMARK_LISTEN=":9009")
         self.addCleanup(self.site.close)
         self.name_server = self.enterContext(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
         self.name_server.bind((self.site.gateway, 53))

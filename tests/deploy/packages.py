@@ -341,6 +341,7 @@ class Compose(OnMachine):
         self.assert_scrapes_and_alerts(URL)
 
     def test_a_cluster_that_loses_a_node_and_is_created_again(self):
+        self.sh(documented('echo "TIDEMARK_JOIN_TOKEN=', "compose/README.md"))
         compose = self.up("docker compose --file")
         self.assert_signals_arrive(URL, 1)
         self.write("kept")

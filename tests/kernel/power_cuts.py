@@ -15,6 +15,7 @@ import tempfile
 import unittest
 
 import guest
+from cluster import JOIN_TOKEN
 from guest import DISK, HTTP_PORT, Guest
 from long_mode import amount
 from moving import AT, MOMENTS, TIMES, compacting
@@ -54,7 +55,8 @@ class Server(Client):
         options = ["--config.file=/run/config.yaml", "--data-dir=" + DATA_DIR, "--web.listen-address=:%d" % HTTP_PORT]
         if self.machine.links:
             options.append("--advertise=%s:%d" % (self.machine.address, RPC_PORT))
-        self.pid = int(self.machine.run(guest.host_program(PROGRAM, "run", *options) + " >/dev/ttyS0 2>&1 & echo $!"))
+        command = guest.host_program("TIDEMARK_JOIN_TOKEN=" + JOIN_TOKEN, PROGRAM, "run", *options)
+        self.pid = int(self.machine.run(command + " >/dev/ttyS0 2>&1 & echo $!"))
 
     def is_ready(self):
         """Raises if the process has ended."""

@@ -168,7 +168,7 @@ class Packages(unittest.TestCase):
             )
             self.addCleanup(tide.close)
             config.write_text(
-                config.read_text(encoding="ascii").replace(':9009"\n', '127.0.0.1:%d"\n' % tide.port), encoding="ascii"
+                config.read_text(encoding="ascii") + 'http: {listen: "127.0.0.1:%d"}\n' % tide.port, encoding="ascii"
             )
             tide.launch()
             self.assertEqual(manager.recv(100), b"READY=1")

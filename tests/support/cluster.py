@@ -22,6 +22,7 @@ SLOW_DISK = os.environ.get("SLOW_DISK", "build/release/tests/libslow_disk.so")
 # For tests in which a split must cut through a little data. A split halves the load of a shard, so it would cut the
 # processes' own metrics.
 ONLY_LOAD_OF_TEST = "self_scrape: {interval: 0s}\n"
+JOIN_TOKEN = "the-join-token-of-a-test"
 
 
 def run(*command, check=True):
@@ -84,12 +85,14 @@ def mounts_allowed():
 
 
 class Network:
-    """A network bridge with a namespace for each process."""
+    """A network bridge with a namespace for each process. Its ingesters are not on the loopback, so while it exists, all
+    programs that the test starts have a join token."""
 
     def __init__(self):
         self.tag = "tm%d" % os.getpid()
         self.subnet = "10.%d.%d." % (77 + os.getpid() // 250 % 100, os.getpid() % 250)
         self.addresses = {}
+        os.environ["TIDEMARK_JOIN_TOKEN"] = JOIN_TOKEN
         self.slow_link = None  # The process of slow_link.py, and the device behind it.
         # Without an address of its own, a bridge takes that of a port, and changes it when ports come and go.
         run("ip", "link", "add", self.tag, "address", "02:00:00:00:00:fe", "type", "bridge")
@@ -163,6 +166,7 @@ class Network:
         run("ip", "link", "del", self.tag + "b", check=False)
 
     def close(self):
+        os.environ.pop("TIDEMARK_JOIN_TOKEN", None)
         self.remove_slow_link()
         for number, name in enumerate(self.addresses, 1):
             # The kernel removes the links of a namespace only later, and the next network of this process needs their

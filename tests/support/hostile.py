@@ -26,7 +26,7 @@ def stall_readers(cluster, rng, seconds=3.0):
             client.settimeout(10)
             client.connect((querier.host, querier.port))
             client.sendall(
-                b"POST /api/v1/query_range HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: stalled\r\nContent-Type: %s\r\n"
+                b"POST /api/v1/query_range HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: stalled\r\nContent-Type: %s\r\n"
                 b"Content-Length: %d\r\n\r\n%s" % (FORM.encode(), len(form), form)
             )
             clients.append(client)

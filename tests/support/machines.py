@@ -44,8 +44,8 @@ class Server:
         port = 9090 if self.command.startswith("prometheus") else 9009
         deadline = time.monotonic() + TIMEOUT_S
         while self.process.poll() is None and time.monotonic() < deadline:
-            with contextlib.suppress(OSError), contextlib.closing(
-                http.client.HTTPConnection(self.machine.address, port, timeout=10)
+            with contextlib.suppress(OSError), self.machine.network(), contextlib.closing(
+                http.client.HTTPConnection("127.0.0.1", port, timeout=10)
             ) as connection:
                 connection.request("GET", "/-/ready")
                 reply = connection.getresponse()
@@ -79,6 +79,16 @@ class Machine:
         for folder in ("tmp", "var/lib", "opt/bin"):
             (self.root / folder).mkdir(parents=True)
         (self.root / "opt/bin/tidemark").touch()
+
+    @contextlib.contextmanager
+    def network(self):
+        """Makes the sockets that this thread opens those of this machine."""
+        with open("/proc/thread-self/ns/net", "rb") as before, open("/run/netns/" + self.prefix[-1], "rb") as own:
+            os.setns(own, os.CLONE_NEWNET)
+            try:
+                yield
+            finally:
+                os.setns(before, os.CLONE_NEWNET)
 
     def words(self, command):
         """Returns the arguments of a process that runs a shell command on this machine, in /root."""

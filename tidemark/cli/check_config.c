@@ -156,7 +156,9 @@ static enum tide_err check_file(const struct tide_config_flags *flags, struct ch
 
     if (err != TIDE_OK)
         return err;
-    err = tide_scrape_config_load(config.ruler.prometheus_path, false, &jobs, diag);
+    err = tide_config_check_rpc(&config, diag);
+    if (err == TIDE_OK)
+        err = tide_scrape_config_load(config.ruler.prometheus_path, false, &jobs, diag);
     if (err == TIDE_OK)
         err = tide_ruler_settings_load(&config.ruler, &settings, diag);
     if (err == TIDE_OK)

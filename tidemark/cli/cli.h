@@ -12,6 +12,8 @@ int demo_cli(int argc, char **argv);
 int check_config_cli(int argc, char **argv);
 /* tidemark config-reference: prints all configuration keys. */
 int config_reference_cli(int argc, char **argv);
+/* tidemark user: adds users and tokens to the web configuration file. */
+int user_cli(int argc, char **argv);
 /* tidemark cluster: inspects and administers a cluster. Returns 3 if the cluster is unhealthy
  * (status, digest), or if --wait times out. */
 int cluster_cli(int argc, char **argv);

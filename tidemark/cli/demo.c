@@ -259,6 +259,7 @@ static enum tide_err serve(struct demo *d)
         err = tide_config_load(&flags, &config, &d->diag);
     if (err != TIDE_OK)
         return err;
+    d->listen = config.http_listen;
     err = run(&flags, &config, &(struct run_companion){start, stop, d}, &diag);
     tide_config_deinit(&config);
     if (err != TIDE_OK)
@@ -268,10 +269,10 @@ static enum tide_err serve(struct demo *d)
 
 int demo_cli(int argc, char **argv)
 {
-    struct demo d = {.listen = ":9009"};
+    struct demo d = {.listen = NULL};
     const struct tide_option_row rows[] = {
         {"--web.listen-address ADDRESS", TIDE_OPTION_TEXT, &d.listen,
-         "Where the web UI and the API listen (default: :9009)."},
+         "Where the web UI and the API listen (default: 127.0.0.1:9009, or TIDEMARK_LISTEN)."},
         {"--alertmanager URL", TIDE_OPTION_TEXT, &d.alertmanager,
          "An Alertmanager that gets the alerts."},
         {"--rule-file FILE", TIDE_OPTION_TEXT, &d.rule_file, "Further rules."},

@@ -1,5 +1,6 @@
 #include "attach.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/rfc3339.h"
 #include "tide/cluster/settings.h"
@@ -7,10 +8,14 @@
 #include "tide/ingester/data_dir.h"
 #include "tide/object/claim.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 
-/* Time limit for each request. A first start waits this long for a store that is down. */
+/* Time limit for each request. */
 #define REQUEST_MS 5000
+/* The pause before a first start asks a store again that did not respond. */
+#define RETRY_MS 500
+#define WARNING_INTERVAL_MS 10000
 
 /* ---- The stores ---- */
 
@@ -121,15 +126,6 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     if (err == TIDE_END && expecting_key != NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "%s: the object store has no manifests to attach to", expecting_key);
-    /* Writes need no store. If it does have an owner, it will be refused, and nothing is harmed. */
-    if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_IO) && expecting_key == NULL) {
-        tide_log(
-            TIDE_LOG_WARN, "tidemark",
-            "cannot read the object store; starting a new installation, which will not use the "
-            "store if that turns out to have a history",
-            "error=%s", why.text);
-        return TIDE_END;
-    }
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "tidemark", "attaching to the history in the object store",
                  "shards=%u read_only=%s", out->shard_count,
@@ -140,10 +136,41 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     return err;
 }
 
+/* Returns whether a first start has to wait after this result of describe(), and then says so. A
+ * store that cannot be seen may have a history, and a new installation could never flush to it. */
+static bool must_wait(enum tide_err err, const struct tide_diag *why)
+{
+    static struct tide_log_limits warnings;
+
+    if (err != TIDE_ERR_UNAVAILABLE && err != TIDE_ERR_TIMEOUT)
+        return false;
+    if (tide_log_is_due_for(&warnings, TIDE_SLICE(""), WARNING_INTERVAL_MS))
+        tide_log(TIDE_LOG_WARN, "tidemark",
+                 "a new installation does not start until the object store responds; will retry",
+                 "error=%s", why->text);
+    return true;
+}
+
 /* ---- A single process ---- */
 
-enum tide_err attach_standalone(const struct tide_config *config, uint32_t *shard_count,
-                                struct tide_diag *diag)
+static enum tide_err await_store(const struct tide_config *config, const _Atomic bool *stop,
+                                 struct tide_store_description *out, struct tide_diag *diag)
+{
+    while (!atomic_load(stop)) {
+        struct tide_diag why = {{0}};
+        const enum tide_err err = describe(config, out, &why);
+
+        if (!must_wait(err, &why)) {
+            *diag = why;
+            return err;
+        }
+        tide_clock_sleep_ms(RETRY_MS);
+    }
+    return TIDE_ERR_CANCELED;
+}
+
+enum tide_err attach_standalone(const struct tide_config *config, const _Atomic bool *stop,
+                                uint32_t *shard_count, struct tide_diag *diag)
 {
     struct tide_store_description store = {.shard_count = 0};
     struct tide_standalone_dir dir;
@@ -153,7 +180,7 @@ enum tide_err attach_standalone(const struct tide_config *config, uint32_t *shar
         *shard_count = dir.shard_count;
     if (err != TIDE_OK || !dir.is_new)
         return err;
-    err = describe(config, &store, diag);
+    err = await_store(config, stop, &store, diag);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
     err = tide_ingester_attach_dir(config->data_dir, &store, diag);
@@ -210,12 +237,8 @@ enum tide_err attach_describe(const struct tide_config *config, struct tide_stor
 {
     enum tide_err err = describe(config, out, diag);
 
-    /* The seed tries again after these errors, and does not log them. */
-    if (err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_TIMEOUT)
-        tide_log(TIDE_LOG_WARN, "tidemark",
-                 "the cluster does not start until the object store responds; will retry",
-                 "error=%s", diag->text);
-    if (err != TIDE_OK)
+    /* The seed tries again by itself, but does not log why. */
+    if (must_wait(err, diag) || err != TIDE_OK)
         return err;
     err = merge_settings(config, &out->cluster_settings, diag);
     if (err != TIDE_OK)

@@ -18,14 +18,16 @@ struct attach_store {
 void attach_choose_store(const struct tide_config *config, struct attach_store *out);
 
 /* Prepares the data directory of a single process, if it is new and the stores have manifests. Sets
- * *shard_count to that of an attached directory, and leaves it alone otherwise. Errors with diag:
- * those of attach_describe() and tide_ingester_attach_dir(). */
+ * *shard_count to that of an attached directory, and leaves it alone otherwise. A new directory
+ * waits until the stores respond. Errors with diag: TIDE_ERR_CANCELED, *stop was set; those of
+ * attach_describe() and tide_ingester_attach_dir(). */
 TIDE_CHECK_RESULT enum tide_err attach_standalone(const struct tide_config *config,
-                                                  uint32_t *shard_count, struct tide_diag *diag);
+                                                  const _Atomic bool *stop, uint32_t *shard_count,
+                                                  struct tide_diag *diag);
 
 /* Implements tide_control_options.describe_store. The settings are those of the store, except for
- * the ones that config gives, and those that say where the stores are. A store that cannot be read
- * counts as empty, unless it is read-only. Errors with diag: those of tide_store_describe(). */
+ * the ones that config gives, and those that say where the stores are.
+ * Errors with diag: those of tide_store_describe(). */
 TIDE_CHECK_RESULT enum tide_err attach_describe(const struct tide_config *config,
                                                 struct tide_store_description *out,
                                                 struct tide_diag *diag);

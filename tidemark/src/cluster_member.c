@@ -169,18 +169,6 @@ static enum tide_err open_blocks(struct member *member, struct tide_diag *diag)
     return err;
 }
 
-static bool is_local(const char *listen)
-{
-    return strncmp(listen, "127.", 4) == 0 || strncmp(listen, "localhost:", 10) == 0 ||
-           strncmp(listen, "[::1]:", 6) == 0;
-}
-
-static bool requires_authentication(const struct tide_config *c)
-{
-    return (c->tls.ca != NULL && c->tls.mode == TIDE_RPC_TLS_REQUIRE) ||
-           (c->join_tokens != NULL && !c->join_token_optional);
-}
-
 static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
                                struct tide_diag *diag)
 {
@@ -190,11 +178,10 @@ static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
 
     if (err != TIDE_OK)
         return err;
-    if (!requires_authentication(member->config) && !is_local(member->config->rpc_listen))
+    if (tide_config_rpc_is_open(member->config))
         tide_log(TIDE_LOG_WARN, "tidemark",
-                 "the RPC port is unauthenticated, so anyone who can reach it can read, write and "
-                 "join the cluster; require "
-                 "cluster.tls or cluster.join_token_file",
+                 "the RPC port is unauthenticated until the join token or TLS is required, so "
+                 "anyone who can reach it can read, write and join the cluster",
                  "listen=%s", member->config->rpc_listen);
     (void)node_set(member, node);
     changed(member); /* The map may have changed since the shards were opened. */

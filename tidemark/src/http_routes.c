@@ -603,7 +603,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
     const uint32_t cores = tide_cpu_count();
     const struct tide_diag not_found = not_found_message(process);
     struct tide_http_options options = {
-        .listen = c->http_listen,
+        .listen = process->http_listen,
         .grpc_listen = process->distributor != NULL ? c->otlp_grpc_listen : NULL,
         .prefix = "/prometheus",
         .loop_threads = c->http_threads,
@@ -625,6 +625,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .auth = process->auth,
         .tenant_required = c->http_tenant_required,
         .origins = c->http_cors_origins,
+        .hosts = c->http_allowed_hosts.items,
+        .host_count = c->http_allowed_hosts.count,
         .not_found = not_found.text,
         .not_found_hint = c->metrics_only ? hint_at_metrics_only : NULL,
         .error_body = tide_http_api_error_body,

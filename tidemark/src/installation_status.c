@@ -8,6 +8,7 @@
 
 #include "tide/auth/delegation.h"
 #include "tide/base/clock.h"
+#include "tide/base/listen.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
@@ -69,8 +70,7 @@ static void write_place(const struct process *process, const char *key, const ch
 /* Returns whether other machines can connect to an address such as ":9009". NULL is closed. */
 static bool is_exposed(const char *listen)
 {
-    return listen != NULL && strncmp(listen, "127.", 4) != 0 &&
-           strncmp(listen, "localhost:", 10) != 0 && strncmp(listen, "[::1]:", 6) != 0;
+    return listen != NULL && !tide_address_is_loopback(listen);
 }
 
 static bool has_users(struct tide_auth *auth)
@@ -79,15 +79,6 @@ static bool has_users(struct tide_auth *auth)
 
     /* The user without a name exists exactly if there are no others. */
     return tide_auth_find_user(auth, TIDE_SLICE(""), &nobody, NULL) != TIDE_OK;
-}
-
-static bool is_rpc_open(const struct tide_config *c)
-{
-    const bool requires_certificate = c->tls.ca != NULL && c->tls.mode == TIDE_RPC_TLS_REQUIRE;
-    const bool requires_token = c->join_token_file != NULL && !c->join_token_optional;
-
-    return c->in_cluster && (c->roles & TIDE_CONFIG_ROLE_INGESTER) != 0 &&
-           is_exposed(c->rpc_listen) && !requires_certificate && !requires_token;
 }
 
 void process_describe(const struct process *process, struct tide_json *json)
@@ -112,14 +103,14 @@ void process_describe(const struct process *process, struct tide_json *json)
     if (scraped_ms != 0)
         tide_json_field_i64(json, "scrapedMsAgo", tide_clock_mono_ms() - scraped_ms);
     tide_json_field_bool(json, "httpExposed",
-                         is_exposed(c->http_listen) || is_exposed(grpc_listen));
+                         is_exposed(process->http_listen) || is_exposed(grpc_listen));
     tide_json_field_bool(json, "udpExposed",
                          process->jaeger_agent != NULL && (is_exposed(c->jaeger_compact_listen) ||
                                                            is_exposed(c->jaeger_binary_listen)));
     tide_json_field_bool(json, "users", has_users(process->auth));
     tide_json_field_bool(json, "https", process->auth != NULL && tide_auth_has_tls(process->auth));
     tide_json_field_bool(json, "adminOn", c->http_admin == TIDE_HTTP_ADMIN_ON);
-    tide_json_field_bool(json, "rpcOpen", is_rpc_open(c));
+    tide_json_field_bool(json, "rpcOpen", tide_config_rpc_is_open(c));
     tide_json_field_bool(json, "builtinAlerts", process->evaluates_builtin_alerts);
     tide_json_object_end(json);
 }

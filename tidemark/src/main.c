@@ -79,6 +79,8 @@ static const struct tide_option_row rows[] = {
      "Validate configuration files and rule files."},
     {"config-reference", TIDE_OPTION_COMMAND, &(struct command){config_reference_cli},
      "Print all configuration keys."},
+    {"user", TIDE_OPTION_COMMAND, &(struct command){user_cli},
+     "Add a user or a token to the web configuration file."},
     {"cluster", TIDE_OPTION_COMMAND, &(struct command){cluster_cli},
      "Inspect and administer a cluster."},
     {"query", TIDE_OPTION_COMMAND, &(struct command){query_cli},

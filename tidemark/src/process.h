@@ -69,7 +69,8 @@ struct process {
     struct tide_backup_api *backup;               /* NULL without the role of a querier. */
     struct tide_backup_schedule *backup_schedule; /* NULL: this process has none. */
     struct tide_dashboards dashboards;            /* Used with the role of a querier. */
-    struct tide_auth *auth;       /* NULL: connections are plain, and there are no users. */
+    struct tide_auth *auth;  /* NULL: connections are plain, and there are no users. */
+    const char *http_listen; /* The address in use, which may depend on whether there are users. */
     struct tide_scraper *scraper; /* For scrapers and queriers. */
     char scrape_queue_dir[4200];
     struct tide_scraper_watch *scraper_watch; /* For rulers. */

@@ -103,7 +103,7 @@ static enum tide_err open_standalone(struct process *process, struct tide_diag *
 
     options.store_copied = cluster_settings_store_migrated;
     options.store_context = process->cluster_settings;
-    err = attach_standalone(process->config, &options.shard_count, diag);
+    err = attach_standalone(process->config, process->stop, &options.shard_count, diag);
     if (err == TIDE_OK)
         err = tide_ingester_open(&options, &process->ingester, diag);
     if (err != TIDE_OK)
@@ -540,7 +540,19 @@ static enum tide_err download(const struct tide_auth_download *d, struct tide_bu
 
 enum tide_err process_open_access(struct process *process, struct tide_diag *diag)
 {
-    const char *path = process->config->web_config_file;
+    const struct tide_config *c = process->config;
+    const char *path = c->web_config_file;
+    const enum tide_err err =
+        path == NULL ? TIDE_OK : tide_auth_open_with_oidc(path, download, &process->auth, diag);
 
-    return path == NULL ? TIDE_OK : tide_auth_open_with_oidc(path, download, &process->auth, diag);
+    /* No reload takes the users away, so what is decided here stays safe. */
+    process->http_listen = c->http_listen;
+    if (err != TIDE_OK || !c->http_listen_is_default || tide_auth_is_required(process->auth))
+        return err;
+    process->http_listen = "127.0.0.1:9009";
+    tide_log(TIDE_LOG_INFO, "tidemark",
+             "there are no users, so only this machine is served; for others, run `tidemark user "
+             "add` and restart with its --web.config.file, or name an address in http.listen",
+             "listen=%s", process->http_listen);
+    return TIDE_OK;
 }

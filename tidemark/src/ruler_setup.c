@@ -79,7 +79,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     process->evaluates_builtin_alerts = options.evaluates && options.builtin_interval_ms > 0;
     (void)snprintf(crash_path, sizeof(crash_path), "%s/ruler-crash", c->data_dir);
     (void)snprintf(cache_path, sizeof(cache_path), "%s/ruler-groups", c->data_dir);
-    member_address_write(c->http_listen, address);
+    member_address_write(process->http_listen, address);
     (void)snprintf(options.url, sizeof(options.url), "%s://%s", has_tls ? "https" : "http",
                    address);
     if (options.evaluates)

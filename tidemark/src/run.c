@@ -248,7 +248,9 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
 
     tide_log_setup((enum tide_log_level)config->log_level,
                    (enum tide_log_format)config->log_format);
-    err = signals_start();
+    err = tide_config_check_rpc(config, diag);
+    if (err == TIDE_OK)
+        err = signals_start();
     if (err == TIDE_OK)
         err = tide_log_start();
     if (err == TIDE_OK)
@@ -293,7 +295,7 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
     atomic_store(&signals.started, true);
     if (err == TIDE_OK) {
         tide_log(TIDE_LOG_INFO, "tidemark", "ready", "version=%s data_dir=%s listen=%s port=%u",
-                 TIDE_VERSION, config->data_dir, config->http_listen,
+                 TIDE_VERSION, config->data_dir, process.http_listen,
                  tide_http_server_port(process.server));
         systemd_notify("READY=1");
         if (companion != NULL)

@@ -1,6 +1,7 @@
 /* Starts the telemetry of a process: storing its own metrics, and exporting its spans. */
 #include "process.h"
 
+#include "tide/base/listen.h"
 #include "tide/tracing/trace.h"
 
 #include <stdio.h>
@@ -21,9 +22,7 @@ static void instance_write(const struct process *process, char *out, size_t size
     const char *listen = process->config->http_listen;
     const int host_bytes = (int)(strrchr(listen, ':') - listen);
     const bool is_local = host_bytes == 0 || strncmp(listen, "0.0.0.0:", 8) == 0 ||
-                          strncmp(listen, "127.", 4) == 0 ||
-                          strncmp(listen, "localhost:", 10) == 0 ||
-                          strncmp(listen, "[::]:", 5) == 0 || strncmp(listen, "[::1]:", 6) == 0;
+                          strncmp(listen, "[::]:", 5) == 0 || tide_address_is_loopback(listen);
     const unsigned port = tide_http_server_port(process->server);
     char machine[256] = "localhost";
 

@@ -3,6 +3,8 @@
 #include "resolve_private.h"
 
 #include "tide/base/file.h"
+#include "tide/base/listen.h"
+#include "tide/base/text.h"
 #include "tide/rpc/rpc.h"
 #include "tide/shardrpc/request_table.h"
 
@@ -36,13 +38,29 @@ static enum tide_err check_tokens(const struct tide_config *c, struct tide_diag 
     return TIDE_OK;
 }
 
+/* Appends the lines of a text that are not blank, without the line ends and the byte order mark of
+ * an editor. Each ends with a newline, except the last. */
+static void append_lines(struct tide_slice text, struct tide_buf *out)
+{
+    if (tide_slice_starts(text, TIDE_SLICE("\xef\xbb\xbf")))
+        text = tide_slice_from(text, 3);
+    while (text.len > 0) {
+        struct tide_slice line = tide_slice_split(&text, '\n');
+
+        line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
+        line = tide_slice_trim(line);
+        if (line.len > 0 && out->len > 0)
+            tide_buf_byte(out, '\n');
+        tide_buf_slice(out, line);
+    }
+}
+
 /* Reads the tokens from their file, or from the environment. */
 static enum tide_err read_tokens(struct tide_config *c, struct tide_diag *diag)
 {
     const char *variable = getenv("TIDEMARK_JOIN_TOKEN");
     struct tide_diag cause = {{0}};
-    struct tide_buf text = {0};
-    struct tide_slice trimmed;
+    struct tide_buf text = {0}, lines = {0};
     enum tide_err err = TIDE_OK;
 
     if (c->join_token_file != NULL)
@@ -51,11 +69,12 @@ static enum tide_err read_tokens(struct tide_config *c, struct tide_diag *diag)
         tide_buf_str(&text, variable);
     else
         return TIDE_OK;
-    trimmed = tide_slice_trim(tide_buf_view(&text));
-    while (trimmed.len > 0 && trimmed.ptr[trimmed.len - 1] == '\n')
-        trimmed.len--;
-    c->join_tokens =
-        trimmed.len == 0 ? "" : tide_arena_printf(c->arena, "%.*s", TIDE_SLICE_ARGS(trimmed));
+    append_lines(tide_buf_view(&text), &lines);
+    if (!text.failed && !lines.failed)
+        c->join_tokens = lines.len == 0 ? ""
+                                        : tide_arena_printf(c->arena, "%.*s",
+                                                            TIDE_SLICE_ARGS(tide_buf_view(&lines)));
+    tide_buf_deinit(&lines);
     tide_buf_deinit(&text);
     if (err != TIDE_OK)
         return tide__config_fail(c->values, TOKEN_KEY, diag, "%s", cause.text);
@@ -100,6 +119,34 @@ enum tide_err tide__config_resolve_auth(struct tide_config *c, struct tide_diag 
     if (tls->ca != NULL && tide_rpc_tls_check(&files, &cause) != TIDE_OK)
         return tide__config_fail(c->values, "cluster.tls", diag, "%s", cause.text);
     return read_tokens(c, diag);
+}
+
+static bool is_exposed_ingester(const struct tide_config *c)
+{
+    return c->in_cluster && (c->roles & TIDE_CONFIG_ROLE_INGESTER) != 0 &&
+           !tide_address_is_loopback(c->rpc_listen);
+}
+
+bool tide_config_rpc_is_open(const struct tide_config *c)
+{
+    const bool requires_certificate = c->tls.ca != NULL && c->tls.mode == TIDE_RPC_TLS_REQUIRE;
+    const bool requires_token = c->join_tokens != NULL && !c->join_token_optional;
+
+    return is_exposed_ingester(c) && !requires_certificate && !requires_token;
+}
+
+/* Optional credentials pass, because a running cluster needs that step to get them. */
+enum tide_err tide_config_check_rpc(const struct tide_config *c, struct tide_diag *diag)
+{
+    if (!is_exposed_ingester(c) || c->join_tokens != NULL || c->tls.ca != NULL)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_INVALID,
+        "an ingester on %s needs a join token or TLS: give all processes the same "
+        "TIDEMARK_JOIN_TOKEN or cluster.join_token_file, such as the output of `openssl rand -hex "
+        "32`. A running cluster first gets it with cluster.join_token_optional=true "
+        "(docs/how-to/cluster-security.md)",
+        c->rpc_listen);
 }
 
 /* Returns whether one of the names, each followed by a NUL, is in a list. */

@@ -10,6 +10,7 @@
 #include "tide/http/server.h"
 #include "tide/tenant/tenant.h"
 
+#include <stdlib.h>
 #include <unistd.h>
 
 #define SELF_SCRAPE_MS_MIN 1000
@@ -75,6 +76,21 @@ static enum tide_err resolve_otlp(struct tide_config *c, struct tide_diag *diag)
     return TIDE_OK;
 }
 
+/* An image names its address by the variable, so that it holds for every command and file. */
+static enum tide_err resolve_listen(struct tide_config *c, struct tide_diag *diag)
+{
+    const char *variable = getenv("TIDEMARK_LISTEN");
+
+    if (c->http_listen != NULL)
+        return TIDE_OK;
+    c->http_listen_is_default = variable == NULL || variable[0] == '\0';
+    c->http_listen = c->http_listen_is_default ? ":9009" : variable;
+    if (!tide__config_is_address(c->http_listen, false))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "TIDEMARK_LISTEN: \"%s\" is not HOST:PORT",
+                             c->http_listen);
+    return TIDE_OK;
+}
+
 static enum tide_err resolve_server(struct tide_config *c, struct tide_diag *diag)
 {
     const char *resolution = c->query_max_source_resolution, *endpoint = c->tracing_endpoint;
@@ -88,6 +104,11 @@ static enum tide_err resolve_server(struct tide_config *c, struct tide_diag *dia
             "\"%s\" is neither * nor a comma-separated list of SCHEME://HOST:PORT "
             "without a path",
             c->http_cors_origins);
+    for (size_t i = 0; i < c->http_allowed_hosts.count; i++)
+        if (strpbrk(c->http_allowed_hosts.items[i], "/* ") != NULL)
+            return tide__config_fail(c->values, "http.allowed_hosts", diag,
+                                     "\"%s\" is not a host name, such as metrics.example.org",
+                                     c->http_allowed_hosts.items[i]);
     if (strcmp(resolution, "auto") == 0)
         c->query_source_resolution_ms_max = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
     else if (!tide_duration_parse_months(tide_slice_str(resolution),
@@ -174,7 +195,9 @@ static enum tide_err resolve(struct tide_config *c, struct tide_diag *diag)
     c->traces_share.cache_bytes_max = c->logs_share.cache_bytes_max;
     c->blocks_disk_cache_is_default =
         tide__config_given(c->values, "blocks.disk_cache_size") == NULL;
-    err = tide__config_resolve_cluster(c, diag);
+    err = resolve_listen(c, diag);
+    if (err == TIDE_OK)
+        err = tide__config_resolve_cluster(c, diag);
     if (err == TIDE_OK)
         err = resolve_server(c, diag);
     if (err == TIDE_OK)

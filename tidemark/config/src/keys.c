@@ -150,11 +150,10 @@ static const struct config_key keys[] = {
 
     /* ---- ha ---- */
 
-    {"ha.replica_label", CONFIG_STRING, AT(defaults.ha_replica_label), NULL,
+    {"ha.replica_label", CONFIG_STRING, AT(defaults.ha_replica_label), "__replica__",
      CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY,
-     .help = "Enables deduplication of Prometheus HA pairs: the label in which the replicas "
-             "differ, such as `__replica__`. It is not stored. An empty string disables "
-             "deduplication.",
+     .help = "The label in which the replicas of a Prometheus HA pair differ. They are "
+             "deduplicated, and the label is not stored. An empty string turns that off.",
      .tenant = "ha.replica_label", .also_known_as = "ha_replica_label"},
     {"ha.cluster_label", CONFIG_STRING, AT(defaults.ha_cluster_label), NULL,
      CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY,
@@ -173,10 +172,16 @@ static const struct config_key keys[] = {
 
     /* ---- http ---- */
 
-    {"http.listen", CONFIG_ADDRESS, AT(http_listen), ":9009", 0,
+    {"http.listen", CONFIG_ADDRESS, AT(http_listen), NULL, 0,
      .help = "The address of the HTTP API and the web UI. An empty host means all interfaces.",
+     .default_help = "the variable `TIDEMARK_LISTEN`; else `:9009` with users, and `127.0.0.1:9009` without",
      .flag = "--web.listen-address",
      .also_known_as = "listen_address http_listen_address http_listen_port"},
+    {"http.allowed_hosts", CONFIG_STRINGS, AT(http_allowed_hosts), NULL, 0,
+     .help = "The host names by which clients or proxies call a process without users, beside "
+             "`localhost` and the addresses of the loopback. Other names get 403 if this is set, or "
+             "if `http.listen` is on the loopback.",
+     .max = 64},
     {"http.threads", CONFIG_INTEGER, AT(http_threads), "1", CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of event loops. Other threads process the requests.",
      .max = 64},
@@ -674,8 +679,8 @@ static const struct config_key keys[] = {
              "reached that epoch, so it may stay in the configuration.",
      .max = 999000, .default_help = "none"},
     {"blocks.require_history", CONFIG_BOOL, AT(blocks_require_history), NULL, 0,
-     .help = "A first start never begins a new installation, even if the stores are empty or "
-             "unreachable. `blocks.take_over` and `blocks.read_only` imply this.",
+     .help = "A first start never begins a new installation, even if the stores are "
+             "empty. `blocks.take_over` and `blocks.read_only` imply this.",
      .default_help = "`false`"},
     {"blocks.backup", CONFIG_STRING, AT(blocks_backup), NULL, 0,
      .help = "With `blocks.read_only` and backups in `blocks.store`: the "
@@ -928,7 +933,8 @@ static const struct config_key keys[] = {
      .help = "The number of moves that one ingester takes part in at a time.",
      .max = 64},
     {"cluster.join_token_file", CONFIG_PATH, AT(join_token_file), NULL, 0,
-     .help = "A file with a secret that all processes share. Processes without it are rejected.",
+     .help = "A file with a secret that all processes share. Processes without it are rejected. "
+             "An ingester needs this or `cluster.tls`, unless it listens on the loopback.",
      .default_help = "the token in `TIDEMARK_JOIN_TOKEN`, if set"},
     {"cluster.join_token_optional", CONFIG_BOOL, AT(join_token_optional), "false", 0,
      .help = "Also admits processes that send no token, while one is introduced by a rolling "

@@ -1,5 +1,8 @@
 #include "tide/base/listen.h"
 
+#include "tide/base/ascii.h"
+
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
@@ -128,4 +131,31 @@ enum tide_err tide_listen(const char *address, int *out, uint16_t *port, struct 
 enum tide_err tide_listen_udp(const char *address, int *out, struct tide_diag *diag)
 {
     return listen_on(address, SOCK_DGRAM, out, diag);
+}
+
+bool tide_host_is_loopback(struct tide_slice host)
+{
+    char text[INET6_ADDRSTRLEN];
+    struct in_addr four;
+    struct in6_addr six;
+
+    if (host.len > 2 && host.ptr[0] == '[' && host.ptr[host.len - 1] == ']')
+        host = (struct tide_slice){host.ptr + 1, host.len - 2};
+    if (host.len == 0 || host.len >= sizeof(text))
+        return false;
+    memcpy(text, host.ptr, host.len);
+    text[host.len] = '\0';
+    if (inet_pton(AF_INET, text, &four) == 1)
+        return ntohl(four.s_addr) >> 24 == 127;
+    if (inet_pton(AF_INET6, text, &six) == 1)
+        return IN6_IS_ADDR_LOOPBACK(&six);
+    return tide_equal_fold(host, TIDE_SLICE("localhost"));
+}
+
+bool tide_address_is_loopback(const char *address)
+{
+    char host[256];
+    const char *port;
+
+    return split(address, host, sizeof(host), &port) && tide_host_is_loopback(tide_slice_str(host));
 }

@@ -158,6 +158,25 @@ void tide_yaml_position(const yaml_node_t *node, size_t *line, size_t *column)
     *column = node->start_mark.column + 1;
 }
 
+/* Returns the offset of a mark of libyaml, which counts characters after the byte order mark. */
+static size_t offset_of(struct tide_slice text, yaml_mark_t mark)
+{
+    size_t at = tide_slice_starts(text, TIDE_SLICE("\xef\xbb\xbf")) ? 3 : 0;
+
+    for (size_t i = 0; i < mark.index && at < text.len; i++)
+        do
+            at++;
+        while (at < text.len && (text.ptr[at] & 0xc0) == 0x80);
+    return at;
+}
+
+struct tide_slice tide_yaml_source(struct tide_slice text, const yaml_node_t *node)
+{
+    const size_t begin = offset_of(text, node->start_mark);
+
+    return (struct tide_slice){text.ptr + begin, offset_of(text, node->end_mark) - begin};
+}
+
 enum tide_err tide_yaml_key_name(struct tide_yaml *yaml, const yaml_node_t *key,
                                  struct tide_slice *out)
 {

@@ -249,6 +249,8 @@ static enum tide_err compose_child(struct composer *c, size_t depth, struct tree
         err = event.type == YAML_SEQUENCE_END_EVENT || event.type == YAML_MAPPING_END_EVENT
                   ? TIDE_END
                   : compose_node(c, &event, depth + 1, &child);
+    if (err == TIDE_END)
+        yaml_document_get_node(c->document, parent->index)->end_mark = event.end_mark;
     yaml_event_delete(&event);
     parent->bytes += child.bytes;
     if (parent->height <= child.height)
@@ -327,6 +329,7 @@ static enum tide_err compose_node(struct composer *c, const yaml_event_t *event,
     if (out->index == 0)
         return TIDE_ERR_NO_MEMORY;
     yaml_document_get_node(c->document, out->index)->start_mark = event->start_mark;
+    yaml_document_get_node(c->document, out->index)->end_mark = event->end_mark;
     if (!is_scalar)
         err = event->type == YAML_SEQUENCE_START_EVENT ? compose_items(c, depth, out)
                                                        : compose_pairs(c, depth, out);

@@ -14,6 +14,7 @@
 #define CREDENTIALS_BYTES_MAX 16384u
 /* How long a password that was right stays so: until the file changes. */
 #define FOR_EVER_S (INT64_MAX / 2)
+#define WRONG_PASSWORD "wrong user name or password"
 
 TIDE_GAUGE(invalid, "tide_auth_config_invalid", "",
            "1 if the web configuration file was invalid when it was last read, else 0.");
@@ -22,7 +23,7 @@ TIDE_COUNTER(wrong, "tide_auth_failures_total", "reason=\"invalid_credentials\""
 TIDE_COUNTER(slowed, "tide_auth_failures_total", "reason=\"too_many_attempts\"",
              "Requests that failed authentication, by reason.");
 
-/* The settings of one version of the file. Immutable except for logins. */
+/* The settings of one version of the file. Immutable except for the two caches. */
 struct state {
     atomic_uint refs;
     struct tide_arena *arena;
@@ -32,6 +33,11 @@ struct state {
     struct tide__users users;
     struct tide__issuer *issuers; /* settings.jwt_count items. */
     struct tide__login_cache *logins;
+    /* The guesses that were wrong, each with the identity `nobody`. Repeating one tells nothing
+     * new, so it does not count. Otherwise a client with a secret that was withdrawn would lock out
+     * those with the new one. */
+    struct tide__login_cache *wrong_guesses;
+    struct tide_identity *nobody;
 };
 
 struct tide_auth {
@@ -56,6 +62,8 @@ static void state_unref(struct state *state)
         return;
     tide__tls_deinit(&state->tls);
     tide__login_cache_free(state->logins);
+    tide__login_cache_free(state->wrong_guesses);
+    tide_identity_unref(state->nobody);
     tide__users_deinit(&state->users);
     for (size_t i = 0; i < state->settings.jwt_count && state->issuers != NULL; i++) {
         tide__keys_deinit(&state->issuers[i].keys);
@@ -154,7 +162,11 @@ static enum tide_err fill(const struct tide_auth *auth, struct state *state, con
     state->issuers =
         tide_arena_new_array(state->arena, state->settings.jwt_count + 1, sizeof(*state->issuers));
     state->logins = tide__login_cache_new();
-    if (state->issuers == NULL || state->logins == NULL)
+    state->wrong_guesses = tide__login_cache_new();
+    state->nobody =
+        tide__identity_new(TIDE_SLICE(""), 0, &(struct tide_yaml_strings){0}, TIDE_SLICE(""));
+    if (state->issuers == NULL || state->logins == NULL || state->wrong_guesses == NULL ||
+        state->nobody == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < state->settings.jwt_count && err == TIDE_OK; i++)
         err = state->settings.jwts[i].oidc_discovery ? follow_provider(auth, state, files, i, diag)
@@ -230,6 +242,15 @@ static bool has_identities(const struct state *state)
 static bool requires_auth(const struct state *state)
 {
     return has_identities(state) || (state->tls.ctx != NULL && tide__tls_needs_client(&state->tls));
+}
+
+bool tide_auth_is_required(struct tide_auth *auth)
+{
+    struct state *state = auth == NULL ? NULL : current(auth);
+    const bool is_required = state != NULL && requires_auth(state);
+
+    state_unref(state);
+    return is_required;
 }
 
 /* Without identities, each certificate of the authority has all rights. */
@@ -435,6 +456,31 @@ static int64_t mono_s(void)
     return tide_clock_mono_ms() / 1000;
 }
 
+static bool was_wrong(struct state *state, const struct tide_credentials *credentials)
+{
+    struct tide_identity *found =
+        tide__login_cache_find(state->wrong_guesses, credentials->authorization, mono_s());
+    const bool is_found = found != NULL;
+
+    tide_identity_unref(found);
+    return is_found;
+}
+
+/* Counts a guess that was wrong, unless it has been made before. */
+static void count_wrong(struct tide_auth *auth, struct state *state,
+                        const struct tide_credentials *credentials, struct tide_slice user)
+{
+    const bool is_new = !was_wrong(state, credentials);
+
+    if (is_new)
+        tide__login_cache_add(state->wrong_guesses, credentials->authorization, state->nobody,
+                              FOR_EVER_S);
+    /* A guess that was paid for in advance must not stay pending. */
+    if (is_new || tide__login_throttle_is_pending(auth->throttle, credentials->address, user))
+        tide__login_throttle_record(auth->throttle, credentials->address, user, false,
+                                    tide_clock_mono_ms());
+}
+
 /* Checks a password or a signed token. */
 static enum tide_err check(struct tide_auth *auth, struct state *state,
                            const struct tide_credentials *credentials, const struct header *header,
@@ -449,18 +495,20 @@ static enum tide_err check(struct tide_auth *auth, struct state *state,
         if (user != NULL)
             verdict.identity = tide__identity_ref(user->identity);
         else
-            err = denied(diag, "wrong user name or password");
+            err = denied(diag, WRONG_PASSWORD);
     } else {
         err = tide__jwt_check(state->issuers, state->settings.jwt_count, header->token,
                               tide_clock_wall_ms() / 1000, &verdict, diag);
         tide_metric_add(&wrong, err == TIDE_ERR_DENIED);
     }
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
         tide__login_cache_add(state->logins, credentials->authorization, verdict.identity,
                               mono_s() + verdict.valid_s);
-    if (err == TIDE_OK || (err == TIDE_ERR_DENIED && !verdict.is_signed && !verdict.names_provider))
-        tide__login_throttle_record(auth->throttle, credentials->address, header->user,
-                                    err == TIDE_OK, tide_clock_mono_ms());
+        tide__login_throttle_record(auth->throttle, credentials->address, header->user, true,
+                                    tide_clock_mono_ms());
+    } else if (err == TIDE_ERR_DENIED && !verdict.is_signed && !verdict.names_provider) {
+        count_wrong(auth, state, credentials, header->user);
+    }
     *out = verdict.identity;
     return err;
 }
@@ -485,9 +533,15 @@ static enum tide_err find_password(struct tide_auth *auth, struct state *state,
                                    struct tide_slice user, bool thorough,
                                    struct tide_identity **out, struct tide_diag *diag)
 {
-    const enum tide_err err = may_attempt(auth, credentials, user, diag);
     const int64_t now_ms = tide_clock_mono_ms();
+    enum tide_err err;
 
+    if (was_wrong(state, credentials)) {
+        if (thorough)
+            count_wrong(auth, state, credentials, user);
+        return denied(diag, WRONG_PASSWORD);
+    }
+    err = may_attempt(auth, credentials, user, diag);
     if (err != TIDE_OK ||
         (!thorough && tide__login_throttle_is_pending(auth->throttle, credentials->address, user)))
         return err;
@@ -497,6 +551,19 @@ static enum tide_err find_password(struct tide_auth *auth, struct state *state,
     else if (!thorough)
         tide__login_throttle_begin(auth->throttle, credentials->address, user, now_ms);
     return TIDE_OK;
+}
+
+/* Returns the user whose token a header has, or NULL. A token also serves as the password of its
+ * user, because browsers can send nothing else. */
+static const struct tide__user *find_token(const struct state *state, const struct header *header)
+{
+    const struct tide__user *user =
+        header->token.len == 0 ? NULL : tide__users_by_token(&state->users, header->token);
+
+    if (user != NULL || header->password.len == 0)
+        return user;
+    user = tide__users_by_token(&state->users, header->password);
+    return user != NULL && tide_slice_eq(user->settings->username, header->user) ? user : NULL;
 }
 
 static enum tide_err find(struct tide_auth *auth, struct state *state,
@@ -518,12 +585,11 @@ static enum tide_err find(struct tide_auth *auth, struct state *state,
         return denied(diag, "the header Authorization is too long");
     if (!parse(credentials->authorization, &header))
         return denied(diag, "the header Authorization has neither Basic nor Bearer credentials");
-    user = header.token.len == 0 ? NULL : tide__users_by_token(&state->users, header.token);
+    user = find_token(state, &header);
     if (user != NULL) {
         *out = tide__identity_ref(user->identity);
-        return TIDE_OK;
-    }
-    if (header.has_password) {
+        err = TIDE_OK;
+    } else if (header.has_password) {
         err = find_password(auth, state, credentials, header.user, thorough, out, diag);
     } else { /* A signed token cannot be guessed, so one that was right is never delayed. */
         *out = tide__login_cache_find(state->logins, credentials->authorization, mono_s());
@@ -587,11 +653,13 @@ enum tide_err tide_auth_find_user(struct tide_auth *auth, struct tide_slice name
 const char *tide_auth_challenge(struct tide_auth *auth)
 {
     struct state *state = current(auth);
-    const bool has_passwords = state->users.has_passwords;
+    /* With single sign-on, a browser must not ask people for the token of a program. */
+    const bool asks_people = state->users.passwords_max > 0 ||
+                             (state->users.token_count > 0 && state->settings.jwt_count == 0);
 
     state_unref(state);
-    return has_passwords ? "Basic realm=\"Tidemark\", charset=\"UTF-8\""
-                         : "Bearer realm=\"Tidemark\"";
+    return asks_people ? "Basic realm=\"Tidemark\", charset=\"UTF-8\""
+                       : "Bearer realm=\"Tidemark\"";
 }
 
 bool tide_auth_rate_limit_allows(struct tide_auth *auth)

@@ -5,7 +5,8 @@
  *       users.c              passwords, tokens and certificates of users
  *       jwt.c, jwt_keys.c        signed tokens and the keys that check them
  *       tls_config.c                certificates of the server
- *       login_cache.c        verified credentials, so that each password is hashed once
+ *       login_cache.c        checked credentials, so that each password is hashed once
+ *   user_file.c            edits the users in the text of a file
  */
 #ifndef TIDE_AUTH_AUTH_PRIVATE_H
 #define TIDE_AUTH_AUTH_PRIVATE_H
@@ -59,11 +60,15 @@ struct tide__tls_settings {
     bool prefer_server_cipher_suites;
 };
 
+/* With two secrets of a kind, one can be replaced without a gap. */
+#define TIDE__SECRETS_MAX 2u
+
 struct tide__user_settings {
     struct tide_slice username;
-    struct tide_slice password;     /* bcrypt. */
-    struct tide_slice bearer_token; /* SHA-256 in hexadecimal digits. */
-    struct tide_slice certificate;  /* A name in a client certificate. */
+    /* Each has at most TIDE__SECRETS_MAX items, the oldest first. */
+    struct tide_yaml_strings password;     /* bcrypt. */
+    struct tide_yaml_strings bearer_token; /* SHA-256 in hexadecimal digits. */
+    struct tide_slice certificate;         /* A name in a client certificate. */
     struct tide_yaml_strings tenants;
     struct tide_slice selectors; /* An encoded policy, or empty. */
     uint32_t rights;
@@ -205,17 +210,19 @@ void tide__provider_unlock(struct tide__provider *provider);
 struct tide__user {
     const struct tide__user_settings *settings;
     struct tide_identity *identity;
-    uint8_t token[TIDE__DIGEST_BYTES]; /* If settings->bearer_token is not empty. */
+};
+struct tide__token {
+    uint8_t digest[TIDE__DIGEST_BYTES];
+    const struct tide__user *user;
 };
 struct tide__users {
     struct tide__user *list; /* By rising name. */
     size_t count;
-    /* Users with a token, ordered by its digest, and users with a certificate, ordered by its name.
-     */
-    const struct tide__user **by_token, **by_certificate;
+    struct tide__token *tokens;               /* By rising digest. */
+    const struct tide__user **by_certificate; /* The users with one, by its name. */
     size_t token_count, certificate_count;
-    char unknown[64]; /* A hash that no password has, as costly as the costliest of a user. */
-    bool has_passwords;
+    char unknown[64];     /* A hash that no password has, as costly as the costliest of a user. */
+    size_t passwords_max; /* The most that one user has. */
 };
 /* Errors with diag: TIDE_ERR_INVALID, a name occurs twice; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__users_new(const struct tide__settings *settings,
@@ -234,7 +241,7 @@ const struct tide__user *tide__users_by_password(const struct tide__users *users
                                                  struct tide_slice name,
                                                  struct tide_slice password);
 
-/* ---- login_cache.c: credentials that were right ---- */
+/* ---- login_cache.c: credentials that were checked ---- */
 
 struct tide__login_cache;
 struct tide__login_cache *tide__login_cache_new(void);

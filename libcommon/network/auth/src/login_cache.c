@@ -1,4 +1,4 @@
-/* A cache of verified credentials, which saves repeating slow checks. */
+/* A cache of checked credentials, which saves repeating slow checks. */
 #include "auth_private.h"
 
 #include "tide/base/mem.h"

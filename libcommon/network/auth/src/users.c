@@ -18,13 +18,13 @@ static int by_name(const void *a, const void *b)
                           ((const struct tide__user *)b)->settings->username);
 }
 
-/* The next two compare pointers to users. */
-static int by_token(const void *a, const void *b)
+static int by_digest(const void *a, const void *b)
 {
-    return memcmp((*(const struct tide__user *const *)a)->token,
-                  (*(const struct tide__user *const *)b)->token, TIDE__DIGEST_BYTES);
+    return memcmp(((const struct tide__token *)a)->digest, ((const struct tide__token *)b)->digest,
+                  TIDE__DIGEST_BYTES);
 }
 
+/* Compares pointers to users. */
 static int by_certificate(const void *a, const void *b)
 {
     return tide_slice_cmp((*(const struct tide__user *const *)a)->settings->certificate,
@@ -43,12 +43,18 @@ static enum tide_err sort(struct tide__users *users, struct tide_diag *diag)
         if (i > 0 && by_name(user - 1, user) == 0)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "user \"%.*s\" occurs twice",
                                  TIDE_SLICE_ARGS(user->settings->username));
-        if (user->settings->bearer_token.len > 0)
-            users->by_token[users->token_count++] = user;
+        for (size_t k = 0; k < user->settings->bearer_token.count; k++) {
+            struct tide__token *token = &users->tokens[users->token_count++];
+
+            /* It was validated when the file was read. */
+            (void)tide_hex_decode(user->settings->bearer_token.list[k], token->digest,
+                                  sizeof(token->digest));
+            token->user = user;
+        }
         if (user->settings->certificate.len > 0)
             users->by_certificate[users->certificate_count++] = user;
     }
-    qsort(users->by_token, users->token_count, sizeof(void *), by_token);
+    qsort(users->tokens, users->token_count, sizeof(*users->tokens), by_digest);
     qsort(users->by_certificate, users->certificate_count, sizeof(void *), by_certificate);
     return TIDE_OK;
 }
@@ -60,9 +66,9 @@ enum tide_err tide__users_new(const struct tide__settings *settings, struct tide
     int cost = 4;
 
     out->list = tide_arena_new_array(arena, count, sizeof(*out->list));
-    out->by_token = tide_arena_new_array(arena, count, sizeof(void *));
+    out->tokens = tide_arena_new_array(arena, count * TIDE__SECRETS_MAX, sizeof(*out->tokens));
     out->by_certificate = tide_arena_new_array(arena, count, sizeof(void *));
-    if (out->list == NULL || out->by_token == NULL || out->by_certificate == NULL)
+    if (out->list == NULL || out->tokens == NULL || out->by_certificate == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < settings->user_count; i++) {
         const struct tide__user_settings *from = &settings->users[i];
@@ -76,12 +82,12 @@ enum tide_err tide__users_new(const struct tide__settings *settings, struct tide
         user->identity->policy_header = from->label_policy_header;
         out->count++;
         user->identity->is_user = true;
-        /* The token was validated when the file was read, or is empty. */
-        (void)tide_hex_decode(from->bearer_token, user->token, sizeof(user->token));
-        if (from->password.len > 0) {
-            const int its_cost = (from->password.ptr[4] - '0') * 10 + from->password.ptr[5] - '0';
+        if (from->password.count > out->passwords_max)
+            out->passwords_max = from->password.count;
+        for (size_t k = 0; k < from->password.count; k++) {
+            const uint8_t *hash = from->password.list[k].ptr;
+            const int its_cost = (hash[4] - '0') * 10 + hash[5] - '0';
 
-            out->has_passwords = true;
             cost = its_cost > cost ? its_cost : cost;
         }
     }
@@ -95,16 +101,6 @@ void tide__users_deinit(struct tide__users *users)
     for (size_t i = 0; i < users->count; i++)
         tide_identity_unref(users->list[i].identity);
     users->count = 0;
-}
-
-static const struct tide__user *search(const struct tide__user *wanted,
-                                       const struct tide__user **index, size_t count,
-                                       int (*compare)(const void *a, const void *b))
-{
-    const struct tide__user **found =
-        count == 0 ? NULL : bsearch(&wanted, index, count, sizeof(void *), compare);
-
-    return found == NULL ? NULL : *found;
 }
 
 const struct tide__user *tide__users_by_name(const struct tide__users *users,
@@ -122,10 +118,12 @@ const struct tide__user *tide__users_by_name(const struct tide__users *users,
 const struct tide__user *tide__users_by_token(const struct tide__users *users,
                                               struct tide_slice token)
 {
-    struct tide__user wanted;
+    struct tide__token wanted;
+    const struct tide__token *found;
 
-    tide__sha256(token, (struct tide_slice){NULL, 0}, wanted.token);
-    return search(&wanted, users->by_token, users->token_count, by_token);
+    tide__sha256(token, (struct tide_slice){NULL, 0}, wanted.digest);
+    found = bsearch(&wanted, users->tokens, users->token_count, sizeof(wanted), by_digest);
+    return found == NULL ? NULL : found->user;
 }
 
 const struct tide__user *tide__users_by_certificate(const struct tide__users *users,
@@ -134,12 +132,13 @@ const struct tide__user *tide__users_by_certificate(const struct tide__users *us
     while (names.len > 0) {
         const struct tide__user_settings settings = {.certificate =
                                                          tide_slice_str((const char *)names.ptr)};
-        const struct tide__user wanted = {.settings = &settings};
-        const struct tide__user *user =
-            search(&wanted, users->by_certificate, users->certificate_count, by_certificate);
+        const struct tide__user *wanted = &(struct tide__user){.settings = &settings};
+        const struct tide__user **found =
+            bsearch(&wanted, users->by_certificate, users->certificate_count, sizeof(void *),
+                    by_certificate);
 
-        if (user != NULL)
-            return user;
+        if (found != NULL)
+            return *found;
         names.ptr += settings.certificate.len + 1;
         names.len -= settings.certificate.len + 1;
     }
@@ -164,17 +163,22 @@ const struct tide__user *tide__users_by_password(const struct tide__users *users
                                                  struct tide_slice name, struct tide_slice password)
 {
     const struct tide__user *user = tide__users_by_name(users, name);
-    const bool exists = user != NULL && user->settings->password.len > 0;
+    const size_t count = user == NULL ? 0 : user->settings->password.count;
     const bool is_valid = password.len <= PASSWORD_BYTES_MAX &&
                           (password.len == 0 || memchr(password.ptr, '\0', password.len) == NULL);
     char text[PASSWORD_BYTES_MAX + 1] = "", hash[64];
-    bool right;
+    bool right = false;
 
     if (is_valid && password.len > 0)
         memcpy(text, password.ptr, password.len);
-    snprintf(hash, sizeof(hash), "%.*s",
-             TIDE_SLICE_ARGS(exists ? user->settings->password : tide_slice_str(users->unknown)));
-    right = matches(text, hash);
+    /* A wrong password costs equally many hashes for every name. */
+    for (size_t i = 0; i < users->passwords_max && !right; i++) {
+        const struct tide_slice stored =
+            i < count ? user->settings->password.list[i] : tide_slice_str(users->unknown);
+
+        snprintf(hash, sizeof(hash), "%.*s", TIDE_SLICE_ARGS(stored));
+        right = matches(text, hash) && i < count;
+    }
     OPENSSL_cleanse(text, sizeof(text));
-    return right && exists && is_valid ? user : NULL;
+    return right && is_valid ? user : NULL;
 }

@@ -141,6 +141,34 @@ static bool is_sha256(struct tide_slice text)
     return text.len == 2 * (size_t)TIDE__DIGEST_BYTES;
 }
 
+/* Reads one secret, or a list of them. */
+static enum tide_err read_secrets(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+{
+    struct tide_yaml_strings *secrets = out;
+    enum tide_err err;
+
+    if (!tide_yaml_scalar(node, NULL)) {
+        err = tide_yaml_list(yaml, node, secrets);
+        return err == TIDE_OK && secrets->count > TIDE__SECRETS_MAX
+                   ? tide_yaml_fail(yaml, node, "expected at most %u secrets", TIDE__SECRETS_MAX)
+                   : err;
+    }
+    secrets->list = tide_arena_new_array(yaml->arena, 1, sizeof(*secrets->list));
+    if (secrets->list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_yaml_string(yaml, node, secrets->list);
+    secrets->count = secrets->list->len > 0;
+    return err;
+}
+
+static bool are_all(const struct tide_yaml_strings *secrets, bool (*is_valid)(struct tide_slice))
+{
+    for (size_t i = 0; i < secrets->count; i++)
+        if (!is_valid(secrets->list[i]))
+            return false;
+    return true;
+}
+
 static enum tide_err check_user(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                 const struct tide__user_settings *user)
 {
@@ -149,16 +177,16 @@ static enum tide_err check_user(struct tide_yaml *yaml, const struct yaml_node_s
     if (name.len == 0 || name.len > NAME_BYTES_MAX || memchr(name.ptr, ':', name.len) != NULL)
         return tide_yaml_fail(yaml, node, "username: expected 1 to %u bytes without \":\"",
                               NAME_BYTES_MAX);
-    if (user->password.len > 0 && !is_bcrypt(user->password))
+    if (!are_all(&user->password, is_bcrypt))
         return tide_yaml_fail(yaml, node,
                               "the password of \"%.*s\" is not a bcrypt hash, such as $2y$10$…",
                               TIDE_SLICE_ARGS(name));
-    if (user->bearer_token.len > 0 && !is_sha256(user->bearer_token))
+    if (!are_all(&user->bearer_token, is_sha256))
         return tide_yaml_fail(yaml, node,
                               "the bearer_token of \"%.*s\" is not a SHA-256 hash of 64 "
                               "hexadecimal digits in lower case",
                               TIDE_SLICE_ARGS(name));
-    if (user->password.len + user->bearer_token.len + user->certificate.len == 0)
+    if (user->password.count + user->bearer_token.count + user->certificate.len == 0)
         return tide_yaml_fail(yaml, node,
                               "user \"%.*s\" has no password, bearer_token or certificate",
                               TIDE_SLICE_ARGS(name));
@@ -184,10 +212,10 @@ static enum tide_err read_users(struct tide_yaml *yaml, const struct yaml_node_s
 #name, reader, offsetof(struct tide__user_settings, name)                                  \
     }
     static const struct tide_yaml_key keys[] = {
-        KEY(username, tide_yaml_string),     KEY(password, tide_yaml_string),
-        KEY(bearer_token, tide_yaml_string), KEY(certificate, tide_yaml_string),
-        KEY(tenants, read_tenants),          KEY(rights, read_rights),
-        KEY(selectors, read_selectors),      KEY(label_policy_header, read_policy_header)};
+        KEY(username, tide_yaml_string), KEY(password, read_secrets),
+        KEY(bearer_token, read_secrets), KEY(certificate, tide_yaml_string),
+        KEY(tenants, read_tenants),      KEY(rights, read_rights),
+        KEY(selectors, read_selectors),  KEY(label_policy_header, read_policy_header)};
 #undef KEY
     enum tide_err err = TIDE_OK;
 
@@ -218,7 +246,7 @@ static enum tide_err read_basic_users(struct tide_yaml *yaml, const struct yaml_
         user->rights = TIDE_RIGHTS_ALL;
         err = tide_yaml_string(yaml, name, &user->username);
         if (err == TIDE_OK)
-            err = tide_yaml_string(yaml, password, &user->password);
+            err = read_secrets(yaml, password, &user->password);
         if (err == TIDE_OK)
             err = check_user(yaml, name, user);
     }

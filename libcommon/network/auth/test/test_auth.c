@@ -15,8 +15,9 @@
 
 #include "auth_private.h"
 
-/* The hash of "secret", with the least cost. */
+/* The hashes of "secret" and "other", with the least cost. */
 #define SECRET "$2y$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW"
+#define OTHER "$2y$04$abcdefghijklmnopqrstuu0HtfOlPbTiymk5tcV.3TsFPDd3SYZqu"
 
 static char path[] = "/tmp/tide_access_XXXXXX";
 static struct tide_auth *access_;
@@ -158,6 +159,15 @@ static void test_auth__keeps_users_to_their_tenants(void **state)
     expect_tenant("", true, TIDE_ERR_FORBIDDEN, NULL);
 }
 
+/* Tries another password of alice for each number below 676. */
+static enum tide_err guess(int number)
+{
+    char header[32];
+
+    snprintf(header, sizeof(header), "Basic YWxpY2U6YW%c%c", 'a' + number / 26, 'a' + number % 26);
+    return log_in(header);
+}
+
 static void test_auth__slows_down_who_guesses(void **state)
 {
     const struct tide_credentials alice = {.authorization = TIDE_SLICE("Basic YWxpY2U6c2VjcmV0"),
@@ -169,7 +179,7 @@ static void test_auth__slows_down_who_guesses(void **state)
     open_file("basic_auth_users:\n  alice: " SECRET "\n  bob: " SECRET "\n");
     assert_int_equal(ask(&alice), TIDE_OK);
     for (; tried < 100 && err == TIDE_ERR_DENIED; tried++)
-        err = log_in("Basic YWxpY2U6d3Jvbmc="); /* alice:wrong */
+        err = guess(tried);
     assert_int_equal(err, TIDE_ERR_UNAVAILABLE);
     assert_in_range(tried, 10, 40);
     /* The address has to wait, and so have strangers that try alice. */
@@ -219,6 +229,39 @@ static void test_auth__many_requests_with_one_password_are_one_guess(void **stat
         assert_int_equal(ask(&right), TIDE_OK);
 }
 
+static void test_auth__a_withdrawn_secret_locks_nobody_out(void **state)
+{
+    (void)state;
+    open_file("users: [{username: alice, tenants: [a], rights: [read], password: " SECRET "}]\n");
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(log_in("Basic YWxpY2U6d3Jvbmc="), TIDE_ERR_DENIED); /* alice:wrong */
+        assert_int_equal(log_in("Bearer withdrawn"), TIDE_ERR_DENIED);
+    }
+    assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_OK);
+}
+
+static void test_auth__a_user_has_up_to_two_secrets_of_each_kind(void **state)
+{
+    (void)state;
+    /* The tokens are "token" and "a". */
+    open_file("users:\n"
+              "  - {username: bob, tenants: [a], rights: [read], certificate: b}\n"
+              "  - {username: alice, tenants: [a], rights: [read],\n"
+              "     password: [" SECRET ", " OTHER "],\n"
+              "     bearer_token: [\n"
+              "       3c469e9d6c5875d37a43f353d4f88e61fcf812c66eee3457465a40b0da4153e0,\n"
+              "       ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb]}\n");
+    assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_OK);
+    assert_int_equal(log_in("Basic YWxpY2U6b3RoZXI="), TIDE_OK);
+    assert_int_equal(log_in("Bearer token"), TIDE_OK);
+    assert_int_equal(log_in("Bearer a"), TIDE_OK);
+    assert_int_equal(log_in("Basic YWxpY2U6dG9rZW4="), TIDE_OK); /* alice:token */
+    expect_name("alice");
+    assert_int_equal(log_in("Basic Ym9iOnRva2Vu"), TIDE_ERR_DENIED);     /* bob:token */
+    assert_int_equal(log_in("Basic Ym9iOnNlY3JldA=="), TIDE_ERR_DENIED); /* bob:secret */
+    assert_int_equal(log_in("Basic YWxpY2U6d3Jvbmc="), TIDE_ERR_DENIED);
+}
+
 /* ---- The file ---- */
 
 static void test_auth__errors_name_the_key(void **state)
@@ -251,6 +294,7 @@ static void test_auth__errors_name_the_key(void **state)
         {"basic_auth_users: {a: " SECRET "}\nusers: [{username: a, certificate: b, tenants: [a], "
          "rights: [read]}]",
          "user \"a\" occurs twice"},
+        {"users: [{username: a, password: [a, b, c]}]", "expected at most 2 secrets"},
         {"jwt: [{issuer: a}]", "jwt: expected either keys_file or secret_file"},
         {"jwt: [{keys_file: /none, group: ''}]", "expected the name of a group"},
         {"jwt: [{keys_file: /none, group: }]", "expected the name of a group"},
@@ -356,6 +400,8 @@ int main(void)
         cmocka_unit_test_teardown(test_auth__guesses_count_before_they_are_checked, teardown),
         cmocka_unit_test_teardown(test_auth__many_requests_with_one_password_are_one_guess,
                                   teardown),
+        cmocka_unit_test_teardown(test_auth__a_withdrawn_secret_locks_nobody_out, teardown),
+        cmocka_unit_test_teardown(test_auth__a_user_has_up_to_two_secrets_of_each_kind, teardown),
         cmocka_unit_test_teardown(test_auth__errors_name_the_key, teardown),
         cmocka_unit_test_teardown(test_auth__public_keys_are_no_secret, teardown),
         cmocka_unit_test_teardown(test_auth__follows_the_file, teardown),

@@ -110,7 +110,8 @@ static double resident_kib(void)
 /* Connects and reports that, then sends a request on each connection and reports again. */
 static void run_idle(int told, int go_on)
 {
-    static const char request[] = "POST /write HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx";
+    static const char request[] =
+        "POST /write HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx";
     static int fds[IDLE];
     char byte = 0;
 

@@ -3,9 +3,8 @@
  * recognised by their Origin header. */
 #include "server_private.h"
 
-#include <arpa/inet.h>
-
 #include "tide/base/ascii.h"
+#include "tide/base/listen.h"
 
 struct authority {
     struct tide_slice host;
@@ -24,29 +23,6 @@ static struct authority split(struct tide_slice text)
             break;
         }
     return a;
-}
-
-static bool is_loopback(struct tide_slice address)
-{
-    char text[INET6_ADDRSTRLEN];
-    struct in_addr four;
-    struct in6_addr six;
-
-    if (address.len == 0 || address.len >= sizeof(text))
-        return false;
-    memcpy(text, address.ptr, address.len);
-    text[address.len] = '\0';
-    if (inet_pton(AF_INET, text, &four) == 1)
-        return ntohl(four.s_addr) >> 24 == 127;
-    return inet_pton(AF_INET6, text, &six) == 1 && IN6_IS_ADDR_LOOPBACK(&six);
-}
-
-/* Returns whether a host name in a URL always means this machine, independent of name servers. */
-static bool is_local_name(struct tide_slice host)
-{
-    if (host.len > 2 && host.ptr[0] == '[' && host.ptr[host.len - 1] == ']')
-        host = (struct tide_slice){host.ptr + 1, host.len - 2};
-    return tide_equal_fold(host, TIDE_SLICE("localhost")) || is_loopback(host);
 }
 
 /* Returns the part after "http://" or "https://", or an empty slice for "null" and anything
@@ -68,7 +44,7 @@ bool tide__http_is_own_page(const struct tide_http_exchange *x)
     if (origin.len == 0 || from.len == 0)
         return origin.len == 0;
     return tide_equal_fold(from, host) ||
-           (is_local_name(split(from).host) && is_local_name(split(host).host) &&
+           (tide_host_is_loopback(split(from).host) && tide_host_is_loopback(split(host).host) &&
             tide_slice_eq(split(from).port, split(host).port));
 }
 
@@ -98,13 +74,13 @@ static bool is_local(const struct tide_http_exchange *x, struct tide_diag *why)
     const struct tide_slice host = tide_http_header(x, "Host");
     const struct tide_slice proxy = proxy_header(x);
 
-    if (!is_loopback(tide_http_peer(x)))
+    if (!tide_host_is_loopback(tide_http_peer(x)))
         tide_diag_set(why, "came from %.*s", TIDE_SLICE_ARGS(tide_http_peer(x)));
     else if (proxy.len > 0)
         tide_diag_set(why, "came through a proxy: it has the header %.*s", TIDE_SLICE_ARGS(proxy));
     else if (x->head.is_1_0) /* Nginx uses HTTP/1.0 by default and adds no header. */
         tide_diag_set(why, "uses HTTP/1.0 and may come from a proxy");
-    else if (x->head.target.ptr[0] != '/' || !is_local_name(split(host).host))
+    else if (x->head.target.ptr[0] != '/' || !tide_host_is_loopback(split(host).host))
         tide_diag_set(why, "was sent to \"%.*s\", not to localhost", TIDE_SLICE_ARGS(host));
     else
         return true;
@@ -120,6 +96,26 @@ static void check_local(struct tide_http_exchange *x)
             x, 403,
             "admin calls are only allowed from this machine (http.admin: local): this request %s",
             why.text);
+}
+
+/* Refuses a name that the operator has not given this server. A website can make its own name
+ * resolve to this machine, and its pages would then be of the same origin. Browsers always send the
+ * header, and cannot make calls of gRPC. */
+static void check_host(struct tide_http_exchange *x)
+{
+    const struct tide_http_options *options = &x->server->options;
+    const struct tide_slice host = split(tide_http_header(x, "Host")).host;
+
+    if (!x->server->checks_host || x->route->is_grpc || host.len == 0 ||
+        tide_host_is_loopback(host) || x->route->route.needs == TIDE_HTTP_PUBLIC)
+        return;
+    for (size_t i = 0; i < options->host_count; i++)
+        if (tide_equal_fold(host, split(tide_slice_str(options->hosts[i])).host))
+            return;
+    tide__http_refuse(x, 403,
+                      "this server has no users, and \"%.*s\" is not one of its names: use "
+                      "localhost, or add the name to http.allowed_hosts",
+                      TIDE_SLICE_ARGS(host));
 }
 
 static bool is_admin(const struct tide_http_exchange *x)
@@ -205,6 +201,8 @@ void tide__http_authorize(struct tide_http_exchange *x)
         check_rights(x);
     else if (is_admin(x) && admin == TIDE_HTTP_ADMIN_LOCAL)
         check_local(x);
+    if (x->identity == NULL && x->refused == 0)
+        check_host(x);
     tide__http_authorize_labels(x);
     if (x->refused == 0 && changes_something(x) && !tide__http_is_own_page(x) &&
         (is_admin(x) || !tide__http_cors_allows(x)))

@@ -60,6 +60,8 @@ static enum tide_err init(struct tide_http_server *server, const struct tide_htt
     enum tide_err err;
 
     server->options = *options;
+    server->checks_host = options->host_count > 0 ||
+                          (options->listen != NULL && tide_address_is_loopback(options->listen));
     server->options.listen = NULL;
     server->options.grpc_listen = NULL;
     server->options.prefix = NULL;

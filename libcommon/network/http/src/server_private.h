@@ -222,8 +222,9 @@ struct tide__http_logins {
 struct tide_http_server {
     struct tide_http_options options; /* Its pointers are copies or NULL, except for `access`. */
     char *prefix;
-    char *origins;   /* Allowed origins for CORS; NULL if there are none. */
-    char *not_found; /* See options.not_found. */
+    bool checks_host; /* See options.hosts. */
+    char *origins;    /* Allowed origins for CORS; NULL if there are none. */
+    char *not_found;  /* See options.not_found. */
     struct tide__http_route *routes;
     char *route_text;
     uint16_t ports[TIDE__HTTP_LISTENERS];

@@ -146,7 +146,7 @@ void client_call(int fd, const char *method, const char *target, const char *hea
 {
     struct tide_buf text = {0};
 
-    tide_buf_printf(&text, "%s %s HTTP/1.1\r\nHost: test\r\n%s", method, target, headers);
+    tide_buf_printf(&text, "%s %s HTTP/1.1\r\nHost: localhost\r\n%s", method, target, headers);
     if (body.ptr != NULL)
         tide_buf_printf(&text, "Content-Length: %zu\r\n", body.len);
     tide_buf_str(&text, "\r\n");

@@ -294,8 +294,9 @@ int send_half(const char *path, const char *headers, size_t bytes)
     const int fd = client_connect(port);
     char head[200];
 
-    snprintf(head, sizeof(head), "POST %s HTTP/1.1\r\nHost: t\r\n%sContent-Length: %zu\r\n\r\n",
-             path, headers, bytes);
+    snprintf(head, sizeof(head),
+             "POST %s HTTP/1.1\r\nHost: localhost\r\n%sContent-Length: %zu\r\n\r\n", path, headers,
+             bytes);
     client_send_str(fd, head);
     client_send(fd, body, bytes - 1);
     return fd;

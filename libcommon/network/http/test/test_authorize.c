@@ -30,9 +30,13 @@ static void start(enum tide_http_admin admin)
          TIDE_HTTP_REFUSES},
         {"GET,POST", "/query", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 100, ok, NULL,
          TIDE_HTTP_REFUSES},
+        {"GET", "/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_QUERY, 100, ok, NULL, TIDE_HTTP_SHARED},
         {"POST", "/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, 100, ok, NULL, TIDE_HTTP_REFUSES},
     };
+    static const char *const hosts[] = {"a", "metrics.example:443"};
     const struct tide_http_options options = {
+        .hosts = hosts,
+        .host_count = sizeof(hosts) / sizeof(hosts[0]),
         .listen = "127.0.0.1:0",
         .prefix = "/prometheus",
         .pool_threads = {1, 1, 1, 1},
@@ -160,6 +164,36 @@ static void test_authorize__pages_of_other_sites_write_nothing(void **state)
                      204);
 }
 
+static void test_authorize__only_own_names_are_served(void **state)
+{
+    static const struct {
+        const char *headers;
+        int status;
+    } cases[] = {
+        {"Host: LocalHost:9009\r\n", 204},
+        {"Host: [::1]\r\n", 204},
+        {"Host: 127.0.0.9:1\r\n", 204},
+        {"Host: METRICS.example\r\n", 204},
+        {"Host: a:9009\r\n", 204},
+        {"Host: evil.example:9009\r\nOrigin: http://evil.example:9009\r\n", 403},
+        {"Host: localhost.evil.example\r\n", 403},
+        {"Host: 127.0.0.1.evil.example\r\n", 403},
+        {"Host: a.evil.example\r\n", 403},
+        {"Host: 0.0.0.0:9009\r\n", 403},
+        {"Host: evil.example\r\nX-Forwarded-Host: localhost\r\n", 403},
+    };
+
+    (void)state;
+    start(TIDE_HTTP_ADMIN_ON);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_int_equal(ask("GET /ready HTTP/1.1", cases[i].headers), 204);
+        assert_int_equal(ask("POST /write HTTP/1.1", cases[i].headers), cases[i].status);
+        assert_int_equal(ask("POST /admin/delete HTTP/1.1", cases[i].headers), cases[i].status);
+        assert_int_equal(ask("GET /query HTTP/1.1", cases[i].headers), cases[i].status);
+    }
+    assert_non_null(strstr((const char *)answer.body.ptr, "http.allowed_hosts"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -168,6 +202,7 @@ int main(void)
         cmocka_unit_test_teardown(test_authorize__admin_calls_can_be_switched_off, teardown),
         cmocka_unit_test_teardown(test_authorize__admin_calls_can_be_open, teardown),
         cmocka_unit_test_teardown(test_authorize__pages_of_other_sites_write_nothing, teardown),
+        cmocka_unit_test_teardown(test_authorize__only_own_names_are_served, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

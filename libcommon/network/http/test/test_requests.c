@@ -92,8 +92,9 @@ static void test_requests__tells_wrong_paths_and_methods(void **state)
 static int status_of_head(size_t bytes, bool in_target)
 {
     static char text[(1 << 20) + 70000];
-    const char *begin = in_target ? "GET /echo?query=" : "GET /echo HTTP/1.1\r\nHost: t\r\nX-A: ";
-    const char *end = in_target ? " HTTP/1.1\r\nHost: t\r\n\r\n" : "\r\n\r\n";
+    const char *begin =
+        in_target ? "GET /echo?query=" : "GET /echo HTTP/1.1\r\nHost: localhost\r\nX-A: ";
+    const char *end = in_target ? " HTTP/1.1\r\nHost: localhost\r\n\r\n" : "\r\n\r\n";
     const int fd = client_connect(port);
 
     memset(text, 'x', bytes);
@@ -206,7 +207,8 @@ static void test_requests__refuses_heads_that_are_ambiguous(void **state)
         char request[256];
 
         snprintf(request, sizeof(request),
-                 "POST /echo HTTP/1.1\r\nHost: t\r\n%s\r\nabcGET /echo HTTP/1.1\r\nHost: t\r\n\r\n",
+                 "POST /echo HTTP/1.1\r\nHost: localhost\r\n%s\r\nabcGET /echo HTTP/1.1\r\nHost: "
+                 "localhost\r\n\r\n",
                  heads[i]);
         client_send_str(fd, request);
         client_receive(fd, "POST", &answer);
@@ -236,8 +238,9 @@ static void test_requests__reads_chunked_uploads(void **state)
     int fd = client_connect(port);
 
     (void)state;
-    client_send_str(fd, "POST /big HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n"
-                        "5\r\nhello\r\n2;x=y\r\n, \r\n5\r\n");
+    client_send_str(fd,
+                    "POST /big HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+                    "5\r\nhello\r\n2;x=y\r\n, \r\n5\r\n");
     sleep_ms(20);
     client_send_str(fd, "world\r\n0\r\n\r\n");
     client_receive(fd, "POST", &answer);
@@ -245,7 +248,8 @@ static void test_requests__reads_chunked_uploads(void **state)
     assert_true(tide_slice_eq(tide_buf_view(&answer.body), expected));
 
     memset(chunk, 'x', sizeof(chunk));
-    client_send_str(fd, "POST /big HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n");
+    client_send_str(fd,
+                    "POST /big HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (int i = 0; i < 40; i++) {
         client_send_str(fd, "11170\r\n");
         client_send(fd, chunk, sizeof(chunk));
@@ -271,7 +275,8 @@ static void test_requests__refuses_malformed_chunks(void **state)
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         const int fd = client_connect(port);
 
-        client_send_str(fd, "POST /big HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n");
+        client_send_str(
+            fd, "POST /big HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
         client_send_str(fd, bad[i]);
         client_receive(fd, "POST", &answer);
         if (answer.status != 400)
@@ -287,17 +292,18 @@ static void test_requests__tells_what_is_no_request(void **state)
         const char *text;
         int status;
     } cases[] = {
-        {"GET /echo HTTP/1.1\nHost: t\n\n", 200}, /* Like a request that was typed by hand. */
-        {"\r\n\r\nGET /echo HTTP/1.1\r\nHost: t\r\n\r\n", 200},
+        {"GET /echo HTTP/1.1\nHost: localhost\n\n",
+         200}, /* Like a request that was typed by hand. */
+        {"\r\n\r\nGET /echo HTTP/1.1\r\nHost: localhost\r\n\r\n", 200},
         {"GET /echo HTTP/1.0\r\n\r\n", 200},
         {"GET /echo HTTP/1.1\r\n\r\n", 400},
         {"GET /echo\r\n\r\n", 400},
-        {"GET  /echo HTTP/1.1\r\nHost: t\r\n\r\n", 400},
-        {"GET /echo HTTP/1.1 \r\nHost: t\r\n\r\n", 400},
-        {"G\"T /echo HTTP/1.1\r\nHost: t\r\n\r\n", 400},
-        {"GET /e\tcho HTTP/1.1\r\nHost: t\r\n\r\n", 400},
+        {"GET  /echo HTTP/1.1\r\nHost: localhost\r\n\r\n", 400},
+        {"GET /echo HTTP/1.1 \r\nHost: localhost\r\n\r\n", 400},
+        {"G\"T /echo HTTP/1.1\r\nHost: localhost\r\n\r\n", 400},
+        {"GET /e\tcho HTTP/1.1\r\nHost: localhost\r\n\r\n", 400},
         {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 505},
-        {"GET /echo HTTP/1.1\r\nHost: t\r\nExpect: tea\r\n\r\n", 417},
+        {"GET /echo HTTP/1.1\r\nHost: localhost\r\nExpect: tea\r\n\r\n", 417},
         {"POST /echo HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400},
     };
 
@@ -320,7 +326,8 @@ static void test_requests__refuses_other_transfer_encodings(void **state)
     int fd = client_connect(port);
 
     (void)state;
-    client_send_str(fd, "POST /big HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: gzip\r\n\r\nabc");
+    client_send_str(fd,
+                    "POST /big HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip\r\n\r\nabc");
     client_receive(fd, "POST", &answer);
     assert_int_equal(answer.status, 501);
     assert_true(client_closed(fd));
@@ -333,7 +340,7 @@ static void test_requests__continues_when_the_client_expects_it(void **state)
     char text[64] = "";
 
     (void)state;
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 3\r\n"
+    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n"
                         "Expect: 100-continue\r\n\r\n");
     assert_int_equal(recv(fd, text, 25, MSG_WAITALL), 25);
     assert_string_equal(text, "HTTP/1.1 100 Continue\r\n\r\n");
@@ -341,7 +348,7 @@ static void test_requests__continues_when_the_client_expects_it(void **state)
     client_receive(fd, "POST", &answer);
     expect_body("echo POST /echo arg= tenant= body=abc");
     /* The client need not send a body that is too large. */
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 30000000\r\n"
+    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 30000000\r\n"
                         "Expect: 100-continue\r\n\r\n");
     client_receive(fd, "POST", &answer);
     assert_int_equal(answer.status, 413);
@@ -363,8 +370,9 @@ static void test_requests__refuses_bodies_over_the_routes_bound(void **state)
     expect_body("{\"status\":413,\"error\":\"request body has 1001 bytes, at most 1000 are "
                 "accepted\"}");
     /* In chunks, so the length is not known in advance. */
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n"
-                        "186a0\r\n");
+    client_send_str(fd,
+                    "POST /echo HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+                    "186a0\r\n");
     client_send(fd, body, 100000);
     client_send_str(fd, "\r\n0\r\n\r\n");
     client_receive(fd, "POST", &answer);
@@ -373,7 +381,8 @@ static void test_requests__refuses_bodies_over_the_routes_bound(void **state)
     client_call(fd, "GET", "/echo", "", no_body, &answer);
     assert_int_equal(answer.status, 200);
     /* Sent whole without waiting: cut off after a while, but never kept. */
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n");
+    client_send_str(fd,
+                    "POST /echo HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (int i = 0; i < 100; i++)
         if (!client_send_str(fd, "10c8e0\r\n") || !client_send(fd, body, sizeof(body)) ||
             !client_send_str(fd, "\r\n"))
@@ -384,7 +393,7 @@ static void test_requests__refuses_bodies_over_the_routes_bound(void **state)
     close(fd);
     /* A length that no number holds. */
     fd = client_connect(port);
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\n"
+    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: localhost\r\n"
                         "Content-Length: 99999999999999999999999999\r\n\r\n");
     client_receive(fd, "POST", &answer);
     assert_in_range(answer.status, 400, 413);
@@ -423,10 +432,11 @@ static void test_requests__answers_pipelined_requests_in_order(void **state)
     int fd = client_connect(port);
 
     (void)state;
-    client_send_str(fd, "GET /echo?query=1 HTTP/1.1\r\nHost: t\r\n\r\n"
-                        "POST /echo?query=2 HTTP/1.1\r\nHost: t\r\nContent-Length: 2\r\n\r\nab"
-                        "GET /echo?query=3 HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n"
-                        "GET /echo?query=4 HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(fd,
+                    "GET /echo?query=1 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+                    "POST /echo?query=2 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\nab"
+                    "GET /echo?query=3 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+                    "GET /echo?query=4 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     for (int i = 1; i <= 3; i++) {
         char expected[32];
 
@@ -449,7 +459,7 @@ static void test_requests__answers_503_when_a_queue_is_full(void **state)
     (void)state;
     for (int i = 0; i < 6; i++) {
         fds[i] = client_connect(port);
-        client_send_str(fds[i], "GET /held HTTP/1.1\r\nHost: t\r\n\r\n");
+        client_send_str(fds[i], "GET /held HTTP/1.1\r\nHost: localhost\r\n\r\n");
         if (i < 2) /* On the two threads, not in the queue. */
             assert_true(reaches(&gate.entered, i + 1));
     }

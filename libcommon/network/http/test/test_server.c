@@ -25,7 +25,7 @@ static void test_server__notices_a_client_that_goes_during_a_query(void **state)
     int fd = client_connect(port);
 
     (void)state;
-    client_send_str(fd, "GET /held HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(fd, "GET /held HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     sleep_ms(150);
     assert_int_equal(gate.disconnected, 0);
@@ -104,7 +104,8 @@ static void test_server__a_slow_reader_holds_the_writer_back(void **state)
 
     (void)state;
     setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
-    client_send_str(fd, "GET /stream?bytes=8000000&piece=50000 HTTP/1.0\r\nHost: t\r\n\r\n");
+    client_send_str(fd,
+                    "GET /stream?bytes=8000000&piece=50000 HTTP/1.0\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     sleep_ms(300);
     while ((got = recv(fd, bytes, sizeof(bytes), 0)) > 0)
@@ -122,9 +123,10 @@ static int ask_and_not_read(const char *headers, int timeout_ms)
     const int fd = client_connect(port);
     char request[200];
 
-    snprintf(request, sizeof(request),
-             "GET /stream?bytes=90000000&piece=50000&timeout=%d HTTP/1.1\r\nHost: t\r\n%s\r\n",
-             timeout_ms, headers);
+    snprintf(
+        request, sizeof(request),
+        "GET /stream?bytes=90000000&piece=50000&timeout=%d HTTP/1.1\r\nHost: localhost\r\n%s\r\n",
+        timeout_ms, headers);
     client_send_str(fd, request);
     return fd;
 }
@@ -150,7 +152,8 @@ static void test_server__a_stalled_reader_holds_no_writer(void **state)
     fd = client_connect(port);
     stream_stop = false;
     client_send_str(
-        fd, "GET /stream?bytes=3500000&piece=50000&timeout=20000 HTTP/1.1\r\nHost: t\r\n\r\n");
+        fd,
+        "GET /stream?bytes=3500000&piece=50000&timeout=20000 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&stream_done, 3));
     assert_int_equal(stream_late, 1);
     client_receive(fd, "GET", &answer);
@@ -193,7 +196,8 @@ static void test_server__a_tenant_leaves_a_thread_to_others(void **state)
     server_begin(&options);
     for (int i = 0; i < 4; i++) {
         fds[i] = client_connect(port);
-        client_send_str(fds[i], "GET /held HTTP/1.1\r\nHost: t\r\nX-Scope-OrgID: evil\r\n\r\n");
+        client_send_str(fds[i],
+                        "GET /held HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: evil\r\n\r\n");
         if (i < 2) /* On the threads; the others wait. */
             assert_true(reaches(&gate.entered, i + 1));
     }
@@ -231,7 +235,8 @@ static void test_server__greedy_tenants_leave_a_thread_to_each_other_one(void **
             char request[128];
 
             snprintf(request, sizeof(request),
-                     "GET /held HTTP/1.1\r\nHost: t\r\nX-Scope-OrgID: %s\r\n\r\n", greedy[t]);
+                     "GET /held HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: %s\r\n\r\n",
+                     greedy[t]);
             fds[t][i] = client_connect(port);
             client_send_str(fds[t][i], request);
         }
@@ -261,7 +266,8 @@ static void test_server__a_writer_hears_that_its_client_has_gone(void **state)
 
     (void)state;
     /* Blocked on a client that does not read. */
-    client_send_str(fd, "GET /stream?bytes=90000000&piece=50000 HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(fd,
+                    "GET /stream?bytes=90000000&piece=50000 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     sleep_ms(100);
     close(fd);
@@ -269,8 +275,8 @@ static void test_server__a_writer_hears_that_its_client_has_gone(void **state)
     assert_int_equal(gate.disconnected, 1);
     /* Between writes, with nothing to send. */
     fd = client_connect(port);
-    client_send_str(fd,
-                    "GET /stream?bytes=200000&piece=1000&pause=100 HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(
+        fd, "GET /stream?bytes=200000&piece=1000&pause=100 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&gate.entered, 2));
     close(fd);
     assert_true(reaches(&stream_canceled, 2));
@@ -291,7 +297,7 @@ static void test_server__cuts_slow_senders(void **state)
     server_begin(&options);
     body = client_connect(port);
     head = client_connect(port);
-    client_send_str(body, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 500\r\n\r\n");
+    client_send_str(body, "POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 500\r\n\r\n");
     client_send_str(head, "GET /ec");
     /* A byte now and then keeps both from being idle. */
     for (int sent = 0; recv(body, text, 12, MSG_PEEK | MSG_DONTWAIT) < 12; sent++) {
@@ -337,10 +343,11 @@ static int announce_write(const char *tenant)
     const int fd = client_connect(port);
     char head[200];
 
-    snprintf(head, sizeof(head),
-             "POST /write HTTP/1.1\r\nHost: t\r\nX-Scope-OrgID: %s\r\nContent-Length: %d\r\n"
-             "Expect: 100-continue\r\n\r\n",
-             tenant, LARGE_WRITE_BYTES);
+    snprintf(
+        head, sizeof(head),
+        "POST /write HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: %s\r\nContent-Length: %d\r\n"
+        "Expect: 100-continue\r\n\r\n",
+        tenant, LARGE_WRITE_BYTES);
     client_send_str(fd, head);
     return fd;
 }
@@ -448,7 +455,7 @@ static void test_server__closes_idle_connections_but_not_busy_ones(void **state)
     server_begin(&options);
     idle = client_connect(port);
     busy = client_connect(port);
-    client_send_str(busy, "GET /held HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(busy, "GET /held HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     assert_true(client_closed(idle));
     sleep_ms(1500);
@@ -480,8 +487,9 @@ static void test_server__holds_many_idle_connections(void **state)
 /* Random bytes, broken requests, connections cut at any place. */
 static void test_server__survives_garbage(void **state)
 {
-    static const char whole[] = "POST /echo?query=%41 HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: "
-                                "chunked\r\nX-A: b\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
+    static const char whole[] =
+        "POST /echo?query=%41 HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: "
+        "chunked\r\nX-A: b\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
     struct tide_http_options options = server_options();
     uint32_t random = 4711;
 
@@ -517,8 +525,8 @@ static void test_server__stop_lets_exchanges_finish(void **state)
     int fd = client_connect(port);
 
     (void)state;
-    client_send_str(fd,
-                    "GET /stream?bytes=500000&piece=50000&pause=20 HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(
+        fd, "GET /stream?bytes=500000&piece=50000&pause=20 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     server = NULL;
     tide_http_server_stop(stopping, 10000);
@@ -539,10 +547,11 @@ static void test_server__stop_cuts_what_takes_too_long(void **state)
     int half_fd = client_connect(port);
 
     (void)state;
-    client_send_str(held_fd, "GET /held HTTP/1.1\r\nHost: t\r\n\r\n");
+    client_send_str(held_fd, "GET /held HTTP/1.1\r\nHost: localhost\r\n\r\n");
     client_send_str(stream_fd,
-                    "GET /stream?bytes=90000000&piece=50000 HTTP/1.1\r\nHost: t\r\n\r\n");
-    client_send_str(half_fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 9\r\n\r\nx");
+                    "GET /stream?bytes=90000000&piece=50000 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    client_send_str(half_fd,
+                    "POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx");
     assert_true(reaches(&gate.entered, 2));
     server = NULL;
     tide_http_server_stop(stopping, 200);
@@ -564,7 +573,7 @@ static void test_server__stop_does_not_wait_for_half_a_body(void **state)
     char go_on[sizeof("HTTP/1.1 100 Continue\r\n\r\n") - 1];
 
     (void)state;
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 9\r\n"
+    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n"
                         "Expect: 100-continue\r\n\r\n");
     /* Its head has to be read before the end begins; if it is not, it gets no response. */
     assert_int_equal(recv(fd, go_on, sizeof(go_on), MSG_WAITALL), sizeof(go_on));

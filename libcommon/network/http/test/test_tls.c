@@ -130,7 +130,7 @@ static struct tide_http_server *start(struct tide_auth **auth)
 
 static void test_handshake__ends_while_the_socket_is_full(void **state)
 {
-    static const char request[] = "GET /tell HTTP/1.1\r\nHost: x\r\n\r\n";
+    static const char request[] = "GET /tell HTTP/1.1\r\nHost: localhost\r\n\r\n";
     SSL_CTX *settings = SSL_CTX_new(TLS_client_method());
     struct tide_auth *auth;
     struct tide_http_server *server;

@@ -194,7 +194,9 @@ bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
         env->has_token && env->token_optional && tide__rpc_header(call, TOKEN_KEY).len == 0;
 
     if (env->has_token && !omits_token && !has_token(env, call)) {
-        log_refusal(call, method, "its join token is missing or wrong");
+        log_refusal(call, method,
+                    "its join token is missing or wrong; a running cluster first gets one with "
+                    "cluster.join_token_optional=true, in the Helm chart joinToken.optional=true");
         return false;
     }
     if (!tide_rpc_call_admits(call, method))

@@ -230,6 +230,8 @@ static char *sim_getenv(const char *name)
         {"AWS_SECRET_ACCESS_KEY", "1"},
         {"AWS_ENDPOINT_URL", SIM_S3_ENDPOINT},
         {"TMPDIR", "/"},
+        {"TIDEMARK_LISTEN", ":9009"},
+        {"TIDEMARK_JOIN_TOKEN", "nothing-checks-this-token"},
     };
 
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++)

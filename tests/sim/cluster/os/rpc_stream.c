@@ -520,8 +520,8 @@ static enum tide_err sim_tide_rpc_env_new(const struct tide_rpc_options *options
 {
     struct tide_rpc_env *env = rpc_env_of(os_process->machine);
 
-    if (tide_secret_is_set(&options->tls.ca) || options->tokens != NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "authentication is not simulated");
+    if (tide_secret_is_set(&options->tls.ca))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "TLS is not simulated");
     TIDE_ASSERT(env->process == NULL);
     env->process = os_process;
     env->poller = os_thread_new(os_process, poller_main, env);

@@ -145,10 +145,11 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
      .run = tide__check_authentication,
      .sources = FROM(PROCESSES),
      .is_critical = true,
-     .advice = "Set http.web_config_file to a file with users and a certificate. Give the senders "
-               "their credentials first, because they drop what is refused. If all clients are on "
-               "this machine, set http.listen to 127.0.0.1:9009 instead. Only a firewall protects "
-               "the UDP ports."},
+     .advice =
+         "Create users with `tidemark user add`, and name their file, with a certificate, in "
+         "http.web_config_file. Give the senders their credentials first, because they drop "
+         "what is refused. If all clients are on this machine, leave out http.listen instead. "
+         "Only a firewall protects the UDP ports."},
     {.name = "admin-api",
      .run = tide__check_admin_api,
      .sources = FROM(PROCESSES),
@@ -158,8 +159,8 @@ const struct check tide__doctor_checks[CHECK_COUNT] = {
      .run = tide__check_cluster_ports,
      .sources = FROM(CLUSTER) | FROM(PROCESSES),
      .is_critical = true,
-     .advice = "Turn on cluster.tls or cluster.join_token_file, in the steps that "
-               "docs/how-to/cluster-security.md describes."},
+     .advice = "Require the join token or cluster.tls, by the last of the steps in "
+               "docs/how-to/cluster-security.md."},
 };
 
 int tide__doctor_check_index(struct tide_slice name)

@@ -79,6 +79,9 @@ struct tide_config { /* NOLINT(clang-analyzer-optin.performance.Padding): there 
     int log_format; /* enum tide_log_format */
 
     const char *http_listen, *http_cors_origins, *web_config_file;
+    /* The operator has named no address, so `http_listen` holds only if there are users. */
+    bool http_listen_is_default;
+    struct tide_config_strings http_allowed_hosts;
     int http_admin; /* enum tide_http_admin */
     uint32_t http_threads, http_connections_max;
     int64_t http_idle_timeout_ms, http_read_timeout_ms, http_shutdown_delay_ms;
@@ -192,6 +195,12 @@ void tide_config_deinit(struct tide_config *config);
 struct tide_objects_options tide_config_store(const struct tide_config *config);
 /* Returns the options for RPC between the processes of a cluster. They borrow from config. */
 struct tide_rpc_options tide_config_rpc(const struct tide_config *config);
+/* Returns whether this is an ingester that other machines can call without credentials. */
+bool tide_config_rpc_is_open(const struct tide_config *config);
+/* Checks that an ingester which other machines can reach has a join token or TLS. Commands that
+ * only read the configuration need not call this. Errors with diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err tide_config_check_rpc(const struct tide_config *config,
+                                                      struct tide_diag *diag);
 /* Appends the keys that differ between two loaded configurations and that a reload does not apply,
  * separated by commas. Returns their number. */
 size_t tide_config_restart_keys(const struct tide_config *running, const struct tide_config *next,

@@ -96,6 +96,9 @@ TIDE_CHECK_RESULT enum tide_err tide_yaml_array(struct tide_yaml *yaml,
 uint64_t tide_yaml_hash(struct tide_yaml *yaml, const struct yaml_node_s *node, uint64_t seed);
 /* Gets the line and column at which a node begins, counted from 1. */
 void tide_yaml_position(const struct yaml_node_s *node, size_t *line, size_t *column);
+/* Returns the part of a text in UTF-8 from which a node was parsed. That of a block sequence or
+ * mapping goes on to the next token. */
+struct tide_slice tide_yaml_source(struct tide_slice text, const struct yaml_node_s *node);
 /* Gets the name of a mapping's key, borrowed like the node. Errors with diag: TIDE_ERR_INVALID. */
 TIDE_CHECK_RESULT enum tide_err
 tide_yaml_key_name(struct tide_yaml *yaml, const struct yaml_node_s *key, struct tide_slice *out);

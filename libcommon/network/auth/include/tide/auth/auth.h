@@ -50,6 +50,10 @@ TIDE_CHECK_RESULT enum tide_err tide_auth_reload(struct tide_auth *auth, struct 
 /* Checks a file and what it names. Errors as above. */
 TIDE_CHECK_RESULT enum tide_err tide_auth_check(const char *path, struct tide_diag *diag);
 
+/* Returns whether the file keeps strangers out, by users or by certificates of clients. Once it
+ * does, it does so until the process ends. auth may be NULL. */
+bool tide_auth_is_required(struct tide_auth *auth);
+
 /* ---- Requests ---- */
 
 /* The credentials that a client sends with a request. All slices may be empty. */

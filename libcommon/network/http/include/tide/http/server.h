@@ -140,6 +140,11 @@ struct tide_http_options {
     /* Allowed origins for CORS: "https://a.example,
      * http://b:3000", or "*" for all. Copied; NULL for none. */
     const char *origins;
+    /* Further names in the header Host, beside those of the loopback. Without users, others get 403
+     * if there are any, or if `listen` is on the loopback. Borrowed until the server has stopped.
+     */
+    const char *const *hosts;
+    size_t host_count;
     /* The message of the 404 for paths without a route. Copied; NULL: "not found". */
     const char *not_found;
     /* Returns a static text that is appended to that message for a path. May be NULL. */
