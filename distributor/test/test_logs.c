@@ -401,6 +401,8 @@ static void test_logs__levels_are_found_in_fields_before_words(void **state)
         {"{\"level\":50,\"msg\":\"info\"}", "error"},
         {"{\"battery\":{\"level\":50}}", "unknown"},
         {"battery level=50", "unknown"},
+        {"\033[1;31mERROR\033[0m no disk", "error"},
+        {"[31merror", "unknown"},
         {"level=", "unknown"}};
     const struct tide_label pairs[] = {{TIDE_SLICE("LEVEL"), TIDE_SLICE("notice")},
                                        {TIDE_SLICE("detected_level"), TIDE_SLICE("WRN")}};

@@ -151,9 +151,22 @@ static size_t find_prefix(struct tide_slice line, size_t at)
  */
 enum { BEFORE = 1, AFTER = 2, BOTH = 3 };
 static const uint8_t separators[256] = {
-    [' '] = BOTH,  ['\t'] = BOTH, ['\n'] = BOTH, ['['] = BOTH, ['('] = BOTH,  ['{'] = BOTH,
-    ['"'] = BOTH,  ['\''] = BOTH, ['='] = BOTH,  ['|'] = BOTH, [']'] = AFTER, [')'] = AFTER,
-    ['}'] = AFTER, [':'] = AFTER, [','] = AFTER, ['!'] = AFTER};
+    [' '] = BOTH,  ['\t'] = BOTH, ['\n'] = BOTH, ['['] = BOTH,  ['('] = BOTH,    ['{'] = BOTH,
+    ['"'] = BOTH,  ['\''] = BOTH, ['='] = BOTH,  ['|'] = BOTH,  [']'] = AFTER,   [')'] = AFTER,
+    ['}'] = AFTER, [':'] = AFTER, [','] = AFTER, ['!'] = AFTER, ['\033'] = AFTER};
+
+/* Returns whether a word may begin at an offset: behind a separator, or behind a colour of a
+ * terminal such as ESC [1;31m. */
+static bool begins_word(struct tide_slice line, size_t at)
+{
+    if (at == 0 || (separators[line.ptr[at - 1]] & BEFORE) != 0)
+        return true;
+    if (line.ptr[--at] != 'm')
+        return false;
+    while (at > 0 && tide_is_one_of(line.ptr[at - 1], "0123456789;"))
+        at--;
+    return at >= 2 && line.ptr[at - 1] == '[' && line.ptr[at - 2] == '\033';
+}
 
 /* Returns the word that begins at an offset. A long one is cut, since it cannot matter. */
 static struct tide_slice word_at(struct tide_slice line, size_t at)
@@ -260,7 +273,7 @@ static struct tide_slice level_of_line(struct tide_slice line)
                                  ? at - 4
                                  : at;
 
-        if (start > 0 && (separators[line.ptr[start - 1]] & BEFORE) == 0)
+        if (!begins_word(line, start))
             continue;
         word = word_at(line, start);
         if (field_index(word) < COUNT(fields)) {
