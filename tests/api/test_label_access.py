@@ -4,6 +4,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+from unittest import mock
 
 import logs
 import traces
@@ -102,10 +103,12 @@ class Policies(unittest.TestCase):
         of_a = token(sees='{team="a"}')
         self.assertEqual(self.tide.request("POST", "/api/v1/write", b"", of_a).status, 403)
         self.assertEqual(
-            IDENTITY(self.tide, of_a).json()["data"], {"user": "eve", "restricted": True, "selectors": ['{team="a"}']}
+            IDENTITY(self.tide, of_a).json()["data"],
+            {"user": "eve", "tenants": mock.ANY, "rights": ["read"], "restricted": True, "selectors": ['{team="a"}']},
         )
         self.assertEqual(
-            IDENTITY(self.tide, ROOT).json()["data"], {"user": "root", "restricted": False, "selectors": []}
+            IDENTITY(self.tide, ROOT).json()["data"],
+            {"user": "root", "tenants": ["*"], "rights": mock.ANY, "restricted": False, "selectors": []},
         )
 
     def test_only_a_trusted_proxy_may_send_policies(self):

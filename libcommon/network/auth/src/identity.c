@@ -99,6 +99,12 @@ bool tide_identity_has_all_tenants(const struct tide_identity *identity)
     return identity->all_tenants;
 }
 
+const struct tide_slice *tide_identity_tenants(const struct tide_identity *identity, size_t *count)
+{
+    *count = identity->tenant_count;
+    return identity->tenants;
+}
+
 struct tide_slice tide_identity_policy(const struct tide_identity *identity)
 {
     return identity->policy;

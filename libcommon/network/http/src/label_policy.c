@@ -200,12 +200,42 @@ static void write_selectors(struct tide_slice tenant, struct tide_json *json)
     tide_policy_deinit(&policy);
 }
 
+/* Writes the tenants of the sender, and what it may change in the tenant of the request. */
+static void write_access(const struct tide_http_exchange *x, struct tide_json *json)
+{
+    static const struct {
+        const char *name;
+        enum tide_right right;
+    } changes[] = {{"write", TIDE_RIGHT_WRITE},
+                   {"rules", TIDE_RIGHT_RULES},
+                   {"dashboards", TIDE_RIGHT_DASHBOARDS},
+                   {"admin", TIDE_RIGHT_ADMIN}};
+    const bool has_all = x->identity == NULL || tide_identity_has_all_tenants(x->identity);
+    size_t count = 0;
+    const struct tide_slice *tenants = has_all ? NULL : tide_identity_tenants(x->identity, &count);
+
+    tide_json_field_array(json, "tenants");
+    if (has_all)
+        tide_json_str(json, "*");
+    for (size_t i = 0; i < count; i++)
+        tide_json_string(json, tenants[i]);
+    tide_json_array_end(json);
+    tide_json_field_array(json, "rights");
+    if (x->identity == NULL || tide_identity_has_right(x->identity, TIDE_RIGHT_READ))
+        tide_json_str(json, "read");
+    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
+        if (tide_http_has_right(x, changes[i].right))
+            tide_json_str(json, changes[i].name);
+    tide_json_array_end(json);
+}
+
 void tide_http_identity_write(const struct tide_http_exchange *x, struct tide_json *json)
 {
     struct tide_slice tenants = tide_buf_view(&x->restricted_tenants), previous = {NULL, 0};
 
     tide_json_object_begin(json);
     tide_json_field_string(json, "user", tide_http_user(x));
+    write_access(x, json);
     tide_json_field_bool(json, "restricted", tenants.len > 0);
     tide_json_field_array(json, "selectors");
     while (tenants.len > 0) {

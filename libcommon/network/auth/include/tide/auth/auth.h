@@ -23,6 +23,8 @@ void tide_identity_unref(struct tide_identity *identity); /* NULL is allowed. */
 struct tide_slice tide_identity_name(const struct tide_identity *identity);
 bool tide_identity_has_right(const struct tide_identity *identity, enum tide_right right);
 bool tide_identity_has_all_tenants(const struct tide_identity *identity);
+/* Returns the tenants that it names, which are borrowed, and stores their number in *count. */
+const struct tide_slice *tide_identity_tenants(const struct tide_identity *identity, size_t *count);
 
 /* Resolves the tenant of a request. named is its X-Scope-OrgID, such as "a" or "a|b", or empty. An
  * identity with a single tenant need not name it. identity is NULL if there are no users.
