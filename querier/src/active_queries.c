@@ -53,6 +53,7 @@ struct shown {
     struct tide_slice tenant;
     struct tide_slice path;
     struct tide_slice text;
+    const struct tide__query_origin *origin;
     bool waits;
     int64_t begun_wall_ms;
     int64_t elapsed_ms;
@@ -81,6 +82,7 @@ static enum tide_err describe(struct call *call)
     tide_buf_slice(&call->about, tide_slice_cut_utf8(tide_http_path(call->x), PATH_BYTES_MAX));
     call->about_path = call->about.len;
     tide_buf_slice(&call->about, text_of(call->x));
+    tide__query_origin_read(call->x, &call->origin);
     return tide_buf_ok(&call->about);
 }
 
@@ -176,6 +178,7 @@ static void write_query(const struct tide_querier *querier, struct tide_json *js
     tide_json_field_string(json, "tenant", q->tenant);
     tide_json_field_string(json, "endpoint", q->path);
     tide_json_field_string(json, "query", q->text);
+    tide__query_origin_write(q->origin, json);
     tide_json_field_str(json, "state", q->waits ? "waiting" : "running");
     tide_json_key_str(json, "start");
     tide_json_timestamp(json, q->begun_wall_ms);
@@ -195,6 +198,7 @@ static void write_running(struct tide_json *json, const struct call *call)
                         .tenant = part(call, 0, call->about_tenant),
                         .path = part(call, call->about_tenant, call->about_path),
                         .text = part(call, call->about_path, call->about.len),
+                        .origin = &call->origin,
                         .begun_wall_ms = call->begun_wall_ms,
                         .elapsed_ms = (tide_clock_mono_ns() - call->begun_mono_ns) / 1000000,
                         .limits = &call->limits});
@@ -223,17 +227,24 @@ static bool write_waiting(void *context, const struct tide_http_exchange *x)
     static const struct tide_query_limits none;
     const struct look *look = context;
     int64_t waited_ms = tide_http_waited_ms(x);
+    struct tide_diag diag = {{0}};
+    struct tide__query_origin origin;
+    struct tide_slice tenant;
 
-    if (is_wanted(look, x) && tide__list_has_room(look->json))
-        write_query(look->querier, look->json,
-                    &(struct shown){.id = tide_http_id(x),
-                                    .tenant = look->tenant,
-                                    .path = tide_http_path(x),
-                                    .text = text_of(x),
-                                    .waits = true,
-                                    .begun_wall_ms = tide_clock_wall_ms() - waited_ms,
-                                    .elapsed_ms = waited_ms,
-                                    .limits = &none});
+    if (look->querier->options.tenant(x, &tenant, &diag) != TIDE_OK ||
+        !tide__list_covers(look->tenant, tenant) || !tide__list_has_room(look->json))
+        return true;
+    tide__query_origin_read(x, &origin);
+    write_query(look->querier, look->json,
+                &(struct shown){.id = tide_http_id(x),
+                                .tenant = tenant,
+                                .path = tide_http_path(x),
+                                .text = text_of(x),
+                                .origin = &origin,
+                                .waits = true,
+                                .begun_wall_ms = tide_clock_wall_ms() - waited_ms,
+                                .elapsed_ms = waited_ms,
+                                .limits = &none});
     return true;
 }
 
@@ -245,7 +256,7 @@ void tide__active_write(struct tide_querier *querier, struct tide_http_server *s
     pthread_mutex_lock(&querier->active_lock);
     for (const struct call *c = querier->active; c != NULL && tide__list_has_room(json);
          c = c->next) {
-        if (is_of(c, tenant))
+        if (tide__list_covers(tenant, part(c, 0, c->about_tenant)))
             write_running(json, c);
     }
     pthread_mutex_unlock(&querier->active_lock);

@@ -2,6 +2,8 @@
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
 
+#include "query_origin_private.h"
+
 #include "tide/base/map.h"
 #include "tide/base/memory_budget.h"
 #include "tide/codec/json.h"
@@ -102,6 +104,7 @@ struct call {
     struct tide_buf about; /* Tenant, path, and the beginning of the query. */
     size_t about_tenant;   /* Where they end. */
     size_t about_path;
+    struct tide__query_origin origin;
 
     struct tide_trace_span span;
     bool failed;      /* The response is an error. */
@@ -213,6 +216,12 @@ TIDE_CHECK_RESULT enum tide_err tide__call_require_complete(struct call *call);
 bool tide__call_retry_unless_replaying(struct call *call, enum tide_err *err);
 /* Writes an array with a warning for each missing shard, and one if a shard is still replaying. */
 void tide__missing_write(struct call *call, struct tide_json *json);
+
+/* Returns whether a list has the queries of `owner`. A list without a tenant has those of all. */
+static inline bool tide__list_covers(struct tide_slice tenant, struct tide_slice owner)
+{
+    return tenant.len == 0 || tide_slice_eq(tenant, owner);
+}
 
 /* ---- top_queries.c ---- */
 

@@ -2,6 +2,8 @@
  * own queries, so it also sends the request to the others. */
 #include "querier_private.h"
 
+#include "tide/http/identity.h"
+
 void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
                        const struct tide_querier_list_request *list_request, struct tide_buf *out)
 {
@@ -100,6 +102,24 @@ void tide_querier_lists_respond(struct tide_http_exchange *x,
     }
 }
 
+/* Finds the tenant of a list. It stays empty if an administrator asks for all tenants. Errors with
+ * diag: TIDE_ERR_FORBIDDEN, and those of an invalid tenant. */
+static enum tide_err list_tenant(const struct tide_querier *querier, struct tide_http_exchange *x,
+                                 struct tide_querier_list_request *request, struct tide_diag *diag)
+{
+    const struct tide_identity *identity = tide_http_identity(x);
+    struct tide_slice all;
+
+    if (request->item.len > 0 || !tide_http_param(x, "all_tenants", &all) ||
+        !tide_slice_eq(all, TIDE_SLICE("true")))
+        return querier->options.tenant(x, &request->tenant, diag);
+    if (!tide_http_has_right(x, TIDE_RIGHT_ADMIN) ||
+        (identity != NULL && !tide_identity_has_all_tenants(identity)))
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "all_tenants requires the right \"admin\" for all tenants");
+    return TIDE_OK;
+}
+
 static void response(struct tide_querier *querier, struct tide_http_exchange *x, const char *about,
                      struct tide_slice item)
 {
@@ -109,7 +129,7 @@ static void response(struct tide_querier *querier, struct tide_http_exchange *x,
     struct tide_buf own = {0};
     struct tide_diag diag = {{0}};
     struct tide_slice array;
-    enum tide_err err = querier->options.tenant(x, &list_request.tenant, &diag);
+    enum tide_err err = list_tenant(querier, x, &list_request, &diag);
 
     if (err == TIDE_OK) {
         tide_querier_list(querier, tide_http_server_of(x), &list_request, &own);

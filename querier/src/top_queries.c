@@ -5,7 +5,7 @@
 #include "tide/base/log.h"
 #include "tide/base/top_k.h"
 
-/* Queries that are remembered, of all tenants together. With their texts they take at most 4 MiB.
+/* Queries that are remembered, of all tenants together. With their texts they take at most 5 MiB.
  */
 #define TOP_QUERIES_MAX 256
 
@@ -18,6 +18,7 @@ struct cost {
     int64_t last_wall_ms;
     size_t path_len; /* The key is the path of the call, and after it the query. */
     bool is_asked;   /* It has come at least once without the parameter `browse`. */
+    struct tide__query_origin slowest;
 };
 
 enum tide_err tide__top_queries_init(struct tide_querier *querier)
@@ -39,14 +40,20 @@ static void log_slow(const struct call *call, int64_t ns, uint64_t samples, uint
     const struct tide_slice path = {about.ptr + call->about_tenant,
                                     call->about_path - call->about_tenant};
     const struct tide_slice query = {about.ptr + call->about_path, about.len - call->about_path};
+    const struct tide__query_origin *origin = &call->origin;
 
     if (call->bounds.slow_ms == 0 || ns / 1000000 <= call->bounds.slow_ms)
         return;
-    tide_log(TIDE_LOG_INFO, "querier", "slow query",
-             "seconds=%.3f tenant=%.*s call=%.*s samples=%llu memory_bytes=%llu query=%.*s",
-             (double)ns / 1e9, (int)call->about_tenant, (const char *)about.ptr,
-             TIDE_SLICE_ARGS(path), (unsigned long long)samples, (unsigned long long)peak,
-             TIDE_SLICE_ARGS(query));
+    tide_log(
+        TIDE_LOG_INFO, "querier", "slow query",
+        "seconds=%.3f user=%s address=%s grafana_user=%s dashboard=%s panel=%s start=%s end=%s "
+        "step=%s tenant=%.*s call=%.*s samples=%llu memory_bytes=%llu query=%.*s",
+        (double)ns / 1e9, origin->values[TIDE__ORIGIN_USER], origin->values[TIDE__ORIGIN_ADDRESS],
+        origin->values[TIDE__ORIGIN_GRAFANA_USER], origin->values[TIDE__ORIGIN_DASHBOARD],
+        origin->values[TIDE__ORIGIN_PANEL], origin->values[TIDE__ORIGIN_START],
+        origin->values[TIDE__ORIGIN_END], origin->values[TIDE__ORIGIN_STEP],
+        (int)call->about_tenant, (const char *)about.ptr, TIDE_SLICE_ARGS(path),
+        (unsigned long long)samples, (unsigned long long)peak, TIDE_SLICE_ARGS(query));
 }
 
 void tide__top_queries_add(const struct call *call)
@@ -68,8 +75,10 @@ void tide__top_queries_add(const struct call *call)
         cost->count++;
         cost->samples += samples;
         cost->ns += ns;
-        if (ns > cost->ns_max)
+        if (ns >= cost->ns_max) {
             cost->ns_max = ns;
+            cost->slowest = call->origin;
+        }
         if (peak > cost->memory_peak_bytes)
             cost->memory_peak_bytes = peak;
         cost->is_asked = cost->is_asked || !call->is_browsing;
@@ -80,13 +89,15 @@ void tide__top_queries_add(const struct call *call)
 }
 
 static void write_cost(const struct tide_querier *querier, struct tide_json *json,
-                       struct tide_slice key, const struct cost *cost)
+                       struct tide_slice tenant, struct tide_slice key, const struct cost *cost)
 {
     tide_json_object_begin(json);
     tide__process_write(querier, json);
+    tide_json_field_string(json, "tenant", tenant);
     tide_json_field_string(json, "endpoint", (struct tide_slice){key.ptr, cost->path_len});
     tide_json_field_string(json, "query",
                            (struct tide_slice){key.ptr + cost->path_len, key.len - cost->path_len});
+    tide__query_origin_write(&cost->slowest, json);
     tide_json_field_u64(json, "count", cost->count);
     tide_json_field_number(json, "totalSeconds", (double)cost->ns / 1e9);
     tide_json_field_number(json, "maxSeconds", (double)cost->ns_max / 1e9);
@@ -107,7 +118,7 @@ void tide__top_queries_write(struct tide_querier *querier, struct tide_slice ten
 
     pthread_mutex_lock(&querier->top_queries_lock);
     for (size_t n = 0; (cost = tide_top_k_at(querier->top_queries, n, &owner, &key)) != NULL; n++)
-        if (tide_slice_eq(owner, tenant) && tide__list_has_room(json))
-            write_cost(querier, json, key, cost);
+        if (tide__list_covers(tenant, owner) && tide__list_has_room(json))
+            write_cost(querier, json, owner, key, cost);
     pthread_mutex_unlock(&querier->top_queries_lock);
 }

@@ -1,7 +1,10 @@
 """The lists of queries that took the most time, and of senders."""
+import tempfile
 import time
 import unittest
 
+from label_access import account, bearer
+from targets import write_json
 from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S, wait_until
 
@@ -58,6 +61,40 @@ class Lists(unittest.TestCase):
         )
         self.assertRegex(sender["lastError"], "^400 .*a different value")
         self.assertEqual(self.data("senders"), [])
+
+
+class Origins(unittest.TestCase):
+    def test_a_slow_query_names_its_user_its_panel_and_its_range(self):
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/web.yaml"
+        users = [
+            account("grafana", tenants=["shop"]),
+            account("owner", tenants=["bank"], rights=["read", "admin"]),
+            account("watcher"),
+            account("root", rights=["read", "admin"]),
+        ]
+        write_json(path, {"users": users})
+        tide = self.enterContext(
+            Tidemark(config="query: {log_queries_longer_than: 1ms}", args=["--web.config.file", path])
+        )
+        query = "/api/v1/query_range?query=sum_over_time(vector(time())[1d:1s])&start=1700000000&end=1700604800&step=1h"
+        headers = bearer("grafana", X_Dashboard_Uid="checkout", X_Panel_Id="12", X_Grafana_User="ann" * 50)
+        self.assertEqual(tide.request("GET", query, headers=headers).status, 200)
+        self.assertIn(
+            " user=grafana address=127.0.0.1 grafana_user=%s dashboard=checkout panel=12 start=1700000000"
+            " end=1700604800 step=1h tenant=shop " % ("ann" * 50)[:95],
+            tide.wait_for_log("slow query"),
+        )
+
+        def of_all(user, name="top_queries"):
+            return tide.request("GET", "/api/v1/status/%s?all_tenants=true" % name, headers=bearer(user))
+
+        (listed,) = wait_until(lambda: of_all("root").json()["data"])
+        self.assertEqual(
+            [listed[key] for key in ("tenant", "user", "address", "dashboardUid", "panelId", "rangeStart", "rangeEnd")],
+            ["shop", "grafana", "127.0.0.1", "checkout", "12", "1700000000", "1700604800"],
+        )
+        for user in ("grafana", "owner", "watcher"):
+            self.assertEqual([of_all(user).status, of_all(user, "active_queries").status], [403, 403], user)
 
 
 if __name__ == "__main__":

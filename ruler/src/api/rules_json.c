@@ -346,6 +346,8 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
     tide_json_object_begin(json);
     tide_json_field_string(json, "name", group->name);
     tide_json_field_string(json, "file", group->file);
+    if (group->is_logql)
+        tide_json_field_str(json, "language", "logql");
     tide_json_field_array(json, "rules");
     for (size_t i = 0; i < group->rule_count; i++)
         if (shows_rule(filter, states, entry, i))

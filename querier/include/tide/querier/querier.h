@@ -47,7 +47,7 @@ struct tide_querier_list_request {
     /* "active_queries": running and queued queries; "top_queries": those that took the most time;
      * "cancel": ends the query with the id `item`. */
     const char *about;
-    struct tide_slice tenant;
+    struct tide_slice tenant; /* Empty: a list has the queries of all tenants. */
     struct tide_slice item;
     /* "cancel" may wait for a query that is about to begin. False in threads that others need. */
     bool may_wait;
