@@ -6,9 +6,9 @@ from unittest import mock
 
 from alertmanager import RealAlertmanager
 from cluster import Cluster, own_loopback
-from label_access import USERS, log_in
+from label_access import ALL_RIGHTS, USERS, account, log_in
 from targets import Scraper, write_json
-from tidemark import PROGRAM, Tidemark
+from tidemark import PROGRAM, Tidemark, free_port
 from web import WEB, run_in_browser, run_node
 
 JOB = {
@@ -38,6 +38,7 @@ limits:
   tenants:
     - {name: large, max_fetched_series_per_query: 100}
 """
+INTERACTION = ["typing", "states", "users"]
 
 
 class Pages(unittest.TestCase):
@@ -100,8 +101,13 @@ class Pages(unittest.TestCase):
 
     @own_loopback()
     def test_interaction(self):
-        with Tidemark() as store:
-            run_in_browser("typing.test.mjs", STORE=store)
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/web.yaml"
+        users = [account("root", rights=ALL_RIGHTS), account("reader", tenants=["shop", "bank"])]
+        write_json(path, {"users": users})
+        # The ruler has an Alertmanager that is down: no process listens on a reserved port.
+        config = "ruler: {alertmanagers: ['http://127.0.0.1:%d']}" % free_port()
+        with Tidemark(config=config) as store, Tidemark(args=["--web.config.file", path]) as guarded:
+            run_in_browser(*("%s.test.mjs" % name for name in INTERACTION), STORE=store, GUARDED=guarded)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,14 @@
 /* Current activity: active queries, top queries, and the clients that write. */
 import { useRef, useState } from "preact/hooks";
+import { isAdminOfAll, useAccess } from "./access";
 import { ApiError, list, send, type Answer } from "./api";
 import { bytesText, countText, numberText, spanText, timeText } from "./format";
 import { History } from "./history";
 import { Limits } from "./limits";
-import { Problem, Table, useLoaded, type Column } from "./parts";
-import { exprHref } from "./place";
+import { ageClass, useLoaded } from "./loading";
+import { LoadView, Problem, Table, type Column } from "./parts";
+import { QueryOrigin, QueryText, type AskedQuery } from "./query-origin";
+import { settings } from "./settings";
 import { together } from "./together";
 
 const POLL_MS = 2000;
@@ -24,21 +27,17 @@ const HISTORY = [
   ],
 ] as const;
 
-interface Active {
+interface Active extends AskedQuery {
   id: string;
   /** Only in a cluster. */
   process?: string;
-  endpoint: string;
-  query: string;
   state: "running" | "waiting";
   elapsedSeconds: number;
   series: number;
   samples: number;
   memoryBytes: number;
 }
-interface Past {
-  endpoint: string;
-  query: string;
+interface Past extends AskedQuery {
   count: number;
   totalSeconds: number;
   maxSeconds: number;
@@ -126,7 +125,7 @@ function Gauge({
 /** What this process does, from its own metrics. They are missing for users who may not read those. */
 function Gauges() {
   const scrapes = useRef<Scrape[]>([]);
-  const { data, error } = useLoaded(
+  const loaded = useLoaded(
     async (signal) => {
       const response = await send("metrics", { signal });
       if (!response.ok) throw new ApiError("The metrics of this process are not available.", "http", response.status);
@@ -139,13 +138,14 @@ function Gauges() {
     [],
     POLL_MS,
   );
+  const { data, error } = loaded;
   if (!data) return error instanceof ApiError && error.status === 403 ? null : <Problem error={error} />;
   const rate = (key: string) => ratesOf(data, key);
   const value = (key: string) => data.map((scrape) => scrape.values.get(key) ?? 0);
   const perSecond = (n: number) => `${numberText(Number(n.toPrecision(3)))}/s`;
   const limit = value("tide_memory_limit_bytes").at(-1);
   return (
-    <>
+    <LoadView of={loaded}>
       <h2>This process</h2>
       <dl class="facts">
         <Gauge
@@ -168,22 +168,13 @@ function Gauges() {
           title={limit ? `Writes are refused above ${bytesText(limit)}.` : undefined}
         />
       </dl>
-    </>
+    </LoadView>
   );
 }
 
-const Expr = ({ query }: { query: string }) =>
-  query ? (
-    <a class="expr" href={exprHref(query)} title={query}>
-      <code>{query}</code>
-    </a>
-  ) : (
-    <span class="quiet">not known yet</span>
-  );
 const callText = (call: string) => call.replace(/^.*\/api\/v1\//, "");
 
 const PAST: Column<Past>[] = [
-  { title: "query", by: (one) => one.query, cell: (one) => (one.query ? <Expr query={one.query} /> : "–") },
   {
     title: "endpoint",
     by: (one) => one.endpoint,
@@ -237,20 +228,40 @@ const Warnings = ({ of }: { of: Answer<unknown> }) => (
 );
 
 export function ActivityPage() {
-  const active = useLoaded(list<Active>("status/active_queries"), [], POLL_MS);
-  const past = useLoaded(list<Past>("status/top_queries"), [], 5 * POLL_MS);
+  const access = useAccess();
+  const ofAll = isAdminOfAll(access);
+  const scope = { all_tenants: ofAll ? "true" : undefined };
+  const active = useLoaded(list<Active>("status/active_queries", scope), [ofAll], POLL_MS);
+  const past = useLoaded(list<Past>("status/top_queries", scope), [ofAll], 5 * POLL_MS);
   const senders = useLoaded(list<Sender>("status/senders"), [], 5 * POLL_MS);
   const [failure, setFailure] = useState<unknown>(null);
   const [withBrowsing, setWithBrowsing] = useState(false);
-  const cancel = async (id: string) => {
+  const cancel = async ({ id, tenant }: Active) => {
     setFailure(null);
-    const response = await send(`api/v1/status/active_queries/${id}`, { method: "DELETE" }).catch(() => null);
+    const response = await send(`api/v1/status/active_queries/${id}`, {
+      method: "DELETE",
+      headers: { "X-Scope-OrgID": tenant },
+    }).catch(() => null);
     if (!response?.ok && response?.status !== 404)
       setFailure("The query could not be canceled."); /* 404: it has ended. */
     active.reload();
   };
+  const isOwn = (one: AskedQuery) => !ofAll || one.tenant === (settings().tenant || "anonymous");
+  const asked = (unknown: string): Column<AskedQuery>[] => [
+    {
+      title: "query",
+      by: (one) => one.query,
+      cell: (one) => (one.query ? <QueryText asked={one} isOwn={isOwn(one)} /> : unknown),
+    },
+    {
+      title: "asked by",
+      by: (one) => one.user ?? one.address ?? "",
+      cell: (one) => <QueryOrigin asked={one} withTenant={!isOwn(one)} />,
+    },
+  ];
+  const mayCancel = (one: Active) => access.rights.includes("admin") || (one.user ?? "") === access.user;
   const running: Column<Active>[] = [
-    { title: "query", cell: (one) => <Expr query={one.query} /> },
+    ...asked("not known yet"),
     { title: "state", cell: (one) => <span title={one.process && `on ${one.process}`}>{one.state}</span> },
     { title: "time", number: true, by: (one) => one.elapsedSeconds, cell: (one) => spanText(one.elapsedSeconds) },
     { title: "series", number: true, by: (one) => one.series, cell: (one) => countText(one.series) },
@@ -258,16 +269,17 @@ export function ActivityPage() {
     { title: "memory", number: true, by: (one) => one.memoryBytes, cell: (one) => bytesText(one.memoryBytes) },
     {
       title: "cancel",
-      cell: (one) => (
-        <button type="button" aria-label={`Cancel ${one.query}`} onClick={() => cancel(one.id)}>
-          Cancel
-        </button>
-      ),
+      cell: (one) =>
+        mayCancel(one) && (
+          <button type="button" aria-label={`Cancel ${one.query}`} onClick={() => cancel(one)}>
+            Cancel
+          </button>
+        ),
     },
   ];
   const queries = together(
     past.data?.data.filter((one) => withBrowsing || !one.browse) ?? [],
-    (one) => `${one.endpoint} ${one.query}`,
+    (one) => `${one.tenant} ${one.endpoint} ${one.query}`,
     ["count", "totalSeconds", "samples"],
     ["maxSeconds", "memoryPeakBytes"],
   );
@@ -286,50 +298,64 @@ export function ActivityPage() {
   return (
     <>
       <Gauges />
-      <Problem error={failure ?? active.error} />
-      {active.data && (
-        <section class="card">
-          <h2>Running queries</h2>
-          <Warnings of={active.data} />
-          {active.data.data.length === 0 ? (
-            <p>No query is running.</p>
-          ) : (
-            <Table label="Running queries" columns={running} rows={active.data.data} sort={2} />
-          )}
-        </section>
-      )}
-      {past.data && (
-        <section class="card">
-          <h2>Top queries by duration</h2>
-          <Warnings of={past.data} />
-          <div class="tools">
-            <label>
-              <input type="checkbox" checked={withBrowsing} onChange={() => setWithBrowsing(!withBrowsing)} /> With the
-              queries that these pages ask by themselves
-            </label>
-          </div>
-          {queries.length === 0 ? (
-            <p>No queries since the process started.</p>
-          ) : (
-            <Table label="Top queries by duration" columns={PAST} rows={queries} sort={3} max={10} />
-          )}
-        </section>
-      )}
-      {senders.data && (
-        <section class="card">
-          <h2>Senders</h2>
-          <Warnings of={senders.data} />
-          {writers.length === 0 ? (
-            <p>
-              No writes since the process started. <a href="#query">How to send samples</a>
-            </p>
-          ) : (
-            <Table label="Senders" columns={SENDERS} rows={writers} sort={3} max={10} />
-          )}
-        </section>
-      )}
+      <Problem error={failure} />
+      <LoadView of={active} what="Cannot get the running queries.">
+        {active.data && (
+          <section class="card">
+            <h2>Running queries</h2>
+            <Warnings of={active.data} />
+            {active.data.data.length === 0 ? (
+              <p class="none">No query is running.</p>
+            ) : (
+              <Table label="Running queries" columns={running} rows={active.data.data} sort={3} />
+            )}
+          </section>
+        )}
+      </LoadView>
+      <LoadView of={past} what="Cannot get the top queries.">
+        {past.data && (
+          <section class="card">
+            <h2>Top queries by duration</h2>
+            <Warnings of={past.data} />
+            <div class="tools">
+              <label>
+                <input type="checkbox" checked={withBrowsing} onChange={() => setWithBrowsing(!withBrowsing)} /> With
+                the queries that these pages ask by themselves
+              </label>
+            </div>
+            {queries.length === 0 ? (
+              <p class="none">No queries since the process started.</p>
+            ) : (
+              <Table
+                label="Top queries by duration"
+                columns={[...asked("–"), ...PAST]}
+                rows={queries}
+                sort={4}
+                max={10}
+              />
+            )}
+          </section>
+        )}
+      </LoadView>
+      <LoadView of={senders} what="Cannot get the senders.">
+        {senders.data && (
+          <section class="card">
+            <h2>Senders</h2>
+            <Warnings of={senders.data} />
+            {writers.length === 0 ? (
+              <p class="none">
+                No writes since the process started. <a href="#query">How to send samples</a>
+              </p>
+            ) : (
+              <Table label="Senders" columns={SENDERS} rows={writers} sort={3} max={10} />
+            )}
+          </section>
+        )}
+      </LoadView>
       <Limits />
-      <History graphs={HISTORY} range={21600} />
+      <div class={ageClass(active)}>
+        <History graphs={HISTORY} range={21600} />
+      </div>
     </>
   );
 }

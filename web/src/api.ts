@@ -4,6 +4,9 @@ import { settings } from "./settings";
 /** The tenant in which Tidemark stores its own metrics. */
 export const OWN_TENANT = "_tidemark";
 
+/** Stands for a tenant in a request that must name none. No tenant can have this name. */
+export const NO_TENANT = "|";
+
 export type Labels = Record<string, string>;
 export type Sample = [number, string];
 export interface Histogram {
@@ -39,6 +42,11 @@ export class ApiError extends Error {
   }
 }
 
+/** Tells whether the same request may succeed in a moment. One that has timed out would only load the server again. */
+export const isTransient = (error: unknown): boolean =>
+  error instanceof ApiError &&
+  (error.kind === "network" || ([502, 503].includes(error.status) && error.kind !== "timeout"));
+
 export type Params = Record<string, string | number | string[] | undefined>;
 
 function encode(params: Params): string {
@@ -53,6 +61,7 @@ function encode(params: Params): string {
 export function send(path: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);
   if (settings().tenant && !headers.has("X-Scope-OrgID")) headers.set("X-Scope-OrgID", settings().tenant);
+  if (headers.get("X-Scope-OrgID") === NO_TENANT) headers.delete("X-Scope-OrgID");
   return fetch(path, { ...init, headers });
 }
 
@@ -161,10 +170,10 @@ export async function call(path: string, params: Params, init: RequestInit): Pro
 
 /** Calls a list that only some processes of a cluster have. Returns null if this one does not. */
 export const list =
-  <T>(path: string) =>
+  <T>(path: string, params: Params = {}) =>
   async (signal: AbortSignal): Promise<Answer<T[]> | null> => {
     try {
-      return await get<T[]>(path, {}, signal);
+      return await get<T[]>(path, params, signal);
     } catch (error) {
       if (error instanceof ApiError && error.status === 404) return null;
       throw error;

@@ -2,9 +2,11 @@
 import { get } from "./api";
 import { bytesText, countText, plural, spanText, timeText } from "./format";
 import { History } from "./history";
-import { Empty, Problem, Table, useLoaded, type Column } from "./parts";
+import { useLoaded } from "./loading";
+import { Empty, LoadView, Table, type Column } from "./parts";
 
 const POLL_MS = 2000;
+const SILENCE_MAX_MS = 10000;
 const HISTORY = [
   ["Replication lag (Raft log entries)", "tide_raft_lag_entries"],
   ["Leaders per ingester", "tide_raft_leaders"],
@@ -25,6 +27,7 @@ interface Node {
   diskFreeBytes?: number;
   diskFullAtMs?: number;
   writes?: string;
+  reportedMsAgo?: number;
 }
 export interface Replica {
   node: number;
@@ -79,6 +82,28 @@ export function cellOf(shard: Shard, node: number): { kind: string; text: string
   return { kind: "follow", text: lag || "○", title: where + "follower" + (lag ? `, ${lag} entries behind` : "") };
 }
 
+/** The last report of a node that does not respond says nothing about the present. */
+const withoutOldReport = (node: Node): Node =>
+  node.alive
+    ? node
+    : { ...node, writes: undefined, memoryBytes: undefined, diskBytes: undefined, diskFreeBytes: undefined };
+
+/** The cluster forgets a process after SILENCE_MAX_MS, but knows when an ingester has last reported. */
+function silenceText({ address, lastSeenMsAgo }: Process, nodes: Node[]): string {
+  const reportedMsAgo = nodes.find((node) => node.address === address)?.reportedMsAgo ?? 0;
+  const ms = Math.max(lastSeenMsAgo, reportedMsAgo);
+  return `last seen ${ms === SILENCE_MAX_MS ? "more than " : ""}${spanText(Math.ceil(ms / 1000))} ago`;
+}
+
+const SINGULAR_VERBS: Record<string, string> = { have: "has", need: "needs", avoid: "avoids", lack: "lacks" };
+
+/** The server has its problems only in the plural, as in "1 lagging replicas". */
+const inNumber = (problem: string) =>
+  problem.replace(
+    /^(1 (?:[\w-]+ )?)(shard|replica|node|ingester|block|route|group|sample|process)e?s\b(?:( that )(\w+))?/,
+    (_, start, noun, that = "", verb = "") => start + noun + that + (SINGULAR_VERBS[verb] ?? verb),
+  );
+
 const NODE_COLUMNS: Column<Node>[] = [
   { title: "node", by: (node) => node.id, cell: (node) => node.id },
   { title: "address", by: (node) => node.address, cell: (node) => node.address },
@@ -102,7 +127,7 @@ const NODE_COLUMNS: Column<Node>[] = [
     cell: (node) => (node.diskFullAtMs ? <b class="bad">{timeText(node.diskFullAtMs / 1000).slice(0, 10)}</b> : "–"),
   },
 ];
-const PROCESS_COLUMNS: Column<Process>[] = [
+const processColumns = (nodes: Node[]): Column<Process>[] => [
   {
     title: "roles",
     by: (one) => String(one.roles),
@@ -112,8 +137,7 @@ const PROCESS_COLUMNS: Column<Process>[] = [
   { title: "version", by: (one) => one.version ?? "", cell: (one) => one.version ?? "–" },
   {
     title: "connection",
-    cell: (one) =>
-      one.lastSeenMsAgo === 0 ? "connected" : <b class="bad">last seen {spanText(one.lastSeenMsAgo / 1000)} ago</b>,
+    cell: (one) => (one.lastSeenMsAgo === 0 ? "connected" : <b class="bad">{silenceText(one, nodes)}</b>),
   },
 ];
 
@@ -161,12 +185,19 @@ function Shards({ shards, nodes }: { shards: Shard[]; nodes: number[] }) {
 }
 
 export function ClusterPage() {
-  const { data, error } = useLoaded(
+  const loaded = useLoaded(
     async (signal) => (await get<Cluster | null>("status/cluster", {}, signal)).data,
     [],
     POLL_MS,
   );
-  if (data === undefined) return <Problem error={error} what="Cannot get the state of the cluster." />;
+  return (
+    <LoadView of={loaded} what="Cannot get the state of the cluster.">
+      <ClusterState data={loaded.data ?? null} />
+    </LoadView>
+  );
+}
+
+function ClusterState({ data }: { data: Cluster | null }) {
   if (data === null)
     return (
       <Empty title="This process is not part of a cluster.">
@@ -176,7 +207,7 @@ export function ClusterPage() {
         </p>
       </Empty>
     );
-  const nodes = data.nodes.filter((node) => node.state !== "removed");
+  const nodes = data.nodes.filter((node) => node.state !== "removed").map(withoutOldReport);
   const alarms = data.alarms.map((alarm) => `${alarm.count} ${alarm.description}`);
   const problems = [
     ...nodes.filter((node) => !node.alive).map((node) => `Ingester ${node.id} (${node.address}) is not responding`),
@@ -188,12 +219,11 @@ export function ClusterPage() {
     .map((shard) => `Shard ${shard.shard}: ${shard.replicas.map(moveOf).filter(Boolean).join(", ")}`);
   return (
     <>
-      <Problem error={error} what="Cannot get the state of the cluster." />
       <div role="status">
         {data.stable && <p class="verdict good">All replicas are running and up to date.</p>}
         {problems.map((problem) => (
           <p class="verdict warn" key={problem}>
-            {problem}.
+            {inNumber(problem)}.
           </p>
         ))}
       </div>
@@ -227,7 +257,7 @@ export function ClusterPage() {
       </section>
       <section class="card">
         <h2>Processes</h2>
-        <Table label="Processes" columns={PROCESS_COLUMNS} rows={data.processes} />
+        <Table label="Processes" columns={processColumns(nodes)} rows={data.processes} />
       </section>
       <History graphs={HISTORY} range={21600} />
     </>

@@ -2,7 +2,8 @@
 import { useMemo, useState } from "preact/hooks";
 import { get, type Labels } from "./api";
 import { countText, plural, seriesText } from "./format";
-import { Empty, Problem, useLoaded } from "./parts";
+import { useFresh, useLoaded } from "./loading";
+import { Empty, LoadView, Problem } from "./parts";
 import { exprHref, go, present, type Place } from "./place";
 import { QuickGraph } from "./quick";
 import { about, type Metadata } from "./start";
@@ -57,13 +58,14 @@ export function relatedTo(name: string, names: string[]): string[] {
 }
 
 export function ExplorePage({ place }: { place: Place }) {
-  const { data, error } = useLoaded(async (signal) => {
+  const loaded = useLoaded(async (signal) => {
     const [names, metadata] = await Promise.all([
       get<string[]>("label/__name__/values", {}, signal),
       get<Metadata>("metadata", { limit_per_metric: 1 }, signal),
     ]);
     return { names: names.data, metadata: metadata.data };
   }, []);
+  const { data } = loaded;
   const [search, setSearch] = useState("");
   const metric = place.params.get("metric");
   const words = search.toLowerCase().split(/\s+/).filter(Boolean);
@@ -75,8 +77,7 @@ export function ExplorePage({ place }: { place: Place }) {
       }),
     [data, search],
   );
-  if (error) return <Problem error={error} what="Cannot get the metrics." />;
-  if (!data || !found) return null;
+  if (!data || !found) return <LoadView of={loaded} what="Cannot get the metrics." />;
   if (data.names.length === 0)
     return (
       <Empty title="There are no metrics yet.">
@@ -140,7 +141,7 @@ function Metric({
   );
   const selector = seriesText({ ...chosen, __name__: name });
   const [by, setBy] = useState<string | null>(null);
-  const { data, error } = useLoaded(
+  const { data, error } = useFresh(
     async (signal) => {
       const { data: series } = await get<Labels[]>(
         "series",

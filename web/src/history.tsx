@@ -1,6 +1,7 @@
 /* Graphs of Tidemark's own metrics. */
+import { useLoaded } from "./loading";
 import { ownMetrics } from "./own-metrics";
-import { useLoaded } from "./parts";
+import { Problem } from "./parts";
 import { QuickGraph } from "./quick";
 
 export function History({
@@ -11,8 +12,8 @@ export function History({
   range: number;
 }) {
   /* A store that is younger than the range gets shorter graphs. */
-  const found = useLoaded((signal) => ownMetrics(range, signal), [range]).data;
-  if (found === undefined) return null;
+  const { data: found, error } = useLoaded((signal) => ownMetrics(range, signal), [range]);
+  if (found === undefined) return <Problem error={error} what="Cannot get the history." />;
   return (
     <section class="card">
       <h2>History</h2>
@@ -26,7 +27,7 @@ export function History({
           ))}
         </div>
       ) : (
-        <p>
+        <p class="none">
           There are no samples of Tidemark's own metrics yet, or you may not read the tenant <code>_tidemark</code>, or{" "}
           <code>self_scrape.interval</code> is 0.
         </p>

@@ -1,7 +1,8 @@
 /* The limits of tenants, and how near they are. */
 import { browse, list, OWN_TENANT, type Series } from "./api";
 import { countText, timeText } from "./format";
-import { Table, useLoaded, type Column } from "./parts";
+import { ageClass, useLoaded } from "./loading";
+import { Problem, Table, type Column } from "./parts";
 
 const POLL_MS = 20000;
 
@@ -86,18 +87,18 @@ export function limitsOf([limits, used, refused]: Series[][]): Limit[] {
 }
 
 export function Limits() {
-  const own =
-    useLoaded(list<Limit>("status/limits"), [], POLL_MS).data?.data.filter((one) => one.max || one.refused) ?? [];
+  const ofTenant = useLoaded(list<Limit>("status/limits"), [], POLL_MS);
+  const own = ofTenant.data?.data.filter((one) => one.max || one.refused) ?? [];
   /* Users who may not read these metrics see only the limits of their tenant. */
-  const all =
-    useLoaded(
-      async (signal) =>
-        limitsOf(await Promise.all(QUERIES.map((query) => browse(query, undefined, signal, OWN_TENANT)))),
-      [],
-      POLL_MS,
-    ).data ?? [];
+  const ofAll = useLoaded(
+    async (signal) => limitsOf(await Promise.all(QUERIES.map((query) => browse(query, undefined, signal, OWN_TENANT)))),
+    [],
+    POLL_MS,
+  );
+  const all = ofAll.data ?? [];
   return (
-    <>
+    <div class={ageClass(ofTenant, ofAll)}>
+      <Problem error={ofTenant.error} what="Cannot get the limits." />
       {own.length > 0 && (
         <section class="card">
           <h2>Tenant limits</h2>
@@ -116,6 +117,6 @@ export function Limits() {
           />
         </section>
       )}
-    </>
+    </div>
   );
 }

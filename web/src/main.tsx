@@ -1,10 +1,11 @@
 /* The frame of all pages: navigation, settings, and the page that the address names. */
 import { render, type ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { loadSelectors, MetricsOnly, Restricted } from "./access";
+import { CurrentAccess, hasAllTenants, loadAccess, MetricsOnly, UNKNOWN_ACCESS, type Access } from "./access";
 import { ApiError, get } from "./api";
 import groups from "./pages.json";
-import { Dialog, Empty, later, useFresh, useLoaded } from "./parts";
+import { useLoaded } from "./loading";
+import { Dialog, Empty, later } from "./parts";
 import { usePlace, type Place } from "./place";
 import { changeSettings, useSettings, type Settings } from "./settings";
 
@@ -14,6 +15,8 @@ interface Page {
   page: Component;
   /** It is about Tidemark itself. Every process of a cluster can show it, but not to users who are restricted by selectors. */
   isAboutStore?: boolean;
+  /** Only users of all tenants may see it. */
+  needsAllTenants?: boolean;
   /** It has nothing to show in a process with `metrics_only`. */
   needsLogsOrTraces?: boolean;
 }
@@ -43,7 +46,11 @@ const PAGES: Record<keyof typeof titles, Page> = {
   usage: { page: lazy(async () => (await import("./usage/page")).UsagePage) },
   activity: { page: lazy(async () => (await import("./activity")).ActivityPage), isAboutStore: true },
   storage: { page: lazy(async () => (await import("./storage")).StoragePage), isAboutStore: true },
-  cluster: { page: lazy(async () => (await import("./cluster")).ClusterPage), isAboutStore: true },
+  cluster: {
+    page: lazy(async () => (await import("./cluster")).ClusterPage),
+    isAboutStore: true,
+    needsAllTenants: true,
+  },
 };
 
 /** On a small screen, the pages about Tidemark itself are behind a button. */
@@ -83,10 +90,13 @@ function App() {
   const { page: Page, isAboutStore, needsLogsOrTraces } = PAGES[name];
   const { data: build, error } = useLoaded((signal) => get<BuildInfo>("status/buildinfo", {}, signal), []);
   const isMissing = !isAboutStore && error instanceof ApiError && error.status === 404;
-  const selectors = useFresh(loadSelectors, [settings.tenant]).data;
-  const isRestricted = Boolean(selectors);
+  const access = useLoaded(loadAccess, [settings.tenant]).data ?? UNKNOWN_ACCESS;
+  const isRestricted = access.restricted;
   const isMetricsOnly = build?.data.features?.logs_and_traces === "false";
-  const isShown = (page: Page) => !(isRestricted && page.isAboutStore) && !(isMetricsOnly && page.needsLogsOrTraces);
+  const isShown = (page: Page) =>
+    (!page.needsAllTenants || hasAllTenants(access)) &&
+    !(isRestricted && page.isAboutStore) &&
+    !(isMetricsOnly && page.needsLogsOrTraces);
 
   useEffect(() => void (document.title = `${title} – Tidemark`), [title]);
   useEffect(() => {
@@ -110,18 +120,23 @@ function App() {
           Tidemark
         </a>
         <Navigation name={name} isShown={isShown} />
+        {access.user && (
+          <span class="user quiet" title="You are logged in as this user">
+            {access.user}
+          </span>
+        )}
         <button type="button" class="plain" onClick={() => setOpen(true)}>
           {settings.tenant ? `Settings (${settings.tenant})` : "Settings"}
         </button>
       </header>
       <main>
         <h1 class="hidden">{title}</h1>
-        {selectors && (
+        {isRestricted && (
           <p class="restriction quiet">
-            You see only the data that matches <code>{selectors.join(" or ")}</code>.
+            You see only the data that matches <code>{access.selectors.join(" or ")}</code>.
           </p>
         )}
-        <Restricted.Provider value={isRestricted}>
+        <CurrentAccess.Provider value={access}>
           {isMissing ? (
             <NoQueries />
           ) : isRestricted && isAboutStore ? (
@@ -133,9 +148,16 @@ function App() {
               <Page key={`${name} ${settings.tenant}`} place={place} />
             </MetricsOnly.Provider>
           )}
-        </Restricted.Provider>
+        </CurrentAccess.Provider>
       </main>
-      {open && <SettingsDialog settings={settings} version={build?.data.version} onClose={() => setOpen(false)} />}
+      {open && (
+        <SettingsDialog
+          settings={settings}
+          access={access}
+          version={build?.data.version}
+          onClose={() => setOpen(false)}
+        />
+      )}
     </>
   );
 }
@@ -148,10 +170,29 @@ const NoQueries = () => (
   </Empty>
 );
 
-function SettingsDialog({ settings, version, onClose }: { settings: Settings; version?: string; onClose(): void }) {
+function SettingsDialog({
+  settings,
+  access,
+  version,
+  onClose,
+}: {
+  settings: Settings;
+  access: Access;
+  version?: string;
+  onClose(): void;
+}) {
   return (
     <Dialog title="Settings" onClose={onClose}>
       <div class="fields">
+        {access.user && (
+          <p>
+            You are logged in as <b>{access.user}</b>, with{" "}
+            {hasAllTenants(access)
+              ? "all tenants"
+              : `the ${access.tenants.length > 1 ? "tenants" : "tenant"} ${access.tenants.join(", ")}`}
+            . Your rights: {access.rights.join(", ") || "none"}.
+          </p>
+        )}
         <label>
           Theme{" "}
           <select
@@ -175,11 +216,24 @@ function SettingsDialog({ settings, version, onClose }: { settings: Settings; ve
         </label>
         <label>
           Tenant{" "}
-          <input
-            defaultValue={settings.tenant}
-            placeholder="anonymous"
-            onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })}
-          />
+          {hasAllTenants(access) ? (
+            <input
+              defaultValue={settings.tenant}
+              placeholder="anonymous"
+              onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })}
+            />
+          ) : (
+            <select
+              value={settings.tenant || access.tenants[0]}
+              onChange={(event) => changeSettings({ tenant: event.currentTarget.value })}
+            >
+              {[...new Set([...access.tenants, access.tenants.join("|"), settings.tenant])]
+                .filter(Boolean)
+                .map((name) => (
+                  <option key={name}>{name}</option>
+                ))}
+            </select>
+          )}
         </label>
         <label>
           Trace URL template, if traces are in another store{" "}
@@ -200,7 +254,7 @@ function SettingsDialog({ settings, version, onClose }: { settings: Settings; ve
       </div>
       <p class="quiet">
         These settings stay in this browser. {version && `Tidemark ${version}.`}{" "}
-        <a href="metrics">Metrics of this process</a>
+        {hasAllTenants(access) && !access.restricted && <a href="metrics">Metrics of this process</a>}
       </p>
     </Dialog>
   );

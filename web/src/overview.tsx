@@ -1,18 +1,21 @@
 /* The first page: what is wrong now. A part that cannot be loaded says so, and never counts as good. */
 import type { ComponentChildren } from "preact";
-import { useRestricted } from "./access";
+import { isAdminOfAll, useAccess, useRestricted } from "./access";
 import { isProblem, loadAlerts, type Alerts } from "./alerts/active";
 import { activeText, groupAlerts, severityOf, type Alert, type AlertGroup } from "./alerts/groups";
-import { loadNotifications, probeNotifications, type Verdict } from "./alerts/notifications";
+import { probeNotifications, type Verdict } from "./alerts/notifications";
 import { isSilenced, useSilences } from "./alerts/silences";
+import { get, OWN_TENANT } from "./api";
 import { plural } from "./format";
 import { loadIngestion } from "./ingestion";
-import { Problem, Table, useLoaded, type Column } from "./parts";
+import { ageClass, useLoaded } from "./loading";
+import { Problem, Table, type Column } from "./parts";
 import { keepRange, latestPeriod, pageHref } from "./range";
 import { loadFleet, type LoadedFleet } from "./services/api";
 import { isUnwell, type Service } from "./services/fleet";
 import { identityOf, keyOf } from "./identity";
 import { DatabaseTable, JobTable, redColumns, ServiceLink, State } from "./services/parts";
+import { changeSettings, settings } from "./settings";
 import { Welcome } from "./start";
 
 const POLL_MS = 10000;
@@ -147,6 +150,32 @@ function deliveryVerdict(delivery?: Verdict, alerts?: Alerts): Verdict | undefin
     : delivery;
 }
 
+const loadBuiltInAlerts = async (signal: AbortSignal) =>
+  (await get<{ alerts: Alert[] }>("alerts", {}, signal, OWN_TENANT)).data.alerts.filter(isProblem);
+
+const withBuiltIn = (verdict: Verdict, builtIn: Alert[]): Verdict =>
+  builtIn.length > 0
+    ? ["bad", `${plural(builtIn.length, "alert")} about Tidemark itself firing. In this tenant: ${verdict[1]}`]
+    : verdict;
+
+const BUILT_IN_COLUMNS: Column<Alert>[] = [
+  {
+    title: "alert",
+    cell: ({ labels }) => (
+      <a
+        href={pageHref("alerts", { search: labels.alertname })}
+        title={`Open it in the tenant ${OWN_TENANT}`}
+        onClick={() => changeSettings({ tenant: OWN_TENANT })}
+      >
+        <b>{labels.alertname}</b>
+      </a>
+    ),
+  },
+  { title: "severity", cell: severityOf },
+  { title: "about", cell: ({ annotations }) => annotations.summary },
+  { title: "active for", number: true, cell: activeText },
+];
+
 const SERVICE_COLUMNS: Column<Service>[] = [
   { title: "service", cell: (one) => <ServiceLink service={one} /> },
   { title: "state", cell: (one) => <State service={one} /> },
@@ -158,14 +187,21 @@ export function OverviewPage() {
   const isRestricted = useRestricted();
   const alerts = useLoaded(loadAlerts, [], POLL_MS);
   const firing = alerts.data?.active.filter(isProblem) ?? [];
-  const loadDelivery = firing.some((alert) => alert.rule) ? loadNotifications : probeNotifications;
-  const delivery = useLoaded(loadDelivery, [loadDelivery], POLL_MS).data;
+  const delivery = useLoaded(probeNotifications, [], POLL_MS);
   const ingestion = useLoaded(loadIngestion, [], QUERIES_POLL_MS);
+  /* The built-in alerts are in a tenant that hardly anybody opens. */
+  const seesBuiltIn = isAdminOfAll(useAccess()) && settings().tenant !== OWN_TENANT;
+  const builtInLoad = useLoaded(
+    async (signal) => (seesBuiltIn ? loadBuiltInAlerts(signal) : []),
+    [seesBuiltIn],
+    POLL_MS,
+  );
+  const builtIn = builtInLoad.data ?? [];
   const isEmpty = ingestion.data?.isEmpty ?? false;
-  const fleet = useLoaded((signal) => loadFleet(latestPeriod(), signal), [isEmpty], QUERIES_POLL_MS).data;
-  if (ingestion.error && alerts.error) return <Problem error={alerts.error} />;
+  const fleetLoad = useLoaded((signal) => loadFleet(latestPeriod(), signal), [isEmpty], QUERIES_POLL_MS);
+  const fleet = fleetLoad.data;
 
-  if (isEmpty && firing.length === 0)
+  if (isEmpty && !ingestion.error && !alerts.error && firing.length + builtIn.length === 0)
     return (
       <>
         {ingestion.data!.rejection && <p class="verdict bad">{ingestion.data!.rejection}</p>}
@@ -185,12 +221,15 @@ export function OverviewPage() {
         <Check
           title="Firing alerts"
           href="#alerts"
-          verdict={unknown(alerts.error) ?? (alerts.data && alertsVerdict(alerts.data, isRestricted))}
+          verdict={
+            unknown(alerts.error ?? builtInLoad.error) ??
+            (alerts.data && withBuiltIn(alertsVerdict(alerts.data, isRestricted), builtIn))
+          }
         />
         <Check
           title={isRestricted ? "Your services" : "Service health"}
           href={pageHref("services")}
-          verdict={fleet && servicesVerdict(fleet)}
+          verdict={unknown(fleetLoad.error) ?? (fleet && servicesVerdict(fleet))}
         />
         <Check
           title="Incoming data"
@@ -198,37 +237,48 @@ export function OverviewPage() {
           verdict={unknown(ingestion.error) ?? ingestion.data?.verdict}
         />
         {!isRestricted && (
-          <Check title="Notifications" href="#alerts" verdict={deliveryVerdict(delivery, alerts.data)} />
+          <Check
+            title="Notifications"
+            href="#alerts"
+            verdict={unknown(delivery.error) ?? deliveryVerdict(delivery.data, alerts.data)}
+          />
         )}
       </ul>
       {fleet?.problems.map((text) => (
         <Problem key={text} error={text} />
       ))}
-      {services.length > 0 && (
-        <Card title="Services with problems" note="in the last 5 minutes, compared with the last hour">
-          <Table label="Services with problems" columns={SERVICE_COLUMNS} rows={shown} />
-          {shown.length < services.length && (
-            <p class="more">
-              <a href={pageHref("services", { only: "problems" })}>Show all {services.length}</a>
-            </p>
-          )}
-        </Card>
-      )}
-      {jobs.length > 0 && (
-        <Card title="Other jobs with targets down">
-          <JobTable label="Other jobs with targets down" jobs={jobs} />
-        </Card>
-      )}
-      {databases.length > 0 && (
-        <Card title="Databases with problems" note="in the last 5 minutes, in all environments">
-          <DatabaseTable databases={databases} />
-        </Card>
-      )}
-      {firing.length > 0 && (
-        <Card title="Firing alerts">
-          <FiringAlerts alerts={firing} />
-        </Card>
-      )}
+      <div class={ageClass(fleetLoad, alerts, builtInLoad)}>
+        {builtIn.length > 0 && (
+          <Card title="Alerts about Tidemark itself">
+            <Table label="Alerts about Tidemark itself" columns={BUILT_IN_COLUMNS} rows={builtIn} max={ROWS} />
+          </Card>
+        )}
+        {services.length > 0 && (
+          <Card title="Services with problems" note="in the last 5 minutes, compared with the last hour">
+            <Table label="Services with problems" columns={SERVICE_COLUMNS} rows={shown} />
+            {shown.length < services.length && (
+              <p class="more">
+                <a href={pageHref("services", { only: "problems" })}>Show all {services.length}</a>
+              </p>
+            )}
+          </Card>
+        )}
+        {jobs.length > 0 && (
+          <Card title="Other jobs with targets down">
+            <JobTable label="Other jobs with targets down" jobs={jobs} />
+          </Card>
+        )}
+        {databases.length > 0 && (
+          <Card title="Databases with problems" note="in the last 5 minutes, in all environments">
+            <DatabaseTable databases={databases} />
+          </Card>
+        )}
+        {firing.length > 0 && (
+          <Card title="Firing alerts">
+            <FiringAlerts alerts={firing} />
+          </Card>
+        )}
+      </div>
       {fleet?.services.length === 0 && ingestion.data && (
         <p>
           <a href="#query">Draw a first graph</a> of your metrics.

@@ -1,5 +1,5 @@
 /* Where Tidemark's own metrics are: in a tenant of their own, or in that of the settings if a Prometheus collects them. */
-import { OWN_TENANT, post, type Result, type Series } from "./api";
+import { isTransient, OWN_TENANT, post, type Result, type Series } from "./api";
 import { present } from "./place";
 
 const STEPS = 168;
@@ -13,9 +13,10 @@ export async function ownMetrics(
   const step = range / STEPS;
   const params = { query: "count(tide_build_info)", start: end - range, end, step, browse: 1 };
   for (const tenant of [OWN_TENANT, undefined]) {
-    const answer = await post<Result>("query_range", params, signal, tenant).catch(
-      () => null,
-    ); /* The user may lack the right. */
+    const answer = await post<Result>("query_range", params, signal, tenant).catch((error) => {
+      if (isTransient(error)) throw error;
+      return null; /* The user may lack the right. */
+    });
     const first = (answer?.data.result as Series[] | undefined)?.[0]?.values?.[0]?.[0];
     if (first !== undefined) return { tenant, span: Math.min(range, Math.max(3600, Math.round(end - first + step))) };
   }

@@ -1,12 +1,13 @@
 /* One query with its result. */
 import { useMemo, useRef, useState } from "preact/hooks";
-import { useRestricted } from "./access";
+import { useRight } from "./access";
 import { NewRuleButton } from "./alerts/button";
 import { ApiError, post, type Result, type Series } from "./api";
 import { csvOf, download } from "./export";
 import { laterEditor, placeOf, type EditorProps } from "./field";
 import { plural, spanText } from "./format";
-import { Choice, later, Problem, useLoaded } from "./parts";
+import { ageClass, useFresh } from "./loading";
+import { Choice, later, Problem } from "./parts";
 import type { Panel as PanelState, Style, View } from "./place";
 import { GraphResult, TableResult, type Exemplar } from "./results";
 import { gridOf } from "./series";
@@ -109,12 +110,12 @@ const AddToDashboard = later(() => import("./dashboards/add"));
 export function Panel(props: PanelProps) {
   const { panel, draft, moment } = props;
   const settings = useSettings();
-  const isRestricted = useRestricted();
+  const mayAdd = useRight("dashboards");
   const [adding, setAdding] = useState(false);
-  const { data, error } = useLoaded(
-    (signal) => load(panel, moment, signal),
-    [panel.expr, panel.view, panel.exemplars, moment],
-  );
+  const loaded = useFresh((signal) => load(panel, moment, signal), [panel.expr, panel.view, panel.exemplars], moment);
+  const { data, error } = loaded;
+  /* The graph of the time before stays until the next one is there, but has no status and no exports. */
+  const current = loaded.state === "current" ? data : null;
   const problem = useMemo(() => (error ? placeOf(error, panel.expr) : null), [error]);
   const series = useMemo(() => (data && isSeries(data.result) ? data.result.result : []), [data]);
   const caret = useRef<EditorProps["caret"]["current"]>(
@@ -199,26 +200,31 @@ export function Panel(props: PanelProps) {
               </label>
             )}
             <span class="state" role="status">
-              {data
-                ? `${isSeries(data.result) ? plural(series.length, "series", "series") : data.result.resultType}, ${spanText(data.seconds)}`
+              {current
+                ? `${isSeries(current.result) ? plural(series.length, "series", "series") : current.result.resultType}, ${spanText(current.seconds)}`
                 : !error && panel.view !== "plan"
                   ? "Running …"
                   : ""}
             </span>
             {data && (
               <span class="choice wide" role="group" aria-label="Export">
-                <button type="button" onClick={() => download(file("csv"), "text/csv", csvOf(data.result))}>
+                <button
+                  type="button"
+                  disabled={!current}
+                  onClick={() => download(file("csv"), "text/csv", csvOf(data.result))}
+                >
                   CSV
                 </button>
                 <button
                   type="button"
+                  disabled={!current}
                   onClick={() => download(file("json"), "application/json", JSON.stringify(data.result, null, 1))}
                 >
                   JSON
                 </button>
               </span>
             )}
-            {data && !isRestricted && (
+            {data && mayAdd && (
               <button type="button" class="wide" onClick={() => setAdding(true)}>
                 Add to dashboard
               </button>
@@ -234,7 +240,7 @@ export function Panel(props: PanelProps) {
               {note}
             </p>
           ))}
-          {!error && shown}
+          <div class={ageClass(loaded)}>{shown}</div>
           {panel.view === "plan" && <Tree expr={panel.expr} moment={moment} />}
         </>
       )}

@@ -1,7 +1,9 @@
 /* Small components that several pages use. */
 import type { ComponentChildren, ComponentType } from "preact";
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { ApiError, withWarnings, type Warn } from "./api";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ApiError } from "./api";
+import { timeText } from "./format";
+import { ageClass, showLoading, type Loaded } from "./loading";
 
 export function Problem({ error, what }: { error: unknown; what?: string }) {
   if (!error) return null;
@@ -157,56 +159,28 @@ export function Form({
   );
 }
 
-export interface Loaded<T> {
-  data?: T;
-  error?: unknown;
-  reload(): void;
-}
-
-let loading = 0;
-
-/** An automatic refresh waits for this to end. It would otherwise abort a slow query again and again. */
-export const isLoading = (): boolean => loading > 0;
-
-/** Shows the bar at the top of the window until a promise is settled, and its result has been rendered, which may begin further loads. */
-export function showLoading(promise: Promise<unknown>): void {
-  const count = (more: number) => document.documentElement.toggleAttribute("data-loading", (loading += more) > 0);
-  count(1);
-  void promise.finally(() => setTimeout(count, 0, -1));
-}
-
-/** Calls `load` now, when `keys` change, and again `everyMs` after each answer. An error keeps the last data. */
-export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, keys: unknown[], everyMs = 0): Loaded<T> {
-  const [state, set] = useState<{ data?: T; error?: unknown }>({});
-  const [again, setAgain] = useState(0);
-  useLayoutEffect(() => {
-    const control = new AbortController();
-    let timer: ReturnType<typeof setTimeout>;
-    const run = async () => {
-      try {
-        const data = await load(control.signal);
-        if (!control.signal.aborted) set({ data });
-      } catch (error) {
-        if (!control.signal.aborted) set((before) => ({ data: before.data, error }));
-      }
-      if (everyMs > 0 && !control.signal.aborted) timer = setTimeout(run, everyMs);
-    };
-    showLoading(run());
-    return () => {
-      control.abort();
-      clearTimeout(timer);
-    };
-  }, [...keys, again]);
-  return { ...state, reload: () => setAgain((n) => n + 1) };
-}
-
-/** Is like useLoaded, and also returns the warnings of the calls. */
-export function useWarned<T>(
-  load: (signal: AbortSignal, warn: Warn) => Promise<T>,
-  keys: unknown[],
-): Loaded<T> & { warnings: string[] } {
-  const { data, ...rest } = useLoaded((signal) => withWarnings((warn) => load(signal, warn)), keys);
-  return { ...rest, data: data?.data, warnings: data?.warnings ?? [] };
+/** Shows the state of a load, and `children` if it has data. `what` begins the message of a failure. */
+export function LoadView({
+  of,
+  what,
+  children,
+}: {
+  of: Omit<Loaded<unknown>, "reload">;
+  what?: string;
+  children?: ComponentChildren;
+}) {
+  return (
+    <>
+      {of.state === "loading" && (
+        <p class="quiet" aria-busy="true">
+          Loading …
+        </p>
+      )}
+      <Problem error={of.error} what={what} />
+      {of.state === "old" && Boolean(of.error) && <p class="quiet">This is the state of {timeText(of.at!)}.</p>}
+      {of.at !== undefined && <div class={ageClass(of)}>{children}</div>}
+    </>
+  );
 }
 
 /** Returns a component whose code is loaded when it is first shown. Until then `Waiting` is in its place. */
@@ -224,20 +198,6 @@ export function later<T extends object>(
     if (error) return <Problem what="Cannot load this part of the application. Reload the page." error={error} />;
     return Loaded ? <Loaded {...props} /> : <Waiting {...props} />;
   };
-}
-
-/** Is like useLoaded, but returns nothing of the old `keys` while it loads for new ones. A change of `again` keeps what is shown. */
-export function useFresh<T>(load: (signal: AbortSignal) => Promise<T>, keys: unknown[], again?: unknown): Loaded<T> {
-  const mark = useMemo(() => ({}), keys);
-  const { data, reload } = useLoaded(
-    (signal) =>
-      load(signal).then(
-        (data) => ({ mark, data }),
-        (error) => ({ mark, error }),
-      ),
-    [mark, again],
-  );
-  return { ...(data?.mark === mark ? data : {}), reload };
 }
 
 export const isKind = (error: unknown, kind: string): boolean => error instanceof ApiError && error.kind === kind;

@@ -1,7 +1,8 @@
 /* The query page: panels that share one time range. */
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { isLoading } from "./loading";
 import { Panel, type Moment } from "./panel";
-import { Dialog, isLoading } from "./parts";
+import { Dialog } from "./parts";
 import { go, NEW_PANEL, present, queryHref, queryOf, type Panel as PanelState, type Place, type Query } from "./place";
 import { keepRange } from "./range";
 import { chooseStep } from "./series";

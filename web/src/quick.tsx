@@ -1,7 +1,8 @@
 /* The graph of an expression on pages other than the query page. */
 import { useMemo } from "preact/hooks";
 import { post, type Result, type Series } from "./api";
-import { Problem, useLoaded } from "./parts";
+import { useFresh } from "./loading";
+import { Problem } from "./parts";
 import { exprHref, go, present, queryHref, NEW_PANEL } from "./place";
 import { GraphResult } from "./results";
 import { chooseStep, gridOf } from "./series";
@@ -13,7 +14,7 @@ const POINTS = 200;
  * the settings. */
 export function QuickGraph({ expr, range = 3600, tenant }: { expr: string; range?: number; tenant?: string }) {
   useSettings();
-  const { data, error } = useLoaded(
+  const { data, error } = useFresh(
     async (signal) => {
       const step = chooseStep(range, POINTS);
       const end = present();

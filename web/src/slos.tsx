@@ -1,7 +1,8 @@
 /* Service level objectives: how much of each error budget is left, and its burn rate. */
 import { plural, seriesText } from "./format";
 import { serviceHref, serviceOf } from "./links";
-import { Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
+import { useLoaded } from "./loading";
+import { Dialog, Empty, LoadView, Table, type Column } from "./parts";
 import { change, useParam, type Place } from "./place";
 import { QuickGraph } from "./quick";
 import { loadSlos, verdictOf, type SloResult } from "./slo-results";
@@ -41,9 +42,16 @@ function Verdict({ one }: { one: SloResult }) {
 }
 
 export function SlosPage({ place }: { place: Place }) {
-  const { data, error } = useLoaded(loadSlos, [], POLL_MS);
+  const loaded = useLoaded(loadSlos, [], POLL_MS);
+  return (
+    <LoadView of={loaded} what="Cannot get the SLOs.">
+      <Slos place={place} data={loaded.data ?? []} />
+    </LoadView>
+  );
+}
+
+function Slos({ place, data }: { place: Place; data: SloResult[] }) {
   const [search, setSearch] = useParam(place, "search");
-  if (!data) return <Problem error={error} what="Cannot get the SLOs." />;
   if (data.length === 0) {
     return (
       <Empty title="There are no SLOs.">
@@ -111,7 +119,6 @@ export function SlosPage({ place }: { place: Place }) {
   const shown = data.find((one) => keyOf(one) === place.params.get("slo"));
   return (
     <>
-      <Problem error={error} what="Cannot get the SLOs." />
       <p class={`verdict ${count("firing") > 0 ? "bad" : count("pending") > 0 ? "warn" : "good"}`} role="status">
         {count("inactive")} of {plural(data.length, "SLO")} on track.
         {count("firing") > 0 && ` ${count("firing")} missed or with an alert.`}

@@ -3,7 +3,8 @@ import { useEffect } from "preact/hooks";
 import { useRestricted } from "./access";
 import { get } from "./api";
 import { plural, seriesText, shellText } from "./format";
-import { Copyable, Empty, isLoading, Problem, useLoaded } from "./parts";
+import { isLoading, useLoaded } from "./loading";
+import { Copyable, Empty, LoadView } from "./parts";
 import { exprHref } from "./place";
 import { remembered, useSettings } from "./settings";
 import { suggest, typeOf } from "./suggest";
@@ -30,15 +31,19 @@ export const about = (metadata: Metadata, name: string) =>
 
 export function Start() {
   useSettings();
-  const { data, error, reload } = useLoaded(async (signal) => {
+  const loaded = useLoaded(async (signal) => {
     const [statistics, metadata] = await Promise.all([
       get<Statistics>("status/tsdb", { limit: 3 * IDEAS }, signal),
       get<Metadata>("metadata", { limit_per_metric: 1, limit: 5000 }, signal),
     ]);
     return { statistics: statistics.data, metadata: metadata.data };
   }, []);
-  if (!data) return <Problem error={error} />;
-  return data.statistics.headStats.numSeries > 0 ? <Ideas {...data} /> : <Welcome onLook={reload} />;
+  const { data, reload } = loaded;
+  return (
+    <LoadView of={loaded}>
+      {data && (data.statistics.headStats.numSeries > 0 ? <Ideas {...data} /> : <Welcome onLook={reload} />)}
+    </LoadView>
+  );
 }
 
 function Ideas({ statistics, metadata }: { statistics: Statistics; metadata: Metadata }) {
@@ -105,7 +110,7 @@ export function Welcome({ onLook }: { onLook(): void }) {
   if (useRestricted()) return <Empty title="No data matches your selectors." />;
   return (
     <div class="start welcome">
-      <h2>The store is empty. Send it something:</h2>
+      <h2 class="none">The store is empty. Send it something:</h2>
       {!takesWrites && (
         <p class="note">
           This process takes no writes. Send them to a distributor; <a href="#cluster">the cluster page</a> lists them.

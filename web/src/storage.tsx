@@ -2,7 +2,8 @@
 import { ApiError, get } from "./api";
 import { bytesText, countText, plural, timeText } from "./format";
 import { History } from "./history";
-import { Empty, Problem, Table, useLoaded, type Column } from "./parts";
+import { useLoaded } from "./loading";
+import { Empty, LoadView, Table, type Column } from "./parts";
 
 const POLL_MS = 5000;
 const WEEK = 604800;
@@ -113,8 +114,15 @@ const Fact = ({ name, children }: { name: string; children: string }) => (
 );
 
 export function StoragePage() {
-  const { data, error } = useLoaded(load, [], POLL_MS);
-  if (data === undefined) return <Problem error={error} what="Cannot get the state of the blocks." />;
+  const loaded = useLoaded(load, [], POLL_MS);
+  return (
+    <LoadView of={loaded} what="Cannot get the state of the blocks.">
+      <Blocks data={loaded.data ?? null} />
+    </LoadView>
+  );
+}
+
+function Blocks({ data }: { data: Storage | null }) {
   if (data === null)
     return (
       <Empty title="No object store is configured.">
@@ -125,11 +133,12 @@ export function StoragePage() {
     );
   return (
     <>
-      <Problem error={error} what="Cannot get the state of the blocks." />
       {data.blocks === 0 ? (
-        <p class="verdict good" role="status">
-          There are no blocks yet. All samples are in memory, and are flushed to blocks after some hours.
-        </p>
+        data.unreachableShards === 0 && (
+          <p class="verdict good" role="status">
+            There are no blocks yet. All samples are in memory, and are flushed to blocks after some hours.
+          </p>
+        )
       ) : (
         <dl class="facts">
           <Fact name="size">{bytesText(data.bytes)}</Fact>
@@ -154,13 +163,14 @@ export function StoragePage() {
       )}
       {data.unreachableShards > 0 && (
         <p class="verdict warn">
-          {plural(data.unreachableShards, "shard is", "shards are")} unreachable. The totals do not include{" "}
-          {data.unreachableShards === 1 ? "it" : "them"}.
+          {plural(data.unreachableShards, "shard is", "shards are")} unreachable, so{" "}
+          {data.unreachableShards === 1 ? "its" : "their"} blocks are unknown.
+          {data.blocks > 0 && " The totals do not include them."}
         </p>
       )}
       <section class="card">
         <h2>Compactions</h2>
-        <p>{compactionText(data.compactor)}</p>
+        <p class="none">{compactionText(data.compactor)}</p>
         {!!data.compactor?.running.length && (
           <Table label="Running compactions" columns={COMPACTIONS} rows={data.compactor.running} />
         )}

@@ -3,7 +3,8 @@ import { useState } from "preact/hooks";
 import { useRestricted } from "./access";
 import { get, post, type Labels } from "./api";
 import { countText, numberText, plural, seriesText, timeText } from "./format";
-import { Choice, Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
+import { useLoaded } from "./loading";
+import { Choice, Dialog, Empty, LoadView, Problem, Table, type Column } from "./parts";
 import { exprHref, useParam, type Place } from "./place";
 
 const POLL_MS = 10000;
@@ -177,12 +178,9 @@ export function TargetsPage({ place }: { place: Place }) {
   const [search, setSearch] = useParam(place, "search");
   const isRestricted = useRestricted();
   const [opened, open] = useState<Discovered>();
-  const { data, error } = useLoaded(
-    (signal) => get<Listed>("targets", { state: state || "active" }, signal),
-    [state],
-    POLL_MS,
-  );
-  if (!data) return <Problem error={error} />;
+  const loaded = useLoaded((signal) => get<Listed>("targets", { state: state || "active" }, signal), [state], POLL_MS);
+  const { data } = loaded;
+  if (!data) return <LoadView of={loaded} />;
   const { activeTargets, droppedTargets, droppedTargetCounts } = data.data;
   const dropped = Object.values(droppedTargetCounts).reduce((a, b) => a + b, 0);
   const losing = activeTargets.filter(losesSamples).length;
@@ -196,8 +194,8 @@ export function TargetsPage({ place }: { place: Place }) {
     ),
   };
   return (
-    <>
-      {[error, ...(data.warnings ?? [])].map((text) => (
+    <LoadView of={loaded}>
+      {data.warnings.map((text) => (
         <Problem error={text} />
       ))}
       <RejectedResources />
@@ -245,7 +243,7 @@ export function TargetsPage({ place }: { place: Place }) {
             </>
           ) : (
             <>
-              <p class="note">
+              <p class="note none">
                 {countText(activeTargets.filter((one) => one.health === "up").length)} of{" "}
                 {countText(activeTargets.length)} are up.
                 {losing > 0 && ` Of these, ${plural(losing, "loses", "lose")} samples.`}
@@ -262,6 +260,6 @@ export function TargetsPage({ place }: { place: Place }) {
         </section>
       )}
       {opened && <Relabeling target={opened} onClose={() => open(undefined)} />}
-    </>
+    </LoadView>
   );
 }

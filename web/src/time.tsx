@@ -1,7 +1,7 @@
 /* The time range of a page, which is in the parameters `range`, `end` and `refresh` of its address. */
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { isLoading } from "./parts";
+import { isLoading } from "./loading";
 import { go, type Place } from "./place";
 import {
   between,

@@ -2,8 +2,9 @@
 import { parser } from "@prometheus-io/lezer-promql";
 import { post, type Result, type Series } from "./api";
 import { bytesText, countText, plural, spanText } from "./format";
+import { useFresh } from "./loading";
 import type { Moment } from "./panel";
-import { Problem, useLoaded } from "./parts";
+import { Problem } from "./parts";
 
 type SyntaxNode = ReturnType<typeof parser.parse>["topNode"];
 
@@ -137,7 +138,7 @@ function Cost({ stats }: { stats: NonNullable<Node["stats"]> }) {
 }
 
 function Branch({ part, time, planned, ran }: { part: Part; time: number; planned?: Node; ran?: Node }) {
-  const { data, error } = useLoaded((signal) => seriesOf(part, time, signal), [part.text, time]);
+  const { data, error } = useFresh((signal) => seriesOf(part, time, signal), [part.text, time]);
   const below = { planned: nodesOf(part, planned), ran: nodesOf(part, ran) };
   return (
     <li>
@@ -169,11 +170,11 @@ export default function Tree({ expr, moment }: { expr: string; moment: Moment })
   const parts = partsOf(expr);
   const { end, range, step } = moment;
   const times = { query: expr, start: end - range, end, step };
-  const { data: plan } = useLoaded(
+  const { data: plan } = useFresh(
     async (signal) => (await post<Explained>("explain", times, signal)).data,
     [expr, moment],
   );
-  const { data: ran, error } = useLoaded(
+  const { data: ran, error } = useFresh(
     async (signal) => (await post<Ran>("query_range", { ...times, stats: "all", limit: 1 }, signal)).data.stats.tree,
     [expr, moment],
   );

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sentAlerts } from "../src/alerts/active";
-import { groupAlerts, isLogQL, type Alert } from "../src/alerts/groups";
+import { groupAlerts, type Alert } from "../src/alerts/groups";
 import { numberText, tickTexts } from "../src/format";
 import { notificationVerdict, probeNotifications } from "../src/alerts/notifications";
 import { equalTo, matcherText, matchesAll, parseMatchers } from "../src/matchers";
@@ -82,22 +82,6 @@ test("an alert fires after its condition has held without a gap", () => {
   const values = [0, 60, 180, 240, 300, 360].map((time): [number, string] => [time, "1"]);
   const runs = (hold: number) => runsOf([{ metric: {}, values }], 60, hold).map(({ start, end }) => `${start}-${end}`);
   assert.deepEqual([0, 90, 181].map(runs), [["180-360", "0-60"], ["300-360"], []]);
-});
-
-test("rules on logs are told from those on metrics", () => {
-  for (const query of [
-    'rate({a="b"} |= "x" [5m]) > 1',
-    'count_over_time({a="b"} != `x` [5m])',
-    'sum(count_over_time({a=~"b"}[5m]))',
-  ])
-    assert.ok(isLogQL(query), query);
-  for (const query of [
-    'rate(x{a=~"b|c"}[5m])',
-    'x{a="b"} != 0',
-    'rate({__name__="x"}[5m])',
-    'rate({"a.b", c="d"}[5m])',
-  ])
-    assert.ok(!isLogQL(query), query);
 });
 
 test("an SLO has a row for each service, the worst first", () => {

@@ -62,8 +62,13 @@ const idle = [];
 
 /** Opens a page without settings and recent queries. The test fails if the page reports an error, which a violation of the
  * Content-Security-Policy does, too, unless the error matches `expected`. A test that adds routes or scripts to the page opens about:blank,
- * and gets a tab of its own. */
-export async function open(t, address, { viewport = DESK.viewport, colorScheme = "light", ...special } = {}, expected) {
+ * and gets a tab of its own. With `quiet`, failed requests are expected, and not reported. */
+export async function open(
+  t,
+  address,
+  { viewport = DESK.viewport, colorScheme = "light", quiet, ...special } = {},
+  expected,
+) {
   const context = Object.keys(special).length > 0 ? await newContext(special) : usual;
   const isShared = context === usual && address !== "about:blank";
   const page = (isShared && idle.pop()) || (await context.newPage());
@@ -72,9 +77,11 @@ export async function open(t, address, { viewport = DESK.viewport, colorScheme =
     pageerror: (error) => errors.push(error.message),
     /* If a test fails, this tells whether the page had got its answers. The page itself aborts requests that it no longer needs. */
     requestfailed: (request) =>
+      !quiet &&
       request.failure().errorText !== "net::ERR_ABORTED" &&
       t.diagnostic(`${request.url()}: ${request.failure().errorText}`),
-    response: (response) => response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`),
+    response: (response) =>
+      !quiet && response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`),
     /* The policy also stops Chromium from copying the colour of a text in the editor that is typed over. That is no error of the page. */
     console: (message) =>
       message.type() === "error" &&

@@ -23,6 +23,36 @@ export function seeded(seed) {
   };
 }
 
+/** Matches the requests for data. */
+export const API = /\/(api\/|metrics$)/;
+
+/** Answers the requests for a path below /api/v1 with this data. */
+export const answer = (page, path, data) =>
+  page.route(
+    (url) => url.pathname === `/api/v1/${path}`,
+    (route) => route.fulfill({ json: { status: "success", data } }),
+  );
+
+/** Returns the samples of a counter that grows by `rate` each second in the 20 minutes before `end`. */
+export const requestCounter = (labels, rate, end, name = "http_requests_total") =>
+  Array.from({ length: 81 }, (_, n) => `${name}{${labels}} ${rate * 15 * n} ${(end - 1200 + 15 * n) * 1000}`);
+
+export const hex = (number, digits) => number.toString(16).padStart(digits, "0");
+const attributesOf = (pairs) => Object.entries(pairs).map(([key, stringValue]) => ({ key, value: { stringValue } }));
+
+/** Returns a span that begins a minute before END. */
+export const span = ({ trace = 1, id = 1, parent, name = "work", seconds = 1, failed, attributes = {} }) => ({
+  traceId: hex(trace, 32),
+  spanId: hex(id, 16),
+  parentSpanId: parent ? hex(parent, 16) : "",
+  name,
+  kind: 2,
+  startTimeUnixNano: nanoseconds(END - 60),
+  endTimeUnixNano: nanoseconds(END - 60 + seconds),
+  status: { code: failed ? 2 : 0 },
+  attributes: attributesOf(attributes),
+});
+
 let tenants = 0;
 
 /** Returns the calls of a tenant that no other test uses. */
@@ -47,6 +77,10 @@ export function newTenant(base = STORE) {
     push: (stream, lines) =>
       post("/loki/api/v1/push", {
         streams: [{ stream, values: lines.map(([time, ...rest]) => [nanoseconds(time), ...rest]) }],
+      }),
+    sendSpans: (resource, spans) =>
+      post("/v1/traces", {
+        resourceSpans: [{ resource: { attributes: attributesOf(resource) }, scopeSpans: [{ spans }] }],
       }),
     /** Opens a page. `prepare` gets the tab before that, for example to add routes. With `withClock`, the test can move the time of the page. */
     async visit(t, address, { prepare, withClock, ...options } = {}) {

@@ -8,6 +8,8 @@ export interface Rule {
   type: "alerting" | "recording";
   name: string;
   query: string;
+  /** That of its group. */
+  language?: Group["language"];
   health: "ok" | "err" | "unknown";
   lastError?: string;
   evaluationTime: number;
@@ -22,6 +24,8 @@ export interface Rule {
 export interface Group {
   name: string;
   file: string;
+  /** It is missing for PromQL. */
+  language?: "logql";
   interval: number;
   evaluationTime: number;
   lastEvaluation: string;
@@ -92,7 +96,11 @@ export async function loadAlerts(signal: AbortSignal): Promise<Alerts> {
     unlessForbidden(get<{ groups: Group[] }>("rules", {}, signal)),
     loadAlertSeries(signal).catch((error: Error) => error),
   ]);
-  const groups = answer?.data.groups ?? null;
+  const groups =
+    answer?.data.groups.map((group) => ({
+      ...group,
+      rules: group.rules.map((rule) => ({ ...rule, language: group.language })),
+    })) ?? null;
   const rules = groups?.flatMap((group) => group.rules) ?? [];
   const own = rules.flatMap((rule) => rule.alerts?.map((alert) => ({ ...alert, rule })) ?? []);
   if (Array.isArray(series)) return { groups, active: [...own, ...sentAlerts(series, own)] };

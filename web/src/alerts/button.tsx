@@ -1,13 +1,13 @@
 /* The button beside a query that opens the dialog for a new rule. */
 import { useState } from "preact/hooks";
-import { useRestricted } from "../access";
+import { useRight } from "../access";
 import { later } from "../parts";
 
 const NewRule = later(() => import("./new-rule"));
 
 export function NewRuleButton(props: { query: string; isLogQL?: boolean }) {
   const [open, setOpen] = useState(false);
-  if (useRestricted()) return null;
+  if (!useRight("rules")) return null;
   return (
     <>
       <button type="button" class="wide" onClick={() => setOpen(true)}>

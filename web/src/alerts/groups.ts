@@ -60,12 +60,6 @@ export function groupAlerts<T extends Alert>(alerts: T[], by: Grouping): AlertGr
   return [...groups.values()];
 }
 
-/** Tells the query of a rule on logs from one in PromQL, which the API does not: it has a pipeline, or a range of streams without a metric. */
-export function isLogQL(query: string): boolean {
-  const bare = query.replace(/"(\\.|[^"\\])*"|`[^`]*`/g, '""');
-  return /\||[}\]]\s*![=~]\s*""|\(\s*\{(?![^}]*(__name__|(?<![=~])""))[^}]*\}\s*\[/.test(bare);
-}
-
 /** The namespace of the rule groups that these pages make. */
 export const OWN_NAMESPACE = "web";
 export const groupsPath = (isLogs: boolean): string => `${isLogs ? "loki/api" : "config"}/v1/rules/${OWN_NAMESPACE}`;

@@ -2,8 +2,9 @@
 import { useState } from "preact/hooks";
 import { browseSeries, withWarnings, type Labels } from "../api";
 import { parseDuration, plural, seriesText, spanText, timeText } from "../format";
+import { useFresh } from "../loading";
 import { querySeries } from "../loki/api";
-import { Choice, Notes, Problem, Table, useFresh, type Column } from "../parts";
+import { Choice, Notes, Problem, Table, type Column } from "../parts";
 import { present } from "../place";
 import { runsOf, type Run } from "../series";
 import "./page.css";

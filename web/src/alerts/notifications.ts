@@ -1,5 +1,5 @@
 /* Whether alerts reach the Alertmanagers. */
-import { ApiError, get } from "../api";
+import { ApiError, get, isTransient } from "../api";
 import { plural } from "../format";
 
 export type Notifications = Record<"rulers" | "alertmanagers" | "failing" | "dropping", number>;
@@ -20,7 +20,7 @@ export function notificationVerdict({ rulers, alertmanagers, failing, dropping }
   return ["good", `Alerts go to ${plural(alertmanagers, "Alertmanager")}, and no request is failing.`];
 }
 
-export const loadNotifications = (signal: AbortSignal): Promise<Verdict> =>
+const loadNotifications = (signal: AbortSignal): Promise<Verdict> =>
   get<Notifications>("status/notifications", {}, signal).then(
     ({ data }) => notificationVerdict(data),
     (error) =>
@@ -29,11 +29,11 @@ export const loadNotifications = (signal: AbortSignal): Promise<Verdict> =>
         : ["warn", `It is not known whether alerts are sent: ${error.message}`],
   );
 
-/** Also asks Alertmanager for its silences. While no alert fires, no other request would show that it is down. */
+/** Also asks Alertmanager for its silences. Until the next alert is sent, no other request would show that it is down. */
 export async function probeNotifications(signal: AbortSignal): Promise<Verdict> {
   const verdict = await loadNotifications(signal);
   const answer = verdict[0] === "good" && (await get("silences", {}, signal).catch((error: unknown) => error));
-  return answer instanceof ApiError && answer.status === 503
-    ? ["warn", `The next alert may reach nobody: ${answer.message}.`]
+  return answer instanceof ApiError && (answer.status >= 500 || isTransient(answer))
+    ? ["warn", `The next alert may reach nobody: ${answer.message.replace(/\.$/, "")}.`]
     : verdict;
 }

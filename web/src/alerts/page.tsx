@@ -1,11 +1,11 @@
 /* Alerts that are firing or pending, and the groups of rules. */
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { useLoaded } from "../loading";
 import { isProblem, loadAlerts, type Active, type Group, type Rule } from "./active";
 import {
   activeText,
   groupAlerts,
-  isLogQL,
   severityOf,
   groupsPath,
   OWN_NAMESPACE,
@@ -13,17 +13,17 @@ import {
   type AlertGroup,
   type Grouping,
 } from "./groups";
-import { useRestricted } from "../access";
+import { useRestricted, useRight } from "../access";
 import { call, type Labels } from "../api";
 import { durationText, numberText, plural, seriesText, spanText } from "../format";
 import { logsHref, serviceHref, serviceOf } from "../links";
 import { AlertHistory } from "./history";
-import { loadNotifications } from "./notifications";
-import { Choice, Dialog, Empty, Problem, Table, useLoaded, type Column } from "../parts";
+import { Choice, Dialog, Empty, LoadView, Problem, Table, type Column } from "../parts";
 import { change, exprHref, useParam, type Place } from "../place";
 import { QuickGraph } from "../quick";
 import { splitLabels } from "../series";
 import { identityOf } from "../identity";
+import { probeNotifications } from "./notifications";
 import { isSilenced, SilenceDialog, SilenceList, useSilences, type Silences } from "./silences";
 import "./page.css";
 
@@ -68,8 +68,8 @@ const State = ({ state, count }: { state: string; count?: number }) => (
 );
 
 export function AlertsPage({ place }: { place: Place }) {
-  const { data, error } = useLoaded(loadAlerts, [], POLL_MS);
-  const delivery = useLoaded(loadNotifications, [], POLL_MS).data;
+  const loaded = useLoaded(loadAlerts, [], POLL_MS);
+  const delivery = useLoaded(probeNotifications, [], POLL_MS).data;
   const silences = useSilences();
   const isRestricted = useRestricted();
   const [silencing, setSilencing] = useState<Labels>();
@@ -77,21 +77,11 @@ export function AlertsPage({ place }: { place: Place }) {
   const [search, setSearch] = useParam(place, "search");
   const by = place.params.get("by") === "service" ? "service" : "alert";
   const filter = place.params.get("rules") ?? "all";
-  if (!data) return <Problem error={error} what="Cannot get the rules." />;
+  const { data } = loaded;
+  if (!data) return <LoadView of={loaded} what="Cannot get the rules." />;
   const { active, problem } = data;
   const groups = data.groups ?? [];
-  if (data.groups?.length === 0 && active.length === 0 && !problem && !isRestricted)
-    return (
-      <Empty title="There are no rules.">
-        <p>
-          No sender reports an alert in the series <code>ALERTS</code>, either.
-        </p>
-        <p>
-          Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it. Or run{" "}
-          <a href="#query">a query</a>, and choose “Create alert”.
-        </p>
-      </Empty>
-    );
+  const isEmpty = data.groups?.length === 0 && active.length === 0 && !problem && !isRestricted;
 
   const rules = groups.flatMap((group) => group.rules);
   const sent = active.filter((alert) => !alert.rule).length;
@@ -110,28 +100,31 @@ export function AlertsPage({ place }: { place: Place }) {
     .filter((one) => one.rules.length > 0);
   const areFew = shown.reduce((sum, one) => sum + one.rules.length, 0) <= 20;
   return (
-    <>
-      <Problem error={error} what="Cannot get the rules." />
+    <LoadView of={loaded} what="Cannot get the rules.">
       <Problem error={problem} />
-      <p
-        class={
-          active.some(isProblem)
-            ? "verdict bad"
-            : active.length > firing || failing > 0 || problem
-              ? "verdict warn"
-              : "verdict good"
-        }
-        role="status"
-      >
-        {active.length === 0
-          ? "No alert is pending or firing."
-          : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
-        {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
-        {sent > 0 &&
-          data.groups &&
-          !isRestricted &&
-          ` Senders have evaluated ${sent === active.length ? "them" : `${sent} of them`}, and notify by themselves.`}
-      </p>
+      {isEmpty ? (
+        <NoRules />
+      ) : (
+        <p
+          class={
+            active.some(isProblem)
+              ? "verdict bad"
+              : active.length > firing || failing > 0 || problem
+                ? "verdict warn"
+                : "verdict good"
+          }
+          role="status"
+        >
+          {active.length === 0
+            ? "No alert is pending or firing."
+            : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
+          {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
+          {sent > 0 &&
+            data.groups &&
+            !isRestricted &&
+            ` Senders have evaluated ${sent === active.length ? "them" : `${sent} of them`}, and notify by themselves.`}
+        </p>
+      )}
       {rules.length > 0 && delivery && ["warn", "bad"].includes(delivery[0]) && (
         <p class={`verdict ${delivery[0]}`}>{delivery[1]}</p>
       )}
@@ -141,7 +134,7 @@ export function AlertsPage({ place }: { place: Place }) {
           <AlertHistory labels={history} />
         </Dialog>
       )}
-      <div class="tools">
+      <div class="tools" hidden={isEmpty}>
         <input
           type="search"
           aria-label="Search alerts and rules"
@@ -175,7 +168,7 @@ export function AlertsPage({ place }: { place: Place }) {
           ))}
         </section>
       )}
-      {!isRestricted && (rules.length > 0 || silences.data) && (
+      {!isRestricted && (rules.length > 0 || (isEmpty ? Boolean(silences.data?.silences.length) : silences.data)) && (
         <SilenceList silences={silences} onNew={() => setSilencing({})} />
       )}
       {groups.length > 0 && (
@@ -195,9 +188,21 @@ export function AlertsPage({ place }: { place: Place }) {
           ))}
         </section>
       )}
-    </>
+    </LoadView>
   );
 }
+
+const NoRules = () => (
+  <Empty title="There are no rules.">
+    <p>
+      No sender reports an alert in the series <code>ALERTS</code>, either.
+    </p>
+    <p>
+      Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it. Or run{" "}
+      <a href="#query">a query</a>, and choose “Create alert”.
+    </p>
+  </Empty>
+);
 
 /** A heading that opens and closes what follows it. `open` counts until the user clicks. */
 function Fold({
@@ -279,7 +284,7 @@ function About({ alert: { labels, annotations }, shared, by }: { alert: Alert; s
 function graphHref({ rule, labels, activeAt }: Active): string {
   const range = 3600 * Math.min(7 * 24, Math.ceil(secondsSince(activeAt) / 2400) || 1);
   if (!rule) return exprHref(seriesText({ ...labels, __name__: "ALERTS" }), {}, range);
-  return isLogQL(rule.query) ? logsHref(rule.query, { range, end: null }) : exprHref(rule.query, {}, range);
+  return rule.language === "logql" ? logsHref(rule.query, { range, end: null }) : exprHref(rule.query, {}, range);
 }
 
 function Alerts({
@@ -297,6 +302,7 @@ function Alerts({
   onHistory(labels: Labels): void;
   open: boolean;
 }) {
+  const maySilence = useRight("rules") && silences;
   const { shared } = splitLabels(alerts.map((alert) => alert.labels));
   const first = alerts[0]!;
   const silenced = useMemo(
@@ -330,7 +336,7 @@ function Alerts({
           {isSilenced(one.labels, silences) ? (
             <State state="silenced" />
           ) : (
-            silences && one.rule && <Action onClick={() => onSilence(one.labels)}>Silence</Action>
+            maySilence && one.rule && <Action onClick={() => onSilence(one.labels)}>Silence</Action>
           )}
         </span>
       ),
@@ -352,7 +358,7 @@ function Alerts({
       ? serviceOf(first.labels) && <a href={serviceHref(name, LAST_HOUR)}>Open service</a>
       : alerts.length > 1 &&
         alerts.every((one) => one.rule) &&
-        silences && <Action onClick={() => onSilence(shared)}>Silence all</Action>;
+        maySilence && <Action onClick={() => onSilence(shared)}>Silence all</Action>;
   return (
     <Fold open={open} heading={heading} aside={aside}>
       <Table label={`${name}, ${state}`} columns={columns} rows={alerts} max={ROWS} />
@@ -361,11 +367,11 @@ function Alerts({
 }
 
 function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: boolean }) {
-  const isRestricted = useRestricted();
+  const mayDelete = useRight("rules");
   const [outcome, setOutcome] = useState("");
   const remove = () =>
     confirm(`Delete “${group.name}” for everybody?`) &&
-    call(`${groupsPath(isLogQL(rules[0].query))}/${encodeURIComponent(group.name)}`, {}, { method: "DELETE" }).then(
+    call(`${groupsPath(group.language === "logql")}/${encodeURIComponent(group.name)}`, {}, { method: "DELETE" }).then(
       () => setOutcome("Deleted."),
       (error) => setOutcome(error.message),
     );
@@ -385,7 +391,7 @@ function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: bool
       heading={heading}
       aside={
         group.file === OWN_NAMESPACE &&
-        !isRestricted && (
+        mayDelete && (
           <>
             <span role="status">{outcome}</span>
             <Action onClick={remove}>Delete</Action>
@@ -425,7 +431,11 @@ function RuleRow({ rule }: { rule: Rule }) {
               .join(", ")}
           </p>
           {rule.type === "alerting" && <AlertHistory labels={{ alertname: rule.name }} />}
-          {isLogQL(rule.query) ? <a href={logsHref(rule.query)}>Open this query</a> : <QuickGraph expr={rule.query} />}
+          {rule.language === "logql" ? (
+            <a href={logsHref(rule.query)}>Open this query</a>
+          ) : (
+            <QuickGraph expr={rule.query} />
+          )}
         </div>
       )}
     </details>

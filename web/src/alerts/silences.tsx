@@ -1,9 +1,11 @@
 /* The silences of the tenant: their list, and the dialog for a new one. */
 import { useState } from "preact/hooks";
+import { useRight } from "../access";
 import { call, get, type Labels } from "../api";
 import { parseDuration, plural, timeText } from "../format";
+import { useLoaded, type Loaded } from "../loading";
 import { equalTo, matcherText, matchesAll, OPERATORS, parseMatchers } from "../matchers";
-import { Dialog, Form, Problem, Table, useLoaded, type Column, type Loaded } from "../parts";
+import { Dialog, Form, Problem, Table, type Column } from "../parts";
 
 const POLL_MS = 15000;
 
@@ -112,6 +114,7 @@ export function SilenceList({
   silences: Loaded<Silences>;
   onNew(): void;
 }) {
+  const mayChange = useRight("rules");
   const [failure, setFailure] = useState<unknown>(null);
   const end = ({ id }: Silence) =>
     call(`api/v1/silences/${encodeURIComponent(id)}`, {}, { method: "DELETE" })
@@ -137,20 +140,21 @@ export function SilenceList({
     { title: "by", cell: (one) => one.createdBy },
     time("from", "startsAt"),
     time("until", "endsAt"),
-    {
+  ];
+  if (mayChange)
+    columns.push({
       title: "action",
       cell: (one) => (
         <button type="button" onClick={() => end(one)}>
           End
         </button>
       ),
-    },
-  ];
+    });
   return (
     <section class="card">
       <div class="links">
         <h2>Silences</h2>
-        {data && (
+        {data && mayChange && (
           <button type="button" onClick={onNew}>
             New silence
           </button>

@@ -1,7 +1,8 @@
 /* The dialog that adds a query of the Query page to a dashboard. */
 import { useState } from "preact/hooks";
 import { unitOf } from "../format";
-import { Dialog, Form, Problem, useLoaded } from "../parts";
+import { useLoaded } from "../loading";
+import { Dialog, Form, Problem } from "../parts";
 import { go, type Panel as QueryPanel } from "../place";
 import { getDashboard, listDashboards, saveDashboard } from "./data/api";
 import { withPanel } from "./data/layout";

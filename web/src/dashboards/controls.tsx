@@ -1,8 +1,9 @@
 /* The variables and links above the panels. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { useFresh, useLoaded } from "../loading";
 import { matcherText, OPERATORS } from "../matchers";
-import { Form, Problem, useFresh, useLoaded } from "../parts";
+import { Form, Problem } from "../parts";
 import { pageHref } from "../range";
 import { parseFilter } from "./data/adhoc";
 import { listDashboards } from "./data/api";

@@ -1,8 +1,9 @@
 /* The page Dashboards: the list of all, or the one that the address names. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { useRestricted } from "../access";
+import { useRestricted, useRight } from "../access";
 import { ApiError } from "../api";
-import { Problem, useLoaded } from "../parts";
+import { useLoaded } from "../loading";
+import { Problem } from "../parts";
 import { go, useParam, type Place } from "../place";
 import { listDashboards, saveDashboard, type Summary } from "./data/api";
 import { dashboardHref } from "./data/links";
@@ -43,6 +44,7 @@ function List({ place }: { place: Place }) {
   const [search, setSearch] = useParam(place, "search");
   const [failures, setFailures] = useState<[string, unknown][]>([]);
   const isRestricted = useRestricted();
+  const mayChange = useRight("dashboards");
   const chooser = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => void (document.title = "Dashboards – Tidemark"), []);
 
@@ -74,7 +76,7 @@ function List({ place }: { place: Place }) {
           value={search}
           onInput={(event) => setSearch(event.currentTarget.value)}
         />
-        {!isRestricted && (
+        {mayChange && (
           <button type="button" class="run" onClick={() => chooser.current!.click()}>
             Upload Grafana JSON
           </button>
@@ -95,9 +97,11 @@ function List({ place }: { place: Place }) {
         <Cards summaries={own} />
       ) : (
         data && (
-          <p class="quiet">
+          <p class="quiet" hidden={Boolean(error)}>
             {search ? (
               "No dashboard matches."
+            ) : !mayChange ? (
+              "There are none yet."
             ) : (
               <>
                 There are none yet. Upload the JSON of a Grafana dashboard, put it into{" "}

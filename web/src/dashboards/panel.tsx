@@ -3,7 +3,8 @@ import type { ComponentChildren, ComponentType, RefObject } from "preact";
 import { useEffect, useErrorBoundary, useMemo, useRef, useState } from "preact/hooks";
 import { isAboutQuery } from "../api";
 import { logsHref } from "../links";
-import { Dialog, later, Problem, useLoaded } from "../parts";
+import { ageClass, useLoaded } from "../loading";
+import { Dialog, later, Problem } from "../parts";
 import { NEW_PANEL, queryHref } from "../place";
 import type { Period } from "../range";
 import { Exemplars } from "../results";
@@ -174,7 +175,7 @@ function Body({
   const { type } = asked.panel;
   const View = lookUp(OF_SERIES, type) ?? lookUp(OTHERS, type);
   const hasSeries = Object.hasOwn(OF_SERIES, type);
-  const { data } = useLoaded(
+  const { data, error, state } = useLoaded(
     async (signal) => ({
       ...asked,
       replies: await Promise.all((hasSeries ? asked.queries : []).map((query) => run(query, signal, tenant))),
@@ -198,7 +199,7 @@ function Body({
     ];
     const missing = textOf(styled([[{ name: "Value", type: "number", values: [] }]], panel, scope, dark)[0]![0]!, null);
     return (
-      <div class="dash-body">
+      <>
         {notes.map((note) => (
           <p class="note" key={note}>
             {note}
@@ -219,15 +220,18 @@ function Body({
               onZoom={onZoom}
             />
           ) : (
-            errors.length === 0 && <p class="dash-nothing">{missing === "–" ? "No data" : missing}</p>
+            errors.length === 0 && <p class="dash-nothing none">{missing === "–" ? "No data" : missing}</p>
           ))}
-      </div>
+      </>
     );
   }, [data, dark, onZoom]);
 
   return (
     <>
-      {shown ?? <div class="dash-body" aria-busy="true" />}
+      <div class={`dash-body ${ageClass({ state })}`} aria-busy={state === "loading" || undefined}>
+        <Problem error={error} />
+        {shown}
+      </div>
       {onClose && (
         <Dialog title={title} onClose={onClose}>
           {asked.panel.description && <Markup text={interpolate(asked.panel.description, scope, "text")} />}

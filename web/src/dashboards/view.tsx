@@ -1,10 +1,11 @@
 /* One dashboard. Its address has `uid`, the time range, `var-NAME` for each variable that the user has set, `row` for each row that the user
  * has opened or closed, `annotation` likewise, and `panel` for one that is enlarged. */
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { useRestricted } from "../access";
+import { useRight } from "../access";
 import { download } from "../export";
 import { parseDuration, plural } from "../format";
-import { Empty, later, Notes, Problem, useLoaded } from "../parts";
+import { ageClass, useLoaded } from "../loading";
+import { Empty, later, Notes, Problem } from "../parts";
 import { change, go, type Place } from "../place";
 import { changedHref, rangeIn, rangeParams, type Period } from "../range";
 import { useSettings } from "../settings";
@@ -78,7 +79,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
   const { params } = place;
   const { period, bar, zoom } = useTime(place);
   const [failure, setFailure] = useState<unknown>(null);
-  const { data, error } = useLoaded(
+  const { data, error, state } = useLoaded(
     (signal) => resolve(stored, params, period, signal),
     [stored, period, JSON.stringify(variableParams(params))],
   );
@@ -94,7 +95,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
   const { uid, dashboard, original, source } = stored;
   const toggled = params.getAll("row");
   const [editing, setEditing] = useState(false);
-  const isRestricted = useRestricted();
+  const mayChange = useRight("dashboards") && source === "api";
   const ignored = useMemo(() => unsupportedTimes(dashboard), [dashboard]);
   const flipped = params.getAll("annotation");
   const isEnabled = ({ name, enable }: Json) => Boolean(enable) !== flipped.includes(name);
@@ -112,7 +113,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
     [data, flipped.join()],
   ).data;
   const grid = (panels: Placed[]) => (
-    <div class="dash-grid">
+    <div class={`dash-grid ${ageClass({ state })}`}>
       {panels.map((placed) => (
         <PanelFrame
           key={`${stored.version} ${placed.key}`}
@@ -146,12 +147,12 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
         >
           Download
         </button>
-        {source === "api" && !isRestricted && !editing && (
+        {mayChange && !editing && (
           <button type="button" onClick={() => setEditing(true)}>
             Edit
           </button>
         )}
-        {source === "api" && !isRestricted && (
+        {mayChange && (
           <button
             type="button"
             onClick={() =>

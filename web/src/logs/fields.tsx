@@ -1,7 +1,7 @@
 /* The fields of the lines, with their most frequent values. */
 import { useMemo, useState } from "preact/hooks";
 import { countText, plural } from "../format";
-import { useFresh } from "../parts";
+import { useFresh } from "../loading";
 import type { Period } from "../range";
 import { querySeries } from "../loki/api";
 import { countFields, type Entry, type FieldCounts, type Kind } from "../loki/entry";

@@ -5,7 +5,8 @@ import { withWarnings, type Series } from "../api";
 import { laterEditor, QueryField } from "../field";
 import { bytesText, plural, seriesText } from "../format";
 import { logsHref, parseTraceId } from "../links";
-import { Empty, Notes, Problem, Stages, useFresh } from "../parts";
+import { ageClass, useFresh } from "../loading";
+import { Empty, LoadView, Notes, Problem, Stages } from "../parts";
 import { change, type Place } from "../place";
 import type { Period } from "../range";
 import { GraphResult } from "../results";
@@ -30,12 +31,16 @@ const Editor = laterEditor(() => import("./editor"));
 function MostErrors({ period }: { period: Period }) {
   const count = `count_over_time(${ALL_STREAMS} | ${ERRORS} [${period.end - period.start}s])`;
   const query = `topk(${ERRORS_MAX}, sum by (service_name) (${count}))`;
-  const { data, error } = useFresh((signal) => querySeries("query", { query, time: period.end }, signal), [], period);
+  const { data, error, state } = useFresh(
+    (signal) => querySeries("query", { query, time: period.end }, signal),
+    [],
+    period,
+  );
   const services = data
     ?.map(({ metric, value }) => ({ name: metric.service_name, lines: Number(value![1]) }))
     .sort((a, b) => b.lines - a.lines);
   return (
-    <section class="card">
+    <section class={`card ${ageClass({ state })}`}>
       <h2>Services with the most errors</h2>
       <p class="links">
         {services?.map(({ name, lines }) => (
@@ -45,7 +50,7 @@ function MostErrors({ period }: { period: Period }) {
           </span>
         ))}
         {!services?.length && (
-          <span class="quiet">
+          <span class="quiet none">
             {error ? `Not known: ${(error as Error).message}` : services ? "None in this range." : "…"}
           </span>
         )}
@@ -56,7 +61,7 @@ function MostErrors({ period }: { period: Period }) {
 
 /** Without a query: the services that have logs. */
 function Start({ period }: { period: Period }) {
-  const { data, error } = useFresh(
+  const loaded = useFresh(
     async (signal) => {
       const { result } = await loki<{ result: Series[] }>(
         "index/volume",
@@ -70,7 +75,14 @@ function Start({ period }: { period: Period }) {
     [],
     period,
   );
-  if (!data) return error ? <Problem error={error} what="Cannot list the services." /> : <p aria-busy="true" />;
+  return (
+    <LoadView of={loaded} what="Cannot list the services.">
+      <Services data={loaded.data ?? []} period={period} />
+    </LoadView>
+  );
+}
+
+function Services({ data, period }: { data: { name: string; bytes: number }[]; period: Period }) {
   if (data.length === 0) {
     return (
       <Empty title="There are no logs in this range.">
@@ -198,7 +210,9 @@ export function LogsPage({ place }: { place: Place }) {
         <Problem error={error} what={live ? "The live tail has ended. Run starts it again." : undefined} />
         <Notes texts={graph.data?.warnings} />
         {graph.data && (
-          <GraphResult {...graph.data.result} style="lines" expr={query} exemplars={[]} onZoom={time.zoom} />
+          <div class={ageClass(graph)}>
+            <GraphResult {...graph.data.result} style="lines" expr={query} exemplars={[]} onZoom={time.zoom} />
+          </div>
         )}
       </section>
       {hasLines && <Results place={place} query={query} time={time} direction={direction} live={live} feed={feed} />}

@@ -1,7 +1,8 @@
 /* The patterns of the lines that a query selects, the most frequent first. */
 import { TRUNCATED } from "../api";
 import { countText, percentText } from "../format";
-import { Notes, Problem, Table, useFresh, type Column } from "../parts";
+import { useFresh } from "../loading";
+import { Notes, Problem, Table, type Column } from "../parts";
 import type { Place } from "../place";
 import { changedHref, type Period } from "../range";
 import { chooseStep } from "../series";

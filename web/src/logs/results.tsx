@@ -138,7 +138,7 @@ export function Results(props: ResultsProps) {
 
   if (feed.error && entries.length === 0) return null;
   return (
-    <div class="log-results">
+    <div class={feed.isOld ? "log-results old" : "log-results"}>
       <Fields
         entries={entries}
         query={query}

@@ -3,7 +3,8 @@ import { useState } from "preact/hooks";
 import type uPlot from "uplot";
 import { countText, numberText, plural, spanText, timeText } from "../format";
 import { axes, Tooltip } from "../graph";
-import { Problem, useFresh } from "../parts";
+import { ageClass, useFresh } from "../loading";
+import { Problem } from "../parts";
 import { usePlot } from "../plot";
 import type { Period } from "../range";
 import { chooseStep, gridOf, linesOf } from "../series";
@@ -122,7 +123,7 @@ interface VolumeProps {
 }
 
 export function Volume({ query, period, onZoom, onFilter }: VolumeProps) {
-  const { data, error } = useFresh((signal) => load(query, period, signal), [query], period);
+  const { data, error, state } = useFresh((signal) => load(query, period, signal), [query], period);
   if (error) return <Problem error={error} what="Cannot count the lines." />;
   if (!data)
     return (
@@ -133,7 +134,7 @@ export function Volume({ query, period, onZoom, onFilter }: VolumeProps) {
   const total = data.levels.reduce((sum, level) => sum + level.sum, 0);
   if (total === 0) return null;
   return (
-    <div class="log-volume">
+    <div class={`log-volume ${ageClass({ state })}`}>
       <p>
         {/* The first bar begins before the range unless the step divides it. */}
         <b>

@@ -66,14 +66,18 @@ export interface LoadedFleet extends Fleet {
 }
 
 /** A source that fails is named in `problems`, like the warnings of queries, and the others are shown. One that this process does not have is no problem, and neither is
- * a list that the user may not see. */
+ * a list that the user may not see. It fails only if the server does not respond. */
 export async function loadFleet(period: Period, signal: AbortSignal): Promise<LoadedFleet> {
   const problems = new Set<string>();
+  const failures = new Map<string, unknown>();
+  const fail = (what: string, error: Error) => {
+    failures.set(what, error);
+    problems.add(`Cannot get the ${what}: ${error.message}`);
+  };
   const ask = (query: string) => instant(query, period, signal, (text) => problems.add(text));
   const optional = <T>(what: string, list: Promise<T[]>) =>
     list.catch((error): T[] => {
-      if (!(error instanceof ApiError && error.status === 404))
-        problems.add(`Cannot get the ${what}: ${error.message}`);
+      if (!(error instanceof ApiError && error.status === 404)) fail(what, error);
       return [];
     });
   const allowed = <T>(what: string, list: Promise<T[]>) =>
@@ -82,7 +86,7 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
       unlessForbidden(list).then((items) => items ?? []),
     );
   const { queries, jobsWithoutRequests } = await loadRequestMetrics(period, signal).catch((error) => {
-    problems.add(`Cannot get the request metrics: ${error.message}`);
+    fail("request metrics", error);
     return { queries: requestQueries([], new Set()), jobsWithoutRequests: [] };
   });
   const window = windowOf(period);
@@ -148,5 +152,9 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Lo
     problems.add(
       "Span metrics exceed span_metrics.max_label_sets or its limit for a service, so some requests lack their environment or service.",
     );
-  return { ...fleetOf(Object.fromEntries(sources)), requests: queries, problems: [...problems] };
+  const fleet = fleetOf(Object.fromEntries(sources));
+  const failure = failures.get("span metrics") ?? failures.get("request metrics");
+  if (failure instanceof ApiError && failure.kind === "network") throw failure;
+  for (const one of [...fleet.services, ...fleet.jobs]) one.lacksAnswer = Boolean(failure);
+  return { ...fleet, requests: queries, problems: [...problems] };
 }

@@ -73,6 +73,8 @@ export interface Service extends Identity {
   budgets: { name: string; remaining: number }[];
   /** It fails, and its own calls do not explain that. */
   isOrigin: boolean;
+  /** A query of requests has failed, so it may have some that are not known. */
+  lacksAnswer?: boolean;
 }
 
 export interface Fleet {

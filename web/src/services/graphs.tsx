@@ -3,7 +3,8 @@ import { useMemo } from "preact/hooks";
 import { post, type Labels, type Warn } from "../api";
 import { spanText, timeText } from "../format";
 import { Graph } from "../graph";
-import { Notes, Problem, useWarned } from "../parts";
+import { ageClass, useWarned } from "../loading";
+import { Notes, Problem } from "../parts";
 import { NEW_PANEL, queryHref } from "../place";
 import { latestRange, type Period } from "../range";
 import { markOf, type Exemplar } from "../results";
@@ -103,7 +104,10 @@ export function Graphs({ service, requests, time: { period, zoom } }: GraphsProp
   const { traces } = useSettings();
   /* Another range may have other metrics, which are known a moment later. */
   const keys = [period, requests.rate(requests.windowMin)];
-  const { data, error, warnings } = useWarned((signal, warn) => load(service, requests, period, signal, warn), keys);
+  const { data, error, warnings, state } = useWarned(
+    (signal, warn) => load(service, requests, period, signal, warn),
+    keys,
+  );
   const releases = useWarned((signal, warn) => loadReleases(service, requests, period, signal, warn), keys);
   const marks = useMemo(() => data?.exemplars.map(markOf) ?? [], [data, traces]);
   const notes = <Notes texts={[...new Set([...warnings, ...releases.warnings])]} />;
@@ -130,7 +134,7 @@ export function Graphs({ service, requests, time: { period, zoom } }: GraphsProp
         </span>
       </p>
       {notes}
-      <div class="service-graphs">
+      <div class={`service-graphs ${ageClass({ state })}`}>
         <section class="card">
           <h3>
             <a href={href(data.queries.rate(data.window, service.name))}>Requests per second</a>

@@ -1,12 +1,13 @@
 /* The Services page. Its address has `view`, `search` and `only`, or the `service` that it is about, and `namespace` and `environment`. */
 import { useMemo } from "preact/hooks";
 import { plural } from "../format";
-import { Choice, Empty, Notes, Problem, Table, useLoaded, useWarned, type Column } from "../parts";
+import { useLoaded, useWarned } from "../loading";
+import { Choice, Empty, LoadView, Notes, Problem, Table, type Column } from "../parts";
 import { change, useParam, type Place } from "../place";
 import type { Period } from "../range";
 import { useTime } from "../time";
 import { loadFleet, ranged, stepsOf, type LoadedFleet } from "./api";
-import { eitherRates, historyOf, isUnwell, unmeasured, type Service, type Traffic } from "./fleet";
+import { eitherRates, HEALTHS, historyOf, isUnwell, unmeasured, type Service, type Traffic } from "./fleet";
 import { keyOf, meantBy } from "../identity";
 import { ServiceMap } from "./map";
 import { Budget, JobTable, redColumns, ServiceLink, State, Window } from "./parts";
@@ -116,17 +117,23 @@ function Overview({ place, fleet, period }: { place: Place; fleet: LoadedFleet; 
     return fleet.calls.filter(({ client, server }) => names.has(client) || names.has(server));
   }, [shown]);
   const count = (health: string) => scoped.filter((one) => one.health === health).length;
+  /* Without the answers, a count of 0 would only say that none is known. */
+  const counted = scoped.some((one) => one.lacksAnswer)
+    ? HEALTHS.filter((health) => count(health) > 0)
+    : [...(count("down") > 0 ? ["down"] : []), "failing", "silent", "slow", "degraded"];
   const unknown = fleet.jobs.filter(isInScope).filter(isWanted);
   const jobs = unknown.length > 0 && <Jobs jobs={unknown} />;
   if (fleet.services.length === 0) {
     return (
       <>
-        <Empty title="There are no services yet.">
-          <p>
-            A service appears when it sends spans, logs or request metrics, or has an SLO or a firing alert.{" "}
-            <code>docs/how-to/sending-traces.md</code> has examples.
-          </p>
-        </Empty>
+        {fleet.problems.length === 0 && (
+          <Empty title="There are no services yet.">
+            <p>
+              A service appears when it sends spans, logs or request metrics, or has an SLO or a firing alert.{" "}
+              <code>docs/how-to/sending-traces.md</code> has examples.
+            </p>
+          </Empty>
+        )}
         {jobs}
       </>
     );
@@ -168,8 +175,7 @@ function Overview({ place, fleet, period }: { place: Place; fleet: LoadedFleet; 
             Only with problems
           </label>
           <span class="state" role="status">
-            {plural(scoped.length, "service")}: {count("down") > 0 && `${count("down")} down, `}
-            {count("failing")} failing, {count("silent")} silent, {count("slow")} slow, {count("degraded")} degraded
+            {plural(scoped.length, "service")}: {counted.map((health) => `${count(health)} ${health}`).join(", ")}
             {jobs && `; below, ${plural(unknown.length, "job")} without known requests`}
           </span>
           <Window period={period} />
@@ -192,7 +198,8 @@ function Overview({ place, fleet, period }: { place: Place; fleet: LoadedFleet; 
 
 export function ServicesPage({ place }: { place: Place }) {
   const time = useTime(place);
-  const { data: fleet, error } = useLoaded((signal) => loadFleet(time.period, signal), [time.period]);
+  const loaded = useLoaded((signal) => loadFleet(time.period, signal), [time.period]);
+  const fleet = loaded.data;
   const name = place.params.get("service");
   const [namespace, environment] = SCOPES.map((part) => place.params.get(part) ?? "");
   const wanted = { name: name ?? "", namespace, environment };
@@ -202,19 +209,16 @@ export function ServicesPage({ place }: { place: Place }) {
   return (
     <>
       {time.bar}
-      <Problem error={error} />
-      {fleet?.problems.map((text) => (
-        <Problem key={text} error={text} />
-      ))}
-      {name && fleet ? (
-        <ServicePage key={keyOf(service)} place={place} service={service} fleet={fleet} time={time} />
-      ) : fleet ? (
-        <Overview place={place} fleet={fleet} period={time.period} />
-      ) : (
-        <p class="quiet" aria-busy="true">
-          Loading …
-        </p>
-      )}
+      <LoadView of={loaded} what="Cannot get the services.">
+        {fleet?.problems.map((text) => (
+          <Problem key={text} error={text} />
+        ))}
+        {name && fleet ? (
+          <ServicePage key={keyOf(service)} place={place} service={service} fleet={fleet} time={time} />
+        ) : (
+          fleet && <Overview place={place} fleet={fleet} period={time.period} />
+        )}
+      </LoadView>
     </>
   );
 }

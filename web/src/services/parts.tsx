@@ -40,12 +40,12 @@ export const ServiceLink = ({ service }: { service: Identity }) => (
 );
 
 export const State = ({
-  service: { health, isOrigin, slowdown, usualRate = 0, targets },
+  service: { health, isOrigin, slowdown, usualRate = 0, targets, lacksAnswer },
 }: {
   service: Pick<Service, "health"> & Partial<Service>;
 }) => (
   <>
-    <span class={`state-${STATES[health]}`}>{health === "unknown" ? "no requests" : health}</span>
+    <span class={`state-${STATES[health]}`}>{health === "unknown" && !lacksAnswer ? "no requests" : health}</span>
     {health === "silent" && <span class="quiet"> mean of the range: {rateText({ rate: usualRate })}</span>}
     {downCount({ targets }) > 0 && (
       <span class="quiet">

@@ -2,7 +2,8 @@
 import type { Labels, Series, Warn } from "../api";
 import { bytesText, countText, escapeRegex, numberText, plural } from "../format";
 import { Graph } from "../graph";
-import { Notes, Problem, Table, useWarned, type Column } from "../parts";
+import { useWarned } from "../loading";
+import { Notes, Problem, Table, type Column } from "../parts";
 import type { Period } from "../range";
 import { lineColours, linesOf } from "../series";
 import { isDark, useSettings } from "../settings";

@@ -4,9 +4,10 @@ import { useLayoutEffect, useMemo } from "preact/hooks";
 import { useMetricsOnly } from "../access";
 import { withWarnings, type Warn } from "../api";
 import { logsHref, serviceHref, tracesHref } from "../links";
+import { ageClass, useFresh, useWarned } from "../loading";
 import { queryLines } from "../loki/api";
 import { Lines } from "../logs/lines";
-import { Choice, Notes, Problem, Table, useFresh, useWarned, type Column } from "../parts";
+import { Choice, Notes, Problem, Table, type Column } from "../parts";
 import { change, type Place } from "../place";
 import { pageHref, type Period } from "../range";
 import type { PageTime } from "../time";
@@ -50,7 +51,7 @@ interface RecentProps<T> {
 function Recent<T>({ place, period, title, choices, load, href, children }: RecentProps<T>) {
   const param = title.toLowerCase();
   const chosen = choices.find(([name]) => name === place.params.get(param));
-  const { data: answer, error } = useFresh(
+  const loaded = useFresh(
     (signal) =>
       withWarnings(async (warn) => {
         for (const choice of chosen ? [chosen] : choices) {
@@ -63,10 +64,11 @@ function Recent<T>({ place, period, title, choices, load, href, children }: Rece
     period,
   );
   if (useMetricsOnly()) return null;
+  const { data: answer, error } = loaded;
   const data = answer?.data;
   const [name, , query] = data?.choice ?? chosen ?? choices[0];
   return (
-    <section class="card" aria-label={`${title} of the service`} aria-busy={!data && !error}>
+    <section class={`card ${ageClass(loaded)}`} aria-label={`${title} of the service`} aria-busy={!data && !error}>
       <div class="links">
         <h3>{title}</h3>
         <Choice
@@ -79,13 +81,13 @@ function Recent<T>({ place, period, title, choices, load, href, children }: Rece
       </div>
       <Problem error={error} />
       <Notes texts={answer?.warnings} />
-      {data && (data.items.length > 0 ? children(data.items) : <p class="quiet">None in this range.</p>)}
+      {data && (data.items.length > 0 ? children(data.items) : <p class="quiet none">None in this range.</p>)}
     </section>
   );
 }
 
 function Operations({ service, period }: { service: Service; period: Period }) {
-  const { data, error, warnings } = useWarned(
+  const { data, error, warnings, state } = useWarned(
     async (signal, warn) => {
       const queries = [
         SPANS.rate(windowOf(period), service.name, ["span_name"]),
@@ -112,7 +114,7 @@ function Operations({ service, period }: { service: Service; period: Period }) {
     ...redColumns(),
   ];
   return (
-    <section class="card">
+    <section class={`card ${ageClass({ state })}`}>
       <h3>
         Operations <Window period={period} />
       </h3>
@@ -224,7 +226,8 @@ export function ServicePage({
         <p class="links">
           {others.slice(0, 20).map((one) => (
             <span>
-              <ServiceLink service={one} /> <State service={{ health: one.health, usualRate: one.usualRate }} />
+              <ServiceLink service={one} />{" "}
+              <State service={{ ...one, targets: [], slowdown: undefined, isOrigin: false }} />
             </span>
           ))}
         </p>

@@ -1,7 +1,8 @@
 /* The search form. It has no state of its own: it shows the query, and changes it. */
 import { useEffect, useState } from "preact/hooks";
 import { withWarnings } from "../api";
-import { Notes, Stages, useLoaded } from "../parts";
+import { useLoaded } from "../loading";
+import { Notes, Stages } from "../parts";
 import type { Period } from "../range";
 import { attributeNames, attributeValues } from "./api";
 import { fieldValue, otherConditions, queryFrom, typedCondition, withField, type FieldName } from "./traceql";

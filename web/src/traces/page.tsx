@@ -3,7 +3,8 @@ import { withWarnings } from "../api";
 import { laterEditor, QueryField } from "../field";
 import { plural } from "../format";
 import { parseTraceId, traceHref, traceLogsHref } from "../links";
-import { Empty, Notes, Problem, useFresh } from "../parts";
+import { ageClass, useFresh } from "../loading";
+import { Empty, Notes, Problem } from "../parts";
 import { change, go, type Place } from "../place";
 import { between, keepRange, latestRange, rangeIn, type Period } from "../range";
 import { GraphResult } from "../results";
@@ -90,7 +91,11 @@ function Search({ place }: { place: Place }) {
   const query = place.params.get("query") ?? "";
   const limit = Number(place.params.get("limit")) || LIMITS[1];
   const conditions = conditionsOf(query);
-  const { data: answer, error } = useFresh(
+  const {
+    data: answer,
+    error,
+    state,
+  } = useFresh(
     (signal) =>
       withWarnings(async (warn) => {
         if (!isMetricsQuery(query)) return { period, traces: await search(query || "{}", period, limit, signal, warn) };
@@ -129,15 +134,23 @@ function Search({ place }: { place: Place }) {
         {conditions && <Form conditions={conditions} period={period} onChange={run} />}
         <Problem error={error} />
         <Notes texts={answer?.warnings} />
-        {data?.graph && <GraphResult {...data.graph} style="lines" expr={query} exemplars={[]} onZoom={zoom} />}
+        {data?.graph && (
+          <div class={ageClass({ state })}>
+            <GraphResult {...data.graph} style="lines" expr={query} exemplars={[]} onZoom={zoom} />
+          </div>
+        )}
       </section>
       {!data && !error && (
         <p class="quiet" aria-busy="true">
           Searching …
         </p>
       )}
-      {Boolean(data?.traces?.length) && <Durations key={query} query={query} period={data!.period} onZoom={zoom} />}
-      {data?.traces && <Results place={place} traces={data.traces} limit={limit} period={data.period} onZoom={zoom} />}
+      <div class={ageClass({ state })}>
+        {Boolean(data?.traces?.length) && <Durations key={query} query={query} period={data!.period} onZoom={zoom} />}
+        {data?.traces && (
+          <Results place={place} traces={data.traces} limit={limit} period={data.period} onZoom={zoom} />
+        )}
+      </div>
     </>
   );
 }

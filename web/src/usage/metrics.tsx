@@ -2,8 +2,9 @@
 import { useState } from "preact/hooks";
 import { useRestricted } from "../access";
 import { countText, percentText, plural, timeText } from "../format";
+import { useFresh, useLoaded } from "../loading";
 import { matcherText } from "../matchers";
-import { Problem, Table, useFresh, useLoaded, type Column } from "../parts";
+import { Problem, Table, type Column } from "../parts";
 import { present } from "../place";
 import {
   DAY,

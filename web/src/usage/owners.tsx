@@ -2,7 +2,8 @@
 import { useState } from "preact/hooks";
 import { browse, OWN_TENANT } from "../api";
 import { bytesText, countText, timeText } from "../format";
-import { Problem, Table, useFresh, useLoaded, type Column } from "../parts";
+import { useFresh, useLoaded } from "../loading";
+import { Problem, Table, type Column } from "../parts";
 import { present } from "../place";
 import { changeSettings, settings } from "../settings";
 import { compared, DAY, EVERYTHING, selectorOf, totalOf, type Count } from "./advice";

@@ -2,7 +2,8 @@
 import { useState } from "preact/hooks";
 import { browse, get } from "../api";
 import { bytesText, countText, parseTime, seriesText, timeText } from "../format";
-import { Empty, Problem, Table, useLoaded, type Column } from "../parts";
+import { useLoaded } from "../loading";
+import { Empty, LoadView, Problem, Table, type Column } from "../parts";
 import { change, go, present, type Place } from "../place";
 import type { Pair, Statistics } from "../start";
 import { compared, EVERYTHING, narrowed, scopeOf, selectorOf, totalOf, type Count } from "./advice";
@@ -159,7 +160,7 @@ function Everything({ place }: { place: Place }) {
   const active = useLoaded((signal) => loadMetrics(EVERYTHING, present(), signal), []);
   const attribution = useLoaded((signal) => loadAttribution(undefined, signal), []);
   const labels = useLoaded((signal) => labelNames("", present(), signal), []).data ?? [];
-  if (!statistics.data) return <Problem error={statistics.error} what="Cannot get the statistics." />;
+  if (!statistics.data) return <LoadView of={statistics} what="Cannot get the statistics." />;
   const { headStats, seriesCountByMetricName } = statistics.data;
   if (headStats.numSeries === 0 && !attribution.data?.owners.length)
     return (

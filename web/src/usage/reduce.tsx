@@ -1,7 +1,8 @@
 /* The dialog that says how to spend less on some metrics, and how much each way saves. */
 import { browse } from "../api";
 import { bytesText, countText, numberText, plural, shellText } from "../format";
-import { Copyable, Dialog, Problem, useLoaded } from "../parts";
+import { useLoaded } from "../loading";
+import { Copyable, Dialog, Problem } from "../parts";
 import { present } from "../place";
 import { settings } from "../settings";
 import { dropRule, partSelector, retentionRule, riskOfDropping, type Part } from "./advice";

@@ -1,5 +1,5 @@
 /* The dashboards of the server, and Tidemark's own, which are part of the application. */
-import { call, get } from "../../api";
+import { call, get, isTransient } from "../../api";
 import { ownMetrics } from "../../own-metrics";
 import type { Dashboard, Json } from "./model";
 import { classicOf } from "./resources";
@@ -46,7 +46,7 @@ export async function getDashboard(uid: string, signal?: AbortSignal): Promise<S
     return { ...data, warnings, dashboard, original: dashboard === data.dashboard ? undefined : data.dashboard };
   } catch (error) {
     const dashboard = (await builtIn()).find((one) => one.uid === uid);
-    if (!dashboard) throw error;
+    if (!dashboard || isTransient(error)) throw error;
     return { uid, source: "built-in", version: 0, dashboard, tenant: (await ownMetrics(3600, signal))?.tenant };
   }
 }

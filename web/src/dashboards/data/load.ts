@@ -1,5 +1,5 @@
 /* Runs the queries of panels and variables. */
-import { get, post, withWarnings, type Labels, type Result, type Series } from "../../api";
+import { get, isTransient, post, withWarnings, type Labels, type Result, type Series } from "../../api";
 import { seriesText } from "../../format";
 import { labelValues, loki, querySeries } from "../../loki/api";
 import type { Period } from "../../range";
@@ -48,6 +48,7 @@ export async function run(query: Query, signal: AbortSignal, tenant?: string): P
     ]);
     return { query, series: seriesOf(data), exemplars: found?.data.flatMap((one) => one.exemplars) ?? [], warnings };
   } catch (error) {
+    if (isTransient(error)) throw error;
     return { query, series: [], exemplars: [], warnings: [], error };
   }
 }

@@ -1,5 +1,6 @@
 /* The variables of a dashboard: their options, their values, and their replacement in texts. Source: Grafana documentation, "Variable syntax"
  * and "Prometheus template variables". Nothing here uses the document. */
+import { isTransient } from "../../api";
 import { durationText } from "../../format";
 import { chooseStep } from "../../series";
 import { filterParam } from "./adhoc";
@@ -258,7 +259,12 @@ export async function resolveVariables(
   const resolved = new Map<VariableModel, Variable>();
   const resolve = async (model: VariableModel) => {
     let error: unknown;
-    const options = await optionsOf(model, scope, lookups).catch((reason) => ((error = reason), []));
+    const options = await optionsOf(model, scope, lookups).catch((reason) => {
+      /* Panels would run with empty values, and claim that there is no data. */
+      if (isTransient(reason)) throw reason;
+      error = reason;
+      return [];
+    });
     const variable = {
       model,
       options,

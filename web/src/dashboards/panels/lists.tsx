@@ -2,8 +2,9 @@
 import { groupAlerts, type Alert } from "../../alerts/groups";
 import { get } from "../../api";
 import { plural } from "../../format";
+import { useLoaded } from "../../loading";
 import { matchesAll } from "../../matchers";
-import { Problem, useLoaded } from "../../parts";
+import { Problem } from "../../parts";
 import { pageHref } from "../../range";
 import { listDashboards } from "../data/api";
 import { alertFilterOf } from "../data/content";

@@ -1,8 +1,9 @@
 /* The logs panel. */
 import { withWarnings } from "../../api";
+import { useLoaded } from "../../loading";
 import { queryLines } from "../../loki/api";
 import { Lines } from "../../logs/lines";
-import { Notes, Problem, useLoaded } from "../../parts";
+import { Notes, Problem } from "../../parts";
 import { clamp, numberOf } from "../data/model";
 import type { PanelProps } from "./props";
 
