@@ -1,8 +1,9 @@
 /* The field for a query. It is a plain one until CodeMirror, which is large, has been loaded. */
 import type { ComponentChildren, ComponentType, RefObject } from "preact";
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { ApiError } from "./api";
 import { later } from "./parts";
+import { useTyped } from "./unsaved";
 
 export interface EditorProps {
   value: string;
@@ -63,11 +64,16 @@ interface QueryFieldProps {
 
 /** The only query of a page, with the button that runs it. */
 export function QueryField({ Editor, query, label, hint, error, onRun, children }: QueryFieldProps) {
-  const [draft, setDraft] = useState(query);
+  const typed = useTyped();
+  const draft = typed.get(label, query);
+  const setDraft = (text: string) => typed.set(label, query, text);
   const caret = useRef<EditorProps["caret"]["current"]>(query ? null : { anchor: 0, head: 0 });
   const problem = useMemo(() => placeOf(error, query), [error]);
-  const run = () => onRun(draft.trim());
-  useLayoutEffect(() => setDraft(query), [query]);
+  const run = () => {
+    const text = typed.get(label, query).trim();
+    setDraft(query);
+    onRun(text);
+  };
   return (
     <div class="ask">
       <Editor

@@ -1,9 +1,10 @@
 /* Small components that several pages use. */
 import type { ComponentChildren, ComponentType } from "preact";
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api";
 import { timeText } from "./format";
 import { ageClass, showLoading, type Loaded } from "./loading";
+import { mayDrop, useGuard } from "./unsaved";
 
 export function Problem({ error, what }: { error: unknown; what?: string }) {
   if (!error) return null;
@@ -103,21 +104,34 @@ export async function copyText(text: string): Promise<boolean> {
   return done;
 }
 
-/** A dialog that is open as long as it is rendered. Escape and a click beside it close it. */
+/** A dialog that is open as long as it is rendered. Escape and a click beside it close it, after a question if its form has input. */
 export function Dialog({ title, onClose, children }: { title: string; onClose(): void; children: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => dialog.current!.showModal(), []);
+  const isEdited = useRef(false);
+  /* A drag that selects text and ends beside the dialog is a click on the dialog element, too. */
+  const isPressedBeside = useRef(false);
+  const close = (event: Event) => {
+    event.preventDefault();
+    if (mayDrop(isEdited.current)) dialog.current!.close();
+  };
+  useGuard(() => isEdited.current);
+  useLayoutEffect(() => dialog.current!.showModal(), []);
   return (
     <dialog
       ref={dialog}
       aria-label={title}
       onClose={onClose}
-      onClick={(event) => event.target === dialog.current && dialog.current!.close()}
+      onCancel={close}
+      /* Browsers do not let a page refuse the second Escape in a row, unless it takes the key itself. */
+      onKeyDown={(event) => event.key === "Escape" && close(event)}
+      onInput={(event) => (isEdited.current ||= (event.target as Element).closest("form") !== null)}
+      onPointerDown={(event) => (isPressedBeside.current = event.target === dialog.current)}
+      onClick={(event) => isPressedBeside.current && event.target === dialog.current && close(event)}
     >
       <div class="dialog">
         <header>
           <h2>{title}</h2>
-          <button type="button" class="plain" aria-label="Close" onClick={() => dialog.current!.close()}>
+          <button type="button" class="plain" aria-label="Close" onClick={close}>
             ✕
           </button>
         </header>

@@ -3,6 +3,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { durationText, parseDuration, parseTime, timeText } from "./format";
 import { changedHref, latestRange, type Params } from "./range";
+import { mayNavigate } from "./unsaved";
 
 export interface Place {
   page: string;
@@ -63,14 +64,14 @@ function begin(): void {
   }
 }
 
-let last: { href: string; depth: number } | undefined;
+let last: { href: string; depth: number; state: object } | undefined;
 
 /** Notes in each entry of the history how many of the application come before it. A plain link makes an entry without this number,
  * or replaces the present one if it has the same address. */
 function count(): void {
   if (history.state?.depth === undefined)
     history.replaceState({ ...history.state, depth: last ? last.depth + Number(last.href !== location.href) : 0 }, "");
-  last = { href: location.href, depth: history.state.depth };
+  last = { href: location.href, depth: history.state.depth, state: history.state };
 }
 
 const listeners = new Set<() => void>();
@@ -80,7 +81,11 @@ function tell(): void {
 }
 begin();
 count();
-addEventListener("popstate", tell);
+addEventListener("popstate", () => {
+  /* The browser has changed the address already, so staying means going to the old one again. */
+  if (mayNavigate()) tell();
+  else history.pushState({ ...last!.state, depth: (history.state?.depth ?? last!.depth + 1) + 1 }, "", last!.href);
+});
 
 /** Returns the present address, and renders the component again when it changes. */
 export function usePlace(): Place {

@@ -1,5 +1,5 @@
 /* The query page: panels that share one time range. */
-import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { isLoading } from "./loading";
 import { Panel, type Moment } from "./panel";
 import { Dialog } from "./parts";
@@ -9,12 +9,16 @@ import { chooseStep } from "./series";
 import { forgetRecent, remember, remembered, toggleFavourite, useSettings } from "./settings";
 import { Start } from "./start";
 import { TimeBar } from "./timebar";
+import { useTyped } from "./unsaved";
 
 const POINTS = 400; /* About as many steps as a graph has. */
 
 export function QueryPage({ place }: { place: Place }) {
   const query = useMemo(() => queryOf(place), [place]);
-  const [drafts, setDrafts] = useState(() => query.panels.map((panel) => panel.expr));
+  const typed = useTyped();
+  const drafts = () => query.panels.map((panel, n) => typed.get(`Query ${n}`, panel.expr));
+  const setDraft = (n: number, text: string, expr = query.panels[n].expr) => typed.set(`Query ${n}`, expr, text);
+  const forgetDrafts = () => query.panels.forEach((panel, n) => setDraft(n, panel.expr));
   const [runs, setRuns] = useState(0);
   const [refresh, setRefresh] = useState(0);
   const [choosing, setChoosing] = useState<number | null>(null);
@@ -23,10 +27,8 @@ export function QueryPage({ place }: { place: Place }) {
     (): Moment => ({ end: query.end, range: query.range, step }),
     [query.end, query.range, step, runs],
   );
-  const expressions = JSON.stringify(query.panels.map((panel) => panel.expr));
 
   keepRange({ range: query.range, end: query.live ? null : query.end });
-  useLayoutEffect(() => setDrafts(JSON.parse(expressions)), [expressions]);
 
   /* Whoever follows the present gets it anew with each change. */
   const change = (part: Partial<Query>, replace = false) => {
@@ -44,11 +46,17 @@ export function QueryPage({ place }: { place: Place }) {
     return () => clearInterval(timer);
   }, [refresh, place, step]);
 
-  const run = (exprs = drafts) => {
+  const run = (exprs = drafts()) => {
+    forgetDrafts();
     exprs.filter((expr) => expr.trim()).forEach(remember);
     change({ panels: query.panels.map((panel, n) => ({ ...panel, expr: exprs[n]?.trim() ?? "" })) });
   };
-  const setDraft = (n: number, text: string) => drafts.map((draft, other) => (other === n ? text : draft));
+  const remove = (gone: number) => {
+    const [panels, texts] = [query.panels.filter((_, n) => n !== gone), drafts().filter((_, n) => n !== gone)];
+    forgetDrafts();
+    panels.forEach((panel, n) => setDraft(n, texts[n], panel.expr));
+    change({ panels });
+  };
   const setPanel = (n: number, part: Partial<PanelState>) =>
     change({ panels: query.panels.map((panel, other) => (other === n ? { ...panel, ...part } : panel)) });
   const empty = query.panels.every((panel) => !panel.expr);
@@ -62,20 +70,16 @@ export function QueryPage({ place }: { place: Place }) {
             key={n}
             panel={panel}
             number={n + 1}
-            draft={drafts[n] ?? ""}
+            draft={drafts()[n]}
             moment={moment}
-            onDraft={(text) => setDrafts(setDraft(n, text))}
+            onDraft={(text) => setDraft(n, text)}
             onRun={() => run()}
             onChange={(part) => setPanel(n, part)}
             onHistory={() => setChoosing(n)}
             onZoom={(from, to) =>
               change({ range: Math.max(1, Math.round(to - from)), end: Math.round(to), live: false })
             }
-            onRemove={
-              query.panels.length > 1
-                ? () => change({ panels: query.panels.filter((_, other) => other !== n) })
-                : undefined
-            }
+            onRemove={query.panels.length > 1 ? () => remove(n) : undefined}
           />
         ))}
       </div>
@@ -91,7 +95,7 @@ export function QueryPage({ place }: { place: Place }) {
           onClose={() => setChoosing(null)}
           onChoose={(expr) => {
             setChoosing(null);
-            run(setDraft(choosing, expr));
+            run(drafts().with(choosing, expr));
           }}
         />
       )}

@@ -44,6 +44,10 @@ function changed(): void {
   for (const listener of listeners) listener();
 }
 
+/* Each tab writes the whole list, so it must know the changes of the others. A tab that was frozen has missed their events. */
+const reread = () => void (queries = load("queries", queries));
+globalThis.addEventListener?.("storage", () => (reread(), changed()));
+
 /** Renders the component again when settings or remembered queries change. */
 export function useSettings(): Settings {
   const [, render] = useState(0);
@@ -59,7 +63,7 @@ export const settings = (): Settings => current;
 
 export function changeSettings(change: Partial<Settings>): void {
   current = { ...current, ...change };
-  save("settings", current);
+  save("settings", { ...load("settings", {}), ...change }); /* Another tab may have changed the others. */
   changed();
 }
 
@@ -67,6 +71,7 @@ export const remembered = (): Remembered[] => queries;
 
 /** Puts a query at the top of the recent ones. Favourites are never dropped. */
 export function remember(expr: string): void {
+  reread();
   const before = queries.find((query) => query.expr === expr);
   const others = queries.filter((query) => query !== before);
   let room = RECENT_MAX;
@@ -78,6 +83,7 @@ export function remember(expr: string): void {
 }
 
 export function toggleFavourite(expr: string): void {
+  reread();
   if (!queries.some((query) => query.expr === expr)) remember(expr);
   queries = queries.map((query) => (query.expr === expr ? { ...query, favourite: !query.favourite } : query));
   save("queries", queries);
@@ -85,6 +91,7 @@ export function toggleFavourite(expr: string): void {
 }
 
 export function forgetRecent(): void {
+  reread();
   queries = queries.filter((query) => query.favourite);
   save("queries", queries);
   changed();

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { isLoading } from "./loading";
-import { go, type Place } from "./place";
+import { go, present, type Place } from "./place";
 import {
   between,
   changedHref,
@@ -28,17 +28,27 @@ export interface PageTime {
   reload(): void;
 }
 
-/** An address without a range gets that of the page before. */
-export function useTime(place: Place): PageTime {
-  const named = rangeIn(place.params);
+/** The value of `range` for the range that a dashboard is saved with. */
+export const SAVED_RANGE = "saved";
+
+/** An address without a range gets that of the page before. `saved` returns the range that SAVED_RANGE stands for at a time. */
+export function useTime(place: Place, saved?: (now: number) => TimeRange): PageTime {
+  const [runs, setRuns] = useState(0);
+  const isSaved = place.params.get("range") === SAVED_RANGE;
+  /* Both are calculated together, so that the start of "today" does not move by a second. */
+  const own = useMemo(() => {
+    const now = present();
+    const range = isSaved ? saved?.(now) : undefined;
+    return range && { range, period: { start: (range.end ?? now) - range.range, end: range.end ?? now } };
+  }, [isSaved, runs]);
+  const named = own?.range ?? rangeIn(place.params);
   const chosen = named ?? latestRange();
   const refresh = Math.max(0, Number(place.params.get("refresh")) || 0);
-  const [runs, setRuns] = useState(0);
   const reload = () => setRuns((n) => n + 1);
   const hrefOf = (range: TimeRange) => changedHref(place, rangeParams(range));
 
   keepRange(chosen); /* Before the page renders its links. */
-  const period = useMemo(latestPeriod, [chosen.range, chosen.end, runs]);
+  const period = useMemo(() => own?.period ?? latestPeriod(), [chosen.range, chosen.end, runs]);
   useLayoutEffect(() => void (named || go(hrefOf(chosen), false, true)), [place]);
   useEffect(() => {
     if (!refresh || chosen.end !== null) return;

@@ -200,7 +200,7 @@ test("a panel is edited in place, and a save neither loses nor overwrites anythi
   await click("Add threshold");
   await page.getByRole("combobox", { name: "Type" }).selectOption("stat");
   for (const [label, text] of Object.entries({
-    Title: "New",
+    "Title ?$": "New",
     Unit: "bytes",
     "Query 1": "vector(2048)",
     "Threshold 1": "7.5",
@@ -245,6 +245,7 @@ test("a panel is edited in place, and a save neither loses nor overwrites anythi
   await click("Save");
   await page.getByText("Somebody else has changed this dashboard").waitFor();
   assert.deepEqual(await stored(), dashboard);
+  await click("Go on editing");
   await click("Discard");
   await panel(page, "Old").waitFor();
 });

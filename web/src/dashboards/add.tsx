@@ -8,6 +8,7 @@ import { getDashboard, listDashboards, saveDashboard } from "./data/api";
 import { withPanel } from "./data/layout";
 import { dashboardHref } from "./data/links";
 import type { Panel } from "./data/model";
+import { newPanelId } from "./data/placing";
 
 function panelOf({ expr, view, style, exemplars }: QueryPanel, title: string): Panel {
   const type = view === "table" ? "table" : style === "heatmap" ? "heatmap" : "timeseries";
@@ -15,6 +16,7 @@ function panelOf({ expr, view, style, exemplars }: QueryPanel, title: string): P
   const unit = guessed === "seconds" ? "s" : guessed || "short";
   const format = type === "timeseries" ? "time_series" : type;
   return {
+    id: newPanelId(),
     type,
     title,
     targets: [{ refId: "A", expr, format, legendFormat: "__auto", instant: type === "table", exemplar: exemplars }],

@@ -54,7 +54,9 @@ function Choices({ label, options, selected, multi, onChange }: ChoicesProps) {
   const found = options.filter((option) => option.text.toLowerCase().includes(search.toLowerCase()));
   const choose = (value: string) => {
     const others = chosen.filter((one) => one !== value && one !== ALL);
-    const next = !multi || value === ALL ? [value] : chosen.includes(value) ? others : [...others, value];
+    const ticked = !multi || value === ALL ? [value] : chosen.includes(value) ? others : [...others, value];
+    /* A variable always has a value, so the last tick goes to "All", or else stays. */
+    const next = ticked.length > 0 ? ticked : [options.some((option) => option.value === ALL) ? ALL : value];
     setChosen(next);
     onChange(next);
   };

@@ -1,34 +1,40 @@
 /* A dashboard while it is being edited: a copy of its JSON, on grids of gridstack. */
 import { GridStack, type GridItemHTMLElement } from "gridstack";
 import type { ComponentChildren } from "preact";
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { ApiError } from "../api";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { download } from "../export";
 import { Problem } from "../parts";
 import type { Period } from "../range";
-import { saveDashboard, type Stored } from "./data/api";
-import { editPanel, isMovable, removePanel, storePositions } from "./data/edits";
-import { COLUMNS, sectionsOf, type Placed } from "./data/layout";
+import { mayDrop } from "../unsaved";
+import { Conflict } from "./conflict";
+import { type Stored } from "./data/api";
+import { isChanged, saveDraft, type Draft } from "./data/drafts";
+import { editPanel, isMovable, removePanel, specOf, storePositions, type PanelEdit } from "./data/edits";
+import { COLUMNS, firstCopyScope, type Placed, type Section } from "./data/layout";
 import type { GridPos } from "./data/model";
+import { editableSections, freePlace, newPanelId, placePanel } from "./data/placing";
 import { PanelFrame } from "./panel";
 import { PanelForm } from "./panel-form";
 import { classicOf } from "./data/resources";
 import type { Scope } from "./data/variables";
 import "gridstack/dist/gridstack.min.css";
 
-const CONFLICT =
-  "Somebody else has changed this dashboard, so nothing was saved. Download your draft, or discard it to see their version.";
-
 type Move = (position: Partial<GridPos>) => void;
+
+/** A dropped element is all that one grid gets from another. */
+const placedOf = new WeakMap<Element, Placed>();
 
 /** Keeps the positions in `panels` up to date. */
 function Grid({
   panels,
   onMoved,
+  onDropped,
   children,
 }: {
   panels: Placed[];
   onMoved(): void;
+  /** A panel of another grid has been dragged into this one. */
+  onDropped(placed: Placed, position: GridPos): void;
   children(placed: Placed, move: Move): ComponentChildren;
 }) {
   const host = useRef<HTMLDivElement>(null);
@@ -44,14 +50,22 @@ function Grid({
         animate: false,
         handle: ".dash-panel > header",
         alwaysShowResizeHandle: true,
+        acceptWidgets: true,
+        minRow: 2,
         staticGrid: !panels.every(({ panel }) => isMovable(panel)),
       },
       host.current!,
     )!;
-    panels.forEach(({ position }, n) => made.makeWidget(items[n], { ...position, minH: 2, maxH: 100 }));
+    panels.forEach((placed, n) => {
+      placedOf.set(items[n], placed);
+      made.makeWidget(items[n], { ...placed.position, minH: 2, maxH: 100 });
+    });
+    made.on("dropped", (_event, _before, { el, x = 0, y = 0, w = 1, h = 1 }) =>
+      onDropped(placedOf.get(el!)!, { x, y, w, h }),
+    );
     made.on("change", () => {
       panels.forEach((placed, n) => {
-        const { x = 0, y = 0, w = 1, h = 1 } = items[n].gridstackNode!;
+        const { x = 0, y = 0, w = 1, h = 1 } = items[n].gridstackNode ?? placed.position;
         Object.assign(placed.position, { x, y, w, h });
       });
       onMoved();
@@ -73,55 +87,85 @@ function Grid({
 }
 
 interface EditingProps {
-  stored: Stored;
+  draft: Draft;
   scope: Scope;
   period: Period;
   onZoom(from: number, to: number): void;
   onDone(): void;
 }
 
-export default function Editing({ stored, scope, period, onZoom, onDone }: EditingProps) {
-  /* The version is that of the copy, even if the dashboard is loaded again. */
-  const [{ draft, version }] = useState(() => ({
-    draft: structuredClone(stored.original ?? stored.dashboard),
-    version: stored.version,
-  }));
+/** The panel whose form is open. A new one is in no grid, and so cannot be moved there. */
+interface Chosen {
+  placed: Placed;
+  row: number;
+  move?: Move;
+}
+
+const rowTitle = ({ title }: Section) => (title === null ? "Without a title" : title || "Row");
+
+export default function Editing({ draft, scope, period, onZoom, onDone }: EditingProps) {
+  const { json } = draft;
   const [revision, setRevision] = useState(0);
-  const [chosen, choose] = useState<{ placed: Placed; move: Move }>();
-  const [failure, setFailure] = useState<unknown>(null);
-  /* Without variables, nothing is repeated. */
-  const layout = useMemo(() => sectionsOf(classicOf(draft), new Map()), [revision]);
-  const sections = useMemo(
-    () => layout.map((section) => ({ ...section, panels: section.panels.map((one) => ({ ...one, scope })) })),
+  const [chosen, choose] = useState<Chosen>();
+  const [saving, setSaving] = useState<{ isBusy?: boolean; failure?: unknown; theirs?: Stored | null }>({});
+  const layout = useMemo(() => editableSections(json), [json, revision]);
+  const shown = useMemo(
+    () =>
+      layout.map((section) =>
+        section.panels.map((one) => ({ ...one, scope: firstCopyScope(section, one.panel, scope) })),
+      ),
     [layout, scope],
   );
-  useEffect(() => {
-    const warn = (event: Event) => event.preventDefault();
-    addEventListener("beforeunload", warn);
-    return () => removeEventListener("beforeunload", warn);
-  }, []);
 
   const apply = (change: () => void) => {
     change();
     choose(undefined);
-    setRevision(revision + 1);
+    setRevision((n) => n + 1);
   };
-  const save = () =>
-    saveDashboard(JSON.stringify(draft), version).then(onDone, (error) =>
-      setFailure(error instanceof ApiError && error.status === 409 ? CONFLICT : error),
+  const applyForm = ({ placed, row, move }: Chosen, edit: PanelEdit, position: Partial<GridPos>, toRow: number) => {
+    const stays = move && toRow === row;
+    if (stays) move(position);
+    editPanel(placed.panel, edit);
+    const { w, h } = { ...placed.position, ...position };
+    if (!stays) placePanel(json, layout, placed, layout[toRow], { ...freePlace(layout[toRow], w, h), ...position });
+  };
+  const add = () => {
+    const row = layout.length - 1;
+    const panel = { id: newPanelId(), type: "timeseries", title: "", targets: [{ refId: "A", expr: "" }] };
+    choose({ row, placed: { key: "", panel, scope, position: freePlace(layout[row], COLUMNS / 2, 8) } });
+  };
+  const save = () => {
+    if (!specOf(json).title.trim()) return setSaving({ failure: "Enter a title." });
+    setSaving({ isBusy: true });
+    saveDraft(draft).then(
+      (theirs) => (theirs ? setSaving({ theirs }) : onDone()),
+      (failure) => setSaving({ failure }),
     );
+  };
+  /* What is changed while a save is on its way would be dropped with the draft. */
   return (
-    <>
+    <div inert={saving.isBusy}>
       <div class="tools">
-        <button type="button" class="run" onClick={save}>
-          Save
+        <label>
+          Title of the dashboard{" "}
+          <input
+            key={revision}
+            defaultValue={specOf(json).title}
+            onInput={(event) => (specOf(draft.json).title = event.currentTarget.value)}
+          />
+        </label>
+        <button type="button" onClick={add}>
+          Add panel
         </button>
-        <button type="button" onClick={onDone}>
+        <button type="button" class="run" onClick={save}>
+          {saving.isBusy ? "Saving …" : "Save"}
+        </button>
+        <button type="button" onClick={() => mayDrop(isChanged(draft)) && onDone()}>
           Discard
         </button>
         <button
           type="button"
-          onClick={() => download(`${stored.uid}.json`, "application/json", JSON.stringify(draft, null, 2))}
+          onClick={() => download(`${draft.base.uid}.json`, "application/json", JSON.stringify(json, null, 2))}
         >
           Download draft
         </button>
@@ -129,13 +173,22 @@ export default function Editing({ stored, scope, period, onZoom, onDone }: Editi
           Drag a panel by its title, and resize it at its corner. Repeated panels are shown once.
         </span>
       </div>
-      <Problem error={failure} />
-      {sections.map(({ key, title, panels }) => (
-        <section key={`${revision} ${key}`}>
-          {title !== null && <h2 class="dash-row">{title || "Row"}</h2>}
-          <Grid panels={panels} onMoved={() => storePositions(classicOf(draft), layout)}>
+      <Problem error={saving.failure} what="Cannot save the dashboard." />
+      {layout.map((section, row) => (
+        <section key={`${revision} ${section.key}`}>
+          {section.title !== null && <h2 class="dash-row">{rowTitle(section)}</h2>}
+          <Grid
+            panels={shown[row]}
+            onMoved={() => storePositions(classicOf(json), layout)}
+            onDropped={(placed, position) => apply(() => placePanel(json, layout, placed, section, position))}
+          >
             {(placed, move) => (
-              <PanelFrame placed={placed} period={period} onZoom={onZoom} onEdit={() => choose({ placed, move })} />
+              <PanelFrame
+                placed={placed}
+                period={period}
+                onZoom={onZoom}
+                onEdit={() => choose({ placed, row, move })}
+              />
             )}
           </Grid>
         </section>
@@ -143,16 +196,24 @@ export default function Editing({ stored, scope, period, onZoom, onDone }: Editi
       {chosen && (
         <PanelForm
           placed={chosen.placed}
+          rows={layout.map(rowTitle)}
+          row={chosen.row}
           onClose={() => choose(undefined)}
-          onRemove={() => apply(() => removePanel(draft, chosen.placed.panel))}
-          onApply={(edit, position) =>
-            apply(() => {
-              chosen.move(position);
-              editPanel(chosen.placed.panel, edit);
-            })
-          }
+          onRemove={chosen.move && (() => apply(() => removePanel(json, chosen.placed.panel)))}
+          onApply={(...changes) => apply(() => applyForm(chosen, ...changes))}
         />
       )}
-    </>
+      {saving.theirs && (
+        <Conflict
+          draft={draft}
+          theirs={saving.theirs}
+          onClose={() => setSaving({})}
+          onResolve={(both) => {
+            apply(() => Object.assign(draft, { base: saving.theirs, json: JSON.parse(JSON.stringify(both)) }));
+            save();
+          }}
+        />
+      )}
+    </div>
   );
 }

@@ -3,12 +3,18 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useRestricted, useRight } from "../access";
 import { ApiError } from "../api";
 import { useLoaded } from "../loading";
-import { Problem } from "../parts";
+import { Dialog, Form, Problem } from "../parts";
 import { go, useParam, type Place } from "../place";
-import { listDashboards, saveDashboard, type Summary } from "./data/api";
+import { getDashboard, jsonOf, listDashboards, saveDashboard, type Summary } from "./data/api";
+import { beginDraft, changedDrafts } from "./data/drafts";
 import { dashboardHref } from "./data/links";
+import { differences } from "./data/merge";
+import type { Json } from "./data/model";
+import { classicOf } from "./data/resources";
 import { DashboardView } from "./view";
 import "./dashboards.css";
+
+const LOSSES_NAMED = 10;
 
 export function DashboardsPage({ place }: { place: Place }) {
   const uid = place.params.get("uid");
@@ -22,8 +28,40 @@ async function upload(file: File): Promise<string | null> {
     return await saveDashboard(json, 0);
   } catch (error) {
     if (!(error instanceof ApiError && error.status === 409)) throw error;
-    return confirm(`The dashboard of ${file.name} exists. Replace it?`) ? saveDashboard(json) : null;
   }
+  const parsed: Json = JSON.parse(json);
+  const uploaded: Json = parsed.title === undefined && parsed.dashboard ? parsed.dashboard : parsed;
+  const { title, uid = uploaded.metadata?.name } = classicOf(uploaded);
+  const { summaries } = await listDashboards();
+  const found = summaries.find((one) => (uid ? one.uid === uid : one.title === title));
+  const present = found && (await getDashboard(found.uid));
+  const lost = present ? differences(jsonOf(present), uploaded) : [];
+  const question =
+    `The dashboard of ${file.name} exists. Replacing it discards its stored version, with all changes that others have saved` +
+    `${lost.length > 0 ? `: ${lost.slice(0, LOSSES_NAMED).join(", ")}` : ""}. Replace it?`;
+  return confirm(question) ? saveDashboard(json, present?.version) : null;
+}
+
+function NewDashboard({ onClose }: { onClose(): void }) {
+  const create = async (form: FormData) => {
+    const json = JSON.stringify({ title: String(form.get("title")).trim(), schemaVersion: 39, panels: [] });
+    const uid = await saveDashboard(json, 0).catch((error) => {
+      throw error instanceof ApiError && error.status === 409
+        ? new Error("There is a dashboard with this title already.")
+        : error;
+    });
+    beginDraft(await getDashboard(uid));
+    go(dashboardHref(uid));
+  };
+  return (
+    <Dialog title="New dashboard" onClose={onClose}>
+      <Form action="Create" onSubmit={create}>
+        <label>
+          Title <input name="title" required maxLength={80} autofocus />
+        </label>
+      </Form>
+    </Dialog>
+  );
 }
 
 const Cards = ({ summaries }: { summaries: Summary[] }) => (
@@ -45,6 +83,7 @@ function List({ place }: { place: Place }) {
   const [failures, setFailures] = useState<[string, unknown][]>([]);
   const isRestricted = useRestricted();
   const mayChange = useRight("dashboards");
+  const [creating, setCreating] = useState(false);
   const chooser = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => void (document.title = "Dashboards – Tidemark"), []);
 
@@ -77,9 +116,14 @@ function List({ place }: { place: Place }) {
           onInput={(event) => setSearch(event.currentTarget.value)}
         />
         {mayChange && (
-          <button type="button" class="run" onClick={() => chooser.current!.click()}>
-            Upload Grafana JSON
-          </button>
+          <>
+            <button type="button" class="run" onClick={() => setCreating(true)}>
+              New dashboard
+            </button>
+            <button type="button" onClick={() => chooser.current!.click()}>
+              Upload Grafana JSON
+            </button>
+          </>
         )}
         <input ref={chooser} type="file" accept=".json,application/json" multiple hidden onChange={uploadChosen} />
       </div>
@@ -90,6 +134,12 @@ function List({ place }: { place: Place }) {
       {data?.warnings.map((warning) => (
         <p class="note" key={warning}>
           {warning}
+        </p>
+      ))}
+      {creating && <NewDashboard onClose={() => setCreating(false)} />}
+      {changedDrafts().map(({ base }) => (
+        <p class="note" key={base.uid}>
+          Your changes to <a href={dashboardHref(base.uid)}>{base.dashboard.title}</a> are not saved yet.
         </p>
       ))}
       {data && <h2>Your dashboards</h2>}
@@ -104,7 +154,7 @@ function List({ place }: { place: Place }) {
               "There are none yet."
             ) : (
               <>
-                There are none yet. Upload the JSON of a Grafana dashboard, put it into{" "}
+                There are none yet. Create one, upload the JSON of a Grafana dashboard, put it into{" "}
                 <code>dashboards.directory</code>, or add a query from <a href="#query">the Query page</a>.
               </>
             )}

@@ -29,12 +29,17 @@ const bound = (value: string | undefined, set: (text: string) => void) => ({
 
 interface PanelFormProps {
   placed: Placed;
-  onApply(edit: PanelEdit, position: Partial<GridPos>): void;
-  onRemove(): void;
+  /** The titles of the rows, and the index of the one that has the panel. */
+  rows: string[];
+  row: number;
+  onApply(edit: PanelEdit, position: Partial<GridPos>, row: number): void;
+  /** A new panel has none. */
+  onRemove?: () => void;
   onClose(): void;
 }
 
-export function PanelForm({ placed, onApply, onRemove, onClose }: PanelFormProps) {
+export function PanelForm({ placed, rows, row, onApply, onRemove, onClose }: PanelFormProps) {
+  const [chosenRow, chooseRow] = useState(row);
   const panel = upgraded(placed.panel);
   const [edit, setEdit] = useState<PanelEdit>({});
   const [position, setPosition] = useState<Partial<GridPos>>({});
@@ -52,8 +57,8 @@ export function PanelForm({ placed, onApply, onRemove, onClose }: PanelFormProps
     })),
   } = edit;
   return (
-    <Dialog title="Edit the panel" onClose={onClose}>
-      <Form action="Apply" onSubmit={async () => onApply(edit, position)}>
+    <Dialog title={onRemove ? "Edit the panel" : "Add a panel"} onClose={onClose}>
+      <Form action="Apply" onSubmit={async () => onApply(edit, position, chosenRow)}>
         <div class="beside">
           <label>
             Title <input {...bound(title, (title) => set({ title }))} />
@@ -134,10 +139,24 @@ export function PanelForm({ placed, onApply, onRemove, onClose }: PanelFormProps
           <button type="button" onClick={() => set({ steps: [...steps, { color: "red" }] })}>
             Add threshold
           </button>
-          <button type="button" onClick={onRemove}>
-            Remove this panel
-          </button>
+          {onRemove && (
+            <button type="button" onClick={onRemove}>
+              Remove this panel
+            </button>
+          )}
         </div>
+        {rows.length > 1 && (
+          <label>
+            Row{" "}
+            <select value={chosenRow} onChange={(event) => chooseRow(event.currentTarget.selectedIndex)}>
+              {rows.map((name, n) => (
+                <option key={n} value={n}>
+                  {name}
+                </option>
+              ))}
+            </select>
+          </label>
+        )}
         {isMovable(panel) ? (
           <div class="beside">
             {POSITION.map(([key, text, min, max]) => (

@@ -1,64 +1,97 @@
 /* One dashboard. Its address has `uid`, the time range, `var-NAME` for each variable that the user has set, `row` for each row that the user
- * has opened or closed, `annotation` likewise, and `panel` for one that is enlarged. */
+ * has opened or closed, `annotation` likewise, `changed` for the variable that was set last, and `panel` for one that is enlarged. */
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { useRight } from "../access";
+import { ApiError } from "../api";
 import { download } from "../export";
 import { parseDuration, plural } from "../format";
 import { ageClass, useLoaded } from "../loading";
-import { Empty, later, Notes, Problem } from "../parts";
-import { change, go, type Place } from "../place";
-import { changedHref, rangeIn, rangeParams, type Period } from "../range";
+import { Empty, later, LoadView, Notes, Problem } from "../parts";
+import { change, go, present, type Place } from "../place";
+import { changedHref, rangeIn, rangeParams, type Period, type TimeRange } from "../range";
 import { useSettings } from "../settings";
-import { useTime } from "../time";
+import { SAVED_RANGE, useTime } from "../time";
 import { annotationsOf, Events, loadEvents, type Event } from "./data/annotations";
-import { deleteDashboard, getDashboard, type Stored } from "./data/api";
+import { deleteDashboard, getDashboard, jsonOf, type Stored } from "./data/api";
 import { unsupportedTimes } from "./data/content";
 import { DashboardLink, VariableControl } from "./controls";
-import { relativeTime } from "./data/datemath";
+import { savedTime } from "./data/datemath";
+import { beginDraft, draftOf, endDraft, type Draft } from "./data/drafts";
 import { COLUMNS, PANELS_MAX, sectionsOf, type Placed } from "./data/layout";
 import { variableParams } from "./data/links";
 import { lookupsIn } from "./data/load";
+import { isSame } from "./data/merge";
 import type { Dashboard, Json } from "./data/model";
 import { Guarded, PanelFrame } from "./panel";
 import { scrapeInterval } from "./data/queries";
 import { dependents, extended, interpolate, resolveVariables, timeValues } from "./data/variables";
 
+const POLL_MS = 30000;
 const VARIABLES_MAX = 100;
 const REFRESH_CHOICES = [5, 15, 60, 300];
 const NO_EVENTS: Event[] = [];
 
 const Editing = later(() => import("./editing"));
 
-/** Returns the parameters of the range and the refresh that a dashboard is saved with. */
-function defaultTime({ time, refresh }: Dashboard) {
-  const every = parseDuration(String(refresh));
-  const now = Math.ceil(Date.now() / 1000);
-  const end = Math.min(now, relativeTime(time?.to, now, true) ?? now);
-  const start = relativeTime(time?.from, now) ?? end;
+/** Returns the range that a dashboard is saved with. */
+function savedRange({ time }: Dashboard, now: number): TimeRange {
+  const end = Math.min(now, savedTime(time?.to, now, true) ?? now);
+  const start = savedTime(time?.from, now) ?? end;
+  return { range: start < end ? end - start : 3600, end: end < now ? end : null };
+}
+
+/** Returns the parameters of the range and the refresh that a dashboard is saved with. A range such as "today so far" has no fixed length. */
+function defaultTime(dashboard: Dashboard) {
+  const { from = "now", to = "now" } = dashboard.time ?? {};
+  const slides = /^now(-\w+)?$/.test(from) && to === "now";
+  const every = parseDuration(String(dashboard.refresh));
   return {
-    ...rangeParams({ range: start < end ? end - start : 3600, end: end < now ? end : null }),
+    ...(slides ? rangeParams(savedRange(dashboard, present())) : { range: SAVED_RANGE }),
     refresh: every && REFRESH_CHOICES.find((seconds) => seconds >= every),
   };
 }
 
 export function DashboardView({ place, uid }: { place: Place; uid: string }) {
-  const { data: stored, error, reload } = useLoaded((signal) => getDashboard(uid, signal), []);
+  /* The same object for the same version, so that a poll does not run the panels again. */
+  const known = useRef<Stored | undefined>(undefined);
+  const load = async (signal?: AbortSignal) => {
+    const found = await getDashboard(uid, signal);
+    return (known.current = isSame(found, known.current) ? known.current! : found);
+  };
+  const [edits, setEdits] = useState(0);
+  const { data, error, state } = useLoaded(load, [edits], POLL_MS);
+  const draft = draftOf(uid);
+  const isGone = error instanceof ApiError && error.status === 404;
+  /* What was loaded before a save is not shown after it. */
+  const stored = draft?.base ?? (isGone || (state === "old" && !error) ? undefined : data);
+  const [, render] = useState(0);
+  /* Somebody may have saved since the last poll. */
+  const edit = async () => {
+    beginDraft(await load());
+    render((n) => n + 1);
+  };
+  const endEditing = () => {
+    endDraft(uid);
+    setEdits((n) => n + 1);
+  };
   const hasRange = rangeIn(place.params) !== null;
   useLayoutEffect(
     () => void (stored && !hasRange && change(place, defaultTime(stored.dashboard), true)),
     [stored, place],
   );
   useEffect(() => void (stored && (document.title = `${stored.dashboard.title} – Tidemark`)), [stored]);
-  if (error)
+  if (!stored)
     return (
       <>
-        <Problem what="Cannot get the dashboard." error={error} />
+        <LoadView of={{ state: error ? "failed" : "loading", error }} what="Cannot get the dashboard." />
         <a href="#dashboards">All dashboards</a>
       </>
     );
-  return stored && hasRange ? (
+  return hasRange ? (
     <Guarded what="Cannot show this dashboard.">
-      <Loaded place={place} stored={stored} onChanged={reload} />
+      {isGone && <p class="note">Somebody has deleted this dashboard. “Save” stores it again.</p>}
+      <Problem what="Cannot tell whether this dashboard has changed." error={!isGone && error} />
+      <Loaded place={place} stored={stored} draft={draft} onEdit={edit} onEdited={endEditing} />
     </Guarded>
   ) : null;
 }
@@ -69,19 +102,30 @@ async function resolve({ dashboard, tenant }: Stored, params: URLSearchParams, p
     models.filter(({ type }) => type === "datasource").map(({ name, query }) => [name, String(query)]),
   );
   const times = timeValues(period.start, period.end, scrapeInterval(), scrapeInterval());
-  const given = extended(new Map(), { ...times, ...sources, __dashboard: dashboard.title });
+  const inputs = Object.fromEntries(
+    (dashboard.__inputs ?? []).filter(({ type }) => type === "constant").map(({ name, value = "" }) => [name, value]),
+  );
+  const given = extended(new Map(), { ...inputs, ...times, ...sources, __dashboard: dashboard.title });
   const { variables, scope } = await resolveVariables(models, params, given, lookupsIn(period, given, signal, tenant));
   return { models, variables, scope, period, sections: sectionsOf(dashboard, scope) };
 }
 
-function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; onChanged(): void }) {
+interface LoadedProps {
+  place: Place;
+  stored: Stored;
+  draft?: Draft;
+  onEdit(): Promise<void>;
+  onEdited(): void;
+}
+
+function Loaded({ place, stored, draft, onEdit, onEdited }: LoadedProps) {
   useSettings();
   const { params } = place;
-  const { period, bar, zoom } = useTime(place);
+  const { period, bar, zoom } = useTime(place, (now) => savedRange(stored.dashboard, now));
   const [failure, setFailure] = useState<unknown>(null);
   const { data, error, state } = useLoaded(
     (signal) => resolve(stored, params, period, signal),
-    [stored, period, JSON.stringify(variableParams(params))],
+    [stored, period, JSON.stringify(variableParams(params)), params.get("changed")],
   );
   const latestZoom = useRef(zoom);
   latestZoom.current = zoom;
@@ -92,9 +136,11 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
     return found && { ...found, position: { x: 0, y: 0, w: COLUMNS, h: 16 } };
   }, [data, key]);
 
-  const { uid, dashboard, original, source } = stored;
+  const { uid, dashboard, source } = stored;
   const toggled = params.getAll("row");
-  const [editing, setEditing] = useState(false);
+  /* The editor and its open form stay while the variables cannot be loaded. */
+  const edited = useRef(data);
+  edited.current = data ?? edited.current;
   const mayChange = useRight("dashboards") && source === "api";
   const ignored = useMemo(() => unsupportedTimes(dashboard), [dashboard]);
   const flipped = params.getAll("annotation");
@@ -126,12 +172,18 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
       ))}
     </div>
   );
-  /* The values of the variables that depend on this one may no longer exist. */
-  const setVariable = (name: string, values: string[]) =>
+  /* With `changed`, the variables that depend on this one keep only those of their values that still exist. */
+  const setVariable = (name: string, values: string[]) => {
+    const checked = dependents(data!.models, params.get("changed") ?? "");
+    const settled = data!.variables.filter(
+      ({ model }) => checked.includes(model.name) && params.has("var-" + model.name),
+    );
     change(place, {
-      ...Object.fromEntries(dependents(data!.models, name).map((other) => ["var-" + other, null])),
+      ...Object.fromEntries(settled.map(({ model, selected }) => ["var-" + model.name, selected])),
       ["var-" + name]: values,
+      changed: dependents(data!.models, name).length > 0 ? name : null,
     });
+  };
   const count = data?.sections.reduce((sum, section) => sum + section.panels.length, 0);
 
   return (
@@ -143,16 +195,16 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
         {data && dashboard.links?.map((link) => <DashboardLink link={link} scope={data.scope} params={params} />)}
         <button
           type="button"
-          onClick={() => download(`${uid}.json`, "application/json", JSON.stringify(original ?? dashboard, null, 2))}
+          onClick={() => download(`${uid}.json`, "application/json", JSON.stringify(jsonOf(stored), null, 2))}
         >
           Download
         </button>
-        {mayChange && !editing && (
-          <button type="button" onClick={() => setEditing(true)}>
+        {mayChange && !draft && (
+          <button type="button" onClick={() => onEdit().then(() => setFailure(null), setFailure)}>
             Edit
           </button>
         )}
-        {mayChange && (
+        {mayChange && !draft && (
           <button
             type="button"
             onClick={() =>
@@ -205,25 +257,21 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
       <Problem what="Cannot show this dashboard." error={error} />
       <Problem what="Cannot change this dashboard." error={failure} />
       <Notes texts={stored.warnings} />
-      {count === 0 && (
-        <Empty title="This dashboard has no panels.">
-          <p>
-            Add a query from <a href="#query">the Query page</a>.
-          </p>
-        </Empty>
+      {count === 0 && !draft && (
+        <Empty title="This dashboard has no panels.">{mayChange && <p>Choose “Edit”, and then “Add panel”.</p>}</Empty>
       )}
       {count === PANELS_MAX && <p class="note">Only the first {PANELS_MAX} panels are shown.</p>}
       {ignored.length > 0 && <p class="note">Not supported: {ignored.join(", ")}.</p>}
       {marked?.notes.map((note) => (
         <p class="note">{note}</p>
       ))}
-      {editing && data ? (
+      {draft && edited.current ? (
         <Editing
-          stored={stored}
-          scope={data.scope}
-          period={data.period}
+          draft={draft}
+          scope={edited.current.scope}
+          period={edited.current.period}
           onZoom={onZoom}
-          onDone={() => (setEditing(false), onChanged())}
+          onDone={onEdited}
         />
       ) : enlarged ? (
         <>

@@ -24,10 +24,16 @@ export interface Stored {
   warnings?: string[];
 }
 
+/** Returns the JSON as it is stored. */
+export const jsonOf = ({ original, dashboard }: Stored): Json => original ?? dashboard;
+
+/** The editor takes no input during a save, so one without an answer must end. */
+const SAVE_MS = 30000;
+
 const builtIn = async () => (await import("./built-in")).BUILT_IN;
 const pathOf = (uid: string) => `dashboards/${encodeURIComponent(uid)}`;
 
-export async function listDashboards(signal: AbortSignal): Promise<{ summaries: Summary[]; warnings: string[] }> {
+export async function listDashboards(signal?: AbortSignal): Promise<{ summaries: Summary[]; warnings: string[] }> {
   const [{ data, warnings }, own] = await Promise.all([get<Summary[]>("dashboards", {}, signal), builtIn()]);
   const others = own
     .filter(({ uid }) => !data.some((one) => one.uid === uid))
@@ -56,7 +62,12 @@ export async function saveDashboard(json: string, version?: number): Promise<str
   const response = await call(
     "api/v1/dashboards",
     { version },
-    { method: "POST", body: json, headers: { "Content-Type": "application/json" } },
+    {
+      method: "POST",
+      body: json,
+      signal: AbortSignal.timeout(SAVE_MS),
+      headers: { "Content-Type": "application/json" },
+    },
   );
   return (await response.json()).data.uid;
 }

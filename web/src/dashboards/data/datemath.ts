@@ -31,3 +31,13 @@ export function relativeTime(text: unknown, now: number, isEnd = false): number 
   const rounded = rounding ? moved(time, isEnd ? 1 : 0, rounding, true) : time;
   return Number.isFinite(rounded) ? rounded : null;
 }
+
+/** Is like relativeTime(), and also reads the absolute times of a saved range: ISO 8601, or Unix time in milliseconds. */
+export function savedTime(text: unknown, now: number, isEnd = false): number | null {
+  const ms = /^\d{11,}$/.test(String(text))
+    ? Number(text)
+    : /^\d{4}-/.test(String(text))
+      ? Date.parse(String(text))
+      : NaN;
+  return Number.isFinite(ms) ? Math.round(ms / 1000) : relativeTime(text, now, isEnd);
+}

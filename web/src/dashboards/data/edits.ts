@@ -38,6 +38,19 @@ function editQueries({ origin, targets = [] }: Panel, old: Json[], edits: QueryE
   });
 }
 
+const OVER_TIME = ["timeseries", "heatmap", "state-timeline", "status-history"];
+
+/** Makes a query return what a panel of another type shows. A graph can do nothing with the single row of a table. */
+function adaptQuery(query: Json, type: string): void {
+  if (type === "table") Object.assign(query, { format: "table", instant: true, range: false });
+  else if (type === "heatmap") query.format = "heatmap";
+  else if (query.format === "heatmap" || (query.format === "table" && type !== "barchart"))
+    query.format = "time_series";
+  if (!OVER_TIME.includes(type)) return;
+  if (query.instant) Object.assign(query, { instant: false, range: true });
+  if (query.queryType === "instant") query.queryType = "range";
+}
+
 export function editPanel(panel: Panel, { title, type, unit, steps, queries }: PanelEdit): void {
   /* Grafana does not know this name, which is only for the note of the viewer. */
   if ((type ?? (unit !== undefined || steps ? upgraded(panel).type : "")).startsWith("graph by "))
@@ -50,6 +63,12 @@ export function editPanel(panel: Panel, { title, type, unit, steps, queries }: P
   } else if (queries) {
     panel.targets = editQueries(panel, panel.targets ?? [], queries);
   }
+  if (type && type !== upgraded(panel).type)
+    for (const query of element ? (element.data?.spec.queries ?? []) : (panel.targets ?? [])) {
+      adaptQuery(element ? query.spec.query.spec : query, type);
+      /* Only Loki has lines. */
+      if (type === "logs" && !element) query.datasource ??= { type: "loki" };
+    }
   if (type === undefined && unit === undefined && !steps) return;
 
   /* An old type has these options elsewhere, so it is converted first, as Grafana does. */
@@ -80,8 +99,11 @@ export function editPanel(panel: Panel, { title, type, unit, steps, queries }: P
     defaults.custom = { ...defaults.custom, thresholdsStyle: { mode: "line" } };
 }
 
+/** Returns the part that has the title and the panels. */
+export const specOf = (json: Json): Json => (json.title === undefined ? json.spec : json);
+
 export function removePanel(json: Json, panel: Panel): void {
-  const spec = json.title === undefined ? json.spec : json;
+  const spec = specOf(json);
   const { layout, item } = panel.origin ?? {};
   const lists: Json[][] = layout
     ? [layout.spec.items]

@@ -26,9 +26,12 @@ export interface Section {
   panels: Placed[];
   /** The panel that begins it, if the dashboard has such rows. */
   heading?: Panel;
+  /** Its item of `rows`, if the dashboard has these. */
+  row?: NonNullable<Dashboard["rows"]>[number];
 }
 
 interface Row {
+  row?: Section["row"];
   title: string | null;
   collapsed?: boolean;
   repeat?: string;
@@ -43,6 +46,7 @@ export const byPosition = (a: Panel, b: Panel) =>
 
 function rowsOf(dashboard: Dashboard): Row[] {
   const old = (dashboard.rows ?? []).map((row): Row => ({
+    row,
     title: row.showTitle || row.collapse ? (row.title ?? "") : null,
     collapsed: row.collapse,
     repeat: row.repeat,
@@ -77,6 +81,10 @@ function repeated(name: string | undefined, scope: Scope, max: number): { suffix
     }),
   }));
 }
+
+/** Returns the scope of the first copy of a panel, which stands for all copies in the editor. */
+export const firstCopyScope = ({ heading, row }: Section, panel: Panel, scope: Scope): Scope =>
+  repeated(panel.repeat, repeated((heading ?? row)?.repeat, scope, 1)[0].scope, 1)[0].scope;
 
 const whole = (value: unknown, otherwise: number, low: number, high: number) =>
   clamp(Math.round(numberOf(value) ?? otherwise), low, high);
@@ -122,6 +130,7 @@ export function sectionsOf(dashboard: Dashboard, outer: Scope): Section[] {
         scope,
         panels,
         heading: row.heading,
+        row: row.row,
       });
     }
   }

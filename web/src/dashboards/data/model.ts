@@ -134,6 +134,8 @@ export interface Dashboard {
   tags?: string[];
   time?: { from?: string; to?: string };
   refresh?: string | false;
+  /** What Grafana asks for when it imports a dashboard that was exported for sharing. */
+  __inputs?: { name: string; type: string; value?: string }[];
   links?: Link[];
   annotations?: { list?: Json[] };
   timezone?: string;
@@ -149,6 +151,8 @@ export interface Dashboard {
     repeat?: string;
     height?: string | number;
     panels?: Panel[];
+    /** The grid of a V2 resource that it was converted from. */
+    layout?: Json;
   }[];
 }
 

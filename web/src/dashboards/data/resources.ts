@@ -73,7 +73,7 @@ function gridPanels(layout: Json, elements: Json, unsupported: string[]): Panel[
 /** Returns a row for each grid in a layout. Tabs become rows, and nested rows get the titles of those around them. */
 function rowsOf(layout: Json, elements: Json, outer: Row, unsupported: string[]): Row[] {
   const sections: Json[] | undefined = layout.spec.rows ?? layout.spec.tabs;
-  if (!sections) return [{ ...outer, panels: gridPanels(layout, elements, unsupported) }];
+  if (!sections) return [{ ...outer, layout, panels: gridPanels(layout, elements, unsupported) }];
   return sections.flatMap(({ spec }) => {
     const title = [outer.title, !spec.hideHeader && spec.title].filter(Boolean).join(" / ");
     const row = {

@@ -32,12 +32,18 @@ const binary = (unit: string, first = 0) =>
     ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].map((prefix) => ` ${prefix}${unit}`),
     first,
   );
+const PREFIXES = ["n", "µ", "m", "", "k", "M", "G", "T"];
 const physical = (unit: string, first = 0) =>
   scaled(
     1000,
-    ["n", "µ", "m", "", "k", "M", "G", "T"].map((prefix) => ` ${prefix}${unit}`),
+    PREFIXES.map((prefix) => ` ${prefix}${unit}`),
     first + 3,
   );
+/** The values are in a unit that may have a prefix itself, such as mW. */
+const prefixed = (unit: string) =>
+  unit.length > 1 && PREFIXES.includes(unit[0])
+    ? physical(unit.slice(1), PREFIXES.indexOf(unit[0]) - 3)
+    : physical(unit);
 const counted = (unit: string) =>
   scaled(
     1000,
@@ -72,7 +78,8 @@ const span =
   (seconds: number): Format =>
   (value) =>
     (value < 0 ? "-" : "") + spanText(Math.abs(value) * seconds);
-const date: Format = (value) => timeText(value / 1000);
+/* Exporters report 0 for a time that has not come, or is not known. */
+const date: Format = (value) => (value === 0 ? "No date" : timeText(value / 1000));
 
 const table = (make: (text: string) => Format, texts: Record<string, string>) =>
   Object.fromEntries(Object.entries(texts).map(([id, text]) => [id, make(text)]));
@@ -179,12 +186,12 @@ const CURRENCIES: Record<string, string> = { currencyUSD: "$", currencyEUR: "€
 function customFormat(unit: string): Format {
   const [, kind, text = unit] = /^(prefix|suffix|si|count|currency|time):(.*)$/.exec(unit) ?? [];
   const currency = kind === "currency" ? text : lookUp(CURRENCIES, unit);
-  if (currency) return (value, digits) => currency + counted("")(value, digits);
+  if (currency) return (value, digits) => (value < 0 ? "-" : "") + currency + counted("")(Math.abs(value), digits);
   if (kind === "prefix") return (value, digits) => text + digits(value);
   return kind === "time"
     ? date
     : kind === "si"
-      ? physical(text)
+      ? prefixed(text)
       : kind === "count"
         ? counted(text)
         : suffixed(" " + text.trim());

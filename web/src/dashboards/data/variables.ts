@@ -210,7 +210,10 @@ async function optionsOf(model: VariableModel, scope: Scope, lookups: Lookups): 
       return listed(interpolate(query, scope, "raw"));
     case "interval":
       return [...(model.auto ? [{ text: "auto", value: AUTO }] : []), ...listed(query)];
-    case "constant":
+    case "constant": {
+      const value = interpolate(query, scope, "raw");
+      return [{ text: value, value }];
+    }
     case "textbox":
     case "datasource":
       return [{ text: query, value: query }];
@@ -256,6 +259,7 @@ export async function resolveVariables(
 ) {
   const scope = new Map(given);
   const range = Number(given.get("__range_s")?.text);
+  const checked = dependents(models, params.get("changed") ?? "");
   const resolved = new Map<VariableModel, Variable>();
   const resolve = async (model: VariableModel) => {
     let error: unknown;
@@ -265,11 +269,13 @@ export async function resolveVariables(
       error = reason;
       return [];
     });
+    const exists = (value: string) => value === ALL || options.some((option) => option.value === value);
+    const named = params.getAll("var-" + model.name);
     const variable = {
       model,
       options,
       error,
-      selected: selectedOf(model, options, params.getAll("var-" + model.name)),
+      selected: selectedOf(model, options, checked.includes(model.name) ? named.filter(exists) : named),
     };
     resolved.set(model, variable);
     scope.set(model.name, bindingOf(variable, range));
