@@ -38,7 +38,7 @@ limits:
   tenants:
     - {name: large, max_fetched_series_per_query: 100}
 """
-INTERACTION = ["typing", "states", "users", "work"]
+INTERACTION = ["typing", "states", "users", "work", "input", "numbers", "links"]
 
 
 class Pages(unittest.TestCase):

@@ -109,7 +109,7 @@ function extensions(props: () => EditorProps, language: Extension) {
     syntaxHighlighting(colours),
     placeholder(props().hint),
     EditorView.lineWrapping,
-    EditorView.contentAttributes.of({ "aria-label": props().label }),
+    EditorView.contentAttributes.of({ "aria-label": props().label, tabindex: "0" }),
     EditorView.updateListener.of(({ docChanged, state, view }) => {
       if (!docChanged) return;
       props().onChange(state.doc.toString());

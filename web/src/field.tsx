@@ -25,8 +25,8 @@ export function placeOf(error: unknown, expr: string): EditorProps["problem"] {
   return { at: before.reduce((sum, line) => sum + line.length + 1, 0) + Number(found[2]) - 1, text: found[3]! };
 }
 
-/** The field until the editor is loaded, which then goes on at the same character. */
-function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
+/** The field for plain text, and for a query until the editor is loaded, which then goes on at the same character. */
+export function PlainField({ label, hint, value, caret, onChange, onRun }: EditorProps) {
   const field = useRef<HTMLTextAreaElement>(null);
   useLayoutEffect(() => {
     const made = field.current!;
@@ -42,6 +42,13 @@ function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
       aria-label={label}
       placeholder={hint}
       rows={1}
+      spellcheck={false}
+      autocapitalize="off"
+      onKeyDown={(event) => {
+        if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+        event.preventDefault();
+        onRun();
+      }}
       value={value}
       onInput={(event) => onChange(event.currentTarget.value)}
     />
@@ -53,29 +60,44 @@ export const laterEditor = (load: () => Promise<{ default: ComponentType<EditorP
 interface QueryFieldProps {
   Editor: ComponentType<EditorProps>;
   query: string;
+  /** Typed text is kept under this name. By default it is the label. */
+  name?: string;
   label: string;
   hint: string;
   /** What the server has answered to `query`. */
   error: unknown;
   onRun(query: string): void;
+  /** What stands before the field. It gets the text that has been typed. */
+  before?: (text: string) => ComponentChildren;
   /** Further buttons. */
   children?: ComponentChildren;
 }
 
 /** The only query of a page, with the button that runs it. */
-export function QueryField({ Editor, query, label, hint, error, onRun, children }: QueryFieldProps) {
+export function QueryField({
+  Editor,
+  query,
+  label,
+  name = label,
+  hint,
+  error,
+  onRun,
+  before,
+  children,
+}: QueryFieldProps) {
   const typed = useTyped();
-  const draft = typed.get(label, query);
-  const setDraft = (text: string) => typed.set(label, query, text);
+  const draft = typed.get(name, query);
+  const setDraft = (text: string) => typed.set(name, query, text);
   const caret = useRef<EditorProps["caret"]["current"]>(query ? null : { anchor: 0, head: 0 });
   const problem = useMemo(() => placeOf(error, query), [error]);
   const run = () => {
-    const text = typed.get(label, query).trim();
+    const text = typed.get(name, query).trim();
     setDraft(query);
     onRun(text);
   };
   return (
     <div class="ask">
+      {before?.(draft)}
       <Editor
         value={draft}
         label={label}

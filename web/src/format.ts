@@ -12,13 +12,13 @@ const UNITS: [string, number][] = [
   ["ms", 0.001],
 ];
 
-/** Parses "1h30m" or a number of seconds. Returns null if the text is neither, or not above 0. */
+/** Parses "1h30m", "1.5h" or a number of seconds. Returns null if the text is neither, or not above 0. */
 export function parseDuration(text: string): number | null {
   const clean = text.trim();
   if (/^\d+(\.\d+)?$/.test(clean)) return Number(clean) || null;
-  if (!/^(\d+(ms|[ywdhms]))+$/.test(clean)) return null;
+  if (!/^(\d+(\.\d+)?\s*(ms|[ywdhms])\s*)+$/.test(clean)) return null;
   let seconds = 0;
-  for (const [, digits, unit] of clean.matchAll(/(\d+)(ms|[ywdhms])/g))
+  for (const [, digits, unit] of clean.matchAll(/([\d.]+)\s*(ms|[ywdhms])/g))
     seconds += Number(digits) * UNITS.find(([name]) => name === unit)![1];
   return seconds || null;
 }
@@ -66,11 +66,11 @@ export function parseTime(text: string, utc = settings().utc): number | null {
 }
 
 /** A function formats numbers like numberText(). */
-export type Unit = "" | "bytes" | "seconds" | ((value: number, more?: number) => string);
+export type Unit = "" | "bytes" | "bytes/s" | "seconds" | ((value: number, more?: number) => string);
 
 const scaled = (value: number, base: number, names: string[], digits: number): string => {
   let size = 0;
-  while (Math.abs(value) >= base && size < names.length - 1) {
+  while (Math.abs(Number(value.toPrecision(digits))) >= base && size < names.length - 1) {
     value /= base;
     size++;
   }
@@ -84,8 +84,10 @@ export function numberText(value: number, unit: Unit = "", more = 0): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
   if (value === 0) return "0";
   const size = Math.abs(value);
+  if (unit === "bytes/s")
+    return size >= 1 ? numberText(value, "bytes", more) + "/s" : numberText(value, "", more) + " B/s";
   if (unit === "bytes" && size >= 1) return scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB", " PiB"], digits);
-  if (unit === "seconds" && size < 60)
+  if (unit === "seconds" && (size < 60 || more > 0))
     return size >= 1
       ? `${Number(value.toPrecision(digits))} s`
       : size >= 1e-3
@@ -120,16 +122,19 @@ export const bytesText = (value: number | undefined): string => (value === undef
 export const countText = (value: number): string => value.toLocaleString("en");
 export const plural = (n: number, one: string, many = one + "s"): string => `${countText(n)} ${n === 1 ? one : many}`;
 
-/** Guesses the unit of a query's values from the names of its metrics. Returns "" in doubt. With `buckets` it is the unit of the bounds
- * of histograms, which stays the same whatever is done with their counts. */
-export function unitOf(expr: string, buckets = false): Unit & string {
-  const text = expr.replace(/"(\\.|[^"\\])*"|'(\\.|[^'\\])*'/g, "");
-  if (/[/*]|\bcount\b|count_over_time|changes|resets|absent|[<>=]\s*bool/.test(text)) return "";
-  const seconds =
-    /_seconds(_bucket)?\b/.test(text) &&
-    (buckets || !/\b(rate|irate|increase|delta|deriv)\b/.test(text.replace(/histogram_quantile.*/, "")));
-  if (/_bytes(_total|_bucket)?\b/.test(text)) return "bytes";
-  return seconds ? "seconds" : "";
+/** Returns a format for a column, with as many digits as tell its values apart. A plain number has all digits before its point. */
+export function columnFormat(values: number[], unit: Unit): (value: number) => string {
+  const distinct = [...new Set(values)];
+  const format = (value: number, more: number) =>
+    unit === "" && Math.abs(value) >= 1e4 && Math.abs(value) < 1e15
+      ? String(Number(value.toFixed(more)))
+      : numberText(value, unit, more);
+  /* Values that differ only by the rounding of floats stay alike. */
+  const counts = Array.from({ length: 9 }, (_, more) => more);
+  const apart = (more: number) => new Set(distinct.map((value) => format(value, more))).size;
+  const most = apart(counts.at(-1)!);
+  const more = counts.find((one) => apart(one) === most);
+  return (value) => format(value, more ?? 0);
 }
 
 /** Quotes a text for a command in a shell. */

@@ -212,7 +212,7 @@ export function Graph(props: GraphProps) {
           x: { time: true, range: [times[0]!, Math.max(times.at(-1)!, times[0]! + 1)] },
           y: stack ? { range: (_u, min, max) => [Math.min(0, min), max * 1.05 || 1] } : {},
         },
-        axes: axes((value, more) => numberText(value, unit, more), unit === "bytes"),
+        axes: axes((value, more) => numberText(value, unit, more), unit === "bytes" || unit === "bytes/s"),
         series: [
           {},
           ...lines.map((line): uPlot.Series => ({

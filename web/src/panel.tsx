@@ -39,6 +39,7 @@ interface PanelProps {
   onRun(): void;
   onChange(change: Partial<PanelState>): void;
   onRemove?: () => void;
+  onLines(lines: PanelState["lines"]): void;
   onHistory(): void;
   onZoom(from: number, to: number): void;
 }
@@ -82,11 +83,13 @@ function Shown({
   data,
   panel,
   series,
+  onLines,
   onZoom,
 }: {
   data: Reply;
   panel: PanelState;
   series: Series[];
+  onLines: PanelProps["onLines"];
   onZoom(from: number, to: number): void;
 }) {
   if (data.view === "table") return <TableResult result={data.result} expr={panel.expr} />;
@@ -96,6 +99,9 @@ function Shown({
       times={data.times}
       style={panel.style}
       expr={panel.expr}
+      isPromQL
+      choice={panel.lines}
+      onChoice={onLines}
       exemplars={data.exemplars}
       onZoom={onZoom}
     />
@@ -121,12 +127,21 @@ export function Panel(props: PanelProps) {
   const caret = useRef<EditorProps["caret"]["current"]>(
     props.number === 1 ? { anchor: panel.expr.length, head: panel.expr.length } : null,
   );
-  const zoom = useRef(props.onZoom);
-  zoom.current = props.onZoom;
+  const latest = useRef(props);
+  latest.current = props;
   /* Typing in the query does not render the result again. */
   const shown = useMemo(
-    () => data && <Shown data={data} panel={panel} series={series} onZoom={(from, to) => zoom.current(from, to)} />,
-    [data, panel.style, settings],
+    () =>
+      data && (
+        <Shown
+          data={data}
+          panel={panel}
+          series={series}
+          onLines={(lines) => latest.current.onLines(lines)}
+          onZoom={(from, to) => latest.current.onZoom(from, to)}
+        />
+      ),
+    [data, panel.style, JSON.stringify(panel.lines), settings],
   );
   const favourite = remembered().some((query) => query.expr === draft && query.favourite);
   const file = (kind: string) =>

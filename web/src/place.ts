@@ -3,6 +3,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { durationText, parseDuration, parseTime, timeText } from "./format";
 import { changedHref, latestRange, type Params } from "./range";
+import type { LineChoice } from "./series";
 import { mayNavigate } from "./unsaved";
 
 export interface Place {
@@ -19,6 +20,8 @@ export interface Panel {
   view: View;
   style: Style;
   exemplars: boolean;
+  /** It belongs to this expression. */
+  lines?: LineChoice;
 }
 export interface Query {
   panels: Panel[];
@@ -132,7 +135,10 @@ export function queryOf(place: Place): Query {
   for (let n = 0; n < PANELS_MAX && params.has(`g${n}.expr`); n++) {
     const field = (name: string) => params.get(`g${n}.${name}`);
     const tab = field("tab") ?? "graph";
+    const kind = params.has(`g${n}.only`) ? "only" : "hide";
+    const names = params.getAll(`g${n}.${kind}`);
     panels.push({
+      lines: names.length > 0 ? { kind, names } : undefined,
       expr: field("expr")!,
       view: tab === "1" || tab === "table" ? "table" : tab === "plan" || tab === "explain" ? "plan" : "graph",
       style:
@@ -162,6 +168,7 @@ export function queryHref(query: Omit<Query, "end" | "live"> & { end?: number })
     params.set(`g${n}.expr`, panel.expr);
     params.set(`g${n}.tab`, panel.view === "plan" ? "explain" : panel.view);
     if (panel.style !== "lines") params.set(`g${n}.display_mode`, panel.style);
+    for (const name of panel.lines?.names ?? []) params.append(`g${n}.${panel.lines!.kind}`, name);
     if (panel.exemplars) params.set(`g${n}.show_exemplars`, "1");
   });
   params.set("g0.range_input", durationText(query.range));

@@ -49,7 +49,12 @@ export function QueryPage({ place }: { place: Place }) {
   const run = (exprs = drafts()) => {
     forgetDrafts();
     exprs.filter((expr) => expr.trim()).forEach(remember);
-    change({ panels: query.panels.map((panel, n) => ({ ...panel, expr: exprs[n]?.trim() ?? "" })) });
+    change({
+      panels: query.panels.map((panel, n) => {
+        const expr = exprs[n].trim();
+        return { ...panel, expr, lines: expr === panel.expr ? panel.lines : undefined };
+      }),
+    });
   };
   const remove = (gone: number) => {
     const [panels, texts] = [query.panels.filter((_, n) => n !== gone), drafts().filter((_, n) => n !== gone)];
@@ -59,6 +64,9 @@ export function QueryPage({ place }: { place: Place }) {
   };
   const setPanel = (n: number, part: Partial<PanelState>) =>
     change({ panels: query.panels.map((panel, other) => (other === n ? { ...panel, ...part } : panel)) });
+  /* Another choice of lines needs no new result. */
+  const setLines = (n: number, lines: PanelState["lines"]) =>
+    go(queryHref({ ...query, panels: query.panels.with(n, { ...query.panels[n], lines }) }), query.live, true);
   const empty = query.panels.every((panel) => !panel.expr);
 
   return (
@@ -75,6 +83,7 @@ export function QueryPage({ place }: { place: Place }) {
             onDraft={(text) => setDraft(n, text)}
             onRun={() => run()}
             onChange={(part) => setPanel(n, part)}
+            onLines={(lines) => setLines(n, lines)}
             onHistory={() => setChoosing(n)}
             onZoom={(from, to) =>
               change({ range: Math.max(1, Math.round(to - from)), end: Math.round(to), live: false })

@@ -41,7 +41,15 @@ export function QuickGraph({ expr, range = 3600, tenant }: { expr: string; range
   const graph = useMemo(
     () =>
       data && (
-        <GraphResult series={data.series} times={data.times} style="lines" expr={expr} exemplars={[]} onZoom={zoom} />
+        <GraphResult
+          series={data.series}
+          times={data.times}
+          style="lines"
+          expr={expr}
+          isPromQL
+          exemplars={[]}
+          onZoom={zoom}
+        />
       ),
     [data],
   );

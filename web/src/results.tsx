@@ -1,17 +1,28 @@
 /* The answer to a query: a graph with its legend, or a table. */
 import { useMemo, useState } from "preact/hooks";
 import type { Histogram, Labels, Result, Series } from "./api";
-import { numberText, plural, seriesText, timeText, unitOf, type Unit } from "./format";
+import { columnFormat, numberText, plural, seriesText, timeText, type Unit } from "./format";
 import { Graph, type Mark } from "./graph";
 import { Heatmap } from "./heatmap";
 import { exemplarHref } from "./links";
 import { Empty, Table, type Column } from "./parts";
 import type { Style } from "./place";
-import { heatOf, hiddenAfterClick, linesOf, splitLabels, type Line } from "./series";
+import {
+  choiceOf,
+  heatOf,
+  hiddenAfterClick,
+  hiddenBy,
+  linesOf,
+  splitLabels,
+  type Line,
+  type LineChoice,
+} from "./series";
 import { isDark, settings } from "./settings";
+import { unitOf } from "./unit-guess";
 
 const LINES_MAX = 1000; /* More lines than that are slow to draw, and nobody can tell them apart. */
 const LEGEND_ROWS = 15;
+const FIGURES = ["last", "mean", "max"] as const;
 
 export interface Exemplar {
   labels: Labels;
@@ -35,12 +46,18 @@ interface GraphResultProps {
   times: number[];
   style: Style;
   expr: string;
+  /** Only the names of PromQL's metrics have units. */
+  isPromQL?: boolean;
+  /** Without these, the graph keeps the choice itself. */
+  choice?: LineChoice;
+  onChoice?: (choice: LineChoice | undefined) => void;
   exemplars: Exemplar[];
   onZoom(from: number, to: number): void;
 }
 
-export function GraphResult({ series, times, style, expr, exemplars, onZoom }: GraphResultProps) {
-  const [hidden, setHidden] = useState<ReadonlySet<string>>(new Set());
+export function GraphResult({ series, times, style, expr, isPromQL, exemplars, onZoom, ...outer }: GraphResultProps) {
+  const [own, setOwn] = useState<LineChoice>();
+  const [choice, setChoice] = outer.onChoice ? [outer.choice, outer.onChoice] : [own, setOwn];
   const [focus, setFocus] = useState("");
   const dark = isDark();
   const lines = useMemo(() => {
@@ -49,11 +66,13 @@ export function GraphResult({ series, times, style, expr, exemplars, onZoom }: G
   }, [series, times, dark]);
   const native = series.some((one) => one.histograms) && !series.some((one) => one.values);
   const heat = useMemo(() => (style === "heatmap" || native ? heatOf(series) : null), [series, style, native]);
+  const names = useMemo(() => lines.map((line) => seriesText(line.metric)), [lines]);
+  const hidden = useMemo(() => hiddenBy(choice, names), [choice, names]);
+  const unit = useMemo(() => (isPromQL ? unitOf(expr, heat !== null) : ""), [expr, heat]);
   const shown = useMemo(() => lines.filter((line) => !hidden.has(seriesText(line.metric))), [lines, hidden]);
   const marks = useMemo(() => exemplars.map(markOf), [exemplars, settings().traces]);
 
   if (series.length === 0) return <Nothing />;
-  const unit = unitOf(expr, heat !== null);
   const label = `Graph of ${plural(series.length, "series", "series")} from ${timeText(times[0]!)} to ${timeText(times.at(-1)!)}`;
   if (heat)
     return (
@@ -91,7 +110,7 @@ export function GraphResult({ series, times, style, expr, exemplars, onZoom }: G
         lines={lines}
         unit={unit}
         hidden={hidden}
-        onHide={setHidden}
+        onHide={(next) => setChoice(choiceOf(names, next))}
         onFocus={setFocus}
       />
       <Exemplars exemplars={exemplars} unit={unit} />
@@ -114,11 +133,27 @@ function Legend({ label, lines, unit, hidden, onHide, onFocus }: LegendProps) {
   const { shared, names } = splitLabels(lines.map((line) => line.metric));
   const nameOf = (line: Line) => seriesText(line.metric);
   const text = (line: Line) => names.map((name) => line.metric[name] ?? "–").join("  ") || "value";
-  const number = (title: string, of: (line: Line) => number): Column<Line> => ({
+  /* Hovering renders the legend again. */
+  const formats = useMemo(
+    () =>
+      new Map(
+        FIGURES.map((name) => [
+          name,
+          columnFormat(
+            lines.map((line) => line[name]),
+            unit,
+          ),
+        ]),
+      ),
+    [lines, unit],
+  );
+  const number = (title: (typeof FIGURES)[number], of = (line: Line) => line[title]): Column<Line> => ({
     title,
     number: true,
     by: of,
-    cell: (line) => <span title={String(of(line))}>{Number.isNaN(of(line)) ? "–" : numberText(of(line), unit)}</span>,
+    cell: (line) => (
+      <span title={String(of(line))}>{Number.isNaN(of(line)) ? "–" : formats.get(title)!(of(line))}</span>
+    ),
   });
   const columns: Column<Line>[] = [
     {
@@ -141,9 +176,7 @@ function Legend({ label, lines, unit, hidden, onHide, onFocus }: LegendProps) {
         </button>
       ),
     },
-    number("last", (line) => line.last),
-    number("mean", (line) => line.mean),
-    number("max", (line) => line.max),
+    ...FIGURES.map((name) => number(name)),
   ];
   return (
     <div class="legend">
@@ -203,11 +236,13 @@ export function Exemplars({ exemplars, unit }: { exemplars: Exemplar[]; unit: Un
 }
 
 export function TableResult({ result, expr }: { result: Result; expr: string }) {
-  const unit = unitOf(expr);
+  const valueOf = (text = "NaN") => Number(text.replace("Inf", "Infinity"));
+  const values = result.resultType === "vector" ? result.result.map((one) => valueOf(one.value?.[1])) : [];
+  const format = columnFormat(values, unitOf(expr));
   if (result.resultType === "scalar" || result.resultType === "string")
     return (
       <p class="single" title={result.result[1]}>
-        {result.resultType === "scalar" ? numberText(Number(result.result[1]), unit) : result.result[1]}
+        {result.resultType === "scalar" ? format(valueOf(result.result[1])) : result.result[1]}
       </p>
     );
   const series = result.result as Series[];
@@ -224,7 +259,7 @@ export function TableResult({ result, expr }: { result: Result; expr: string }) 
     title: "value",
     number: true,
     by: (one) => Number(one.value?.[1].replace("Inf", "Infinity") ?? one.histogram?.[1].count),
-    cell: (one) => <Value series={one} unit={unit} expr={expr} />,
+    cell: (one) => <Value series={one} format={format} expr={expr} />,
   });
   /* The order of sort() and its kind is what the user asked for. Else the largest value comes first. */
   const ordered = /^\s*(sort|sort_desc|sort_by_label\w*|topk|bottomk)\b/.test(expr);
@@ -238,9 +273,9 @@ export function TableResult({ result, expr }: { result: Result; expr: string }) 
   );
 }
 
-function Value({ series, unit, expr }: { series: Series; unit: Unit; expr: string }) {
+function Value({ series, format, expr }: { series: Series; format(value: number): string; expr: string }) {
   if (series.value)
-    return <span title={series.value[1]}>{numberText(Number(series.value[1].replace("Inf", "Infinity")), unit)}</span>;
+    return <span title={series.value[1]}>{format(Number(series.value[1].replace("Inf", "Infinity")))}</span>;
   if (series.histogram) return <Buckets histogram={series.histogram[1]} unit={unitOf(expr, true)} />;
   const values = series.values ?? [];
   return (

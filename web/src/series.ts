@@ -118,6 +118,28 @@ export function hiddenAfterClick(names: string[], hidden: ReadonlySet<string>, n
   return new Set(!hidden.has(name) && others.every((other) => hidden.has(other)) ? [] : others);
 }
 
+/** The lines that the user has chosen in a legend, or else those that they have hidden. */
+export interface LineChoice {
+  kind: "only" | "hide";
+  names: string[];
+}
+
+/** Returns the shorter form, which fits into an address. */
+export function choiceOf(names: string[], hidden: ReadonlySet<string>): LineChoice | undefined {
+  const shown = names.filter((name) => !hidden.has(name));
+  if (hidden.size === 0) return undefined;
+  return shown.length > 0 && shown.length <= hidden.size
+    ? { kind: "only", names: shown }
+    : { kind: "hide", names: [...hidden] };
+}
+
+/** Returns the hidden ones of some lines. If none of the chosen lines exists any more, all are shown. */
+export function hiddenBy(choice: LineChoice | undefined, names: string[]): Set<string> {
+  const named = new Set(choice?.names);
+  if (!names.some((name) => named.has(name))) return new Set();
+  return new Set(names.filter((name) => named.has(name) === (choice!.kind === "hide")));
+}
+
 /** Returns for each line the sum of itself and all before it. */
 export function stacked(lines: (number | null)[][]): (number | null)[][] {
   const sums: number[] = [];

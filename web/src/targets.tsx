@@ -173,6 +173,15 @@ function RejectedResources() {
 /** The store has refused samples of a target that is up, or the scrape has left some out. */
 const losesSamples = (one: Active) => one.health === "up" && Boolean(one.lastError);
 
+/** Returns what a search looks in: a target as the page prints it. A dropped one has only its discovered labels. */
+function textOf(one: Discovered & Partial<Active>): string {
+  const error = one.lastError || one.error;
+  const labels = seriesText(one.labels ?? one.discoveredLabels);
+  return [one.scrapePool, one.scrapeUrl, one.health, one.scraper, labels, error && `error ${error}`]
+    .join("\n")
+    .toLowerCase();
+}
+
 export function TargetsPage({ place }: { place: Place }) {
   const [state, setState] = useParam(place, "state");
   const [search, setSearch] = useParam(place, "search");
@@ -184,7 +193,8 @@ export function TargetsPage({ place }: { place: Place }) {
   const { activeTargets, droppedTargets, droppedTargetCounts } = data.data;
   const dropped = Object.values(droppedTargetCounts).reduce((a, b) => a + b, 0);
   const losing = activeTargets.filter(losesSamples).length;
-  const matches = (one: Discovered) => !search || JSON.stringify(one).toLowerCase().includes(search.toLowerCase());
+  const words = search.toLowerCase().split(/\s+/);
+  const matches = (one: Discovered) => words.every((word) => textOf(one).includes(word));
   const details: Column<Discovered> = {
     title: "relabeling",
     cell: (one) => (

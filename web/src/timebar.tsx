@@ -1,5 +1,5 @@
 /* The controls for the time range of a page, and for how often it is refreshed. */
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { durationText, parseDuration, parseTime, timeText } from "./format";
 import { copyText } from "./parts";
 import { canGoBack, present, type Query } from "./place";
@@ -25,7 +25,7 @@ interface TimeBarProps {
   onChange(change: Partial<Time>): void;
 }
 
-/** A text field that reports a change when the user leaves it or presses Enter, and goes back to the old value if the new one is wrong. */
+/** A text field that reports a change when the user leaves it or presses Enter, and says so if the new value is wrong. */
 function Field({
   label,
   value,
@@ -42,9 +42,14 @@ function Field({
   onCommit(text: string): boolean;
 }) {
   const [text, setText] = useState(value);
-  useEffect(() => setText(value), [value]);
-  const commit = () => {
-    if (text !== value && !onCommit(text)) setText(value);
+  useLayoutEffect(() => setText(value), [value]);
+  const commit = (event: Event) => {
+    const field = event.currentTarget as HTMLInputElement;
+    field.setCustomValidity("");
+    if (text === value || onCommit(text)) return setText(value);
+    if (event.type !== "keydown") return setText(value);
+    field.setCustomValidity(type === "text" ? "Enter a duration such as 90m, 1.5h or 2d." : "Enter a date and a time.");
+    field.reportValidity();
   };
   return (
     <input
@@ -56,9 +61,9 @@ function Field({
       list={list}
       step={type === "datetime-local" ? 1 : undefined}
       size={6}
-      onInput={(event) => setText(event.currentTarget.value)}
+      onInput={(event) => (event.currentTarget.setCustomValidity(""), setText(event.currentTarget.value))}
       onBlur={commit}
-      onKeyDown={(event) => event.key === "Enter" && commit()}
+      onKeyDown={(event) => event.key === "Enter" && commit(event)}
     />
   );
 }
@@ -160,7 +165,7 @@ export function TimeBar({ time, link, refresh, onRefresh, onChange }: TimeBarPro
       >
         Back
       </button>
-      <button type="button" class="wide" title="Copy a link with this exact time range" onClick={copy}>
+      <button type="button" title="Copy a link with this exact time range" onClick={copy}>
         {copied ? "Copied" : "Copy link"}
       </button>
     </div>

@@ -2,18 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exemplarHref } from "../src/links";
-import { nextLines, traceQueries } from "../src/loki/api";
+import { nextLines } from "../src/loki/api";
 import { countFields, entriesOf, fieldsOf, textOf, traceOf, type Entry, type Kind } from "../src/loki/entry";
-import {
-  contextOf,
-  countQuery,
-  isLogQuery,
-  isTraceId,
-  queryOf,
-  searchedBy,
-  stagesOf,
-  withFilter,
-} from "../src/logs/logql";
+import { contextOf, countQuery, isLogQuery, searchedBy, stagesOf, withFilter } from "../src/logs/logql";
+import { COLOURS, isTraceId, queryOf } from "../src/logs/search";
 
 const ID = "4bf92f3577b34da6a3ce929d0e0e4736";
 const entry = (line: string, structuredMetadata = {}) =>
@@ -60,10 +52,6 @@ test("lines and exemplars name their trace in many ways", () => {
   assert.equal(exemplarHref("", { trace_id: "javascript:alert(1)" }), null);
   assert.equal(exemplarHref("https://t/{trace_id}", { traceId: "a/b" }), "https://t/a%2Fb");
   assert.equal(exemplarHref("javascript:{trace_id}", { trace_id: ID }), null);
-  assert.deepEqual(
-    traceQueries([ID, "0".repeat(16) + ID.slice(16)]).map((query) => query.split("} ")[1]),
-    [`| trace_id=~"${ID}|${"0".repeat(16)}${ID.slice(16)}"`, `|= "${ID}" or "${ID.slice(16)}"`],
-  );
 });
 
 test("pages have each line once, also if more lines than a page have one time, and some are equal", async (t) => {
@@ -127,7 +115,7 @@ test("a search has words, phrases and fields, or is a trace id", () => {
     queryOf(typed)
       .split(" |~ ")
       .slice(1)
-      .map((text) => JSON.parse(text).slice("(?i)".length));
+      .map((text) => JSON.parse(text).slice("(?i)".length).replaceAll(COLOURS, ""));
   assert.deepEqual(texts('pool  "is gone" http://a std::map 12:30 failed: "x'), [
     "pool",
     "is gone",
@@ -137,17 +125,13 @@ test("a search has words, phrases and fields, or is a trace id", () => {
     "failed:",
     '"x',
   ]);
-  assert.deepEqual(stages('http.route:/a level:error user.name:"a b*"').slice(-2), [
-    '| level=~"(?i)error" or detected_level=~"(?i)error"',
-    '| user_name=~"(?i)a b.*"',
-  ]);
-  assert.deepEqual(stages("path:/a b"), [
+  assert.deepEqual(stages("path:/a* b").slice(0, 4), [
     '|~ "(?i)b"',
     "| json",
     "| logfmt",
     "| drop __error__, __error_details__",
-    '| path=~"(?i)/a"',
   ]);
+  assert.equal(stages("a.path:/a* b").at(-2), '| in_text!="" or a_path=~"(?is)/a.*" or a_path_extracted=~"(?is)/a.*"');
   assert.deepEqual([ID, ID.slice(16), "1234567890123456789", "0".repeat(32)].map(isTraceId), [
     true,
     true,

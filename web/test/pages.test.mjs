@@ -241,7 +241,7 @@ test("the Usage page shows a part of the series, and metrics that nobody asks fo
   await checkAccess(page, "a part of the series");
   await page.getByLabel("Series", { exact: true }).fill("{");
   await page.getByRole("button", { name: "Show", exact: true }).click();
-  await page.getByText("Cannot count the series.").waitFor();
+  await page.getByText("Enter one selector").waitFor();
 });
 
 test("an unknown page leads to the first one", async (t) => {

@@ -208,6 +208,7 @@ test("a service without spans has the numbers of its request metrics", async (t)
 test("lines are completed, counted, scrolled, filtered, saved, and shown in their context", async (t) => {
   const page = await visit(t, "logs?wrap=0");
   await page.locator("section", { hasText: "the most errors" }).getByText("bank 1 line").waitFor();
+  await page.getByRole("button", { name: "LogQL" }).click();
   await page.locator(".cm-content").click();
   await page.keyboard.insertText('{service_name="bat');
   await complete(page, "batch");

@@ -181,7 +181,7 @@ test("the form reads the query that it has written, and keeps what it has no fie
 test("conditions have the type of their value", () => {
   assert.deepEqual(
     [typedCondition("code", "500"), typedCondition("span.code", "500", "string"), typedCondition("a", "")],
-    [".code = 500", 'span.code = "500"', ".a != nil"],
+    ['(.code = 500 || .code = "500")', 'span.code = "500"', ".a != nil"],
   );
   assert.equal(attributeCondition("span", "a b", { boolValue: false }), 'span."a b" = false');
   assert.equal(attributeCondition("span", "a", { arrayValue: {} }), null);

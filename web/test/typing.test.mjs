@@ -32,6 +32,7 @@ function generators(random) {
   };
 }
 
+const LOGQL = ranged("logs", { query: '{service_name="none"}' });
 const generate = generators(seeded(1));
 const LANGUAGES = [
   {
@@ -43,7 +44,7 @@ const LANGUAGES = [
   },
   {
     name: "LogQL",
-    address: ranged("logs"),
+    address: LOGQL,
     parameter: "query",
     queries: ['{service_name="shop"} | json', '{service_name="shop"} |= "a(b"'],
     next: generate.logql,
@@ -83,7 +84,7 @@ for (const { name, address, parameter, queries, next } of LANGUAGES) {
 
 for (const [address, parameter, query, offered] of [
   ["query", "g0.expr", "up_", "up_total"],
-  [ranged("logs"), "query", '{service_name="shop', "shopping"],
+  [LOGQL, "query", '{service_name="shop', "shopping"],
   [ranged("traces"), "query", "{ status = e", "error"],
 ]) {
   test(`Enter takes the suggestion ${offered} only after it was chosen`, async (t) => {

@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { csvOf } from "../src/export";
-import { durationText, numberText, parseDuration, seriesText, spanText, unitOf } from "../src/format";
+import { durationText, numberText, parseDuration, seriesText, spanText } from "../src/format";
 import { chooseStep, gridOf, heatOf, lineColours, linesOf, splitLabels, stacked } from "../src/series";
 import { suggest, typeOf } from "../src/suggest";
 import { together } from "../src/together";
+import { unitOf } from "../src/unit-guess";
 
 test("durations are those of PromQL", () => {
   for (const [text, seconds] of [
@@ -35,6 +36,28 @@ test("numbers are short and have the unit of their metric", () => {
   assert.equal(unitOf("a_bytes / b_bytes"), "");
   assert.equal(unitOf("sum by (le) (rate(x_seconds_bucket[5m]))", true), "seconds");
   assert.equal(unitOf('up{file="a_bytes"}'), "");
+  assert.equal(numberText(999999), "1M");
+  for (const [unit, queries] of Object.entries({
+    bytes: [
+      "topk(3, a_bytes offset 1h) > 5",
+      "5 < a_bytes",
+      "a_bytes - on (x) b_bytes",
+      "max_over_time((a_bytes)[1h:])",
+      "a_bytes or vector(0)",
+    ],
+    "bytes/s": ["sum(rate(a_bytes_total[5m])) by (job)"],
+    "": [
+      "a_bytes > bool 1",
+      "count(a_bytes)",
+      "a_bytes or up",
+      "a_bytes + b_seconds",
+      "a_seconds_count",
+      "histogram_count(a_seconds)",
+      "process_start_time_seconds",
+      "a_bytes +",
+    ],
+  }))
+    for (const query of queries) assert.equal(unitOf(query), unit, query);
 });
 
 test("a series is written as a selector, whatever its names are", () => {

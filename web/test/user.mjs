@@ -1,7 +1,7 @@
 /* What the tests of interaction share: a tenant for each test, its data, and typing key by key. test_web.py starts the process STORE. */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
-import { open } from "./browser.mjs";
+import { eventually, open } from "./browser.mjs";
 
 const { STORE } = process.env;
 
@@ -120,6 +120,19 @@ export async function ask(page, query) {
   await type(editor(page), query);
   await page.keyboard.press("Enter");
 }
+
+/** Types a search of lines, and presses Enter. */
+export async function search(page, text) {
+  await type(page.locator(".editor"), text);
+  await page.keyboard.press("Enter");
+}
+
+/** Fails unless a page or a part of it comes to list these lines. */
+export const checkLines = (within, lines) =>
+  eventually(async () => {
+    assert.deepEqual(await within.locator(".log-text").allTextContents(), lines);
+    if (lines.length === 0) assert.equal(await within.getByText("No lines match.").count(), 1);
+  });
 
 /** Clicks a button, and returns the text of the file that it saves. */
 export async function saved(page, name) {

@@ -5,6 +5,7 @@ import { durationText, parseDuration } from "../format";
 import { Dialog, Form } from "../parts";
 import { go } from "../place";
 import { pageHref } from "../range";
+import { isCondition } from "./condition";
 import { groupsPath } from "./groups";
 import { Firings, STEP } from "./history";
 
@@ -17,7 +18,7 @@ export default function NewRule({
   isLogQL?: boolean;
   onClose(): void;
 }) {
-  const [operator, setOperator] = useState(">");
+  const [operator, setOperator] = useState(isCondition(query, isLogQL) ? "" : ">");
   const [threshold, setThreshold] = useState("0");
   const [wait, setWait] = useState("5m");
   /* The query may end with a comment. */

@@ -1,9 +1,9 @@
 /* The dialog that adds a query of the Query page to a dashboard. */
 import { useState } from "preact/hooks";
-import { unitOf } from "../format";
 import { useLoaded } from "../loading";
 import { Dialog, Form, Problem } from "../parts";
 import { go, type Panel as QueryPanel } from "../place";
+import { unitOf } from "../unit-guess";
 import { getDashboard, listDashboards, saveDashboard } from "./data/api";
 import { withPanel } from "./data/layout";
 import { dashboardHref } from "./data/links";
@@ -13,7 +13,7 @@ import { newPanelId } from "./data/placing";
 function panelOf({ expr, view, style, exemplars }: QueryPanel, title: string): Panel {
   const type = view === "table" ? "table" : style === "heatmap" ? "heatmap" : "timeseries";
   const guessed = unitOf(expr, type === "heatmap");
-  const unit = guessed === "seconds" ? "s" : guessed || "short";
+  const unit = { seconds: "s", bytes: "bytes", "bytes/s": "binBps", "": "short" }[guessed];
   const format = type === "timeseries" ? "time_series" : type;
   return {
     id: newPanelId(),

@@ -21,25 +21,39 @@ interface FieldsProps {
   entries: Entry[];
   query: string;
   period: Period;
+  /** The range has no end then, and the values are counted in the lines of the list. */
+  live: boolean;
   columns: string[];
   onColumns(columns: string[]): void;
   onFilter: OnFilter;
 }
 
-function Values({ field, entries, query, period, columns, onColumns, onFilter }: FieldsProps & { field: FieldCounts }) {
+const sampleOf = (entries: Entry[], live: boolean) => (live ? entries : entries.slice(0, SAMPLE));
+
+function Values({
+  field,
+  entries,
+  query,
+  period,
+  live,
+  columns,
+  onColumns,
+  onFilter,
+}: FieldsProps & { field: FieldCounts }) {
   const { name } = field;
   const { data, error } = useFresh(
     async (signal) => {
+      if (live) return null;
       const top = `topk(${VALUES + 1}, ${countQuery(query, field, period.end - period.start)})`; /* One may be for the lines without the field. */
       const series = await querySeries("query", { query: top, time: period.end }, signal);
       return series
         .filter(({ metric }) => metric[name])
         .map(({ metric, value }): [string, number] => [metric[name], Number(value![1])]);
     },
-    [query],
+    [query, live],
     period,
   );
-  if (!data && !error)
+  if (data === undefined && !error)
     return (
       <p class="quiet" aria-busy="true">
         Counting …
@@ -62,7 +76,7 @@ function Values({ field, entries, query, period, columns, onColumns, onFilter }:
         ))}
       </ul>
       <p class="quiet">
-        {data ? "In the whole range. " : `In ${plural(Math.min(SAMPLE, entries.length), "line")}. `}
+        {data ? "In the whole range. " : `In ${plural(sampleOf(entries, live).length, "line")}. `}
         <button
           type="button"
           class="plain link"
@@ -94,7 +108,7 @@ function Item(props: FieldsProps & { field: FieldCounts }) {
 export function Fields(props: FieldsProps) {
   const [search, setSearch] = useState("");
   const [open, setOpen] = useState(() => matchMedia("(min-width: 60rem)").matches);
-  const fields = useMemo(() => countFields(props.entries.slice(0, SAMPLE)), [props.entries]);
+  const fields = useMemo(() => countFields(sampleOf(props.entries, props.live)), [props.entries]);
   return (
     <details class="card log-fields" open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>

@@ -27,11 +27,21 @@ export interface LinesProps {
   onFilter?: OnFilter;
   /** Returns the address that shows the lines around one. By default it leads to the Logs page. */
   contextHref?(entry: Entry): string;
-  /** The time of the lines that stand out. */
-  marked?: bigint;
+  /** The lines that stand out. */
+  marked?: Entry[];
 }
 
-export const contextParams = (entry: Entry) => ({ context: String(entry.time), stream: seriesText(entry.stream) });
+/** Tells a line from the others of its time, and is short enough for an address. */
+export const digestOf = ({ line }: Entry): string =>
+  ([...line].reduce((hash, letter) => Math.imul(hash ^ letter.codePointAt(0)!, 16777619), 2166136261) >>> 0).toString(
+    36,
+  );
+
+export const contextParams = (entry: Entry) => ({
+  context: String(entry.time),
+  stream: seriesText(entry.stream),
+  line: digestOf(entry),
+});
 
 function contextInLogs(entry: Entry): string {
   const time = secondsOf(entry.time);
@@ -100,7 +110,7 @@ function Line(props: Omit<LinesProps, "entries"> & { entry: Entry }) {
     if (control ? control.tagName === "BUTTON" : getSelection()!.isCollapsed) setOpen(!open);
   };
   return (
-    <li class={`level-${level}${open ? " open" : ""}`} aria-current={entry.time === props.marked || undefined}>
+    <li class={`level-${level}${open ? " open" : ""}`} aria-current={props.marked?.includes(entry) || undefined}>
       <div class="log-row" onClick={click}>
         <button type="button" class="log-time" aria-expanded={open} title={time}>
           <span>{time.slice(5, 11)}</span>

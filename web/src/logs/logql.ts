@@ -1,8 +1,8 @@
 /* Reads and changes LogQL queries. Nothing here uses the document. */
 import { parser } from "@grafana/lezer-logql";
 import { escapeRegex } from "../format";
-import { ALL_STREAMS } from "../loki/api";
-import { labelName, type Field } from "../loki/entry";
+import { type Field } from "../loki/entry";
+import { COLOURS } from "./search";
 
 interface Part {
   from: number;
@@ -21,35 +21,8 @@ function partsOf(query: string, ...names: string[]): Part[] {
 /** Tells a query for lines from one for numbers. */
 export const isLogQuery = (query: string): boolean => /^(\s|#.*\n)*\{/.test(query);
 
-/** A word or a phrase in quotes, perhaps after the name of a field. The colons of URLs and of names such as std::map begin no value. */
-const TERM = /(?:([a-z_][\w.-]*):(?!\/\/|:))?(?:"([^"]+)"|(\S+))/gi;
-
-function fieldFilter(name: string, value: string): string {
-  const matches = `=~${JSON.stringify("(?i)" + value.split("*").map(escapeRegex).join(".*"))}`;
-  /* The page shows the detected level, which lines have even if they have no such field. */
-  return `| ${labelName(name)}${matches}${name === "level" ? ` or detected_level${matches}` : ""}`;
-}
-
-/** Returns the query for what the user has typed. Without LogQL, it finds the lines that have all words, "phrases" and field:value pairs,
- * in any case. */
-export function queryOf(typed: string): string {
-  if (!typed || /\{|^vector\(/.test(typed)) return typed;
-  const texts: string[] = [];
-  const fields: string[] = [];
-  for (const [, name, phrase, word] of typed.matchAll(TERM)) {
-    if (name) fields.push(fieldFilter(name, phrase ?? word));
-    else texts.push(`|~ ${JSON.stringify("(?i)" + escapeRegex(phrase ?? word))}`);
-  }
-  /* A field can be in a line of either format, so one of the parsers always fails. */
-  const parsers = fields.length > 0 ? ["| json | logfmt | drop __error__, __error_details__"] : [];
-  return [ALL_STREAMS, ...texts, ...parsers, ...fields].join(" ");
-}
-
-/** Tells a pasted trace id, which may be only in the structured metadata of its lines, from a text. */
-export const isTraceId = (typed: string): boolean => /^([0-9a-f]{16}){1,2}$/.test(typed) && /[^0]/.test(typed);
-
 /** Appends to a query, which may end with a comment. */
-const append = (query: string, text: string) =>
+export const append = (query: string, text: string) =>
   query + (partsOf(query, "LineComment").at(-1)?.to === query.length ? "\n" : " ") + text;
 
 /** Adds the parser that a field needs, if the query lacks it. */
@@ -104,7 +77,7 @@ export function searchedBy(query: string): RegExp | null {
       if (!text.startsWith("|~")) return [];
       if (strings.some((one) => one.startsWith("(?i)"))) flags = "i";
       return strings
-        .map((one) => one.replace(/^\(\?i\)/, ""))
+        .map((one) => one.replace(/^\(\?i\)/, "").replaceAll(COLOURS, ""))
         .filter((one) => /^(\\\W|[^\\^$.*+?()[\]{}])+$/.test(one) && !/^\||\|\||\|$/.test(one));
     })
     .filter(Boolean);

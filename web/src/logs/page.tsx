@@ -1,22 +1,23 @@
-/* The Logs page. Its address has `query`, `direction`, `live`, `view`, `wrap`, `column`, and `context` with `stream`. */
-import { useEffect } from "preact/hooks";
+/* The Logs page. Its address has `search` or a `query` in LogQL, `direction`, `live`, `view`, `wrap`, `column`, and `context` with `stream` and `line`. */
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { NewRuleButton } from "../alerts/button";
 import { withWarnings, type Series } from "../api";
-import { laterEditor, QueryField } from "../field";
+import { laterEditor, PlainField, QueryField } from "../field";
 import { bytesText, plural, seriesText } from "../format";
 import { logsHref, parseTraceId } from "../links";
 import { ageClass, useFresh } from "../loading";
-import { Empty, LoadView, Notes, Problem, Stages } from "../parts";
+import { Choice, Empty, LoadView, Notes, Problem, Stages } from "../parts";
 import { change, type Place } from "../place";
 import type { Period } from "../range";
 import { GraphResult } from "../results";
 import { chooseStep, gridOf } from "../series";
 import { useTime } from "../time";
-import { ALL_STREAMS, firstWithLines, loki, querySeries, traceQueries } from "../loki/api";
+import { ALL_STREAMS, boundParams, loki, querySeries, traceLines } from "../loki/api";
 import { Context } from "./context";
 import { usePages, useTail } from "./feed";
-import { isLogQuery, isTraceId, queryOf, stagesOf } from "./logql";
+import { isLogQuery, stagesOf } from "./logql";
 import { Results } from "./results";
+import { isTraceId, queryOf } from "./search";
 import "./page.css";
 
 const PAGE = 200;
@@ -24,6 +25,11 @@ const POINTS = 400;
 const SERVICES_MAX = 300;
 const ERRORS_MAX = 8;
 const ERRORS = 'detected_level=~"error|critical|fatal"';
+
+const LANGUAGES = [
+  ["search", "Search"],
+  ["logql", "LogQL"],
+] as const;
 
 const Editor = laterEditor(() => import("./editor"));
 
@@ -65,7 +71,7 @@ function Start({ period }: { period: Period }) {
     async (signal) => {
       const { result } = await loki<{ result: Series[] }>(
         "index/volume",
-        { query: ALL_STREAMS, ...period, limit: SERVICES_MAX },
+        { query: ALL_STREAMS, ...boundParams(period), limit: SERVICES_MAX },
         signal,
       );
       return result
@@ -126,8 +132,8 @@ function Services({ data, period }: { data: { name: string; bytes: number }[]; p
 /** Replaces the parameters `trace` and `span` of a link by the query that finds their lines. */
 function TraceLink({ place, period }: { place: Place; period: Period }) {
   const traces = place.params.getAll("trace").flatMap((id) => parseTraceId(id) ?? []);
-  const queries = traceQueries(traces, place.params.get("span") ?? undefined);
-  const { data, error } = useFresh((signal) => firstWithLines(queries, period, 1, signal), [queries[0]]);
+  const span = place.params.get("span") ?? undefined;
+  const { data, error } = useFresh((signal) => traceLines(traces, span, period, 1, signal), [traces.join(), span]);
   useEffect(
     () => data && change(place, { query: data.query, trace: null, span: null, direction: "forward" }, true),
     [data],
@@ -145,7 +151,12 @@ export function LogsPage({ place }: { place: Place }) {
   const { params } = place;
   const time = useTime(place);
   const { period } = time;
-  const query = params.get("query") ?? "";
+  /* A filter that is clicked turns a search into its query, which then counts. */
+  const search = params.has("query") ? "" : (params.get("search") ?? "");
+  const query = params.get("query") ?? queryOf(search);
+  const ran = params.has("query") ? "logql" : "search";
+  const [language, setLanguage] = useState<"search" | "logql">(ran);
+  useLayoutEffect(() => setLanguage(ran), [ran, query]);
   const hasLines = isLogQuery(query);
   const live = hasLines && params.get("live") === "1";
   const direction = params.get("direction") === "forward" ? "forward" : "backward";
@@ -168,10 +179,15 @@ export function LogsPage({ place }: { place: Place }) {
   const context = params.get("context") ?? "";
 
   const run = (typed: string) => {
-    if (isTraceId(typed)) change(place, { query: null, trace: typed, span: null });
-    else if (queryOf(typed) !== query) change(place, { query: queryOf(typed), trace: null, span: null });
+    const none = { query: null, search: null, trace: null, span: null };
+    if (isTraceId(typed)) change(place, { ...none, trace: typed });
+    else if (language !== ran || typed !== (search || query))
+      change(place, { ...none, [language === "logql" ? "query" : "search"]: typed });
     time.reload();
   };
+  /* A search that has run is translated. Any other text stays as it is. */
+  const choose = (chosen: typeof language, typed: string) =>
+    chosen === "logql" && search && typed === search ? change(place, { query, search: null }) : setLanguage(chosen);
   const toggleLive = () => {
     change(place, { live: live ? null : 1, end: null, refresh: null });
     time.reload();
@@ -181,12 +197,25 @@ export function LogsPage({ place }: { place: Place }) {
       {time.bar}
       <section class="card" aria-label="Query">
         <QueryField
-          Editor={Editor}
-          query={query}
-          label="Query in LogQL"
+          Editor={language === "logql" ? Editor : PlainField}
+          query={search || query}
+          name="Logs"
+          label={language === "logql" ? "Query in LogQL" : "Search lines"}
+          before={(typed) => (
+            <Choice
+              label="Language"
+              value={language}
+              options={LANGUAGES}
+              onChange={(chosen) => choose(chosen, typed)}
+            />
+          )}
           error={error}
           onRun={run}
-          hint='Words, field:value, a trace id, or LogQL: {service_name="shop"} |= "timeout"'
+          hint={
+            language === "logql"
+              ? '{service_name="shop"} |= "timeout"'
+              : 'Words, "a phrase", field:value, or a trace id'
+          }
         >
           <button
             type="button"
@@ -204,8 +233,8 @@ export function LogsPage({ place }: { place: Place }) {
             />
           )}
         </QueryField>
-        {hasLines && !error && (
-          <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without })} />
+        {hasLines && !search && !error && (
+          <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without, search: null })} />
         )}
         <Problem error={error} what={live ? "The live tail has ended. Run starts it again." : undefined} />
         <Notes texts={graph.data?.warnings} />
@@ -219,10 +248,11 @@ export function LogsPage({ place }: { place: Place }) {
       {!query && (params.has("trace") ? <TraceLink place={place} period={period} /> : <Start period={period} />)}
       {/^\d{11,19}$/.test(context) && (
         <Context
-          key={context}
+          key={`${context} ${params.get("line")}`}
           stream={params.get("stream") ?? ""}
           time={BigInt(context)}
-          onClose={() => change(place, { context: null, stream: null }, true)}
+          line={params.get("line")}
+          onClose={() => change(place, { context: null, stream: null, line: null }, true)}
         />
       )}
     </>

@@ -6,7 +6,9 @@ import { Notes, Problem, Table, type Column } from "../parts";
 import type { Place } from "../place";
 import { changedHref, type Period } from "../range";
 import { chooseStep } from "../series";
-import { lokiBody } from "../loki/api";
+import { boundParams, lokiBody } from "../loki/api";
+import { append } from "./logql";
+import { patternFilters } from "./pattern-filter";
 
 const PATTERNS_MAX = 300;
 
@@ -21,14 +23,23 @@ export function Patterns({ place, query, period }: { place: Place; query: string
     step = chooseStep(range, 60);
   const { data: body, error } = useFresh(
     (signal): Promise<{ data: Pattern[]; warnings?: string[] }> =>
-      lokiBody("patterns", { query, limit: PATTERNS_MAX, ...period, step }, signal),
+      lokiBody("patterns", { query, limit: PATTERNS_MAX, ...boundParams(period), step }, signal),
     [query],
     period,
   );
   if (!body) return error ? <Problem error={error} what="Cannot get the patterns." /> : <p aria-busy="true" />;
   const rows = body.data.map((one) => ({ ...one, count: one.samples.reduce((sum, [, count]) => sum + count, 0) }));
   const total = rows.reduce((sum, { count }) => sum + count, 0);
-  const filtered = (operator: string, pattern: string) => `${query} ${operator} ${JSON.stringify(pattern)}`;
+  const filtered = (how: "keep" | "drop", pattern: string) => ({
+    query: append(
+      query,
+      patternFilters(
+        pattern,
+        rows.map((one) => one.pattern),
+      )[how],
+    ),
+    search: null,
+  });
   const columns: Column<(typeof rows)[0]>[] = [
     { title: "lines", number: true, by: (one) => one.count, cell: (one) => countText(one.count) },
     { title: "share", number: true, cell: (one) => percentText(one.count / total) },
@@ -49,14 +60,14 @@ export function Patterns({ place, query, period }: { place: Place; query: string
     {
       title: "pattern",
       cell: ({ pattern }) => (
-        <a href={changedHref(place, { query: filtered("|>", pattern), view: null })} title="Show these lines">
+        <a href={changedHref(place, { ...filtered("keep", pattern), view: null })} title="Show these lines">
           <code>{pattern}</code>
         </a>
       ),
     },
     {
       title: "filter",
-      cell: ({ pattern }) => <a href={changedHref(place, { query: filtered("!>", pattern) })}>Exclude</a>,
+      cell: ({ pattern }) => <a href={changedHref(place, filtered("drop", pattern))}>Exclude</a>,
     },
   ];
   return (

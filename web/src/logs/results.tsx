@@ -11,7 +11,7 @@ import { jsonLinesOf, secondsOf, textOf, type Direction, type Entry } from "../l
 import type { Feed } from "./feed";
 import { Fields } from "./fields";
 import { contextParams, Lines, type OnFilter } from "./lines";
-import { searchedBy, withFilter } from "./logql";
+import { isLogQuery, searchedBy, withFilter } from "./logql";
 import { Patterns } from "./patterns";
 import { Volume } from "./volume";
 
@@ -93,7 +93,8 @@ function End({ place, feed, time: { period }, direction }: ResultsProps) {
     watch.observe(host.current!);
     return () => watch.disconnect();
   }, [more]);
-  const next = restOf(period, secondsOf(entries.at(-1)!.time), direction === "forward");
+  /* A range includes its end, so a line at a whole second belongs to the second before. */
+  const next = restOf(period, secondsOf(entries.at(-1)!.time - 1n), direction === "forward");
   return (
     <p class="more" ref={host}>
       {done ? `All ${plural(entries.length, "line")} of the range.` : `${plural(entries.length, "line")} so far. `}
@@ -122,11 +123,12 @@ export function Results(props: ResultsProps) {
   const entries = paused ?? feed.entries ?? NONE;
   const searched = useMemo(() => searchedBy(query), [query]);
   const onFilter = useCallback<OnFilter>(
-    (field, op, value) => change(place, { query: withFilter(query, field, op, value) }),
+    (field, op, value) => change(place, { query: withFilter(query, field, op, value), search: null }),
     [place],
   );
   const contextHref = useCallback((entry: Entry) => changedHref(place, contextParams(entry)), [place]);
   const showsPatterns = !live && place.params.get("view") === "patterns";
+  const search = place.params.has("query") ? null : place.params.get("search");
   const cut = place.params.get("wrap") === "0";
   /* Lines of several services begin with their service, until the user chooses. */
   const several = entries.some((entry) => entry.stream.service_name !== entries[0].stream.service_name);
@@ -144,6 +146,7 @@ export function Results(props: ResultsProps) {
         query={query}
         period={time.period}
         columns={columns}
+        live={live}
         onFilter={onFilter}
         onColumns={(names) => change(place, { column: names.length > 0 ? names : [""] }, true)}
       />
@@ -210,6 +213,9 @@ export function Results(props: ResultsProps) {
         {feed.done && entries.length === 0 && (
           <Empty title="No lines match.">
             <p>Remove a filter, or choose a longer range.</p>
+            {search && isLogQuery(search) && (
+              <a href={changedHref(place, { query: search, search: null })}>Run this text as LogQL</a>
+            )}
           </Empty>
         )}
       </section>

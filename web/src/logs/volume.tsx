@@ -38,10 +38,21 @@ async function load(query: string, { start, end }: Period, signal: AbortSignal):
   const step = chooseStep(end - start, BARS);
   const first = end - (Math.ceil((end - start) / step) - 1) * step;
   const times = gridOf(first, end, step);
-  const series = await querySeries(
-    "query_range",
-    { query: countQuery(query, LEVEL, step), start: first, end, step },
-    signal,
+  const count = async (from: number, to: number, seconds: number) =>
+    from > to
+      ? []
+      : querySeries("query_range", { query: countQuery(query, LEVEL, seconds), start: from, end: to, step }, signal);
+  /* Unless the step divides the range, the first bar is shorter, so that it counts no line from before the range. */
+  const parts = await Promise.all(
+    first - step < start
+      ? [count(first, first, first - start), count(first + step, end, step)]
+      : [count(first, end, step)],
+  );
+  const series = [...new Map(parts.flat().map(({ metric }) => [metric.detected_level, metric])).values()].map(
+    (metric) => ({
+      metric,
+      values: parts.flat().flatMap((one) => (one.metric.detected_level === metric.detected_level ? one.values! : [])),
+    }),
   );
   const levels = linesOf(series, times, false).map(({ metric: { detected_level: name = "" }, values }) => {
     const counts = values.map((value) => value ?? 0);
@@ -136,11 +147,7 @@ export function Volume({ query, period, onZoom, onFilter }: VolumeProps) {
   return (
     <div class={`log-volume ${ageClass({ state })}`}>
       <p>
-        {/* The first bar begins before the range unless the step divides it. */}
-        <b>
-          {data.times[0] - data.step < period.start && "About "}
-          {plural(total, "line")}
-        </b>
+        <b>{plural(total, "line")}</b>
         {data.levels.map(({ name, colour, sum }) => (
           <button
             key={name}

@@ -1,7 +1,8 @@
 /* Calls of Loki's API. */
 import { ApiError, call, type Series, type Warn } from "../api";
+import { countText, escapeRegex } from "../format";
 import type { Period } from "../range";
-import { entriesOf, type Direction, type Entry, type Stream } from "./entry";
+import { entriesOf, idLabels, sorted, type Direction, type Entry, type Stream } from "./entry";
 
 type Params = Parameters<typeof call>[1];
 
@@ -36,8 +37,21 @@ export interface LineOptions {
   direction?: Direction;
 }
 
-/** Unix times in seconds, or in nanoseconds if they are bigints. */
+/** Unix times in seconds, of which the end is included, as it is in all counts and graphs. Or in nanoseconds if they are bigints, of which
+ * the start is included, as it is in Loki's API. */
 export type Bounds = Record<keyof Period, number | bigint>;
+
+const nanosecondsOf = (bound: number | bigint) =>
+  typeof bound === "bigint" ? bound : BigInt(Math.round(bound * 1000)) * 1000000n + 1n;
+
+/** Returns the parameters that select the lines within bounds. */
+export const boundParams = ({ start, end }: Bounds) => ({
+  start: String(nanosecondsOf(start)),
+  end: String(nanosecondsOf(end)),
+});
+
+/** The default of logs.max_entries_limit_per_query. */
+export const ENTRIES_MAX = 5000;
 
 export async function queryLines(
   query: string,
@@ -47,7 +61,7 @@ export async function queryLines(
   warn?: Warn,
 ): Promise<Entry[]> {
   const { limit, direction = "backward" } = options;
-  const params = { query, start: String(period.start), end: String(period.end), limit, direction };
+  const params = { query, ...boundParams(period), limit, direction };
   const { resultType, result } = await loki<{ resultType: string; result: Stream[] }>(
     "query_range",
     params,
@@ -72,11 +86,30 @@ export async function nextLines(
   const seen = new Set(
     before.slice(before.findLastIndex((entry) => entry.time !== time) + 1).map((entry) => entry.key),
   );
-  const rest =
-    time === undefined ? period : direction === "forward" ? { ...period, start: time } : { ...period, end: time + 1n };
-  const found = await queryLines(query, rest, { limit: limit + seen.size, direction }, signal, warn);
-  const entries = found.filter((entry) => !seen.has(entry.key));
-  return { entries, done: found.length < limit + seen.size || entries.length === 0 };
+  const from = (at: bigint) => (direction === "forward" ? { ...period, start: at } : { ...period, end: at + 1n });
+  const isNew = (entry: Entry) => !seen.has(entry.key);
+  if (time !== undefined && seen.size >= ENTRIES_MAX) {
+    /* No page can reach further into the entries of this time, so the rest of them is read from their other end. */
+    const opposite = { limit: ENTRIES_MAX, direction: direction === "forward" ? "backward" : "forward" } as const;
+    const last = (await queryLines(query, { start: time, end: time + 1n }, opposite, signal, warn)).reverse();
+    if (last.length === ENTRIES_MAX && last.every(isNew))
+      warn?.(
+        `Of the lines with one timestamp, only ${countText(2 * ENTRIES_MAX)} can be read. A filter gets the others.`,
+      );
+    const beyond = from(direction === "forward" ? time + 1n : time - 1n);
+    const further = await queryLines(query, beyond, { limit, direction }, signal, warn);
+    return { entries: [...last.filter(isNew), ...further], done: further.length < limit };
+  }
+  const asked = Math.min(ENTRIES_MAX, limit + seen.size);
+  const found = await queryLines(
+    query,
+    time === undefined ? period : from(time),
+    { limit: asked, direction },
+    signal,
+    warn,
+  );
+  const entries = found.filter(isNew);
+  return { entries, done: found.length < asked || entries.length === 0 };
 }
 
 /** Hands new entries to `take` until `signal` aborts. It always ends with an error. */
@@ -102,21 +135,47 @@ export async function tail(
   throw new ApiError("The server has closed the connection.", "network");
 }
 
-/** Returns the queries for the lines of traces, whose ids have 32 digits: by structured metadata, which is fast, and by the text. */
-export function traceQueries(traces: string[], span?: string): [string, string] {
-  const quote = JSON.stringify;
-  const short = traces.map((id) => quote(id.replace(/^0{16}/, "")));
-  return [
-    `${ALL_STREAMS} | trace_id${traces.length > 1 ? "=~" : "="}${quote(traces.join("|"))}${span ? ` | span_id=${quote(span)}` : ""}`,
-    `${ALL_STREAMS} |= ${short.join(" or ")}${span ? ` |= ${quote(span)}` : ""}`,
-  ];
+/** Returns the stages that keep the lines whose text has a match in any case, or whose labels meet one of some conditions. Only filters of
+ * labels can be combined with "or", so the match becomes a label for a moment. */
+export const textOrLabels = (regex: string, conditions: string[]): string =>
+  `| regexp ${JSON.stringify(`(?i)(?P<in_text>${regex})`)} | ${['in_text!=""', ...conditions].join(" or ")} | drop in_text`;
+
+/** Returns what finds ids with or without their leading zeros: in the text, and in the metadata. */
+function idFilters(kind: "trace" | "span", ids: string[]): [regex: string, conditions: string[]] {
+  const inLabel = JSON.stringify(`(?i)0*(${ids.map((id) => escapeRegex(id.replace(/^0+/, ""))).join("|")})`);
+  const inText = ids.map((id) => escapeRegex(kind === "trace" ? id.replace(/^0{1,16}/, "") : id)).join("|");
+  return [inText, idLabels(kind).map((name) => `${name}=~${inLabel}`)];
 }
 
-/** Returns the first query that has lines, with the oldest of them. If none has, it is the first of all. */
-export async function firstWithLines(queries: string[], period: Period, limit: number, signal: AbortSignal) {
-  for (const query of queries) {
-    const entries = await queryLines(query, period, { limit, direction: "forward" }, signal);
-    if (entries.length > 0) return { query, entries };
-  }
-  return { query: queries[0], entries: [] };
+/** Returns the lines of traces, whose ids have 32 digits, or of one span, the oldest first. The metadata of OTLP, other metadata and the
+ * text are searched apart, because that is faster. The query that is returned is the simplest that finds all of these lines. */
+export async function traceLines(
+  traces: string[],
+  span: string | undefined,
+  period: Period,
+  limit: number,
+  signal: AbortSignal,
+) {
+  const quote = JSON.stringify;
+  const [regex, conditions] = idFilters("trace", traces);
+  const ofSpan = span ? " " + textOrLabels(...idFilters("span", [span])) : "";
+  const usual = [
+    `trace_id${traces.length > 1 ? "=~" : "="}${quote(traces.join("|"))}`,
+    ...(span ? [`span_id=${quote(span)}`] : []),
+  ];
+  const unusual = `| ${usual.map((condition) => condition.replace(/=~?/, (operator) => (operator === "=" ? "!=" : "!~"))).join(" or ")}`;
+  const inText = `|~ ${quote("(?i)" + regex)}${ofSpan}`;
+  const searches = [
+    `| ${usual.join(" | ")}`,
+    `${inText} ${unusual}`,
+    `| ${conditions.join(" or ")}${ofSpan} ${unusual}`,
+  ];
+  const found = await Promise.all(
+    searches.map((stages) => queryLines(`${ALL_STREAMS} ${stages}`, period, { limit, direction: "forward" }, signal)),
+  );
+  const [hasUsual, hasText, hasOther] = found.map((entries) => entries.length > 0);
+  const stages =
+    hasOther || (hasUsual && hasText) ? textOrLabels(regex, conditions) + ofSpan : hasText ? inText : searches[0];
+  const entries = [...new Map(found.flat().map((entry) => [entry.key, entry])).values()];
+  return { query: `${ALL_STREAMS} ${stages}`, entries: sorted(entries, "forward").slice(0, limit) };
 }

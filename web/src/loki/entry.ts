@@ -1,6 +1,6 @@
 /* Log entries and their fields. Nothing here uses the document. */
 import type { Labels } from "../api";
-import { idIn, parseTraceId } from "../links";
+import { parseTraceId } from "../links";
 
 export interface Entry {
   /** Tells the entry from all others. */
@@ -35,13 +35,33 @@ export type Level = (typeof LEVELS)[number];
 
 const ALIASES = new Map([
   ["fatal", "critical"],
+  ["crit", "critical"],
   ["warning", "warn"],
 ]);
+/** The names of the metadata that have the id of a trace and of a span. A line links to a trace by the names that the trace finds it by. */
+export const idLabels = (kind: "trace" | "span"): string[] => {
+  const capital = kind[0].toUpperCase() + kind.slice(1);
+  return [
+    `${kind}_id`,
+    `${kind}ID`,
+    `${kind}Id`,
+    `${kind}id`,
+    `${capital}ID`,
+    `${capital}Id`,
+    `${kind.toUpperCase()}_ID`,
+  ];
+};
 const DEPTH_MAX = 8; /* Objects in a JSON line have their fields listed down to this depth. */
 
 export function levelOf(detected = ""): Level {
   const name = ALIASES.get(detected) ?? detected;
   return LEVELS.find((level) => level === name) ?? "unknown";
+}
+
+/** Returns all detected levels that are shown like this one, or none if it is no level. */
+export function namesOfLevel(name: string): string[] {
+  const level = levelOf(name);
+  return level === "unknown" ? [] : [level, ...[...ALIASES.keys()].filter((alias) => ALIASES.get(alias) === level)];
 }
 
 export const secondsOf = (time: bigint): number => Number(time / 1000n) / 1e6;
@@ -136,8 +156,12 @@ export function countFields(entries: Entry[]): FieldCounts[] {
 
 /** Returns the trace and the span of an entry, from its labels or else from its text. */
 export function traceOf({ labels, line }: Entry): { trace: string; span?: string } | null {
-  const trace = parseTraceId(idIn(labels, "trace") ?? /trace[_.-]?id\W{1,5}([0-9a-f]{16,32})\b/i.exec(line)?.[1] ?? "");
-  const span = idIn(labels, "span") ?? /span[_.-]?id\W{1,5}([0-9a-f]{16})\b/i.exec(line)?.[1];
+  const inLabels = (kind: "trace" | "span") =>
+    idLabels(kind)
+      .map((name) => labels[name])
+      .find(Boolean);
+  const trace = parseTraceId(inLabels("trace") ?? /trace[_.-]?id\W{1,5}([0-9a-f]{16,32})\b/i.exec(line)?.[1] ?? "");
+  const span = inLabels("span") ?? /span[_.-]?id\W{1,5}([0-9a-f]{16})\b/i.exec(line)?.[1];
   return trace ? { trace, span: span?.toLowerCase() } : null;
 }
 

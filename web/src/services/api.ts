@@ -17,9 +17,10 @@ const WINDOW_MAX = 300;
 /** Returns the seconds at the end of a period that the state and the numbers of services describe. */
 export const windowOf = ({ start, end }: Period): number => Math.min(WINDOW_MAX, Math.max(WINDOW_MIN, end - start));
 
-/** Returns about `points` times in a period, and the window of rates at these times. */
-export function stepsOf({ start, end }: Period, points: number, windowMin = WINDOW_MIN) {
-  const step = chooseStep(end - start, points);
+/** Returns about `points` times in a period, up to the last one with complete span metrics, and the window of rates at these times. */
+export function stepsOf({ start, end: wanted }: Period, points: number, windowMin = WINDOW_MIN) {
+  const end = Math.max(start, Math.min(wanted, lastComplete()));
+  const step = chooseStep(wanted - start, points);
   const first = end - Math.floor((end - start) / step) * step;
   return { params: { start: first, end, step }, times: gridOf(first, end, step), window: Math.max(windowMin, step) };
 }

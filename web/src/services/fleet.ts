@@ -75,6 +75,8 @@ export interface Service extends Identity {
   isOrigin: boolean;
   /** A query of requests has failed, so it may have some that are not known. */
   lacksAnswer?: boolean;
+  /** What it lacks although another service of its name has it. Its lines and spans are then those without that. */
+  lacks?: ("namespace" | "environment")[];
 }
 
 export interface Fleet {
@@ -355,6 +357,9 @@ export function fleetOf(sources: Sources): Fleet {
   const errorsOf = (name: string) => (byName.get(name) ?? []).reduce((sum, one) => sum + (one.traffic?.errors ?? 0), 0);
   const services = [...byName.values()].flat();
   for (const one of services) {
+    one.lacks = (["namespace", "environment"] as const).filter(
+      (part) => !one[part] && byName.get(one.name)!.some((other) => other[part]),
+    );
     one.budgets.sort((a, b) => a.remaining - b.remaining);
     if (one.alerts.length > 0 && one.health !== "silent") one.health = "failing";
     if (!isUnwell(one) && one.budgets[0]?.remaining < 0) one.health = "degraded";

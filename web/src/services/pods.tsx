@@ -1,8 +1,8 @@
 /* The pods of a service, with their restarts, CPU time and memory. */
-import type { Labels, Series, Warn } from "../api";
+import { get, type Labels, type Series, type Warn } from "../api";
 import { bytesText, countText, escapeRegex, numberText, plural } from "../format";
 import { Graph } from "../graph";
-import { useWarned } from "../loading";
+import { useLoaded, useWarned } from "../loading";
 import { Notes, Problem, Table, type Column } from "../parts";
 import type { Period } from "../range";
 import { lineColours, linesOf } from "../series";
@@ -13,6 +13,7 @@ import type { Target } from "./fleet";
 
 /** Limits the length of the queries. Pods that are down come first. */
 const PODS_MAX = 100;
+const REASONS_MAX = 5;
 const POINTS = 120;
 const WINDOW_MIN = 180;
 const HEIGHT = 170;
@@ -134,6 +135,28 @@ const COLUMNS: Column<Row>[] = [
   numberColumn("memory", "memory", bytesText),
 ];
 
+/** Says why targets are down. Only Tidemark's own scrapers know that: a sender's `up` has no reason. */
+function Reasons({ down }: { down: Target[] }) {
+  type Scraped = { labels: Labels; scrapeUrl: string; lastError: string };
+  const { data } = useLoaded(
+    (signal) => get<{ activeTargets: Scraped[] }>("targets", { state: "active" }, signal),
+    [down.length],
+  );
+  const failed = data?.data.activeTargets.filter(
+    ({ labels, lastError }) =>
+      lastError && down.some(({ job, instance }) => job === labels.job && instance === labels.instance),
+  );
+  return (
+    <>
+      {failed?.slice(0, REASONS_MAX).map(({ scrapeUrl, lastError }) => (
+        <p class="problem" key={scrapeUrl}>
+          <a href={`#targets?${new URLSearchParams({ search: scrapeUrl })}`}>{scrapeUrl}</a> {lastError}
+        </p>
+      ))}
+    </>
+  );
+}
+
 export function Pods({ targets, time: { period, zoom } }: { targets: Target[]; time: PageTime }) {
   useSettings();
   const pods = podsOf(targets);
@@ -153,6 +176,7 @@ export function Pods({ targets, time: { period, zoom } }: { targets: Target[]; t
           )}
         </h3>
         <Notes texts={warnings} />
+        {pods.some(isDown) && <Reasons down={targets.filter((target) => !target.isUp)} />}
         <Table label={title} columns={COLUMNS} rows={data.rows} max={10} />
       </section>
       <div class="service-graphs">

@@ -13,13 +13,20 @@ import { VERSION_LABELS, type RequestQueries } from "./requests";
 const quote = (text: string) => JSON.stringify(text);
 
 /** Selects the streams that do not name another namespace or environment. */
-export function streamsOf({ name, namespace, environment, isTraced }: Service): string {
-  const unlessOther = (labels: string[], value: string) =>
-    value ? labels.map((label) => `${label}=~${quote(escapeRegex(value) + "|")}`) : [];
-  return `{${[`service_name=${quote(name)}`, ...unlessOther([isTraced ? "service_namespace" : "namespace"], namespace), ...unlessOther(ENVIRONMENT_LABELS, environment)].join(", ")}}`;
+export function streamsOf({ name, namespace, environment, isTraced, lacks }: Service): string {
+  const unlessOther = (labels: string[], value: string, part: "namespace" | "environment") =>
+    lacks?.includes(part)
+      ? labels.map((label) => `${label}=""`)
+      : value
+        ? labels.map((label) => `${label}=~${quote(escapeRegex(value) + "|")}`)
+        : [];
+  return `{${[`service_name=${quote(name)}`, ...unlessOther([isTraced ? "service_namespace" : "namespace"], namespace, "namespace"), ...unlessOther(ENVIRONMENT_LABELS, environment, "environment")].join(", ")}}`;
 }
 
-export function spansOf({ name, namespace, environment }: Identity, ...more: string[]): string {
+export function spansOf(
+  { name, namespace, environment, lacks }: Identity & Pick<Service, "lacks">,
+  ...more: string[]
+): string {
   const anywhere = ENVIRONMENT_LABELS.map((label) => `.${label.replaceAll("_", ".")} = ${quote(environment)}`).join(
     " || ",
   );
@@ -28,6 +35,10 @@ export function spansOf({ name, namespace, environment }: Identity, ...more: str
       `resource.service.name = ${quote(name)}`,
       namespace && `resource.service.namespace = ${quote(namespace)}`,
       environment && `(${anywhere})`,
+      lacks?.includes("namespace") ? "resource.service.namespace = nil" : "",
+      ...(lacks?.includes("environment")
+        ? ENVIRONMENT_LABELS.map((label) => `.${label.replaceAll("_", ".")} = nil`)
+        : []),
       ...more,
     ].filter(Boolean),
   );

@@ -17,7 +17,7 @@ export interface Found {
   errors: number;
   /** Those with errors first. */
   services: { name: string; errors: number }[];
-  /** The first span that matches. */
+  /** The first span that matches. It is missing if the search was for failures: the span in which these began says more. */
   span?: string;
 }
 
@@ -27,7 +27,7 @@ interface SearchResult {
   rootTraceName?: string;
   startTimeUnixNano: string;
   durationMs?: number;
-  spanSets?: { spans?: { spanID: string }[] }[];
+  spanSets?: { spans?: { spanID: string; attributes?: Attribute[] }[] }[];
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
 }
 
@@ -45,6 +45,7 @@ async function json<T>(
 
 function foundOf(result: SearchResult): Found {
   const stats = Object.entries(result.serviceStats ?? {});
+  const match = result.spanSets?.[0]?.spans?.[0];
   return {
     id: parseTraceId(result.traceID.padStart(32, "0")) ?? result.traceID,
     service: result.rootServiceName ?? "",
@@ -54,7 +55,8 @@ function foundOf(result: SearchResult): Found {
     spans: stats.reduce((sum, [, one]) => sum + (one.spanCount ?? 0), 0),
     errors: stats.reduce((sum, [, one]) => sum + (one.errorCount ?? 0), 0),
     services: stats.map(([name, one]) => ({ name, errors: one.errorCount ?? 0 })).sort((a, b) => b.errors - a.errors),
-    span: result.spanSets?.[0]?.spans?.[0]?.spanID,
+    /* A span has only the attributes that the query has named. */
+    span: labelsOf(match?.attributes ?? []).status === "error" ? undefined : match?.spanID,
   };
 }
 

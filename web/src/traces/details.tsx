@@ -1,8 +1,11 @@
 /* The panel beside the waterfall: one span, or where the time of the whole trace went. */
 import { numberText, percentText, plural } from "../format";
 import { serviceHref, traceHref, traceLogsHref, tracesHref } from "../links";
+import { useFresh } from "../loading";
+import { traceLines } from "../loki/api";
 import { traceOf as idsOf, type Entry } from "../loki/entry";
 import { Lines } from "../logs/lines";
+import { Problem } from "../parts";
 import type { TimeRange } from "../range";
 import { KINDS, lengthOf, since, valueText, type Attribute, type Span, type Trace } from "./trace";
 import { attributeCondition, queryFrom, withField } from "./traceql";
@@ -59,6 +62,8 @@ interface SpanDetailsProps {
   /** Those of the whole trace, and the range that they were searched in. */
   lines: Entry[];
   range: TimeRange;
+  /** The trace has more lines than these. */
+  isCut: boolean;
   /** The span in which the failure of the trace began. */
   origin?: Span;
   onSelect(span: Span): void;
@@ -66,9 +71,27 @@ interface SpanDetailsProps {
   onClose(): void;
 }
 
-export function SpanDetails({ id, trace, span, lines, range, origin, onSelect, onZoom, onClose }: SpanDetailsProps) {
+export function SpanDetails({
+  id,
+  trace,
+  span,
+  lines,
+  range,
+  isCut,
+  origin,
+  onSelect,
+  onZoom,
+  onClose,
+}: SpanDetailsProps) {
   const { attributes = [], events = [], links = [], status, kind = 0 } = span.otlp;
-  const { entries, named } = linesOf(span, trace, lines);
+  const own = useFresh(
+    async (signal) =>
+      isCut
+        ? traceLines([id], span.id, { start: range.end! - range.range, end: range.end! }, LISTED_MAX + 1, signal)
+        : null,
+    [span, isCut],
+  );
+  const { entries, named } = linesOf(span, trace, own.data?.entries.length ? own.data.entries : lines);
   const similar = queryFrom(withField(withField([], "service", span.service), "name", span.name));
   const facts = [
     ["duration", seconds(span.end - span.start)],
@@ -103,15 +126,20 @@ export function SpanDetails({ id, trace, span, lines, range, origin, onSelect, o
         </p>
       )}
       <p class="links">
-        <a href={traceLogsHref([id], range, named || lines.length === 0 ? span.id : undefined)}>Logs of this span</a>
+        <a href={traceLogsHref([id], range, span.id)}>Logs of this span</a>
         <a href={tracesHref(similar)}>Similar spans</a>
         <button type="button" class="plain link" onClick={onZoom}>
           Zoom to span
         </button>
       </p>
+      <Problem error={own.error} what="Cannot search the logs." />
       {entries.length > 0 && (
         <>
-          <h4>{plural(entries.length, "log line")}</h4>
+          <h4>
+            {entries.length > LISTED_MAX && "The first "}
+            {plural(Math.min(LISTED_MAX, entries.length), "log line")}
+            {!named && " of its service meanwhile"}
+          </h4>
           <Lines entries={entries.slice(0, LISTED_MAX)} inTrace />
         </>
       )}

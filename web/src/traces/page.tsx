@@ -1,4 +1,5 @@
 /* The Traces page. The address of a search has `query` and `limit`; that of a trace has `id`. */
+import { useMemo } from "preact/hooks";
 import { withWarnings } from "../api";
 import { laterEditor, QueryField } from "../field";
 import { plural } from "../format";
@@ -28,13 +29,16 @@ const Editor = laterEditor(() => import("./editor"));
 
 interface ResultsProps {
   place: Place;
+  /** One more than `limit` shows that there are more. */
   traces: Found[];
   limit: number;
   period: Period;
   onZoom(from: number, to: number): void;
 }
 
-function Results({ place, traces, limit, period, onZoom }: ResultsProps) {
+function Results({ place, traces: found, limit, period, onZoom }: ResultsProps) {
+  const traces = useMemo(() => found.slice(0, limit), [found]);
+  const toSpan = Boolean(place.params.get("query"));
   if (traces.length === 0) {
     return (
       <Empty title="No traces match.">
@@ -45,7 +49,7 @@ function Results({ place, traces, limit, period, onZoom }: ResultsProps) {
       </Empty>
     );
   }
-  const isCut = traces.length >= limit;
+  const isCut = found.length > limit;
   const startOf = (some: Found[]) => Math.min(...some.map((one) => one.start));
   const endOf = (some: Found[]) => Math.max(...some.map((one) => one.start + one.duration));
   const linked = traces.slice(0, LINKED_MAX);
@@ -77,11 +81,12 @@ function Results({ place, traces, limit, period, onZoom }: ResultsProps) {
       </div>
       {/* The newest traces of a busy system would all be at the right edge of the range. */}
       <Scatter
+        toSpan={toSpan}
         traces={traces}
         period={isCut ? { start: Math.floor(startOf(traces)), end: Math.ceil(endOf(traces)) } : period}
         onZoom={onZoom}
       />
-      <TraceTable traces={traces} toSpan={!!place.params.get("query")} max={100} />
+      <TraceTable traces={traces} toSpan={toSpan} max={100} />
     </section>
   );
 }
@@ -98,7 +103,8 @@ function Search({ place }: { place: Place }) {
   } = useFresh(
     (signal) =>
       withWarnings(async (warn) => {
-        if (!isMetricsQuery(query)) return { period, traces: await search(query || "{}", period, limit, signal, warn) };
+        if (!isMetricsQuery(query))
+          return { period, traces: await search(query || "{}", period, limit + 1, signal, warn) };
         const step = chooseStep(period.end - period.start, POINTS);
         const [start, end] = [Math.floor(period.start / step) * step, Math.ceil(period.end / step) * step];
         return {

@@ -35,10 +35,13 @@ function draw(u: uPlot, traces: Found[]): void {
 
 export function Scatter({
   traces,
+  toSpan,
   period,
   onZoom,
 }: {
   traces: Found[];
+  /** A trace opens at the span that has matched. */
+  toSpan: boolean;
   period: Period;
   onZoom(from: number, to: number): void;
 }) {
@@ -49,7 +52,7 @@ export function Scatter({
         time: trace.start,
         value: trace.duration,
         text: "",
-        href: traceHref(trace.id),
+        href: traceHref(trace.id, toSpan ? trace.span : undefined),
       }));
       const start = Math.min(
         period.start,

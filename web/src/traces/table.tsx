@@ -23,7 +23,7 @@ function Services({ services }: Found) {
   );
 }
 
-/** With `toSpan`, a trace without errors opens at the span that has matched. One with errors opens where they began. */
+/** With `toSpan`, a trace opens at the span that has matched. */
 export function TraceTable({ traces, toSpan, max }: { traces: Found[]; toSpan: boolean; max?: number }) {
   const longest = Math.max(0.001, ...traces.map((trace) => trace.duration));
   const columns: Column<Found>[] = [
@@ -31,7 +31,7 @@ export function TraceTable({ traces, toSpan, max }: { traces: Found[]; toSpan: b
       title: "trace",
       by: (one) => `${one.service} ${one.name}`,
       cell: (one) => (
-        <a href={traceHref(one.id, toSpan && one.errors === 0 ? one.span : undefined)} title={one.id}>
+        <a href={traceHref(one.id, toSpan ? one.span : undefined)} title={one.id}>
           <b>{one.service}</b> {one.name}
         </a>
       ),

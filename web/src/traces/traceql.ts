@@ -11,7 +11,8 @@ export const isMetricsQuery = (query: string): boolean => /\|\s*(rate|compare|\w
 /** Returns the conditions of a query of the form { a && b }, or null if it has another form. */
 export function conditionsOf(query: string): string[] | null {
   const text = query.trim() || "{}";
-  const bare = blanked(text);
+  /* Alternatives in parentheses are one condition. */
+  const bare = blanked(text).replace(/\([^(){}&"`]*\)/g, (group) => "'".repeat(group.length));
   if (!/^\{[^{}|()"`]*\}$/.test(bare)) return null;
   let at = 1;
   return bare
@@ -56,11 +57,15 @@ export function withField(conditions: string[], field: FieldName, value: string)
 export const otherConditions = (conditions: string[]): string[] =>
   conditions.filter((one) => !Object.values(FIELDS).some(({ pattern }) => pattern.test(one)));
 
-/** Returns the condition for what the user has typed. The value has the type that the server knows it by, or else the one it looks like. */
+/** Returns the condition for what the user has typed. Unless the server has named its `type`, a value such as 1001 may be a number or a string. */
 export function typedCondition(name: string, value: string, type?: string): string {
-  const scoped = /^(span|resource|event|link|instrumentation)?\.|^\w+:/.test(name) ? name : "." + name;
-  const isText = type ? type === "string" : !/^(-?\d+(\.\d+)?|true|false)$/.test(value);
-  return value ? `${scoped} = ${isText ? JSON.stringify(value) : value}` : `${scoped} != nil`;
+  const [, scope = ".", key] = /^((?:span|resource|event|link|instrumentation)?\.)?(.*)$/s.exec(name)!;
+  const isIntrinsic = /^(span|trace|event|link|instrumentation):\w+$/.test(name);
+  const scoped = isIntrinsic ? name : scope + (/^([\w.-]+|".*")$/.test(key) ? key : JSON.stringify(key));
+  const [plain, text] = [`${scoped} = ${value}`, `${scoped} = ${JSON.stringify(value)}`];
+  if (!value) return `${scoped} != nil`;
+  if (type) return type === "string" ? text : plain;
+  return /^(-?\d{1,18}(\.\d+)?|true|false)$/.test(value) ? `(${plain} || ${text})` : text;
 }
 
 /** Returns the condition for an attribute of a span, or null if TraceQL cannot compare its type. */

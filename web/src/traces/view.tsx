@@ -5,7 +5,7 @@ import { download } from "../export";
 import { numberText, plural, timeText } from "../format";
 import { traceLogsHref, tracesHref } from "../links";
 import { useLoaded } from "../loading";
-import { firstWithLines, traceQueries } from "../loki/api";
+import { traceLines } from "../loki/api";
 import { secondsOf, type Entry } from "../loki/entry";
 import { Lines } from "../logs/lines";
 import { Empty, Problem } from "../parts";
@@ -87,12 +87,10 @@ function Shown({ place, id, trace, onDownload }: { place: Place; id: string; tra
   const { spans } = trace;
   const start = secondsOf(trace.start);
   const range = between(start - MARGIN_SECONDS, start + trace.duration + MARGIN_SECONDS);
-  const logs = useLoaded(
-    (signal) =>
-      firstWithLines(traceQueries([id]), { start: range.end! - range.range, end: range.end! }, LINES_MAX, signal),
-    [],
-  );
-  const lines = logs.data?.entries ?? NO_LINES;
+  const period = { start: range.end! - range.range, end: range.end! };
+  const logs = useLoaded((signal) => traceLines([id], undefined, period, LINES_MAX + 1, signal), []);
+  const isCut = (logs.data?.entries.length ?? 0) > LINES_MAX;
+  const lines = useMemo(() => logs.data?.entries.slice(0, LINES_MAX) ?? NO_LINES, [logs.data]);
   const colours = useMemo(
     () => new Map(trace.services.map((service, n) => [service, colourOf(n, isDark())])),
     [trace, isDark()],
@@ -195,6 +193,7 @@ function Shown({ place, id, trace, onDownload }: { place: Place; id: string; tra
               trace={trace}
               span={selected}
               lines={lines}
+              isCut={isCut}
               range={range}
               origin={origin}
               onSelect={select}
@@ -208,9 +207,7 @@ function Shown({ place, id, trace, onDownload }: { place: Place; id: string; tra
       </div>
       <section class="card" aria-label="Logs of the trace" aria-busy={!logs.data && !logs.error}>
         <div class="links">
-          <h2>
-            {!logs.data ? "Logs" : (lines.length === LINES_MAX ? "The first " : "") + plural(lines.length, "log line")}
-          </h2>
+          <h2>{!logs.data ? "Logs" : (isCut ? "The first " : "") + plural(lines.length, "log line")}</h2>
           <a href={traceLogsHref([id], range)}>Open in Logs</a>
         </div>
         <Problem error={logs.error} what="Cannot search the logs." />

@@ -40,6 +40,10 @@ export const growing = (counts: Count[]): Count[] =>
 
 export const EVERYTHING = '{__name__!=""}';
 
+/** Tells one selector from any other expression. Only a selector can be narrowed, and become a rule or a deletion of the same series. */
+export const isSelector = (text: string): boolean =>
+  /^[\w:]*\s*(\{[^{}]*\})?$/.test(text.replace(/"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|`[^`]*`/g, '""').trim());
+
 /** Returns the selector of the series with these labels. An empty value selects those without the label. */
 export const selectorOf = (labels: Labels): string =>
   Object.values(labels).some(Boolean) ? seriesText(labels) : narrowed(seriesText(labels), '__name__!=""');
@@ -57,6 +61,7 @@ export const ofMetric = (selector: string, name: string): string =>
 /** Returns the labels that a selector requires, besides the metric. Null if it has other conditions, which a single rule for relabeling
  * cannot express. */
 export function scopeOf(selector: string): Labels | null {
+  if (!isSelector(selector)) return null;
   const text = splitSelector(selector).matchers;
   /* PromQL has further quotes and escapes, which parseMatchers() would take for a part of the value. */
   if (/['`]/.test(text.replace(/"(?:\\.|[^"\\])*"/g, "")) || /\\[^"nrtu]/.test(text.replaceAll("\\\\", "")))

@@ -6,7 +6,7 @@ import { useLoaded } from "../loading";
 import { Empty, LoadView, Problem, Table, type Column } from "../parts";
 import { change, go, present, type Place } from "../place";
 import type { Pair, Statistics } from "../start";
-import { compared, EVERYTHING, narrowed, scopeOf, selectorOf, totalOf, type Count } from "./advice";
+import { compared, EVERYTHING, isSelector, narrowed, scopeOf, selectorOf, totalOf, type Count } from "./advice";
 import { labelNames, loadAttribution, loadMetrics, numbersBy, valuesByLabel, type Comparison } from "./api";
 import {
   CodeLink,
@@ -34,7 +34,9 @@ export function UsagePage({ place }: { place: Place }) {
   return (
     <div key={`${match} ${time}`}>
       <Filter match={match} time={time} />
-      {match || time ? (
+      {!isSelector(match) ? (
+        <Problem error={'Enter one selector, such as x{team!="a"}. The Query page takes other expressions.'} />
+      ) : match || time ? (
         <Selected match={match || EVERYTHING} time={time} label={place.params.get("label")} />
       ) : (
         <>

@@ -1,9 +1,9 @@
 /* The heatmap panel, for histograms. */
 import { useMemo } from "preact/hooks";
-import { unitOf } from "../../format";
 import { Heatmap } from "../../heatmap";
 import { markOf } from "../../results";
 import { gridOf, heatOf } from "../../series";
+import { unitOf } from "../../unit-guess";
 import { unitText } from "../data/units";
 import type { PanelProps } from "./props";
 
