@@ -2,6 +2,7 @@
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 
@@ -98,6 +99,7 @@ enum tide_err tide__active_add(struct call *call)
     call->limits.trace = call->span.trace;
     call->begun_mono_ns = tide_clock_mono_ns();
     call->begun_wall_ms = tide_clock_wall_ms();
+    call->user_hash = tide_hash64(tide_http_user(x), 0);
     pthread_mutex_lock(&querier->active_lock);
     call->id = tide_http_id(x); /* The same id as while it waited. */
     call->next = querier->active;
@@ -209,8 +211,10 @@ struct look {
     struct tide_querier *querier;
     struct tide_slice tenant;
     struct tide_json *json;
-    struct tide_slice id; /* The wanted query. */
-    bool is_foreign;      /* It runs, but for another tenant. */
+    struct tide_slice id;          /* The wanted query. */
+    const struct tide_slice *user; /* The user that it must have. NULL: any. */
+    bool is_foreign;               /* It runs, but for another tenant. */
+    bool is_not_own;               /* It is of another user. */
 };
 
 static bool is_wanted(const struct look *look, const struct tide_http_exchange *x)
@@ -270,6 +274,15 @@ static bool has_id(const struct look *look, uint64_t id)
     return tide_slice_eq(id_text(look->querier, id, text), look->id);
 }
 
+/* Returns whether the user of the wanted query allows canceling it. Tokens without a name are not
+ * one user. */
+static bool may_cancel(struct look *look, uint64_t user_hash)
+{
+    look->is_not_own =
+        look->user != NULL && (look->user->len == 0 || tide_hash64(*look->user, 0) != user_hash);
+    return !look->is_not_own;
+}
+
 static bool cancel_running(struct look *look)
 {
     struct tide_querier *querier = look->querier;
@@ -280,7 +293,7 @@ static bool cancel_running(struct look *look)
         if (!has_id(look, c->id))
             continue;
         look->is_foreign = !is_of(c, look->tenant);
-        found = !look->is_foreign;
+        found = !look->is_foreign && may_cancel(look, c->user_hash);
         if (found)
             atomic_store_explicit(&c->limits.canceled, true, memory_order_relaxed);
     }
@@ -290,9 +303,10 @@ static bool cancel_running(struct look *look)
 
 static bool is_not_that(void *context, const struct tide_http_exchange *x)
 {
-    const struct look *look = context;
+    struct look *look = context;
 
-    return !has_id(look, tide_http_id(x)) || !is_wanted(look, x);
+    return !has_id(look, tide_http_id(x)) || !is_wanted(look, x) ||
+           !may_cancel(look, tide_hash64(tide_http_user(x), 0));
 }
 
 /* Cancels a waiting query, and responds to its request. */
@@ -321,15 +335,18 @@ static bool is_taken(const struct look *look, struct tide_http_server *server)
            tide_http_is_running(server, TIDE_HTTP_POOL_QUERY, (uint64_t)id, BEGIN_MS_MAX);
 }
 
-bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
-                         const struct tide_querier_list_request *list_request)
+enum tide__cancel tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
+                                      const struct tide_querier_list_request *list_request,
+                                      struct tide_slice id, const struct tide_slice *user)
 {
-    struct look look = {
-        .querier = querier, .tenant = list_request->tenant, .id = list_request->item};
-    bool found;
+    struct look look = {.querier = querier, .tenant = list_request->tenant, .id = id, .user = user};
 
-    while (!(found = cancel_waiting(&look, server) || cancel_running(&look)) &&
-           list_request->may_wait && !look.is_foreign && is_taken(&look, server))
+    while (!cancel_waiting(&look, server) && !cancel_running(&look)) {
+        if (look.is_not_own)
+            return TIDE__CANCEL_NOT_OWN;
+        if (!list_request->may_wait || look.is_foreign || !is_taken(&look, server))
+            return TIDE__CANCEL_NOT_FOUND;
         tide_clock_sleep_ms(1);
-    return found;
+    }
+    return TIDE__CANCEL_DONE;
 }

@@ -98,7 +98,8 @@ struct call {
     bool missing_overflow; /* There was no memory to record another one. */
 
     /* The entry of a query in the list of running queries: see active_queries.c. */
-    uint64_t id; /* 0: not in the list. */
+    uint64_t id;        /* 0: not in the list. */
+    uint64_t user_hash; /* Of the whole name, which the list may cut. */
     struct call *prev, *next;
     int64_t begun_mono_ns, begun_wall_ms;
     struct tide_buf about; /* Tenant, path, and the beginning of the query. */
@@ -253,9 +254,12 @@ void tide__active_remove(struct call *call); /* Allowed for calls that are not i
 /* Writes the running and waiting queries of a tenant into the open array. */
 void tide__active_write(struct tide_querier *querier, struct tide_http_server *server,
                         struct tide_slice tenant, struct tide_json *json);
-/* Cancels the query that the request names. Returns false if its tenant has none with this id. */
-bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
-                         const struct tide_querier_list_request *source_request);
+enum tide__cancel { TIDE__CANCEL_NOT_FOUND, TIDE__CANCEL_DONE, TIDE__CANCEL_NOT_OWN };
+/* Cancels the query of the request's tenant that has this id. With `user`, only if it is of that
+ * user. */
+enum tide__cancel tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
+                                      const struct tide_querier_list_request *list_request,
+                                      struct tide_slice id, const struct tide_slice *user);
 
 /* ---- tenant_fair_share.c ---- */
 

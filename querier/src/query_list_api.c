@@ -2,7 +2,35 @@
  * own queries, so it also sends the request to the others. */
 #include "querier_private.h"
 
+#include "tide/base/text.h"
 #include "tide/http/identity.h"
+
+/* What a querier answers if a user wants to cancel the query of another. */
+#define NOT_OWN "false"
+
+static bool is_cancel(const char *about)
+{
+    return strcmp(about, "cancel") == 0 || strcmp(about, "cancel_own") == 0;
+}
+
+static void cancel(struct tide_querier *querier, struct tide_http_server *server,
+                   const struct tide_querier_list_request *request, struct tide_json *json)
+{
+    const bool only_own = strcmp(request->about, "cancel_own") == 0;
+    struct tide_slice user = request->item;
+    const struct tide_slice id = tide_slice_split(&user, '\n');
+
+    switch (tide__active_cancel(querier, server, request, id, only_own ? &user : NULL)) {
+    case TIDE__CANCEL_DONE:
+        tide_json_string(json, id);
+        break;
+    case TIDE__CANCEL_NOT_OWN:
+        tide_json_raw(json, TIDE_SLICE(NOT_OWN));
+        break;
+    case TIDE__CANCEL_NOT_FOUND:
+        break;
+    }
+}
 
 void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
                        const struct tide_querier_list_request *list_request, struct tide_buf *out)
@@ -14,9 +42,8 @@ void tide_querier_list(struct tide_querier *querier, struct tide_http_server *se
         tide__active_write(querier, server, list_request->tenant, &json);
     else if (strcmp(list_request->about, "top_queries") == 0)
         tide__top_queries_write(querier, list_request->tenant, &json);
-    else if (strcmp(list_request->about, "cancel") == 0 &&
-             tide__active_cancel(querier, server, list_request))
-        tide_json_string(&json, list_request->item);
+    else if (is_cancel(list_request->about))
+        cancel(querier, server, list_request, &json);
     tide_json_array_end(&json);
 }
 
@@ -56,22 +83,29 @@ static void write_warnings(struct tide_json *json, const struct tide_querier_lis
     tide_json_array_end(json);
 }
 
-static bool has_items(const struct tide_querier_lists *lists)
+/* Returns the array of the querier that has the query, or an empty slice. */
+static struct tide_slice cancel_answer(const struct tide_querier_lists *lists)
 {
     for (size_t i = 0; i < lists->array_count; i++)
         if (lists->arrays[i].len > 2)
-            return true;
-    return false;
+            return lists->arrays[i];
+    return TIDE_SLICE("");
 }
 
 void tide_querier_lists_respond(struct tide_http_exchange *x,
                                 const struct tide_querier_lists *lists)
 {
-    const bool cancels = strcmp(lists->about, "cancel") == 0;
+    const bool cancels = is_cancel(lists->about);
+    struct tide_slice item = lists->item;
     struct tide_buf body = {0};
     struct tide_json json = tide_json(&body);
 
-    if (cancels && !has_items(lists)) {
+    if (cancels && tide_slice_eq(cancel_answer(lists), TIDE_SLICE("[" NOT_OWN "]"))) {
+        tide__respond_error(x, TIDE_ERR_FORBIDDEN,
+                            "canceling the query of another user requires the right \"admin\"");
+        return;
+    }
+    if (cancels && cancel_answer(lists).len == 0) {
         const bool knows = lists->failure == NULL && lists->silent_count == 0;
 
         tide__respond_error(x, knows ? TIDE_ERR_NOT_FOUND : TIDE_ERR_UNAVAILABLE,
@@ -83,7 +117,7 @@ void tide_querier_lists_respond(struct tide_http_exchange *x,
     tide_json_field_str(&json, "status", "success");
     if (cancels) {
         tide_json_field_object(&json, "data");
-        tide_json_field_string(&json, "id", lists->item);
+        tide_json_field_string(&json, "id", tide_slice_split(&item, '\n'));
         tide_json_object_end(&json);
     } else {
         tide_json_field_array(&json, "data");
@@ -160,5 +194,19 @@ void tide__handle_top_queries(void *querier, struct tide_http_exchange *x)
 
 void tide__handle_cancel(void *querier, struct tide_http_exchange *x)
 {
-    response(querier, x, "cancel", tide_http_path_arg(x));
+    const struct tide_identity *identity = tide_http_identity(x);
+    struct tide_buf item = {0};
+
+    if (identity == NULL || tide_identity_has_right(identity, TIDE_RIGHT_ADMIN)) {
+        response(querier, x, "cancel", tide_http_path_arg(x));
+        return;
+    }
+    tide_buf_slice(&item, tide_http_path_arg(x));
+    tide_buf_byte(&item, '\n');
+    tide_buf_slice(&item, tide_http_user(x));
+    if (tide_buf_ok(&item) == TIDE_OK)
+        response(querier, x, "cancel_own", tide_buf_view(&item));
+    else
+        tide__respond_error(x, TIDE_ERR_NO_MEMORY, "");
+    tide_buf_deinit(&item);
 }

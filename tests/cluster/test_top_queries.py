@@ -1,12 +1,16 @@
 """Each process of a cluster lists the queries of all queriers and the senders of all distributors, and can cancel their
 queries."""
+import concurrent.futures
+import hashlib
+import tempfile
 import threading
 import time
 import unittest
+import urllib.parse
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, answered, wait_until
 
 QUERY = "max_over_time(stddev_over_time(vector(1)[1000000s:1s])[1000000s:1s])"  # Runs until it is canceled.
 
@@ -82,6 +86,49 @@ class Lists(unittest.TestCase):
             self.assertEqual(self.cancel_once({"id": "1-1"}), 503)
         finally:
             self.there.resume()
+
+
+class Users(unittest.TestCase):
+    def setUp(self):
+        # These two names differ only beyond what the list shows of them.
+        self.owner, self.other = ("u" * 100 + end for end in "ab")
+        rights = {self.owner: "read", self.other: "read", "root": "read, admin"}
+        web = self.enterContext(tempfile.NamedTemporaryFile("w"))
+        web.write("users:\n")
+        for name in rights:
+            token = hashlib.sha256(name.encode()).hexdigest()
+            web.write("- {username: %s, bearer_token: %s, tenants: [a], rights: [%s]}\n" % (name, token, rights[name]))
+        web.flush()
+        more = "http: {web_config_file: %s}\nquery: {max_concurrency: 1}\n" % web.name
+        self.cluster = self.enterContext(Cluster(ingesters=1, distributors=0, shards=1, replication=1, more=more))
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor())
+        self.addCleanup(self.cluster.queriers[1].kill)  # Otherwise the pool would wait for queries after a failure.
+
+    def ask(self, node, user, method, path):
+        return answered(lambda: node.request(method, path, headers={"Authorization": "Bearer " + user}))
+
+    def test_only_its_user_or_an_admin_cancels_a_query(self):
+        here, there = self.cluster.queriers
+        path, headers = "/api/v1/status/active_queries", {"Authorization": "Bearer " + self.owner}
+        for node, user in (here, self.owner), (there, self.owner), (here, "root"):
+            query = "/api/v1/query?time=0&query=" + urllib.parse.quote(QUERY)
+            replies = [self.pool.submit(there.request, "GET", query, headers=headers) for _ in range(2)]
+
+            def listed():
+                return {one["state"]: one["id"] for one in self.ask(here, self.other, "GET", path).json()["data"]}
+
+            wait_until(lambda: len(listed()) == 2)
+            for state, number in sorted(listed().items(), reverse=True):
+                for suffix in "", "%0A" + self.owner:
+                    refusal = self.ask(node, self.other, "DELETE", "%s/%s%s" % (path, number, suffix))
+                    self.assertIn(refusal.status, (403, 404) if suffix else (403,), refusal)
+                self.assertEqual(listed()[state], number)
+                # 404: it was canceled, but the answer came too late.
+                self.assertIn(self.ask(node, user, "POST", path + "/" + number).status, (200, 404))
+                self.assertIn("user=" + user, node.wait_for_log("method=POST path=%s/%s " % (path, number)))
+            self.assertEqual([reply.result().json()["errorType"] for reply in replies], ["canceled"] * 2)
+            wait_until(lambda: not listed())
+        self.assertRegex(here.whole_log(), "audit.*rejected a change.*user=%s.*status=403" % self.other)
 
 
 if __name__ == "__main__":

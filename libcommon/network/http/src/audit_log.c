@@ -61,13 +61,22 @@ static bool has_room(struct tide_http_server *server)
            atomic_compare_exchange_strong(&server->audited_ms, &last_ms, now_ms);
 }
 
+/* Returns whether a request ends something although its route needs only the right to read, as
+ * canceling a query does. */
+static bool is_cancel(const struct tide_http_exchange *x)
+{
+    return x->route != NULL && x->route->route.needs == TIDE_HTTP_READ &&
+           tide_comma_list_has(tide_slice_str(x->route->route.methods), TIDE_SLICE("DELETE"));
+}
+
 void tide__http_audit(const struct tide_http_exchange *x)
 {
     const bool refused = x->status >= 300;
     struct tide_buf text = {0};
     struct tide_slice cut;
 
-    if (x->status == 0 || !tide__http_changes_something(x) || (refused && !has_room(x->server)))
+    if (x->status == 0 || !(tide__http_changes_something(x) || is_cancel(x)) ||
+        (refused && !has_room(x->server)))
         return;
     parameters(x, &text);
     cut = tide_slice_cut_utf8(tide_buf_view(&text), PARAMETERS_BYTES_MAX);

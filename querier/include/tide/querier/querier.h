@@ -45,11 +45,12 @@ struct tide_json;
 /* A request to one querier about the queries of a tenant. */
 struct tide_querier_list_request {
     /* "active_queries": running and queued queries; "top_queries": those that took the most time;
-     * "cancel": ends the query with the id `item`. */
+     * "cancel": ends the query with the id `item`; "cancel_own": the same if `item` goes on with a
+     * newline and the name of the query's user. */
     const char *about;
     struct tide_slice tenant; /* Empty: a list has the queries of all tenants. */
     struct tide_slice item;
-    /* "cancel" may wait for a query that is about to begin. False in threads that others need. */
+    /* Canceling may wait for a query that is about to begin. False in threads that others need. */
     bool may_wait;
 };
 
