@@ -1,7 +1,6 @@
 /* Identities of authenticated clients: their rights, and the tenants that they may use. */
 #include "auth_private.h"
 
-#include "tide/auth/tenants.h"
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"

@@ -5,7 +5,6 @@
 #include "server_private.h"
 
 #include "tide/auth/label_policy.h"
-#include "tide/auth/tenants.h"
 #include "tide/base/ascii.h"
 #include "tide/base/text.h"
 #include "tide/codec/json.h"
