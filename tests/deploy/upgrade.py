@@ -18,9 +18,10 @@ import golden
 import history
 import label_access
 import programs
+import strangers
 import tiers
 from clocks import DAY
-from cluster import Cluster
+from cluster import JOIN_TOKEN, Cluster, namespaces_allowed
 from log_lifecycle import admin
 from log_steps import LogWriter
 from rolling import TwoVersions
@@ -30,7 +31,7 @@ from steps import START_MS, Load, Watcher, time_ms, value
 from targets import Targets, targets_of, write_json
 from tidemark import PROGRAM, Tidemark, v1_series
 from under_load import Retrying
-from waiting import answered, eventually, wait_until
+from waiting import TIMEOUT_S, answered, eventually, wait_until
 
 SERIES = 101  # Odd, so that the median is one of the values.
 RULES = {
@@ -190,6 +191,37 @@ class Upgrade(WithPrevious):
             self.stage("i2", True)
             for writer in self.writers:
                 writer.check(*self.queriers)
+
+
+@unittest.skipUnless(namespaces_allowed(), "needs root permissions, for network namespaces")
+class JoinToken(WithPrevious):
+    def test_a_cluster_without_one_follows_the_changelog(self):
+        cluster = self.cluster = Cluster(queriers=1, shards=2, network=True)
+        optional, first = ["--set", "cluster.join_token_optional=true"], cluster.ingesters[0]
+        for node in cluster.nodes.values():
+            self.switch(node, False)
+            del node.env["TIDEMARK_JOIN_TOKEN"]
+        with cluster:
+            cluster.wait_settled()
+            with Load(cluster, writers=1, series=SERIES, samples_per_second=2000, seed=SEED) as load:
+                # Whoever skips the step is told so, and the other ingesters go on.
+                self.assertEqual(first.stop(), 0)
+                self.switch(first, True)
+                self.assertEqual(first.launch().process.wait(TIMEOUT_S), 1)
+                self.assertIn("cluster.join_token_optional=true", first.whole_log())
+                load.wait_for_progress()
+                self.switch(first, False)
+                first.start()
+                for newer in False, True:
+                    for node in cluster.nodes.values():
+                        node.env["TIDEMARK_JOIN_TOKEN"] = JOIN_TOKEN
+                        node.args = node.args[: -len(optional)] if newer else node.args + optional
+                        self.restart([node], newer)
+                        load.wait_for_progress()
+            print("%d samples are there, each once" % load.check(Retrying(cluster.queriers[0])), flush=True)
+            cluster.compare_digests()
+            for node in cluster.ingesters:
+                self.assertEqual(strangers.served_calls(node.host), [])
 
 
 class Settings(WithPrevious):
