@@ -222,7 +222,7 @@ export function Panel(props: PanelProps) {
                   : ""}
             </span>
             {data && (
-              <span class="choice wide" role="group" aria-label="Export">
+              <span class="choice" role="group" aria-label="Export">
                 <button
                   type="button"
                   disabled={!current}
@@ -240,7 +240,7 @@ export function Panel(props: PanelProps) {
               </span>
             )}
             {data && mayAdd && (
-              <button type="button" class="wide" onClick={() => setAdding(true)}>
+              <button type="button" onClick={() => setAdding(true)}>
                 Add to dashboard
               </button>
             )}

@@ -1,5 +1,5 @@
 /* A query of the Activity page: its link, and who has asked it. */
-import { timeText } from "./format";
+import { spanText, timeText } from "./format";
 import { logsHref, tracesHref } from "./links";
 import { exprHref } from "./place";
 
@@ -34,29 +34,25 @@ export function QueryText({ asked, isOwn }: { asked: AskedQuery; isOwn: boolean 
   );
 }
 
-/** Clients send RFC 3339, seconds, or to Loki's API nanoseconds. */
-function boundText(text: string): string {
-  const seconds = /^\d{16,}$/.test(text)
-    ? Number(text) / 1e9
-    : /^[\d.]+$/.test(text)
-      ? Number(text)
-      : Date.parse(text) / 1000;
-  return Number.isFinite(new Date(seconds * 1000).getTime()) ? timeText(seconds) : text;
+/** Clients send RFC 3339, seconds, or to Loki's API nanoseconds. Returns NaN for anything else. */
+const secondsOf = (text = "") =>
+  /^\d{16,}$/.test(text) ? Number(text) / 1e9 : /^[\d.]+$/.test(text) ? Number(text) : Date.parse(text) / 1000;
+
+function rangeText({ rangeStart, rangeEnd }: AskedQuery): string {
+  const [start, end] = [secondsOf(rangeStart), secondsOf(rangeEnd)];
+  if (Number.isNaN(new Date(end * 1000).getTime())) return [rangeStart, rangeEnd].filter(Boolean).join(" to ");
+  return `${start < end ? `${spanText(end - start)} to` : "at"} ${timeText(end)}`;
 }
 
 export function QueryOrigin({ asked, withTenant }: { asked: AskedQuery; withTenant: boolean }) {
-  const { tenant, user, address, grafanaUser, dashboardUid, panelId, rangeStart, rangeEnd, step } = asked;
+  const { tenant, user, address, grafanaUser, dashboardUid, panelId, step } = asked;
   const lines = [
     [user, address && `from ${address}`, withTenant && `in ${tenant}`],
     [dashboardUid && `dashboard ${dashboardUid}`, panelId && `panel ${panelId}`, grafanaUser && `for ${grafanaUser}`],
-    [
-      rangeStart && boundText(rangeStart),
-      rangeEnd && `${rangeStart ? "to" : "at"} ${boundText(rangeEnd)}`,
-      step && `step ${step}`,
-    ],
+    [rangeText(asked), step && `step ${step}`],
   ].map((parts) => parts.filter(Boolean).join(" "));
   return (
-    <span class="long-name">
+    <div class="long-name origin">
       {lines.map(
         (line, n) =>
           line && (
@@ -65,6 +61,6 @@ export function QueryOrigin({ asked, withTenant }: { asked: AskedQuery; withTena
             </div>
           ),
       )}
-    </span>
+    </div>
   );
 }

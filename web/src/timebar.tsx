@@ -147,8 +147,8 @@ export function TimeBar({ time, link, refresh, onRefresh, onChange }: TimeBarPro
         </label>
       )}
       <label>
-        Refresh{" "}
-        <select value={refresh} onChange={(event) => onRefresh(Number(event.currentTarget.value))}>
+        <span class="caption">Refresh</span>{" "}
+        <select aria-label="Refresh" value={refresh} onChange={(event) => onRefresh(Number(event.currentTarget.value))}>
           {REFRESH.map(([value, text]) => (
             <option key={value} value={value}>
               {text}

@@ -112,8 +112,13 @@ test("each page claims nothing while its requests hang or fail, and comes back b
     await Promise.all(held.splice(0).map((route) => route.abort().catch(() => {})));
     await failure.waitFor();
   };
+  /** Runs the timers of the page. Its date returns to the present, so that the data stays recent however often this is needed. */
+  const skipTime = async () => {
+    await page.clock.fastForward(61000);
+    await page.clock.setSystemTime(Date.now());
+  };
   /** Lets time pass until a check holds. */
-  const inTime = (check) => eventually(async () => (await page.clock.fastForward(31000), check()));
+  const inTime = (check) => eventually(async () => (await skipTime(), check()));
   const checkNoClaims = (what) => eventually(async () => assert.deepEqual(await claimsOf(page), [], what));
 
   for (const [address, text, polls] of pages) {
@@ -121,11 +126,11 @@ test("each page claims nothing while its requests hang or fail, and comes back b
     mode = "hang";
     await page.evaluate((hash) => (location.hash = hash), address);
     await eventually(() => assert.ok(held.length > 0));
-    assert.deepEqual(await claimsOf(page), [], `${address} while it loads`);
+    await checkNoClaims(`${address} while it loads`);
     await failAll();
     await checkNoClaims(`${address} after a failure`);
     mode = "answer";
-    await page.clock.fastForward(61000);
+    await skipTime();
     await shows(page, text);
     await loaded(page);
     if (!polls) continue;

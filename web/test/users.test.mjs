@@ -75,7 +75,7 @@ test("an administrator sees the queries of all tenants with their origin, and th
   const page = await open(t, GUARDED + "/#activity", { ...as("root"), timezoneId: "UTC" });
   await row(
     page,
-    /vector\(4711\).*reader from 127.0.0.1 in bank.*dashboard checkout panel 12.*2023-11-14 22:13:20 to 2023-11-14 23:13:20/,
+    /vector\(4711\).*reader from 127.0.0.1 in bank.*dashboard checkout panel 12.*1h to 2023-11-14 23:13:20/,
   );
 
   const running = {

@@ -10,7 +10,7 @@ export function NewRuleButton(props: { query: string; isLogQL?: boolean }) {
   if (!useRight("rules")) return null;
   return (
     <>
-      <button type="button" class="wide" onClick={() => setOpen(true)}>
+      <button type="button" onClick={() => setOpen(true)}>
         Create alert
       </button>
       {open && <NewRule {...props} onClose={() => setOpen(false)} />}

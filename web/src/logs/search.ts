@@ -7,7 +7,7 @@ import { labelName, namesOfLevel } from "../loki/entry";
 const TERM = /(?:([a-z_][\w.-]*):(?!\/\/|:))?(?:"([^"]+)"|(\S+))/gi;
 
 /** The page hides the colours of terminals, so a text that is copied from it may have some in the stored line. */
-export const COLOURS = String.raw`(?:\x1b\[[\d;]*m)*`;
+export const COLOURS = String.raw`(?:\x1b[^m]*m)*`;
 
 /** Loggers change the colour only beside such punctuation. Allowing it elsewhere would leave the text index nothing to look up. */
 const COLOUR_PLACES = /(?<=[\s[\]():=<>|,"])|(?=[\s[\]():=<>|,"])/;

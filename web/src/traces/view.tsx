@@ -169,7 +169,7 @@ function Shown({ place, id, trace, onDownload }: { place: Place; id: string; tra
             >
               {collapsed.size > 0 ? "Expand all" : "Collapse all"}
             </button>
-            <button type="button" class="wide" title="Save the trace as OTLP" onClick={onDownload}>
+            <button type="button" title="Save the trace as OTLP" onClick={onDownload}>
               JSON
             </button>
           </div>

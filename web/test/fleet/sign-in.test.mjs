@@ -27,7 +27,7 @@ for (const [group, status] of Object.entries({ sre: 200, developers: 403 }))
       status,
     );
     await page.context().clearCookies();
-    await page.getByText("Your session has ended").waitFor();
+    await page.getByText("Your session has ended").first().waitFor();
   });
 
 test("others are refused", async (t) => {
