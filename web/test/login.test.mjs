@@ -30,9 +30,8 @@ async function logIn(username) {
 
 test("a reader of two tenants gives the password once, and then chooses one", async () => {
   const { page, asked } = await logIn("reader");
-  await page.getByText("name one of your tenants").first().waitFor();
-  await page.getByRole("button", { name: "Settings" }).click();
-  await page.getByLabel("Tenant").fill("b");
+  await page.getByRole("button", { name: "Settings (a)" }).click();
+  await page.getByLabel("Tenant").selectOption("b");
   await page.getByRole("button", { name: "Close" }).click();
   await page.getByText("The store is empty").waitFor();
 
