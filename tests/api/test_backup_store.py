@@ -382,10 +382,10 @@ class FirstStart(Case):
             proxy.always.update(dict.fromkeys(("GET", "HEAD"), object_store.refuse))
             second = Tidemark(config=QUIET + config % more, env=env)
             self.addCleanup(second.close)
-            second.start().wait_for_log("does not start until the object store responds")
-            self.assertEqual(second.request("POST", "/api/v1/import/prometheus", b"x 1").status, 503)
+            second.launch().wait_for_log("does not start until the object store responds")
+            self.assertRaises(ConnectionError, second.request, "POST", "/api/v1/import/prometheus", b"x 1")
             self.assertEqual(second.stop(), 0)
-            second.start()
+            second.launch()
             proxy.always.clear()
             if more:
                 history.check(second.wait_for("/-/ready"))

@@ -21,7 +21,9 @@ def check(text, *flags, **variables):
             capture_output=True,
             text=True,
             timeout=60,
-            env={name: value for name, value in os.environ.items() if not name.startswith("AWS_")} | variables,
+            env={name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+            | {"TIDEMARK_JOIN_TOKEN": "sixteen-characters"}
+            | variables,
         )
     return done.returncode, (done.stdout + done.stderr).replace(file.name, "FILE")
 
@@ -39,7 +41,10 @@ class Config(unittest.TestCase):
             inside = inside or line == "# cluster:"
             lines.append(line[2:] if inside and line.startswith("# ") else line)
         self.assertIn("cluster:", lines)
-        self.assertEqual(check("\n".join(lines))[0], 0, check("\n".join(lines))[1])
+        token = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "token")
+        token.write_text("sixteen-characters")
+        code, said = check("\n".join(lines).replace("/etc/tidemark/token", str(token)), TIDEMARK_JOIN_TOKEN="")
+        self.assertEqual(code, 0, said)
 
     def test_a_part_of_the_roles_needs_a_cluster(self):
         for role in ("distributor", "ingester", "querier", "distributor,querier"):

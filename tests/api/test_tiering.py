@@ -277,8 +277,9 @@ class Tiering(unittest.TestCase):
         token = b"<NextContinuationToken>%d</NextContinuationToken>"
         proxy, config = self.bucket()
         proxy.always["GET"] = object_store.change_answer(lambda *_: (200, [], page % token % (len(proxy.requests) % 3)))
-        with Tidemark(config=ONE_SHARD + config) as tide:
-            tide.wait_for_log("repeats a page")
+        tide = Tidemark(config=ONE_SHARD + config)
+        self.addCleanup(tide.close)
+        tide.launch().wait_for_log("repeats a page")
 
     def test_a_crash_during_a_move_leaves_no_copy_of_the_block(self):
         proxy, config = self.bucket()

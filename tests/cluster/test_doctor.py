@@ -16,7 +16,7 @@ import unittest
 import logs
 from alertmanager import RealAlertmanager
 from clocks import Clock
-from cluster import Cluster
+from cluster import JOIN_TOKEN, Cluster
 from tidemark import PROGRAM, Tidemark, free_port, v1_series
 from waiting import eventually, wait_until
 
@@ -152,7 +152,7 @@ class OneProcess(Case):
         send("operator", *({"prometheus": "k8s", "prometheus_replica": name} for name in "ab"))
         self.assertIn("to prometheus_replica, and ha.cluster_label to prometheus.", messages("operator"))
         send("unlabeled", {}, {})
-        self.assertIn("give each sender its own value", messages("unlabeled"))
+        self.assertIn("Give each sender its own value", messages("unlabeled"))
         self.expect(server, deduplication="failed: the first of 3 tenants")
 
         pathlib.Path(server.config_path).write_text(QUICK + "ha: {replica_label: replica}", encoding="ascii")
@@ -239,6 +239,8 @@ class InACluster(Case):
         cluster.nodes["d1"].args += ["--set", "http.admin=on"]
         cluster.nodes["i3"].args += ["--rpc-listen", ":" + cluster.nodes["i3"].rpc.split(":")[1]]
         cluster.nodes["i3"].args += ["--advertise", cluster.nodes["i3"].rpc]
+        cluster.nodes["i3"].args += ["--set", "cluster.join_token_optional=true"]
+        cluster.nodes["i3"].env["TIDEMARK_JOIN_TOKEN"] = JOIN_TOKEN
         querier = self.enterContext(cluster).nodes["q1"]
         self.expect(
             querier,

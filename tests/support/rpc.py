@@ -1,6 +1,7 @@
 """Sends messages to a Tidemark process like another process of its cluster, or like a foreign program. Implements gRPC
 streams over plain HTTP/2, so that a test can send any bytes. Uses only the standard library."""
 import ctypes
+import os
 import socket
 import struct
 import urllib.parse
@@ -103,7 +104,8 @@ class Stream:
 
 def call(address, method, message):
     """Calls a method once. Returns its answer, or None when it was refused."""
-    with Stream(address, method) as stream:
+    token = os.environb.get(b"TIDEMARK_JOIN_TOKEN")
+    with Stream(address, method, headers=[(b"tide-token", token)] if token else []) as stream:
         stream.send(message, END_STREAM)
         return stream.read()
 

@@ -218,7 +218,7 @@ test("from a metric to its graph, by its labels", async (t) => {
 
 test("the store's largest metrics can be dropped and deleted", async (t) => {
   await write(ALONE, Array.from({ length: 50 }, (_, n) => `too_many{n="${n}"} 1\n`).join(""));
-  const page = await open(t, ALONE + "/#cardinality"); /* The former name of the page. */
+  const page = await open(t, ALONE + "/#usage");
   await page.getByRole("button", { name: "Reduce too_many" }).first().click();
   assert.match(await page.getByLabel("Rule that drops the series", { exact: true }).innerText(), /regex: "too_many"/);
   execFileSync("sh", ["-c", await page.getByLabel("Command that deletes the samples", { exact: true }).innerText()], {
