@@ -88,8 +88,7 @@ interface Explained {
   samplesMax: number;
   bytesMax: number;
   tree: Node;
-  /** A querier of 0.2.0 does not send it. */
-  operators?: Operator[];
+  operators: Operator[];
 }
 interface Ran {
   stats: { tree: Node };
@@ -198,7 +197,7 @@ export default function Tree({ expr, moment }: { expr: string; moment: Moment })
           <Branch key={n} part={part} time={end} planned={plan && topOf(plan.tree)} ran={ran && topOf(ran)} />
         ))}
       </ul>
-      {plan?.operators && (
+      {plan && (
         <details class="operators">
           <summary>Plan</summary>
           <pre>{plan.operators.map(lineOf).join("\n")}</pre>
