@@ -135,6 +135,7 @@ endfunction()
 # tide_embed(TARGET PREFIX files)
 # Adds the text of each file to TARGET as a C string. With the prefix tide_demo_, alerts.yml becomes tide_demo_alerts_yml.
 function(tide_embed target prefix)
+    set(content "#pragma GCC diagnostic ignored \"-Wconversion\" /* Bytes of UTF-8 exceed CHAR_MAX. */\n")
     foreach(file IN LISTS ARGN)
         cmake_path(ABSOLUTE_PATH file NORMALIZE)
         get_filename_component(name ${file} NAME)

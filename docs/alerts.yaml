@@ -120,12 +120,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The 99th percentile of Raft log write latency is above 0.5s", runbook: "docs/reference/alerts.md#tidemarkdiskslow"}
       - alert: TidemarkObjectStoreUnavailable
-        expr: tide_ingester_object_store_unavailable > 0
+        expr: max(tide_ingester_object_store_unavailable) > 0 unless on () tide_object_store_failing_seconds
         for: 15m
         labels: {severity: critical}
         annotations: {summary: "The object store is unavailable, so samples cannot be flushed and memory usage grows", runbook: "docs/reference/alerts.md#tidemarkobjectstoreunavailable"}
       - alert: TidemarkFlushesFailing
-        expr: rate(tide_ingester_flush_failures_total[15m]) > 0
+        expr: rate(tide_ingester_flush_failures_total[15m]) > 0 unless on () tide_object_store_failing_seconds
         for: 30m
         labels: {severity: critical}
         annotations: {summary: "Flushes are failing, so recent data does not reach the object store", runbook: "docs/reference/alerts.md#tidemarkflushesfailing"}
@@ -135,12 +135,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Old blocks cannot be moved to the cold store, so disk usage grows", runbook: "docs/reference/alerts.md#tidemarktieringfailing"}
       - alert: TidemarkManifestsFailing
-        expr: increase(tide_ingester_manifest_failures_total[15m]) > 0
+        expr: increase(tide_ingester_manifest_failures_total[15m]) > 0 unless on () tide_object_store_failing_seconds
         for: 30m
         labels: {severity: warning}
         annotations: {summary: "Manifests cannot be written, so the object store alone lacks the newest blocks", runbook: "docs/reference/alerts.md#tidemarkmanifestsfailing"}
       - alert: TidemarkArchiveBehind
-        expr: tide_ingester_archive_lag_seconds > 60
+        expr: tide_ingester_archive_lag_seconds > 60 unless on () tide_object_store_failing_seconds
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "The loss of all disks would cost the writes of the last {{ $value | humanizeDuration }}", runbook: "docs/reference/alerts.md#tidemarkarchivebehind"}
@@ -149,9 +149,11 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "This installation is not the writer of its object store, so it flushes nothing", runbook: "docs/reference/alerts.md#tidemarkshardsfenced"}
       - alert: TidemarkRetentionWillDelete
-        expr: tide_ingester_retention_grace_samples > 0
+        expr: max(tide_ingester_retention_grace_samples) > 0
         labels: {severity: critical}
-        annotations: {summary: "A changed retention will delete data within an hour", runbook: "docs/reference/alerts.md#tidemarkretentionwilldelete"}
+        annotations:
+          summary: 'A changed retention will delete data within an hour. Tenants:{{ range query "group by (tenant) (tide_ingester_retention_grace_tenant)" | sortByLabel "tenant" }} {{ .Labels.tenant }}{{ end }}'
+          runbook: "docs/reference/alerts.md#tidemarkretentionwilldelete"
       - alert: TidemarkCompactionsFailing
         expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}
@@ -248,10 +250,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The cluster reports {{ $labels.alarm }}", runbook: "docs/reference/alerts.md#tidemarkclusteralarm"}
-  # An owner can create series faster than the other groups are evaluated. One process exports these metrics, and may miss a round.
+  # These must fire sooner than the other groups are evaluated. One process exports the metrics of owners, and may miss a round.
   - name: tidemark_owners
     interval: 15s
     rules:
+      - alert: TidemarkObjectStoreUnreachable
+        expr: max by (store) (tide_object_store_failing_seconds) >= 45
+        labels: {severity: critical}
+        annotations: {summary: "All requests to {{ $labels.store }} have failed for {{ $value | humanizeDuration }}", runbook: "docs/reference/alerts.md#tidemarkobjectstoreunreachable"}
       - alert: TidemarkNoMemoryForNewSeries
         expr: max by (tenant, origin_label, origin, metric) (tide_ingester_series_shortage_seconds)
         labels: {severity: warning}
@@ -260,6 +266,13 @@ groups:
             New series find no memory{{ with $labels.tenant }} in the tenant {{ . }}{{ end }}{{ with $labels.origin }},
             where {{ $labels.origin_label }}={{ . }} has grown most{{ end }}{{ with $labels.metric }}, by the metric {{ . }}{{ end }}
           runbook: "docs/reference/alerts.md#tidemarknomemoryfornewseries"
+      - alert: TidemarkTenantNearSeriesLimit
+        expr: |
+          sum by (tenant) (tide_ingester_tenant_series) > 0.8 * max by (tenant) (tide_ingester_tenant_series_limit)
+            unless on (tenant) last_over_time(tide_owner_tenant_series_limit[2m])
+        for: 30s
+        labels: {severity: warning}
+        annotations: {summary: "The tenant {{ $labels.tenant }} has used over 80% of its series limit", runbook: "docs/reference/alerts.md#tidemarktenantnearserieslimit"}
       - alert: TidemarkOwnerNearSeriesLimit
         expr: |
           max by (tenant, owner) (last_over_time(tide_owner_limited_series[2m]))

@@ -1,5 +1,5 @@
 tide_library(ruler DEPS base codec model formats template relabel promql logchunk logql logengine http auth tenant proto discovery cluster)
-tide_embed(tide_ruler tide__ruler_ ../docs/alerts.yaml)
+tide_embed(tide_ruler tide__ruler_ ../docs/alerts.yaml ../docs/reference/alerts.md)
 foreach(test IN ITEMS backfill evaluate rule_batch ruler)
     target_link_libraries(ruler_test_${test} PRIVATE tide_promql_support)
 endforeach()

@@ -260,6 +260,7 @@ PARAMETERS = {
 VARIABLES = {
     "name": ("The name of a label or field.", "job"),
     "field": ("A field of TraceQL.", "name"),
+    "alert": ("The name of a built-in alert.", "TidemarkClusterAlarm"),
     "service": ("The name of a service.", "api"),
     "traceId": ("Hexadecimal.", "1"),
     "id": ("The id of a query.", "1"),
@@ -521,6 +522,7 @@ OPERATIONS = {
             data(record(groups=OBJECTS)),
             "type rule_name[] rule_group[] file[] match[] exclude_alerts group_limit group_next_token",
         ),
+        Operation("/runbooks/{alert}", "The runbook of a built-in alert", TEXT),
         Operation("GET /api/v1/alerts", "Pending and firing alerts", data(record(alerts=OBJECTS))),
         Operation(
             "/api/v1/alertmanagers",
@@ -618,6 +620,7 @@ OPERATIONS = {
                     "restore/block",
                     "restore/push",
                     "restore/rule_state",
+                    "restore/lease",
                     "restore/ancestors",
                 )
             ),

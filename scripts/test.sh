@@ -45,6 +45,7 @@
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
 #   migration   imports from a real Prometheus and a real VictoriaMetrics, with kill -9
 #   pairs       real pairs of Prometheus and of vmagent with faults, compared with one Prometheus and with VictoriaMetrics
+#   pager       a real Prometheus and Alertmanager, while the bucket or the link of a sender is away for minutes
 #   floods      one target of a real Prometheus, vmagent or Collector floods a process or a cluster with new series
 #   acceptance  two hours of a real pair of Prometheus and a cluster, with rollouts, a flood and the loss of all disks
 #   discovery   a real Consul, compared with Prometheus, and OAuth2 with a real authorization server
@@ -70,7 +71,7 @@ default_steps="format unit system"
 ci_steps="lint $default_steps extended upgrade sim asan_unit"
 full_steps="$ci_steps tooling asan asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
-nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs floods acceptance discovery fleet sources $internet_steps"
+nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs pager floods acceptance discovery fleet sources $internet_steps"
 
 case $* in
 -h | --help)
@@ -526,6 +527,12 @@ step_pairs() {
     run_or_skip tests/deploy/pairs.py
 }
 
+step_pager() {
+    say "Alerts and recorded results while the bucket or a sender is away"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/pager.py
+}
+
 step_floods() {
     say "Floods of real senders"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
@@ -593,7 +600,7 @@ for step in $steps; do
     upgrade) packages="$packages unit" ;;
     power_cuts | cgroup2) packages="$packages unit kernel" ;;
     arm64) packages="$packages unit package arm64" ;;
-    clients | seaweedfs | clouds | migration | pairs | floods | acceptance | discovery) packages="$packages unit quickstart clients" ;;
+    clients | seaweedfs | clouds | migration | pairs | pager | floods | acceptance | discovery) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

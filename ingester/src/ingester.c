@@ -185,6 +185,7 @@ static void stop_workers(struct tide_ingester *ingester)
     tide__throttle_stop(ingester);
     tide__quotas_stop(ingester);
     tide__size_retention_stop(ingester);
+    tide__recent_blocks_stop(ingester);
     tide__migration_stop(ingester);
     tide__repair_stop(ingester);
     tide__flusher_stop(ingester);
@@ -329,6 +330,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
         err = tide__migration_start(ingester);
     if (err == TIDE_OK)
         err = tide__size_retention_start(ingester);
+    if (err == TIDE_OK)
+        err = tide__recent_blocks_start(ingester);
     return err == TIDE_OK ? tide__repair_start(ingester) : err;
 }
 

@@ -99,7 +99,7 @@ struct call {
 
     /* The entry of a query in the list of running queries: see active_queries.c. */
     uint64_t id;        /* 0: not in the list. */
-    uint64_t user_hash; /* Of the whole name, which the list may cut. */
+    uint64_t user_hash; /* The list may cut the name, so this covers all of it. */
     struct call *prev, *next;
     int64_t begun_mono_ns, begun_wall_ms;
     struct tide_buf about; /* Tenant, path, and the beginning of the query. */

@@ -22,14 +22,10 @@ struct tide_slice tide__tenant_label_value(const struct tide_ruler_settings *set
     return tide_slice_eq(tenant, settings->tenant) ? TIDE_SLICE("") : tenant;
 }
 
-/* Appends the address of the page that shows an expression. */
-static void write_link(const struct tide_ruler_settings *settings, struct tide_slice expr,
-                       struct tide_buf *out)
+static void write_escaped(struct tide_slice text, struct tide_buf *out)
 {
-    tide_buf_slice(out, settings->external_url);
-    tide_buf_str(out, "/graph?g0.expr=");
-    for (size_t i = 0; i < expr.len; i++) {
-        const uint8_t c = expr.ptr[i];
+    for (size_t i = 0; i < text.len; i++) {
+        const uint8_t c = text.ptr[i];
 
         if (tide_is_alnum(c) || tide_is_one_of(c, "-_.~"))
             tide_buf_byte(out, c);
@@ -38,7 +34,18 @@ static void write_link(const struct tide_ruler_settings *settings, struct tide_s
         else
             tide_buf_printf(out, "%%%02X", c);
     }
-    tide_buf_str(out, "&g0.tab=1");
+}
+
+/* Appends the address of the page that shows the expression of a rule, in the tenants that it
+ * reads. */
+static void write_link(const struct tide_ruler_settings *settings, const struct tide__group *group,
+                       const struct tide__rule *rule, struct tide_buf *out)
+{
+    tide_buf_slice(out, settings->external_url);
+    tide_buf_str(out, "/graph?g0.expr=");
+    write_escaped(rule->expr, out);
+    tide_buf_str(out, "&g0.tab=1&tenant=");
+    write_escaped(tide__read_tenants(group), out);
 }
 
 /* Makes the labels with which an alert is sent: with external labels where it has none of this
@@ -83,14 +90,14 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     return TIDE_OK;
 }
 
-static void write_alert(const struct tide_ruler_settings *settings, const struct tide__rule *rule,
-                        const struct tide__alert *alert, struct tide_labels labels,
-                        struct tide_buf *out)
+static void write_alert(const struct tide_ruler_settings *settings, const struct tide__group *group,
+                        const struct tide__rule *rule, const struct tide__alert *alert,
+                        struct tide_labels labels, struct tide_buf *out)
 {
     struct tide_json json = tide_json(out);
     struct tide_buf link = {0};
 
-    write_link(settings, rule->expr, &link);
+    write_link(settings, group, rule, &link);
     tide_json_object_begin(&json);
     tide_json_field_labels(&json, "labels", labels);
     tide_json_field_labels(&json, "annotations", alert->annotations);
@@ -121,7 +128,7 @@ void tide__alert_send(const struct tide_ruler *ruler, struct tide__alert_origin 
             sent_labels(ruler->settings, config, group, alert->labels, arena, &labels) != TIDE_OK ||
             labels.count == 0)
             continue;
-        write_alert(ruler->settings, rule, alert, labels, &json);
+        write_alert(ruler->settings, group, rule, alert, labels, &json);
         if (!json.failed)
             tide__notifier_add(ruler->notifier, config, origin,
                                tide_labels_identity(group->tenant, labels, 0),

@@ -126,16 +126,27 @@ bool tide__alert_is_due(const struct tide__alert *alert, const struct tide__rule
            eval_time_ns - alert->active_ns >= rule->for_ms * 1000000;
 }
 
+/* Puts an alert into a list that has room for it, in place of one with the same labels. */
+static void put(struct tide__alerts *alerts, const struct tide__alert *alert)
+{
+    const size_t at = find(alerts, alert->labels);
+    struct tide__alert *old = &alerts->list[at];
+
+    TIDE_ASSERT(alerts->count < alerts->capacity);
+    if (at < alerts->count && tide_labels_eq(old->labels, alert->labels))
+        alert_deinit(old);
+    else
+        memmove(old + 1, old, (alerts->count++ - at) * sizeof(*old));
+    *old = *alert;
+}
+
 /* Puts a found alert into the list. One that was resolved begins again. */
 static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t eval_time_ns)
 {
-    const size_t at = find(alerts, found->labels);
-    struct tide__alert *old = &alerts->list[at];
-    const bool is_listed = at < alerts->count && tide_labels_eq(old->labels, found->labels);
+    const struct tide__alert *old = tide__alerts_get(alerts, found->labels);
 
     TIDE_ASSERT(found->found && found->state == TIDE__ALERT_INACTIVE);
-    TIDE_ASSERT(alerts->count < alerts->capacity);
-    if (is_listed && old->state != TIDE__ALERT_INACTIVE) {
+    if (old != NULL && old->state != TIDE__ALERT_INACTIVE) {
         found->state = old->state;
         found->active_ns = old->active_ns;
         found->fired_ns = old->fired_ns;
@@ -148,16 +159,14 @@ static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t
         found->state = TIDE__ALERT_PENDING;
         found->active_ns = eval_time_ns;
     }
-    if (is_listed)
-        alert_deinit(old);
-    else
-        memmove(old + 1, old, (alerts->count++ - at) * sizeof(*old));
-    *old = *found;
+    put(alerts, found);
 }
 
 /* Moves an alert on that the evaluation does not have. Returns false if it can be forgotten. */
 static bool miss(struct tide__alert *alert, const struct tide__rule *rule, int64_t eval_time_ns)
 {
+    if (alert->state == TIDE__ALERT_FIRING && eval_time_ns < alert->kept_until_ns)
+        return true;
     if (alert->state == TIDE__ALERT_FIRING && rule->keep_firing_ms > 0) {
         if (alert->keep_since_ns == 0)
             alert->keep_since_ns = eval_time_ns;
@@ -195,6 +204,12 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
             alert_deinit(alert);
             continue;
         }
+        /* The rule has got a longer `for`. */
+        if (alert->state == TIDE__ALERT_FIRING &&
+            eval_time_ns - alert->active_ns < rule->for_ms * 1000000) {
+            alert->state = TIDE__ALERT_PENDING;
+            alert->fired_ns = alert->sent_ns = alert->keep_since_ns = 0;
+        }
         if (!alert->is_held && tide__alert_is_due(alert, rule, eval_time_ns)) {
             alert->state = TIDE__ALERT_FIRING;
             alert->fired_ns = eval_time_ns;
@@ -211,6 +226,16 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
         return TIDE_OK;
     tide__alerts_deinit(alerts);
     return TIDE_ERR_LIMIT;
+}
+
+enum tide_err tide__alerts_adopt(struct tide__alerts *alerts, struct tide__alerts *late)
+{
+    const enum tide_err err = make_room(alerts, alerts->count + 1);
+
+    TIDE_ASSERT(late->count == 1);
+    if (err == TIDE_OK)
+        put(alerts, &late->list[--late->count]);
+    return err;
 }
 
 void tide__alerts_forget_resolved(struct tide__alerts *alerts)
@@ -267,6 +292,7 @@ void tide__alerts_clamp_times(struct tide__alerts *alerts, int64_t now_ns)
         clamp_time(&alert->fired_ns, now_ns);
         clamp_time(&alert->resolved_ns, now_ns);
         clamp_time(&alert->keep_since_ns, now_ns);
+        clamp_time(&alert->kept_until_ns, now_ns);
         if (alert->sent_ns > now_ns)
             alert->sent_ns = 0;
     }
@@ -312,6 +338,7 @@ enum tide_err tide__alerts_write(const struct tide__alerts *alerts, bool annotat
         m->fired_ns = alert->fired_ns;
         m->resolved_ns = alert->resolved_ns;
         m->keep_since_ns = alert->keep_since_ns;
+        m->kept_until_ns = alert->kept_until_ns;
         m->sent_ns = alert->sent_ns;
         m->valid_ns = alert->valid_ns;
         if (!write_pairs(alert->labels, arena, &m->labels, &m->n_labels) ||
@@ -358,6 +385,7 @@ enum tide_err tide__alerts_read(struct tide__alerts *alerts, Ruler__Alert *const
             .fired_ns = m->fired_ns,
             .resolved_ns = m->resolved_ns,
             .keep_since_ns = m->keep_since_ns,
+            .kept_until_ns = m->kept_until_ns,
             .sent_ns = m->sent_ns,
             .valid_ns = m->valid_ns};
         alerts->count++;

@@ -18,6 +18,7 @@ struct tide__alert {
     int64_t fired_ns;
     int64_t resolved_ns;
     int64_t keep_since_ns; /* Since when it only fires because of keep_firing_for. */
+    int64_t kept_until_ns; /* It has fired late, and does not end before this evaluation time. */
     int64_t sent_ns;       /* The evaluation time of the last notification. */
     /* Without another notification, Alertmanagers consider the alert resolved at this time. */
     int64_t valid_ns;
@@ -56,6 +57,10 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_step(struct tide__alerts *alerts,
                                                   struct tide__alerts *found,
                                                   const struct tide__rule *rule,
                                                   int64_t eval_time_ns, uint32_t limit);
+/* Moves the only alert of `late`, which a repeat has found, into the list. It replaces one with the
+ * same labels. Errors: TIDE_ERR_NO_MEMORY, and nothing changes. */
+TIDE_CHECK_RESULT enum tide_err tide__alerts_adopt(struct tide__alerts *alerts,
+                                                   struct tide__alerts *late);
 /* Forgets resolved alerts of which Alertmanagers have been notified. */
 void tide__alerts_forget_resolved(struct tide__alerts *alerts);
 /* Returns whether Alertmanagers must be notified of the alert now, and marks it as sent. */

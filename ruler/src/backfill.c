@@ -1,5 +1,6 @@
-/* Fills gaps in the results of recording rules. A range query gives the results of many evaluation
- * times at once, and those are written that no stored result covers. */
+/* Fills gaps in the results of recording rules, or repeats their evaluations. A range query gives
+ * the results of many evaluation times at once, and those are written that no stored result covers.
+ */
 #include "group_private.h"
 #include "labels_private.h"
 
@@ -19,8 +20,11 @@ struct cell {
     uint64_t bits;
     const struct tide_histogram *histogram;
     bool has_result;
-    bool is_stored;  /* The store has a sample or a staleness marker of this time. */
-    bool is_covered; /* It has a result near this time, or is_between. */
+    bool is_stored;        /* The store has a sample or a staleness marker of this time. */
+    bool has_stored_value; /* That is no marker. */
+    /* It has a result near this time, or is_between. In a repeat it has this very result, or
+     * another rule of the group has one. */
+    bool is_covered;
     bool is_between; /* It has no such result, but some with a longer interval on both sides. */
 };
 
@@ -38,7 +42,8 @@ struct fill {
     const struct tide__eval_context *env;
     const struct tide__group *group;
     const struct tide__rule *rule;
-    struct tide_buf *names; /* It collects the names of the labels that the results have had. */
+    struct tide__outputs *outputs; /* Those of the rule. */
+    int64_t last_ms;               /* The last evaluation of the group. */
     struct tide_diag *diag;
     int64_t first_ms;
     size_t steps;
@@ -102,7 +107,7 @@ static enum tide_err add_result(struct fill *r, struct tide_labels from,
         column = find_column(r, labels);
     if (column == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide__names_add(r->names, labels);
+    tide__names_add(&r->outputs->names, labels);
     is_possible = tide_push_labels_are_valid(labels);
     for (size_t i = 0; i < series->count; i++) {
         const size_t m = step_at(r, series->times_ms[i]);
@@ -149,7 +154,9 @@ static enum tide_err add_results(struct fill *r, const struct tide_engine_result
 static struct tide__time_range stored_times(const struct fill *r)
 {
     const int64_t around_ms =
-        OWN_REGULAR_STEPS_MIN * (r->group->interval_ms + tide_engine_lookback_ms(r->env->engine));
+        r->backfill->repeats ? r->group->interval_ms
+                             : OWN_REGULAR_STEPS_MIN * (r->group->interval_ms +
+                                                        tide_engine_lookback_ms(r->env->engine));
 
     return (struct tide__time_range){r->first_ms - around_ms, time_at(r, r->steps - 1) + around_ms};
 }
@@ -216,13 +223,25 @@ static void see_cover(const struct fill *r, struct column *column,
     }
 }
 
+/* Returns whether stored sample i is the result that a cell has. */
+static bool is_same(const struct cell *cell, const struct tide_series_samples *s, size_t i)
+{
+    const struct tide_histogram *stored = s->histograms == NULL ? NULL : s->histograms[i];
+
+    if (!cell->has_result || tide_samples_is_stale(s, i) ||
+        (stored == NULL) != (cell->histogram == NULL))
+        return false;
+    return stored != NULL ? tide_histogram_eq(stored, cell->histogram)
+                          : tide_value_bits(s->values[i]) == cell->bits;
+}
+
 static enum tide_err see_stored(void *context, struct tide_labels labels,
                                 const struct tide_series_samples *s)
 {
     struct fill *r = context;
     struct column *column;
 
-    if (!tide__names_cover(r->names, labels))
+    if (!tide__names_cover(&r->outputs->names, labels))
         return TIDE_OK; /* Others have written this series. */
     column = find_column(r, labels);
     if (column == NULL)
@@ -235,10 +254,14 @@ static enum tide_err see_stored(void *context, struct tide_labels labels,
         if (s->times_ms[i] < r->first_ms)
             column->had_value = !tide_samples_is_stale(s, i) &&
                                 s->times_ms[i] == r->first_ms - r->group->interval_ms;
-        if (m != SIZE_MAX)
-            column->cells[m].is_stored = true;
+        if (m == SIZE_MAX)
+            continue;
+        column->cells[m].is_stored = true;
+        column->cells[m].has_stored_value = !tide_samples_is_stale(s, i);
+        column->cells[m].is_covered |= r->backfill->repeats && is_same(&column->cells[m], s, i);
     }
-    see_cover(r, column, s);
+    if (!r->backfill->repeats)
+        see_cover(r, column, s);
     return r->steps > 1 && r->columns.count > VALUES_MAX / r->steps ? TIDE_ERR_TOO_LARGE : TIDE_OK;
 }
 
@@ -248,17 +271,19 @@ static enum tide_err see_stored(void *context, struct tide_labels labels,
 static void add_column(struct fill *r, const struct column *column,
                        struct tide_push_builder *builder)
 {
+    const bool repeats = r->backfill->repeats;
     bool had_value = column->had_value;
     uint32_t ref = 0;
 
     builder->replaces = true; /* A gap begins with a staleness marker. */
     for (size_t m = 0; m < r->steps; m++) {
         const struct cell *cell = &column->cells[m];
-        const bool ends = had_value && !cell->is_stored;
+        const bool vanishes = repeats && cell->has_stored_value && !r->backfill->shares_series;
+        const bool ends = (had_value && !cell->is_stored) || vanishes;
 
         if (r->failed[m])
             continue;
-        had_value = cell->has_result && !cell->is_covered;
+        had_value = cell->has_result && (repeats || !cell->is_covered);
         r->skipped += cell->has_result && cell->is_between;
         if (cell->is_covered || !(cell->has_result || ends))
             continue;
@@ -310,6 +335,65 @@ static enum tide_err write_columns(struct fill *r)
 
 /* ---- Rules ---- */
 
+/* Runs the query of a rule for the evaluation times of r. On TIDE_OK the caller ends it. */
+static enum tide_err query(const struct fill *r, const struct tide__rule *rule,
+                           struct tide_query_limits *limits, struct tide_engine_result **out)
+{
+    const struct tide_engine_params params = {.expr = rule->query,
+                                              .tenant = tide__read_tenants(r->group),
+                                              .instant = r->steps == 1,
+                                              .start_ms = r->first_ms,
+                                              .end_ms = time_at(r, r->steps - 1),
+                                              .step_ms = r->group->interval_ms,
+                                              .no_cache = true};
+    struct tide__eval_context env = *r->env;
+
+    env.waits_for_memory = r->steps == 1; /* Fewer evaluation times need less. */
+    return tide__rule_query(&env, &params, limits, out, r->diag);
+}
+
+/* Covers the results of another rule of the group, which would look as if they had vanished. */
+static enum tide_err cover_results_of(struct fill *r, const struct tide__rule *other)
+{
+    struct tide_query_limits limits = {0};
+    struct tide_engine_result *result = NULL;
+    struct fill theirs = {.backfill = r->backfill,
+                          .env = r->env,
+                          .group = r->group,
+                          .rule = other,
+                          .outputs = r->outputs,
+                          .first_ms = r->first_ms,
+                          .steps = r->steps,
+                          .arena = r->arena};
+    enum tide_err err = query(r, other, &limits, &result);
+
+    if (err != TIDE_OK)
+        return err;
+    err = add_results(&theirs, result);
+    TIDE_MAP_EACH (const struct column, column, &theirs.columns) {
+        struct column *own = tide_map_get(&r->columns, TIDE_MAP_KEY(column->identity));
+
+        for (size_t m = 0; own != NULL && m < r->steps; m++)
+            own->cells[m].is_covered |= column->cells[m].has_result;
+    }
+    tide_map_clear(&theirs.columns, NULL);
+    tide__rule_query_end(&limits, result);
+    return err;
+}
+
+/* Lets the next evaluation end the series that only the repeat of the last one has. */
+static enum tide_err remember_last(const struct fill *r)
+{
+    const size_t m = step_at(r, r->last_ms);
+    enum tide_err err = TIDE_OK;
+
+    TIDE_MAP_EACH (const struct column, column, &r->columns)
+        if (err == TIDE_OK && m != SIZE_MAX && column->cells[m].has_result && !r->failed[m])
+            err = tide__outputs_remember(r->outputs, &r->env->store, r->group->tenant,
+                                         column->labels);
+    return err;
+}
+
 /* Writes what the store lacks of a result. TIDE_ERR_TOO_LARGE asks for fewer evaluation times. */
 static enum tide_err write_missing(struct fill r, const struct tide_engine_result *result)
 {
@@ -321,6 +405,11 @@ static enum tide_err write_missing(struct fill r, const struct tide_engine_resul
     err = r.arena == NULL ? TIDE_ERR_NO_MEMORY : add_results(&r, result);
     if (err == TIDE_OK)
         err = tide__results_read(r.group, r.rule, r.env, stored_times(&r), see_stored, &r, r.diag);
+    for (size_t i = 0; i < r.group->rule_count && r.backfill->repeats && err == TIDE_OK; i++)
+        if (&r.group->rules[i] != r.rule && tide__rules_may_share(&r.group->rules[i], r.rule))
+            err = cover_results_of(&r, &r.group->rules[i]);
+    if (err == TIDE_OK && r.backfill->repeats)
+        err = remember_last(&r);
     if (err == TIDE_OK)
         err = write_columns(&r);
     if (err == TIDE_OK) {
@@ -341,28 +430,18 @@ static enum tide_err write_missing(struct fill r, const struct tide_engine_resul
 static enum tide_err fill_rule(struct fill *r, int64_t first_ms, size_t steps)
 {
     const int64_t interval_ms = r->group->interval_ms;
-    const struct tide_engine_params params = {.expr = r->rule->query,
-                                              .tenant = tide__read_tenants(r->group),
-                                              .instant = steps == 1,
-                                              .start_ms = first_ms,
-                                              .end_ms =
-                                                  first_ms + (int64_t)(steps - 1) * interval_ms,
-                                              .step_ms = interval_ms,
-                                              .no_cache = true};
-    struct tide__eval_context env = *r->env;
     struct tide_query_limits limits = {0};
     struct tide_engine_result *result = NULL;
     enum tide_err err;
 
     r->first_ms = first_ms;
     r->steps = steps;
-    env.waits_for_memory = steps == 1; /* Fewer evaluation times need less. */
-    err = tide__rule_query(&env, &params, &limits, &result, r->diag);
+    err = query(r, r->rule, &limits, &result);
     if (err == TIDE_OK &&
         (steps > 1 || result->kind == TIDE_RESULT_VECTOR || result->kind == TIDE_RESULT_SCALAR)) {
         err = write_missing(*r, result);
         tide__rule_query_end(&limits, result);
-        if (err != TIDE_ERR_TOO_LARGE)
+        if (err != TIDE_ERR_TOO_LARGE && err != TIDE_ERR_EXECUTION)
             return err;
     } else if (err == TIDE_OK) {
         tide__rule_query_end(&limits, result);
@@ -389,21 +468,37 @@ static bool is_selected(const struct tide__backfill *backfill, const struct tide
     return !rule->alerts && (backfill->rule.len == 0 || tide_slice_eq(backfill->rule, rule->name));
 }
 
+bool tide__rule_reads_query_times(const struct tide__rule *rule)
+{
+    static const char *const calls[] = {"start()", "end()", "step()", "range()"};
+
+    for (size_t k = 0; k < sizeof(calls) / sizeof(calls[0]); k++)
+        if (tide_slice_find(rule->expr, tide_slice_str(calls[k])) != SIZE_MAX)
+            return true;
+    return false;
+}
+
 /* Returns whether a range query would not do for rule i: it depends on the times of its query, or
  * its results are read at the next evaluation time, by itself or by an earlier rule. */
 static bool needs_single_steps(const struct tide__backfill *backfill,
                                const struct tide__group *group, size_t i)
 {
-    static const char *const calls[] = {"start()", "end()", "step()", "range()"};
     const uint64_t metric = tide__rule_metric(&group->rules[i]);
 
-    for (size_t k = 0; k < sizeof(calls) / sizeof(calls[0]); k++)
-        if (tide_slice_find(group->rules[i].expr, tide_slice_str(calls[k])) != SIZE_MAX)
-            return true;
+    if (tide__rule_reads_query_times(&group->rules[i]))
+        return true;
     for (size_t k = 0; k <= i; k++)
         if (is_selected(backfill, &group->rules[k]) && tide__rule_reads(&group->rules[k], metric))
             return true;
     return false;
+}
+
+int64_t tide__first_data_ms(const struct tide__group *group, int64_t time_ms)
+{
+    const int64_t before_ns =
+        tide__rule_group_eval_time(group, (time_ms + group->offset_ms) * 1000000 - 1);
+
+    return tide__data_ms(group, before_ns + group->interval_ms * 1000000);
 }
 
 enum tide_err tide__backfill_batch(struct tide__backfill *backfill, struct tide__group_state *state,
@@ -411,11 +506,13 @@ enum tide_err tide__backfill_batch(struct tide__backfill *backfill, struct tide_
 {
     const struct tide__group *group = state->group;
     const int64_t start_ms = tide_clock_mono_ms();
-    const int64_t before_ns = tide__rule_group_eval_time(
-        group, (backfill->times.from_ms + group->offset_ms) * 1000000 - 1);
     const uint64_t failed = backfill->failed;
-    const int64_t first_ms = tide__data_ms(group, before_ns + group->interval_ms * 1000000);
-    struct fill r = {.backfill = backfill, .env = env, .group = group, .diag = diag};
+    const int64_t first_ms = tide__first_data_ms(group, backfill->times.from_ms);
+    struct fill r = {.backfill = backfill,
+                     .env = env,
+                     .group = group,
+                     .last_ms = tide__data_ms(group, state->eval_time_ns),
+                     .diag = diag};
     size_t steps = backfill->steps > 0 ? backfill->steps : 1;
     enum tide_err err = tide__sources_check(group, env, diag);
 
@@ -427,7 +524,7 @@ enum tide_err tide__backfill_batch(struct tide__backfill *backfill, struct tide_
         steps--;
     for (size_t i = 0; i < group->rule_count && steps > 0 && err == TIDE_OK; i++) {
         r.rule = &group->rules[i];
-        r.names = &state->rules[i].outputs.names;
+        r.outputs = &state->rules[i].outputs;
         if (is_selected(backfill, r.rule))
             err = fill_rule(&r, first_ms, steps);
     }

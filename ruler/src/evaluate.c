@@ -57,7 +57,8 @@ struct evaluation {
     uint64_t waiting_metrics[WAITING_RULES_MAX];
     size_t waiting_count;
     size_t waiting_series;
-    bool has_deferred; /* Results could not be stored, and are left to the backfill. */
+    bool has_deferred;    /* Results could not be stored, and are left to the backfill. */
+    bool has_unreachable; /* A rule is, so the evaluation will be repeated. */
     struct tide__template_queries queries; /* To queries of the rule's templates. */
     size_t label_bytes;      /* The rule has added this much to the labels of all its alerts, */
     size_t annotation_bytes; /* and this much to their annotations. */
@@ -73,7 +74,9 @@ enum tide_err tide__rule_group_state_init(struct tide__group_state *state,
                                           const struct tide__group *group)
 {
     *state = (struct tide__group_state){
-        .group = group, .rules = tide_mem_array(group->rule_count + 1, sizeof(*state->rules))};
+        .group = group,
+        .repeat = tide__repeat_plan_new(tide_clock_wall_ms() - group->offset_ms),
+        .rules = tide_mem_array(group->rule_count + 1, sizeof(*state->rules))};
     return state->rules == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -153,8 +156,6 @@ static enum tide_err limit_alerts(struct evaluation *e)
     tide__alerts_deinit(&e->state->alerts); /* As with the limit of a group. */
     return fail_quota(e);
 }
-
-/* ---- Queries ---- */
 
 /* ---- Recording rules ---- */
 
@@ -286,6 +287,22 @@ static enum tide_err expand_annotation(struct evaluation *e, const struct tide__
     return reserve(e, annotation_bytes(*out), 100) ? TIDE_OK : fail_quota(e);
 }
 
+/* Makes the link to the runbook of a built-in alert. alerts.yaml cannot have it, because a
+ * Prometheus that loads the file would link to itself. */
+static enum tide_err link_runbook(const struct evaluation *e, const struct tide__rule *rule,
+                                  struct tide_label *out)
+{
+    struct tide_buf url = {0};
+
+    tide_buf_printf(&url, "%.*s/runbooks/%.*s", TIDE_SLICE_ARGS(e->env->external_url),
+                    TIDE_SLICE_ARGS(rule->name));
+    *out = (struct tide_label){TIDE_SLICE("runbook_url"),
+                               url.failed ? (struct tide_slice){}
+                                          : tide_arena_copy(e->arena, tide_buf_view(&url))};
+    tide_buf_deinit(&url);
+    return out->value.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
 static enum tide_err find_alert(struct evaluation *e, const struct tide_result_series *series,
                                 struct tide__alerts *found)
 {
@@ -307,7 +324,7 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
     enum tide_err err;
 
     tide_arena_reset(e->arena);
-    notes = tide_arena_new_array(e->arena, rule->annotation_count + 1, sizeof(*notes));
+    notes = tide_arena_new_array(e->arena, rule->annotation_count + 2, sizeof(*notes));
     if (notes == NULL ||
         !tide_label_builder_init(data.labels, rule->label_count + 1, e->arena, &edit))
         return TIDE_ERR_NO_MEMORY;
@@ -316,7 +333,13 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
         err = expand_labels(e, &data, &edit);
     for (size_t i = 0; i < rule->annotation_count && err == TIDE_OK; i++)
         err = expand_annotation(e, &rule->annotations[i], &data, &notes[i]);
-    if (tide__rule_lacks_shards(e->env))
+    if (err == TIDE_OK && e->group->is_builtin)
+        err = link_runbook(e, rule, &notes[note_count++]);
+    if (e->env->is_repeat)
+        notes[note_count++] = (struct tide_label){
+            TIDE_SLICE("late"),
+            TIDE_SLICE("This alert is sent late, because its data was not there in time.")};
+    else if (tide__rule_lacks_shards(e->env))
         notes[note_count++] = (struct tide_label){
             TIDE_SLICE("incomplete_data"),
             TIDE_SLICE("Some shards were unavailable, and their data is missing.")};
@@ -402,6 +425,26 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
     if (err == TIDE_OK)
         err = limit_alerts(e);
     return err == TIDE_OK ? show_alerts(e) : err;
+}
+
+enum tide_err tide__rule_step_alerts(struct tide__group_state *state, size_t i,
+                                     const struct tide__eval_context *env, int64_t eval_time_ns,
+                                     const struct tide_engine_result *result,
+                                     struct tide_diag *diag)
+{
+    struct evaluation e = {.env = env,
+                           .group = state->group,
+                           .group_state = state,
+                           .rule = &state->group->rules[i],
+                           .state = &state->rules[i],
+                           .eval_time_ns = eval_time_ns,
+                           .data_ms = tide__data_ms(state->group, eval_time_ns),
+                           .arena = tide_arena_new(0),
+                           .diag = diag};
+    const enum tide_err err = e.arena == NULL ? TIDE_ERR_NO_MEMORY : alert_all(&e, result);
+
+    tide_arena_free(e.arena);
+    return err;
 }
 
 /* ---- Groups ---- */
@@ -580,6 +623,42 @@ static int64_t join_batch(struct evaluation *e)
            (tide_clock_mono_ns() - start_ns);
 }
 
+/* Returns whether the rule reads the results of an earlier one that is unreachable. Without them,
+ * its alerts would end. */
+static bool reads_unreachable(const struct evaluation *e)
+{
+    for (size_t i = 0; e->has_unreachable && i < rule_index(e); i++)
+        for (size_t m = 0; e->group_state->rules[i].is_unreachable && m < e->rule->metric_count;
+             m++)
+            if (!e->group->rules[i].alerts &&
+                e->rule->metrics[m] == tide__rule_metric(&e->group->rules[i]))
+                return true;
+    return false;
+}
+
+/* Evaluates a rule, and sets whether it is unreachable. The group then goes on without it. */
+static enum tide_err evaluate_if_reachable(struct evaluation *e, struct tide_engine_result **result,
+                                           struct tide_query_limits *limits)
+{
+    _Atomic bool *has_stalled = e->env->has_stalled;
+    enum tide_err err;
+
+    e->state->is_unreachable = reads_unreachable(e);
+    if (e->state->is_unreachable)
+        return tide_diag_err(e->diag, TIDE_ERR_IO,
+                             "it reads the results of a rule that waits for the object store");
+    if (has_stalled != NULL)
+        atomic_store(has_stalled, false);
+    err = evaluate(e, result, limits);
+    if (err == TIDE_OK || err == TIDE_ERR_CANCELED || has_stalled == NULL ||
+        !atomic_load(has_stalled))
+        return err;
+    e->has_unreachable = e->state->is_unreachable = true;
+    e->diag->text[0] = '\0';
+    return tide_diag_err(e->diag, TIDE_ERR_IO,
+                         "it needs a block from the object store, which does not respond");
+}
+
 /* Evaluates a rule. Returns an error only if the same evaluation time should be retried. */
 static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
 {
@@ -598,7 +677,8 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     e->diag = &why;
     e->bytes = 0;
     e->state->charge.quota = e->env->quota;
-    err = evaluate(e, &result, &limits);
+    err = evaluate_if_reachable(e, &result, &limits);
+    e->state->keeps_alerts = e->state->is_unreachable || tide__rule_error_is_transient(err);
     /* After an error, the rule still has what it had before. */
     tide__charge_lower(&e->state->charge, err == TIDE_OK ? e->bytes : charged_bytes);
     if (tide__rule_error_is_transient(err))
@@ -654,6 +734,9 @@ static enum tide_err evaluate_unless_stored(struct evaluation *e, struct tide_di
         err = tide__results_read(e->group, e->rule, e->env, times, stop_at_result, e->state, diag);
     if (err == TIDE_END)
         return TIDE_OK;
+    if (err == TIDE_ERR_UNAVAILABLE && e->env->has_stalled != NULL &&
+        atomic_load(e->env->has_stalled))
+        return TIDE_OK; /* The other rules must not wait for the object store. */
     return tide__rule_error_is_transient(err) ? err : evaluate_rule(e, diag);
 }
 
@@ -662,7 +745,7 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
                                         struct tide_diag *diag)
 {
     const struct tide__group *group = state->group;
-    const int64_t start_ns = tide_clock_mono_ns();
+    const int64_t start_ns = tide_clock_mono_ns(), read_ms = tide_clock_wall_ms();
     struct evaluation e = {.env = env,
                            .group = group,
                            .eval_time_ns = eval_time_ns,
@@ -675,6 +758,8 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     if (e.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     e.batch = (struct tide__rule_batch){.env = env, .state = state, .data_ms = e.data_ms};
+    /* Also if it fails, because some of its results may be stored. */
+    tide__repeat_plan_evaluated(&state->repeat, e.data_ms, read_ms);
     /* If a rule has to wait, the others are evaluated all the same: some of them may be alerts
      * about the reason. */
     for (size_t i = 0; i < group->rule_count && err != TIDE_ERR_CANCELED; i++) {
@@ -695,6 +780,8 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     tide_arena_free(e.arena);
     if (err != TIDE_OK)
         return err;
+    if (e.has_unreachable)
+        tide__repeat_plan_owe(&state->repeat, e.data_ms, read_ms);
     state->has_deferred = e.has_deferred;
     state->eval_time_ns = eval_time_ns;
     state->evaluated_ns = tide_clock_wall_ms() * 1000000;

@@ -5,6 +5,7 @@
 #include "alerts_private.h"
 #include "dependencies_private.h"
 #include "output_series_private.h"
+#include "repeat_plan_private.h"
 #include "tenant_memory_quota_private.h"
 
 #include "tide/base/log.h"
@@ -54,8 +55,15 @@ struct tide__eval_context {
     /* NULL: a read fails if a shard is unavailable. Otherwise it goes on without that shard, and
      * sets this. */
     _Atomic bool *lacks_shards;
+    /* A read sets this if it fails because its object store has stalled. May be NULL. */
+    _Atomic bool *has_stalled;
+    /* Returns whether a rule reads the results of an unreachable one of another group. May be NULL.
+     */
+    bool (*input_is_unreachable)(struct tide_ruler *ruler, const struct tide__group *group,
+                                 const struct tide__rule *rule);
+    bool is_repeat;           /* Alerts have been found by a repeat, and say so. */
     bool is_incomplete;       /* Samples usually arrive later than this evaluation has waited. */
-    struct tide_ruler *ruler; /* Only needed for groups that have had an outage. */
+    struct tide_ruler *ruler; /* NULL: no alert waits for senders. */
 };
 
 struct tide__rule_state {
@@ -67,7 +75,10 @@ struct tide__rule_state {
     struct tide__outputs outputs;
     struct tide__charge charge;           /* For the alerts and the outputs. */
     char error[sizeof(struct tide_diag)]; /* Why the last evaluation failed; "": it did not. */
-    int64_t evaluated_ns;                 /* Wall clock; 0: never. */
+    /* The error says nothing about its alerts: it is transient, or the rule is_unreachable. */
+    bool keeps_alerts;
+    bool is_unreachable;  /* It needs a block that cannot be read now, or results of such a rule. */
+    int64_t evaluated_ns; /* Wall clock; 0: never. */
     uint64_t took_ns;
     int64_t stored_ns; /* The last evaluation time whose results were stored; 0: none. */
     bool is_known;     /* The KV entry has the rule. */
@@ -86,6 +97,9 @@ struct tide__backfill {
     uint64_t skipped; /* Results that would lie between stored ones with a longer interval. */
     /* Gets the first warning of a query whose results were written. It may be NULL. */
     struct tide_diag *warning;
+    /* It repeats evaluations: results that differ are replaced, and those that vanish end. */
+    bool repeats;
+    bool shares_series; /* A rule of another group may write the same series at the same times. */
 };
 
 struct tide__group_state {
@@ -102,6 +116,10 @@ struct tide__group_state {
     /* Times in which senders may not have reached the store, the newest first. */
     struct tide__time_range outages[TIDE__OUTAGES_MAX];
     size_t outage_count;
+    /* Covers the outages whose grace period is over, as far as repeats reach back. */
+    struct tide__time_range past_outages;
+    struct tide__repeat_plan repeat;
+    int64_t wait_ms;        /* The last evaluation was due this long after its time. */
     int64_t batch_retry_ms; /* A batch has failed. There is no other before this time of data. */
     struct tide__backfill backfill; /* It fills in a new objective, or deferred results. */
     bool has_deferred;              /* The last evaluation has left results to the backfill. */
@@ -119,6 +137,23 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_sta
                                                           const struct tide__eval_context *env,
                                                           int64_t eval_time_ns,
                                                           struct tide_diag *diag);
+
+/* Moves the alerts of rule i on by a result of its query. Stores and sends nothing. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_step_alerts(struct tide__group_state *state, size_t i,
+                                                       const struct tide__eval_context *env,
+                                                       int64_t eval_time_ns,
+                                                       const struct tide_engine_result *result,
+                                                       struct tide_diag *diag);
+
+/* ---- late_alerts.c ---- */
+
+/* Gives the group the alerts that would have fired at these times of its data, and have not. Those
+ * that are still pending get their true start. *has_fired is set if any fires. Errors with diag,
+ * after which to try again later: those of the source. */
+TIDE_CHECK_RESULT enum tide_err tide__late_alerts_find(struct tide__group_state *state,
+                                                       const struct tide__eval_context *env,
+                                                       struct tide__time_range times,
+                                                       bool *has_fired, struct tide_diag *diag);
 
 /* ---- rule_query.c ---- */
 
@@ -181,8 +216,12 @@ static inline bool tide__backfill_is_pending(const struct tide__backfill *backfi
 {
     return backfill->times.from_ms < backfill->times.to_ms;
 }
+/* Returns the first time of data from time_ms on that the group is evaluated for. */
+int64_t tide__first_data_ms(const struct tide__group *group, int64_t time_ms);
+/* Returns whether a range query would give other results than single evaluations of a rule. */
+bool tide__rule_reads_query_times(const struct tide__rule *rule);
 /* Adds the missing results for a first part of the times, and removes that part. If it times out,
- * only makes the next batch smaller. Never changes a stored result or an alert. Errors with diag,
+ * only makes the next batch smaller. Only a repeat changes stored results. Errors with diag,
  * after which to try again later: those of the source and of pushes. */
 TIDE_CHECK_RESULT enum tide_err tide__backfill_batch(struct tide__backfill *backfill,
                                                      struct tide__group_state *state,
@@ -207,6 +246,10 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_hold_alerts(struct tide__group_stat
 TIDE_CHECK_RESULT enum tide_err
 tide__rule_group_restore_series(struct tide__group_state *state,
                                 const struct tide__eval_context *env, struct tide_diag *diag);
+
+/* Returns whether two rules may write the same series: kind and name are the same, and no label
+ * distinguishes them. */
+bool tide__rules_may_share(const struct tide__rule *a, const struct tide__rule *b);
 
 /* Reads the series that have the name and the labels of a rule's results. */
 TIDE_CHECK_RESULT enum tide_err

@@ -75,10 +75,57 @@ static enum tide_err write_rule(const struct tide__rule *rule, const struct tide
     out->error = tide_proto_bytes(tide_slice_str(state->error));
     out->evaluated_ns = state->evaluated_ns;
     out->took_ns = state->took_ns;
+    out->is_unreachable = state->is_unreachable;
     out->stored_ns = state->stored_ns;
     out->expr_hash = tide_hash64(rule->expr, 0);
     out->names = tide_proto_bytes(tide_buf_view(&state->outputs.names));
     return tide__alerts_write(&state->alerts, annotations, arena, &out->alerts, &out->n_alerts);
+}
+
+/* Returns a hash of all that decides the results and the alerts of a group. */
+static uint64_t definition_of(const struct tide__group *group)
+{
+    const int64_t numbers[] = {group->interval_ms, group->offset_ms, group->is_aligned,
+                               group->phase_ms, group->limit};
+    uint64_t hash = tide_hash64(TIDE_MAP_KEY(numbers), tide_hash64(group->sources, 0));
+
+    for (const struct tide__rule *rule = group->rules; rule < group->rules + group->rule_count;
+         rule++) {
+        hash = tide_hash64(rule->query, tide_hash64(rule->name, hash + rule->alerts));
+        hash = tide_hash64(TIDE_MAP_KEY(rule->for_ms), hash);
+        for (size_t i = 0; i < rule->label_count; i++)
+            hash = tide_hash64(rule->labels[i].text, tide_hash64(rule->labels[i].name, hash));
+    }
+    return hash;
+}
+
+static void write_plan(const struct tide__group_state *state, Ruler__RepeatPlan *out)
+{
+    ruler__repeat_plan__init(out);
+    out->definition = definition_of(state->group);
+    out->since_ms = state->repeat.since_ms;
+    out->checked_ms = state->repeat.checked_ms;
+    out->slack_ms = state->repeat.slack_ms;
+    out->results_ms = state->repeat.results_ms;
+    out->alerts_ms = state->repeat.alerts_ms;
+}
+
+/* Takes over the plan of a stored group, if that has run as this one will. */
+static void read_plan(struct tide__group_state *state, const Ruler__Group *message)
+{
+    const Ruler__RepeatPlan *plan = message->repeat;
+    const int64_t now_ms = tide_clock_wall_ms();
+
+    if (plan != NULL && !message->is_retired && plan->definition == definition_of(state->group) &&
+        plan->checked_ms > 0 && plan->checked_ms <= now_ms)
+        state->repeat = (struct tide__repeat_plan){.since_ms = plan->since_ms,
+                                                   .checked_ms = plan->checked_ms,
+                                                   .slack_ms = plan->slack_ms,
+                                                   .results_ms = plan->results_ms,
+                                                   .alerts_ms = plan->alerts_ms,
+                                                   .owed_since_ms = now_ms,
+                                                   .found_ms = now_ms,
+                                                   .open_ms = plan->alerts_ms};
 }
 
 enum tide_err tide__rule_group_write(const struct tide__group_state *state, bool annotations,
@@ -92,6 +139,7 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, bool
         rules == NULL ? NULL
                       : tide_arena_new_array(arena, group->rule_count + 1, sizeof(Ruler__Rule *));
     Ruler__TimeRange outages[TIDE__OUTAGES_MAX], *earlier[TIDE__OUTAGES_MAX];
+    Ruler__RepeatPlan plan;
     Ruler__Group message;
     enum tide_err err = list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -108,6 +156,9 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, bool
     message.is_managed = group->is_managed;
     message.is_logql = group->is_logql;
     message.is_retired = state->is_retired;
+    write_plan(state, &plan);
+    message.repeat = &plan;
+    message.wait_ms = state->wait_ms;
     message.backfill_from_ms = state->backfill.times.from_ms;
     message.backfill_to_ms = state->backfill.times.to_ms;
     message.outage_start_ms = state->outage_count > 0 ? state->outages[0].from_ms : 0;
@@ -145,6 +196,8 @@ enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
     *rule = (struct tide__rule_state){.evaluated_ns = message->evaluated_ns,
                                       .took_ns = message->took_ns,
                                       .stored_ns = message->stored_ns,
+                                      .keeps_alerts = message->is_unreachable,
+                                      .is_unreachable = message->is_unreachable,
                                       .is_known = true};
     rule->is_unedited = tide__rule_has_expr(&state->group->rules[i], message);
     (void)snprintf(rule->error, sizeof(rule->error), "%.*s",
@@ -160,6 +213,7 @@ void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group
     state->took_ns = message->took_ns;
     state->evaluator = message->evaluator;
     state->is_retired = message->is_retired;
+    state->wait_ms = message->wait_ms;
     state->backfill.times =
         (struct tide__time_range){message->backfill_from_ms, message->backfill_to_ms};
     state->outages[0] = (struct tide__time_range){message->outage_start_ms, message->outage_end_ms};
@@ -206,8 +260,10 @@ enum tide_err tide__rule_group_read(struct tide__group_state *state, struct tide
     err = read_rules(state, message, true, taken);
     if (err == TIDE_OK)
         err = read_rules(state, message, false, taken);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
         tide__rule_group_resume(state, message);
+        read_plan(state, message);
+    }
     /* A group that comes back after long would fire for conditions that nobody has watched. */
     if (message->is_retired &&
         message->evaluated_ns < tide_clock_wall_ms() * 1000000 - TIDE__ORPHAN_AGE_NS_MAX)

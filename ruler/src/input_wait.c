@@ -1,17 +1,15 @@
 /* A group waits for its input: for the samples of clients by their usual delay, and beyond that
  * while all clients are behind, or a lack of memory holds up any; for scraped ones by the progress
- * of the scrapers; and, while it catches up or backfills, for the groups whose results it reads. A
- * result is never corrected afterwards. */
+ * of the scrapers; and, while it catches up or backfills, for the groups whose results it reads.
+ * What arrives even later is left to repeat.c. */
 #include "labels_private.h"
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
-#include "tide/base/log.h"
+#include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
-
-#include <inttypes.h>
 
 #define NS_MS INT64_C(1000000)
 /* The delays of a tenant are requested this often. So if a shard does not respond, only one group
@@ -27,15 +25,8 @@
 /* A scraper that is gone with a backlog, or that stands still, gets this long. A supervisor usually
  * restarts a process much sooner. */
 #define SCRAPER_PATIENCE_MS 60000
-#define LATE_WARNING_MS 300000
 
 /* ---- Samples ---- */
-
-/* The evaluation of a tenant that has read furthest. */
-struct last_read {
-    int64_t until_ms; /* The time of its data. 0: there was none. */
-    int64_t wall_ms;  /* When the shards were last asked before it. */
-};
 
 struct tenant_delays {
     struct tide_map_node node;
@@ -45,25 +36,40 @@ struct tenant_delays {
     int64_t fresh_due_ms;                /* and that for an evaluation. */
     int64_t available_ms;                /* Monotonic clock: all requests since then have worked, */
     bool is_unavailable;                 /* unless the last one has failed. */
-    struct last_read last_read;
+    struct tide_buf
+        arrivals; /* The same for these, a list of struct tide_arrival. Needs the lock. */
 };
 
 /* The responses of a tenant's shards. */
 struct delays_response {
     struct tide_ingestion_delays all;
-    struct last_read last_read;
-    int64_t missed_ms; /* The oldest sample that may have come too late for it, or INT64_MAX. */
+    int64_t asked_ms; /* Wall clock. */
+    struct tide_buf arrivals;
 };
+
+/* Collects arrivals. Those of a shard whose clock is behind would look less late than they are. */
+static void take_arrivals(struct delays_response *merged, const struct tide_ingestion_delays *shard)
+{
+    const int64_t behind_ms = tide_max_i64(merged->asked_ms - shard->clock_ms, 0);
+
+    for (size_t i = 0; i < shard->arrival_count; i++) {
+        struct tide_arrival period = shard->arrivals[i];
+
+        period.end_ms += behind_ms;
+        period.delay_ms += behind_ms;
+        tide_buf_add(&merged->arrivals, &period, sizeof(period));
+    }
+}
 
 static bool take_delays(void *context, const union tide_source_response *response)
 {
     struct delays_response *merged = context;
     struct tide_ingestion_delays *all = &merged->all;
 
-    if (merged->last_read.until_ms != 0 &&
-        response->delays.late_arrived_ms > merged->last_read.wall_ms &&
-        response->delays.late_oldest_ms <= merged->last_read.until_ms)
-        merged->missed_ms = tide_min_i64(merged->missed_ms, response->delays.late_oldest_ms);
+    if (response->delays.arrival_count > 0) {
+        take_arrivals(merged, &response->delays);
+        return true;
+    }
     all->usual |= response->delays.usual;
     all->slowest_ms = tide_slowest_min(all->slowest_ms, response->delays.slowest_ms);
     /* As within a shard, only the clients with the newest samples count. */
@@ -76,19 +82,6 @@ static bool take_delays(void *context, const union tide_source_response *respons
     return true;
 }
 
-/* Nothing says where a scrape ends, or that a client was cut off. That shows only afterwards. */
-static void warn_of_missed_samples(struct tide_slice tenant, const struct delays_response *response)
-{
-    static struct tide_log_limits limits;
-
-    if (response->missed_ms != INT64_MAX && tide_log_is_due_for(&limits, tenant, LATE_WARNING_MS))
-        tide_log(TIDE_LOG_WARN, "ruler",
-                 "samples have arrived unusually late; recorded results of their time may lack "
-                 "them, unless another HA replica had sent them",
-                 "tenant=%.*s from_ms=%" PRId64 " to_ms=%" PRId64, (int)tenant.len, tenant.ptr,
-                 response->missed_ms, response->last_read.until_ms);
-}
-
 /* Returns the last known delays of a tenant. Errors do not stop rules, which may be alerts about
  * their reason. */
 static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slice tenant,
@@ -96,12 +89,14 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
 {
     const struct tide_source *source = ruler->environment.source;
     /* Followers see no refused push, and would take a sender that is held up for silent. */
-    const struct tide_source_request request = {
-        .kind = TIDE_REQUEST_DELAYS, .select = {.tenant = tenant}, .prefers_leaders = true};
+    const struct tide_source_request request = {.kind = TIDE_REQUEST_DELAYS,
+                                                .select = {.tenant = tenant},
+                                                .name = TIDE_SLICE("arrivals"),
+                                                .prefers_leaders = true};
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_query_limits limits = {.deadline_mono_ms = now_ms + DELAYS_TIMEOUT_MS};
     struct tenant_delays *entry, known = {0};
-    struct delays_response response = {.missed_ms = INT64_MAX};
+    struct delays_response response = {.asked_ms = tide_clock_wall_ms()};
 
     pthread_mutex_lock(&ruler->lock);
     entry = tide_map_get(&ruler->delays, tenant);
@@ -111,19 +106,21 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
             entry->available_ms = now_ms;
     }
     if (entry != NULL && (wants_fresh ? entry->fresh_due_ms : entry->due_ms) <= now_ms) {
-        const int64_t wall_ms = tide_clock_wall_ms();
         enum tide_err err;
 
         entry->due_ms = entry->fresh_due_ms = now_ms + DELAYS_EVERY_MS;
-        response.last_read = entry->last_read;
         pthread_mutex_unlock(&ruler->lock);
         err = source->request(source->context, &request, &limits,
                               (struct tide_response_sink){&response, take_delays}, NULL);
-        warn_of_missed_samples(tenant, &response);
+        err = err == TIDE_OK ? tide_buf_ok(&response.arrivals) : err;
         pthread_mutex_lock(&ruler->lock);
         if (err == TIDE_OK) {
+            const struct tide_buf before = entry->arrivals;
+
             entry->delays = response.all;
-            entry->known_ms = wall_ms;
+            entry->arrivals = response.arrivals;
+            response.arrivals = before;
+            entry->known_ms = response.asked_ms;
             entry->fresh_due_ms = tide_clock_mono_ms() + DELAYS_FRESH_MS;
         }
         if (entry->is_unavailable)
@@ -133,7 +130,43 @@ static struct tenant_delays delays_of(struct tide_ruler *ruler, struct tide_slic
     if (entry != NULL)
         known = *entry;
     pthread_mutex_unlock(&ruler->lock);
+    tide_buf_deinit(&response.arrivals);
     return known;
+}
+
+void tide__tenant_delays_free(void *entry)
+{
+    tide_buf_deinit(&((struct tenant_delays *)entry)->arrivals);
+    tide_mem_free(entry);
+}
+
+void tide__arrivals_check(struct tide_ruler *ruler, struct tide__group_state *state, unsigned kinds)
+{
+    const struct tide__group *group = state->group;
+    struct tide__arrival_check check = {.known_ms = INT64_MAX,
+                                        .kinds = kinds,
+                                        .last_ms = tide__data_ms(group, state->eval_time_ns)};
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    struct tide_buf all = {0};
+
+    while (tide_tenant_next(&rest, &tenant))
+        check.known_ms =
+            tide_min_i64(check.known_ms,
+                         delays_of(ruler, tenant, tide__repeat_plan_owes(&state->repeat)).known_ms);
+    if (check.known_ms <= state->repeat.checked_ms)
+        return;
+    pthread_mutex_lock(&ruler->lock);
+    for (rest = tide__read_tenants(group); tide_tenant_next(&rest, &tenant);) {
+        const struct tenant_delays *entry = tide_map_get(&ruler->delays, tenant);
+
+        tide_buf_slice(&all, tide_buf_view(&entry->arrivals));
+    }
+    pthread_mutex_unlock(&ruler->lock);
+    check.arrivals = (const struct tide_arrival *)(const void *)all.ptr;
+    check.count = all.len / sizeof(*check.arrivals);
+    if (!all.failed)
+        tide__repeat_plan_check(&state->repeat, &check);
+    tide_buf_deinit(&all);
 }
 
 /* Returns how long after their time the span metrics that a group reads are stored, or 0. They do
@@ -239,6 +272,9 @@ static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct ti
     int64_t available_ms;
     bool is_stalled = false;
 
+    if ((group->reads_logs || may_read_samples(group, tenant)) &&
+        tide__is_being_restored(ruler, tenant))
+        return TIDE__SAMPLES_PENDING;
     if (max_ms == 0 || !may_read_samples(group, tenant))
         return TIDE__SAMPLES_WRITTEN;
     shards = delays_of(ruler, tenant, true);
@@ -254,31 +290,9 @@ static enum tide__samples check_tenant(struct tide_ruler *ruler, const struct ti
     }
     if (shards.is_unavailable)
         return group->partial_strategy == TIDE__PARTIAL_WARN ? TIDE__SAMPLES_LATE
-                                                             : TIDE__SAMPLES_UNAVAILABLE;
+                                                             : TIDE__SAMPLES_PENDING;
     return tide_min_i64(waited_ms, available_ms) < max_ms ? TIDE__SAMPLES_PENDING
                                                           : TIDE__SAMPLES_LATE;
-}
-
-/* Notes that a group is about to be evaluated. An alert is right again at its next evaluation, so
- * only recorded results count. */
-static void note_read(struct tide_ruler *ruler, const struct tide__group *group,
-                      int64_t eval_time_ns)
-{
-    const int64_t until_ms = tide__data_ms(group, eval_time_ns);
-    struct tide_slice rest = tide__read_tenants(group), tenant;
-    bool records = false;
-
-    for (size_t i = 0; i < group->rule_count; i++)
-        records = records || !group->rules[i].alerts;
-    pthread_mutex_lock(&ruler->lock);
-    while (records && tide_tenant_next(&rest, &tenant)) {
-        struct tenant_delays *entry = tide_map_get(&ruler->delays, tenant);
-
-        if (entry != NULL && may_read_samples(group, tenant) &&
-            until_ms > entry->last_read.until_ms)
-            entry->last_read = (struct last_read){until_ms, entry->known_ms};
-    }
-    pthread_mutex_unlock(&ruler->lock);
 }
 
 enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct tide__group *group,
@@ -295,7 +309,6 @@ enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct ti
         else if (one != TIDE__SAMPLES_WRITTEN)
             return one;
     }
-    note_read(ruler, group, eval_time_ns);
     return all;
 }
 
@@ -313,6 +326,7 @@ static void take_progress(void *context, const struct tide_kv_entry *kv_entry)
             .version = kv_entry->version,
             .last_ns = stored->eval_time_ns,
             .next_ns = stored->eval_time_ns + stored->interval_ms * NS_MS,
+            .owed_ms = stored->repeat == NULL ? TIDE__NOTHING_OWED : stored->repeat->results_ms,
             .is_backfilled = stored->backfill_from_ms >= stored->backfill_to_ms};
     tide_arena_free(arena);
 }
@@ -322,7 +336,7 @@ enum tide_err tide__group_progress_read(const struct tide_ruler *ruler, const ch
 {
     const struct tide_kv *kv = ruler->options.kv;
 
-    *out = (struct tide__group_progress){.next_ns = INT64_MAX};
+    *out = (struct tide__group_progress){.next_ns = INT64_MAX, .owed_ms = TIDE__NOTHING_OWED};
     return kv->get(kv->context, tide_slice_str(key), take_progress, out, diag);
 }
 
@@ -337,46 +351,91 @@ static bool may_read(const struct tide__group *group, const struct tide__rule *r
                                                               tide__rule_label(other, id)));
 }
 
-/* Adds the other groups of a tenant whose results a group may read. */
-static void add_inputs(const struct tide__rule_set *set, const struct tide__group *group,
-                       struct tide_slice tenant, struct tide__state_keys *inputs)
+/* Returns the other groups whose results some rules of a group may read. */
+static struct tide__state_keys inputs_of(struct tide_ruler *ruler, const struct tide__group *group,
+                                         const struct tide__rule *rules, size_t count)
 {
+    const struct tide__rule_set *set = &ruler->set;
+    struct tide_slice rest = tide__read_tenants(group), tenant;
+    struct tide__state_keys inputs = {.count = 0};
     size_t end;
 
-    for (const struct tide__rule *rule = group->rules; rule < group->rules + group->rule_count;
-         rule++)
-        for (size_t m = 0; m < rule->metric_count; m++)
-            for (size_t i = tide__rule_set_named(set, tenant, rule->metrics[m], &end); i < end; i++)
-                if (set->groups[set->named[i].group] != group &&
-                    may_read(group, rule, set->named[i].rule))
-                    tide__state_keys_add(inputs, set->groups[set->named[i].group]);
+    tide__ruler_read_begin(ruler);
+    while (tide_tenant_next(&rest, &tenant))
+        for (const struct tide__rule *rule = rules; rule < rules + count; rule++)
+            for (size_t m = 0; m < rule->metric_count; m++)
+                for (size_t i = tide__rule_set_named(set, tenant, rule->metrics[m], &end); i < end;
+                     i++)
+                    if (set->groups[set->named[i].group] != group &&
+                        may_read(group, rule, set->named[i].rule))
+                        tide__state_keys_add(&inputs, set->groups[set->named[i].group]);
+    tide__ruler_read_end(ruler);
+    return inputs;
+}
+
+bool tide__reads_other_groups(struct tide_ruler *ruler, const struct tide__group *group)
+{
+    return inputs_of(ruler, group, group->rules, group->rule_count).count > 0;
+}
+
+struct unreachable_search {
+    const struct tide__rule *rule;
+    bool is_found;
+};
+
+static void take_unreachable(void *context, const struct tide_kv_entry *kv_entry)
+{
+    struct unreachable_search *search = context;
+    struct tide_arena *arena;
+    enum tide_err err;
+    const Ruler__Group *stored =
+        tide_proto_read_new(&ruler__group__descriptor, kv_entry->value, &arena, &err);
+
+    for (size_t i = 0; stored != NULL && !stored->is_retired && i < stored->n_rules; i++)
+        search->is_found |=
+            stored->rules[i]->is_unreachable &&
+            tide__rule_reads(search->rule,
+                             tide__name_hash(tide__rule_message_name(stored->rules[i])));
+    tide_arena_free(arena);
+}
+
+bool tide__input_is_unreachable(struct tide_ruler *ruler, const struct tide__group *group,
+                                const struct tide__rule *rule)
+{
+    const struct tide_kv *kv = ruler->options.kv;
+    const struct tide__state_keys inputs = inputs_of(ruler, group, rule, 1);
+    struct unreachable_search search = {.rule = rule};
+
+    for (size_t i = 0; i < inputs.count && !search.is_found; i++)
+        if (kv->get(kv->context, tide_slice_str(inputs.keys[i]), take_unreachable, &search, NULL) !=
+            TIDE_OK)
+            return false;
+    return search.is_found;
 }
 
 struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
                                                  const struct tide__group *group)
 {
-    struct tide_slice rest = tide__read_tenants(group), tenant;
-    struct tide__group_progress all = {.next_ns = INT64_MAX, .is_backfilled = true}, one;
-    struct tide__state_keys inputs = {.count = 0};
+    const struct tide__state_keys inputs = inputs_of(ruler, group, group->rules, group->rule_count);
+    struct tide__group_progress all = {.next_ns = INT64_MAX,
+                                       .owed_ms = TIDE__NOTHING_OWED,
+                                       .is_backfilled = true},
+                                one;
 
-    tide__ruler_read_begin(ruler);
-    while (tide_tenant_next(&rest, &tenant))
-        add_inputs(&ruler->set, group, tenant, &inputs);
-    tide__ruler_read_end(ruler);
     for (size_t i = 0; i < inputs.count; i++) {
         if (tide__group_progress_read(ruler, inputs.keys[i], &one, NULL) != TIDE_OK)
             return (struct tide__group_progress){0};
         all.next_ns = one.next_ns < all.next_ns ? one.next_ns : all.next_ns;
+        all.owed_ms = tide_min_i64(all.owed_ms, one.owed_ms);
         all.is_backfilled = all.is_backfilled && one.is_backfilled;
     }
     return all;
 }
 
-/* How an evaluation is ordered with those of the groups whose results it reads. */
 enum input_order {
-    ORDER_NONE,    /* It does not catch up, so the clock orders them. */
+    ORDER_NONE,    /* The clock orders an evaluation with those of the groups that it reads. */
     ORDER_AWAITED, /* It catches up, and waits for them. */
-    ORDER_EXPIRED, /* It still catches up, but the time to wait is over. */
+    ORDER_EXPIRED  /* It catches up, and has waited long enough. */
 };
 
 static enum input_order input_order(const struct tide__run *run, int64_t eval_time_ns,
@@ -400,19 +459,6 @@ static enum input_order input_order(const struct tide__run *run, int64_t eval_ti
     return was_missed || was_held ? ORDER_EXPIRED : ORDER_NONE;
 }
 
-static void warn_of_overtaking(const struct tide__group *group, int64_t eval_time_ns)
-{
-    static struct tide_log_limits limits;
-
-    if (tide_log_is_due_for(&limits, group->tenant, LATE_WARNING_MS))
-        tide_log(TIDE_LOG_WARN, "ruler",
-                 "a rule group that catches up no longer waits for a group whose results it reads; "
-                 "it may read outdated ones",
-                 "tenant=%.*s file=%.*s group=%.*s time_ms=%" PRId64,
-                 TIDE_SLICE_ARGS(group->tenant), TIDE_SLICE_ARGS(group->file),
-                 TIDE_SLICE_ARGS(group->name), eval_time_ns / NS_MS);
-}
-
 /* The group with the oldest evaluation time never waits, so groups may read each other. For the
  * same reason, no group waits for an evaluation at its own time or later, even if both results get
  * the same millisecond. It may then read the previous result, as it may when it is on time. */
@@ -421,18 +467,14 @@ bool tide__waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int
 {
     const enum input_order order = input_order(run, eval_time_ns, now_ns);
 
-    if (order != ORDER_EXPIRED)
-        run->has_overtaken = false;
-    /* After the warning, more reads of a shard that may be slow would only delay the group. */
-    if (order == ORDER_NONE || run->has_overtaken)
+    /* The repeat will cover the later evaluations, too. */
+    if (order == ORDER_NONE || (order == ORDER_EXPIRED && run->repeat.overtaken_ms != 0))
         return false;
     if (run->inputs_ns < eval_time_ns || run->inputs_ns > now_ns)
         run->inputs_ns = tide__input_progress(ruler, run->state.group).next_ns;
     if (run->inputs_ns >= eval_time_ns)
         return false;
-    if (order == ORDER_AWAITED)
-        return true;
-    run->has_overtaken = true;
-    warn_of_overtaking(run->state.group, eval_time_ns);
-    return false;
+    if (order == ORDER_EXPIRED)
+        run->repeat.overtaken_ms = tide__data_ms(run->state.group, eval_time_ns);
+    return order == ORDER_AWAITED;
 }

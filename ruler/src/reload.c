@@ -46,6 +46,9 @@ static enum tide_err run_new(struct tide_ruler *ruler, const struct tide__group 
     *out = run;
     if (run == NULL)
         return TIDE_ERR_NO_MEMORY;
+    run->ruler = ruler;
+    run->limits.stalled = tide__run_may_wait_for_store;
+    run->limits.stalled_context = run;
     run->bucket = tide__rule_queue_bucket(group->tenant);
     run->owner_bucket = owner_bucket_of(group->tenant, owner);
     if (group->is_managed) {
@@ -152,6 +155,7 @@ static void resume_runs(struct tide_ruler *ruler)
     pthread_mutex_lock(&ruler->lock);
     TIDE_ASSERT(ruler->paused && ruler->reader_count == 0);
     ruler->paused = false;
+    atomic_fetch_add(&ruler->set_number, 1);
     atomic_store(&ruler->backfills.canceled, atomic_load(&ruler->stop));
     for (size_t i = 0; i < ruler->set.group_count; i++) {
         ruler->runs[i]->held = false;

@@ -143,6 +143,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
         run->state.evaluator = ruler->id;
     }
     run->state.loaded_ms = tide_clock_wall_ms();
+    run->repeat.is_running = false;
     /* It is unknown which alerts the previous ruler sent, so all alerts are sent again. */
     for (size_t i = 0; i < group->rule_count; i++)
         for (size_t k = 0; k < run->state.rules[i].alerts.count; k++) {
@@ -174,6 +175,7 @@ static void adjust_to_clock(struct tide__run *run, int64_t now_ns)
     run->state.eval_time_ns = tide__rule_group_eval_time(group, now_ns);
     run->state.series_restored = true;
     run->state.outage_count = 0;
+    run->state.repeat = tide__repeat_plan_new(now_ns / NS_MS);
     for (size_t i = 0; i < group->rule_count; i++)
         tide__alerts_clamp_times(&run->state.rules[i].alerts, now_ns);
 }
@@ -303,8 +305,45 @@ static void end_outgoing(const struct tide_ruler *ruler, struct tide__group_stat
         }
 }
 
+/* Sends the firing alerts of rules that cannot be evaluated, before Alertmanagers take them for
+ * resolved. With `all_wait`, no rule can. */
+static void keep_alerts_firing(const struct tide_ruler *ruler, struct tide__group_state *state,
+                               bool all_wait)
+{
+    const int64_t now_ns = tide_clock_wall_ms() * NS_MS;
+    const int64_t period_ns =
+        tide_max_i64(ruler->settings->resend_ms, state->group->interval_ms) * NS_MS;
+    bool has_outgoing = false;
+
+    for (size_t i = 0; i < state->group->rule_count; i++) {
+        struct tide__rule_state *rule = &state->rules[i];
+        const bool waits = rule->keeps_alerts || (all_wait && rule->error[0] == '\0');
+
+        for (size_t k = 0; k < rule->alerts.count && waits; k++) {
+            rule->alerts.list[k].is_outgoing =
+                tide__alert_prolong(&rule->alerts.list[k], now_ns, period_ns);
+            has_outgoing |= rule->alerts.list[k].is_outgoing;
+        }
+    }
+    if (has_outgoing)
+        end_outgoing(ruler, state, true);
+}
+
+enum tide_err tide__run_publish(struct tide_ruler *ruler, struct tide__run *run,
+                                struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    choose_outgoing(ruler, &run->state, run->state.eval_time_ns);
+    err = tide__run_save(ruler, run, diag);
+    if (err == TIDE_ERR_CONFLICT)
+        run->loaded = false; /* The KV entry says where to continue. */
+    end_outgoing(ruler, &run->state, err != TIDE_ERR_CONFLICT);
+    return err;
+}
+
 /* Returns the evaluation time after the last one that was evaluated. */
-static int64_t next_eval_time(const struct tide__group_state *state, int64_t now_ns)
+static int64_t next_eval_time(struct tide__group_state *state, int64_t now_ns)
 {
     const struct tide__group *group = state->group;
     const int64_t interval_ns = group->interval_ms * NS_MS;
@@ -315,6 +354,7 @@ static int64_t next_eval_time(const struct tide__group_state *state, int64_t now
 
         tide_metric_add(&missed_evaluations, (first_ns - eval_time_ns) / interval_ns);
         eval_time_ns = first_ns;
+        tide__repeat_plan_fence(&state->repeat, tide__data_ms(group, first_ns));
     }
     return eval_time_ns > state->eval_time_ns ? eval_time_ns : eval_time_ns + interval_ns;
 }
@@ -337,6 +377,8 @@ struct tide__eval_context tide__run_eval_context(struct tide_ruler *ruler, struc
     struct tide__eval_context env = tide__quota_eval_context(ruler, run->quota);
 
     env.whole = &run->limits;
+    env.has_stalled = &run->has_stalled;
+    env.input_is_unreachable = tide__input_is_unreachable;
     env.queries_begun = &run->progress.steps;
     env.is_incomplete = run->is_incomplete;
     env.ruler = ruler;
@@ -361,6 +403,22 @@ static void note_partial_response(struct tide__run *run, bool lacks_shards)
     run->lacked_shards = lacks_shards;
 }
 
+/* Finds the series of the last evaluation. If they are in a store that does not respond, some end
+ * without a staleness marker, which is better than a group that waits. */
+static enum tide_err restore_series(struct tide__run *run, const struct tide__eval_context *env,
+                                    struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    atomic_store(&run->has_stalled, false);
+    err = tide__rule_group_restore_series(&run->state, env, diag);
+    if (err == TIDE_ERR_CANCELED || !atomic_load(&run->has_stalled))
+        return err;
+    diag->text[0] = '\0';
+    run->state.series_restored = true;
+    return TIDE_OK;
+}
+
 /* Evaluates the group, stores its state, and notifies Alertmanagers, in this order. So the next
  * ruler knows every alert that was sent. If the state cannot be stored, alerts are sent
  * anyway, because they may be about that failure. */
@@ -370,7 +428,6 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     struct tide__eval_context env = tide__run_eval_context(ruler, run);
     _Atomic bool lacks_shards = false;
     enum tide_err err = TIDE_OK;
-    bool sends;
 
     /* Evaluations of a group run one at a time, in the order of their times, on its stored state.
      */
@@ -382,7 +439,7 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     if (run->state.group->partial_strategy == TIDE__PARTIAL_WARN)
         env.lacks_shards = &lacks_shards;
     if (!run->state.series_restored)
-        err = tide__rule_group_restore_series(&run->state, &env, diag);
+        err = restore_series(run, &env, diag);
     if (err == TIDE_OK)
         err = tide__rule_group_evaluate(&run->state, &env, eval_time_ns, diag);
     if (err == TIDE_OK) {
@@ -390,14 +447,14 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
         note_partial_response(run, tide__rule_lacks_shards(&env));
     }
     tide__quarantine_end(ruler, run);
-    if (err != TIDE_ERR_CANCELED)
+    if (err == TIDE_OK) {
+        err = tide__run_publish(ruler, run, diag);
+    } else if (err != TIDE_ERR_CANCELED && tide_clock_mono_ns() - run->tried_ns >= FAILING_NS_MAX) {
         choose_outgoing(ruler, &run->state, eval_time_ns);
-    sends = err == TIDE_OK || tide_clock_mono_ns() - run->tried_ns >= FAILING_NS_MAX;
-    if (err == TIDE_OK)
-        err = tide__run_save(ruler, run, diag);
-    if (err == TIDE_ERR_CONFLICT)
-        run->loaded = false; /* The KV entry says where to continue. */
-    end_outgoing(ruler, &run->state, sends && err != TIDE_ERR_CONFLICT);
+        end_outgoing(ruler, &run->state, true);
+    }
+    if (err != TIDE_ERR_CANCELED && run->loaded)
+        keep_alerts_firing(ruler, &run->state, false);
     return err;
 }
 
@@ -424,6 +481,7 @@ void tide__run_skip_missed(struct tide__run *run, int64_t now_ns)
         return;
     tide_metric_add(&missed_evaluations, (last_ns - run->state.eval_time_ns) / interval_ns);
     run->state.eval_time_ns = last_ns;
+    tide__repeat_plan_fence(&run->state.repeat, tide__data_ms(group, last_ns) + 1);
 }
 
 /* Returns how long a run must wait for senders after a start, in milliseconds. A new group need
@@ -433,26 +491,6 @@ static int64_t wait_for_senders(const struct tide_ruler *ruler, const struct tid
     const int64_t left_ms = ruler->started_ms + TIDE__STARTUP_DELAY_MS - tide_clock_mono_ms();
 
     return !run->state.series_restored && left_ms > 0 ? left_ms : 0;
-}
-
-/* Sends the firing alerts of a group that waits, before Alertmanagers take them for resolved. */
-static void keep_alerts_firing(const struct tide_ruler *ruler, struct tide__group_state *state,
-                               int64_t now_ns)
-{
-    const int64_t period_ns =
-        tide_max_i64(ruler->settings->resend_ms, state->group->interval_ms) * NS_MS;
-    bool has_outgoing = false;
-
-    for (size_t i = 0; i < state->group->rule_count; i++) {
-        struct tide__alerts *alerts = &state->rules[i].alerts;
-
-        for (size_t k = 0; k < alerts->count && state->rules[i].error[0] == '\0'; k++) {
-            alerts->list[k].is_outgoing = tide__alert_prolong(&alerts->list[k], now_ns, period_ns);
-            has_outgoing |= alerts->list[k].is_outgoing;
-        }
-    }
-    if (has_outgoing)
-        end_outgoing(ruler, state, true);
 }
 
 /* Returns whether scrapers or clients have yet to write samples that an evaluation reads. If so,
@@ -471,9 +509,7 @@ static bool waits_for_samples(struct tide_ruler *ruler, struct tide__run *run, i
         run->excused_ns = tide_min_i64(run->excused_ns, late_ns);
         return false;
     }
-    /* While shards are away, alerts expire as they do when evaluations fail. */
-    if (samples != TIDE__SAMPLES_UNAVAILABLE)
-        keep_alerts_firing(ruler, &run->state, now_ns);
+    keep_alerts_firing(ruler, &run->state, true);
     tide_metric_add(&scraper_waits, poll_ns / NS_MS);
     run->due_ns = now_ns + poll_ns;
     if (samples == TIDE__SAMPLES_BEHIND) {
@@ -545,21 +581,24 @@ static bool has_backfill_input(struct tide_ruler *ruler, const struct tide__grou
            tide__input_progress(ruler, state->group).is_backfilled;
 }
 
-/* Backfills until the next evaluation time, once other evaluations have gone first. */
+/* Backfills or repeats until the next evaluation time, once other evaluations have gone first. */
 static void use_pause(struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
 {
     const bool was_known = run->next_ns > now_ns;
+    int64_t wait_ns;
 
     /* An evaluation must come first, since the group may be in quarantine. */
-    if (!tide__backfill_is_pending(&run->state.backfill) || run->state.has_deferred ||
-        run->state.evaluated_ns / NS_MS < run->state.loaded_ms)
+    if (run->state.has_deferred || run->state.evaluated_ns / NS_MS < run->state.loaded_ms)
         return;
     run->next_ns = run->due_ns;
-    if (!was_known ||
-        (has_backfill_input(ruler, &run->state, now_ns) && backfill(ruler, run) == TIDE_OK))
-        run->due_ns = now_ns;
-    else if (run->due_ns > now_ns + BACKFILL_RETRY_NS)
-        run->due_ns = now_ns + BACKFILL_RETRY_NS;
+    if (!tide__backfill_is_pending(&run->state.backfill))
+        wait_ns = tide__repeat_turn(ruler, run, !was_known) * NS_MS;
+    else if (!was_known ||
+             (has_backfill_input(ruler, &run->state, now_ns) && backfill(ruler, run) == TIDE_OK))
+        wait_ns = 0;
+    else
+        wait_ns = BACKFILL_RETRY_NS;
+    run->due_ns = tide_min_i64(run->due_ns, now_ns + wait_ns);
 }
 
 /* Returns whether the group may be evaluated. If not, sets when to retry. */
@@ -614,6 +653,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
+        run->state.wait_ms = wait_ms;
         if (waits_for_samples(ruler, run, eval_time_ns, late_ns))
             return;
         late_ns -= run->excused_ns;
@@ -622,6 +662,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             run->tried_ns = tide_clock_mono_ns();
         run->waits_for_inputs = tide__waits_for_inputs(ruler, run, eval_time_ns, now_ns);
         if (run->waits_for_inputs) {
+            keep_alerts_firing(ruler, &run->state, true);
             run->due_ns = now_ns + INPUT_POLL_NS;
             return;
         }
@@ -718,6 +759,7 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     pthread_mutex_lock(&ruler->lock);
     TIDE_ASSERT(next->busy);
     tide__run_done(ruler, next);
+    tide__run_end_probe(ruler, next);
     tide__run_end(ruler, next, (uint64_t)(tide_clock_mono_ns() - start_ns));
     if (is_spare)
         tide_worker_wake(ruler->worker); /* Groups may have had to wait for this one. */
@@ -786,16 +828,16 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     pthread_mutex_init(&ruler->orphans.lock, NULL);
     pthread_cond_init(&ruler->idle, NULL);
     ruler->source = tide_tenant_federation_source(options->source);
-    ruler->environment =
-        (struct tide__eval_context){.engine = options->engine,
-                                    .source = &ruler->source,
-                                    .auth = options->auth,
-                                    .logs = options->logs,
-                                    .store = {options->sink, options->identity_seed},
-                                    .timeout_ms = options->query_timeout_ms,
-                                    .memory_bytes_max = options->query_memory_bytes_max,
-                                    .budget = &ruler->budget,
-                                    .consumer = &ruler->consumer};
+    ruler->environment = (struct tide__eval_context){
+        .engine = options->engine,
+        .source = &ruler->source,
+        .auth = options->auth,
+        .logs = options->logs,
+        .store = {.sink = options->sink, .identity_seed = options->identity_seed},
+        .timeout_ms = options->query_timeout_ms,
+        .memory_bytes_max = options->query_memory_bytes_max,
+        .budget = &ruler->budget,
+        .consumer = &ruler->consumer};
     tide__quarantine_open(ruler);
     err = tide_random_bytes(&ruler->id, sizeof(ruler->id), diag);
     if (err == TIDE_OK)
@@ -862,7 +904,8 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide__notifier_free(ruler->notifier);
     tide__runs_free(ruler->runs, ruler->set.group_count);
     tide__rule_set_deinit(&ruler->set);
-    tide_map_clear(&ruler->delays, tide_mem_free);
+    tide_map_clear(&ruler->delays, tide__tenant_delays_free);
+    tide_buf_deinit(&ruler->restores.tenants);
     tide__orphans_clear(&ruler->orphans);
     pthread_mutex_destroy(&ruler->orphans.lock);
     tide_ruler_settings_free(ruler->settings);

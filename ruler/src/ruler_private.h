@@ -83,6 +83,28 @@ struct tide__orphans {
     struct tide_map by_name;
 };
 
+/* The restores that were under way when the ruler last asked: see restores.c. */
+struct tide__restores {
+    struct tide_buf tenants; /* Each by tide_buf_bytes(). An empty one stands for all. */
+    int64_t due_ms;          /* Monotonic clock: it asks again then, */
+    uint64_t set_number;     /* or when tide_ruler.set_number is not this. */
+};
+
+/* The repeat of a group that is under way: see repeat.c. */
+struct tide__repeat {
+    bool is_running;
+    int64_t complete_ms; /* Alerts are judged for the times before this. */
+    int64_t covered_ms;  /* It has repeated the results of so much time. */
+    size_t steps;        /* See struct tide__backfill. */
+    int64_t retry_ms;    /* Monotonic clock: it has failed, and waits until then. */
+    /* From this time of data on, the group has run ahead of one whose results it reads. 0: no. */
+    int64_t overtaken_ms;
+    /* The kinds of arrivals that the group reads, as bits, and the tide_ruler.set_number for which
+     * they hold. */
+    unsigned kinds;
+    uint64_t set_number;
+};
+
 /* A group that is evaluated periodically, with its scheduling state. */
 struct tide__run {
     struct tide__group_state state;
@@ -110,11 +132,13 @@ struct tide__run {
     bool lacked_shards;    /* Its last evaluation has gone on without unavailable shards. */
     int64_t inputs_ns;     /* The groups whose results it reads have evaluated all earlier times. */
     bool waits_for_inputs; /* That was not far enough at its last turn. */
-    bool has_overtaken;    /* It has stopped waiting for them, and still catches up. */
     int64_t inputs_until_ns; /* Wall clock: it has waited for samples, and so have those groups. */
     int64_t excused_ns;      /* So much of its lateness is a wait for samples, and no outage. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
+    struct tide__repeat repeat;
+    struct tide_ruler *ruler; /* For the callback of its limits: see stalled_store.c. */
+    _Atomic bool has_stalled; /* See struct tide__eval_context. */
     struct tide__quarantine quarantine;
     struct tide__progress progress;
     struct tide_query_limits limits; /* Canceling these ends its evaluation. */
@@ -154,7 +178,8 @@ struct tide_ruler {
                                 ruler. 0: there is one. */
     _Atomic bool is_missing; /* There has been no ruler for a long time. */
     _Atomic bool stop;
-    _Atomic bool has_suspect; /* A group with an unfinished evaluation is being evaluated. */
+    _Atomic uint64_t set_number; /* Rises when the rules have changed. */
+    _Atomic bool has_suspect;    /* A group with an unfinished evaluation is being evaluated. */
 
     pthread_mutex_t lock; /* Guards the fields below, except for what a busy run has. */
     pthread_cond_t idle;  /* No run is busy. */
@@ -163,13 +188,18 @@ struct tide_ruler {
     struct tide__eval_context environment;
     struct tide__run **runs; /* One for each group of the set, in its order. */
     struct tide__rule_queue fair_queue, owner_queue;
-    uint32_t busy_regular;        /* Busy threads that are not spare ones. */
-    bool spares_are_awake;        /* The spare ones look for work every second. */
-    bool paused;                  /* The set is being changed. */
-    bool is_mixed;                /* The groups are of several tenants or owners. */
-    int64_t begun_ns;             /* Monotonic clock: when a regular thread last began a turn. */
-    int64_t chosen_ns;            /* Wall clock: when a thread looked for work last. */
-    struct tide_map delays;       /* The ingestion delays of each tenant: see input_wait.c. */
+    uint32_t busy_regular;  /* Busy threads that are not spare ones. */
+    bool spares_are_awake;  /* The spare ones look for work every second. */
+    bool paused;            /* The set is being changed. */
+    bool is_mixed;          /* The groups are of several tenants or owners. */
+    int64_t begun_ns;       /* Monotonic clock: when a regular thread last began a turn. */
+    int64_t chosen_ns;      /* Wall clock: when a thread looked for work last. */
+    struct tide_map delays; /* The ingestion delays of each tenant: see input_wait.c. */
+    struct tide__restores restores;
+    /* The only run that may wait for a stalled store, and the end of that wait, or of the pause
+     * after one that has failed. Monotonic clock. */
+    const struct tide__run *prober;
+    int64_t probe_until_ms;
     size_t reader_count;          /* Calls that read the set. */
     struct tide__peer peers[256]; /* Other rulers of the cluster that are alive. */
     size_t peer_count;
@@ -203,6 +233,31 @@ TIDE_CHECK_RESULT enum tide_err tide__run_read(struct tide_ruler *ruler, struct 
  * ruler has stored one since. */
 TIDE_CHECK_RESULT enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
                                                struct tide_diag *diag);
+
+/* Stores the state of a group, and then sends the alerts that are due. Errors: the same. */
+TIDE_CHECK_RESULT enum tide_err tide__run_publish(struct tide_ruler *ruler, struct tide__run *run,
+                                                  struct tide_diag *diag);
+
+/* ---- repeat.c ---- */
+
+/* Looks for late arrivals, and does a part of a repeat if one is due. Returns in how many
+ * milliseconds to call it again at the latest. The group must have time until its next evaluation,
+ * unless `only_checks` is set. */
+int64_t tide__repeat_turn(struct tide_ruler *ruler, struct tide__run *run, bool only_checks);
+
+/* ---- restores.c ---- */
+
+/* Returns whether `tidemark restore` is bringing back the data of a tenant. May block. */
+bool tide__is_being_restored(struct tide_ruler *ruler, struct tide_slice tenant);
+
+/* ---- stalled_store.c ---- */
+
+/* Implements tide_query_limits.stalled, whose context is a run. */
+bool tide__run_may_wait_for_store(void *run);
+/* Call this when the turn of a run has ended. The caller holds the lock. */
+void tide__run_end_probe(struct tide_ruler *ruler, const struct tide__run *run);
+
+/* ---- scheduler.c ---- */
 
 /* Begin and end reading the settings and the set, which stay as they are in between. */
 void tide__ruler_read_begin(struct tide_ruler *ruler);
@@ -251,12 +306,18 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
 int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__group *group,
                                 bool *is_incomplete);
 
+/* Frees an entry of tide_ruler.delays. */
+void tide__tenant_delays_free(void *entry);
+/* Gives the plan of a group the arrivals of its tenants, of which it reads some kinds. May block.
+ */
+void tide__arrivals_check(struct tide_ruler *ruler, struct tide__group_state *state,
+                          unsigned kinds);
+
 enum tide__samples {
     TIDE__SAMPLES_WRITTEN,
-    TIDE__SAMPLES_PENDING,     /* The group has to wait for scrapers. */
-    TIDE__SAMPLES_UNAVAILABLE, /* The same, while the shards of its tenant cannot be read. */
-    TIDE__SAMPLES_BEHIND,      /* It has to wait for clients. */
-    TIDE__SAMPLES_LATE         /* It goes on without some of them. */
+    TIDE__SAMPLES_PENDING, /* The group has to wait for scrapers, or for a restore. */
+    TIDE__SAMPLES_BEHIND,  /* It has to wait for clients. */
+    TIDE__SAMPLES_LATE     /* It goes on without some of them. */
 };
 /* Returns the state of the samples that a group reads at an evaluation time. May block.
  * waited_ms  How long ago that evaluation was due. */
@@ -266,6 +327,7 @@ enum tide__samples tide__samples_check(struct tide_ruler *ruler, const struct ti
 /* How far a group has come, by its stored state. */
 struct tide__group_progress {
     int64_t last_ns, next_ns; /* Evaluation times. Without a state: 0 and INT64_MAX. */
+    int64_t owed_ms;          /* It has yet to repeat its results from this time of data on. */
     bool is_backfilled;       /* It has a state, and no backfill is pending. */
     uint64_t version;         /* That state has this version; 0: there is none, or it is retired. */
 };
@@ -274,8 +336,13 @@ TIDE_CHECK_RESULT enum tide_err tide__group_progress_read(const struct tide_rule
                                                           const char *key,
                                                           struct tide__group_progress *out,
                                                           struct tide_diag *diag);
-/* Returns next_ns and is_backfilled of the slowest groups whose results a group reads. After an
- * error they are 0 and false. */
+/* Returns whether a group reads the results of another one. */
+bool tide__reads_other_groups(struct tide_ruler *ruler, const struct tide__group *group);
+/* Returns whether a rule reads the results of an unreachable rule of another group. */
+bool tide__input_is_unreachable(struct tide_ruler *ruler, const struct tide__group *group,
+                                const struct tide__rule *rule);
+/* Returns next_ns, owed_ms and is_backfilled of the slowest groups whose results a group reads.
+ * After an error they are 0 and false. */
 struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
                                                  const struct tide__group *group);
 
@@ -283,7 +350,7 @@ struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
  * groups whose results it reads. They may be stuck. */
 #define TIDE__INPUT_WAIT_MS_MAX 30000
 /* Returns whether a group that catches up must wait, so as not to overtake one whose results it
- * reads. Logs a warning if it has waited long enough, and does overtake. Times are of the wall
+ * reads. If it has waited long enough, it does, and notes that for a repeat. Times are of the wall
  * clock. */
 bool tide__waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
                             int64_t now_ns);

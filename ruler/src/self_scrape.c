@@ -108,7 +108,8 @@ static enum tide_err add_all(struct tide_self_scrape *own, const struct tide__ap
 /* Stores all metrics, or staleness markers if the process ends. */
 static enum tide_err store_all(struct tide_self_scrape *own, struct tide_diag *diag)
 {
-    const struct tide__appender store = {own->options.sink, own->options.identity_seed};
+    const struct tide__appender store = {.sink = own->options.sink,
+                                         .identity_seed = own->options.identity_seed};
     struct tide__outputs *const list = &own->outputs;
     uint64_t refused = 0;
     enum tide_err err = TIDE_OK;

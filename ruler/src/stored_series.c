@@ -64,7 +64,8 @@ enum tide_err tide__results_read(const struct tide__group *group, const struct t
                                  struct tide__time_range times, tide_series_visitor take,
                                  void *context, struct tide_diag *diag)
 {
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + env->timeout_ms};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + env->timeout_ms,
+                                       .whole = env->whole};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher *matchers =
         arena == NULL ? NULL
@@ -104,9 +105,7 @@ static enum tide_err remember(void *context, struct tide_labels labels,
     return tide__outputs_remember(r->outputs, r->store, r->tenant, labels);
 }
 
-/* Returns whether two rules may write the same series: kind and name are the same, and no label
- * distinguishes them. */
-static bool may_share(const struct tide__rule *a, const struct tide__rule *b)
+bool tide__rules_may_share(const struct tide__rule *a, const struct tide__rule *b)
 {
     if (a->alerts != b->alerts || !tide_slice_eq(a->name, b->name))
         return false;
@@ -128,7 +127,7 @@ static bool may_share(const struct tide__rule *a, const struct tide__rule *b)
 static bool is_sole_writer(const struct tide__group *group, size_t i)
 {
     for (size_t k = 0; k < group->rule_count; k++)
-        if (k != i && may_share(&group->rules[k], &group->rules[i]))
+        if (k != i && tide__rules_may_share(&group->rules[k], &group->rules[i]))
             return false;
     return true;
 }

@@ -48,6 +48,22 @@ static const char *text_of(const struct tide__alerts *alerts)
     return text;
 }
 
+static void test_a_longer_for_makes_a_firing_alert_pending(void **state)
+{
+    struct tide__rule rule = {.alerts = true};
+    struct tide__alerts alerts = {0};
+
+    (void)state;
+    assert_int_equal(step(&alerts, &rule, 100 * S, "a", 0), TIDE_OK);
+    assert_string_equal(text_of(&alerts), "a:firing");
+    rule.for_ms = 60000;
+    assert_int_equal(step(&alerts, &rule, 110 * S, "a", 0), TIDE_OK);
+    assert_string_equal(text_of(&alerts), "a:pending");
+    assert_int_equal(step(&alerts, &rule, 160 * S, "a", 0), TIDE_OK);
+    assert_int_equal(alerts.list[0].fired_ns, 160 * S);
+    tide__alerts_deinit(&alerts);
+}
+
 static void test_for_and_end(void **state)
 {
     const struct tide__rule rule = {.alerts = true, .for_ms = 10000};
@@ -166,8 +182,11 @@ static void test_messages(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_for_and_end),       cmocka_unit_test(test_keeps_firing),
-        cmocka_unit_test(test_limit_and_doubles), cmocka_unit_test(test_alerts_are_sent_when_due),
+        cmocka_unit_test(test_for_and_end),
+        cmocka_unit_test(test_a_longer_for_makes_a_firing_alert_pending),
+        cmocka_unit_test(test_keeps_firing),
+        cmocka_unit_test(test_limit_and_doubles),
+        cmocka_unit_test(test_alerts_are_sent_when_due),
         cmocka_unit_test(test_messages),
     };
 

@@ -102,7 +102,7 @@ static int setup(void **state)
         (struct tide_push_sink){.context = &w.store, .routing = routing, .push = take_push};
     w.env = (struct tide__eval_context){.engine = w.engine,
                                         .source = &w.source,
-                                        .store = {&w.store.sink, 1},
+                                        .store = {.sink = &w.store.sink, .identity_seed = 1},
                                         .timeout_ms = 60000,
                                         .whole = &w.whole};
     assert_int_equal(tide__rule_file_read(text, &defaults, &w.file, NULL), TIDE_OK);

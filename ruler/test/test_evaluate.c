@@ -101,8 +101,15 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
     done(done_context, &result);
 }
 
+static enum tide_err list_nothing(void *, struct tide_slice, tide_kv_sink, void *,
+                                  struct tide_diag *)
+{
+    return TIDE_OK;
+}
+
 static int setup(void **state)
 {
+    static const struct tide_kv kv = {.list = list_nothing};
     static struct world w;
     const struct tide__rule_defaults defaults = {
         .tenant = TIDE_SLICE("t"), .file = TIDE_SLICE("f"), .interval_ms = INTERVAL_MS};
@@ -116,14 +123,16 @@ static int setup(void **state)
     w.settings.wait_ms = 10000;
     w.ruler.settings = &w.settings;
     w.ruler.id = 1;
+    w.ruler.options.kv = &kv;
     pthread_mutex_init(&w.ruler.lock, NULL);
     pthread_cond_init(&w.ruler.idle, NULL);
-    w.ruler.environment = (struct tide__eval_context){.source = &w.source,
-                                                      .store = {&w.sink, 1},
-                                                      .timeout_ms = 60000,
-                                                      .budget = &w.budget,
-                                                      .whole = &w.whole,
-                                                      .ruler = &w.ruler};
+    w.ruler.environment =
+        (struct tide__eval_context){.source = &w.source,
+                                    .store = {.sink = &w.sink, .identity_seed = 1},
+                                    .timeout_ms = 60000,
+                                    .budget = &w.budget,
+                                    .whole = &w.whole,
+                                    .ruler = &w.ruler};
     assert_int_equal(
         tide_engine_new(&(struct tide_engine_options){.threads = 1}, &w.ruler.environment.engine),
         TIDE_OK);
@@ -140,7 +149,7 @@ static int teardown(void **state)
 
     tide__rule_group_state_deinit(&w->run.state);
     tide__rule_file_deinit(&w->file);
-    tide_map_clear(&w->ruler.delays, tide_mem_free);
+    tide_map_clear(&w->ruler.delays, tide__tenant_delays_free);
     tide__rule_set_deinit(&w->ruler.set);
     pthread_mutex_destroy(&w->ruler.lock);
     pthread_cond_destroy(&w->ruler.idle);
@@ -264,9 +273,9 @@ static void test_input_wait__an_outage_does_not_use_up_the_wait_for_scrapers(voi
     w->ruler.options.scrapers = (struct tide_ruler_scrapers){&stands_still, are_pending};
     w->settings.scraper_wait_ms = 1;
     w->is_away = true;
-    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_UNAVAILABLE);
+    assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_PENDING);
     tide_clock_sleep_ms(5);
-    assert_int_equal(samples_after(w, 600000), TIDE__SAMPLES_UNAVAILABLE);
+    assert_int_equal(samples_after(w, 600000), TIDE__SAMPLES_PENDING);
     w->file.groups->partial_strategy = TIDE__PARTIAL_WARN;
     assert_int_equal(samples_after(w, 0), TIDE__SAMPLES_LATE);
 }
@@ -276,7 +285,7 @@ static enum tide__samples samples_with(struct world *w, int64_t arrived_ms, int6
 {
     const int64_t now_ms = tide_clock_wall_ms();
 
-    tide_map_clear(&w->ruler.delays, tide_mem_free);
+    tide_map_clear(&w->ruler.delays, tide__tenant_delays_free);
     w->eval_time_ns = now_ms * 1000000;
     w->delays.arrived_ms = now_ms + arrived_ms;
     w->delays.newest_ms = now_ms + newest_ms;

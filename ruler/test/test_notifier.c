@@ -73,8 +73,8 @@ static struct sending begin(struct support_server *server)
                    server->port);
     assert_int_equal(tide_ruler_settings_read(tide_slice_str(text), &s.settings, NULL), TIDE_OK);
     (void)snprintf(text, sizeof(text), "http://127.0.0.1:%u/", server->port);
-    target =
-        (struct tide__alertmanager_target){text, s.settings, &s.settings->alertmanagers.list[0]};
+    target = (struct tide__alertmanager_target){
+        .url = text, .settings = s.settings, .config = &s.settings->alertmanagers.list[0]};
     assert_int_equal(tide__notifier_new(&s.notifier), TIDE_OK);
     assert_int_equal(tide__notifier_set(s.notifier, &target, 1), TIDE_OK);
     return s;

@@ -47,7 +47,7 @@ static void store_series(int series, int label_bytes)
     const struct tide_slice tenant = TIDE_SLICE("t");
     size_t stored = 0;
     const struct tide_push_sink sink = {.context = &stored, .routing = routing, .push = push};
-    const struct tide__appender store = {&sink, 1};
+    const struct tide__appender store = {.sink = &sink, .identity_seed = 1};
     uint64_t refused = 0;
 
     tide__outputs_begin(&outputs);
@@ -138,7 +138,7 @@ static void split_push(void *context, uint32_t shard, struct tide_buf *bytes, ti
 static void write_across_split(bool is_known)
 {
     const struct tide_push_sink sink = {.routing = split_routing, .push = split_push};
-    const struct tide__appender store = {&sink, 1};
+    const struct tide__appender store = {.sink = &sink, .identity_seed = 1};
     const struct tide_slice tenant = TIDE_SLICE("t");
     struct tide__outputs outputs = {.turn = 0};
     struct tide__outputs *const list = &outputs;

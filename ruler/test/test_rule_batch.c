@@ -50,7 +50,7 @@ static void world_init(struct world *w, const char *text)
 
     *w = (struct world){.data = support_source_new(), .sink = {.routing = routing, .push = push}};
     w->env = (struct tide__eval_context){.source = &w->sharded.source,
-                                         .store = {&w->sink, 1},
+                                         .store = {.sink = &w->sink, .identity_seed = 1},
                                          .timeout_ms = 60000,
                                          .budget = &w->budget,
                                          .whole = &w->whole};

@@ -10,7 +10,6 @@
 #include <cmocka.h>
 
 #include "api/api_private.h"
-#include "support_log.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
@@ -607,7 +606,6 @@ static void test_ruler__a_run_that_has_found_no_state_replaces_none(void **state
 }
 
 #define SECOND_NS INT64_C(1000000000)
-#define OVERTAKING "no longer waits for a group whose results it reads"
 
 /* Makes a group that has stopped ten minutes ago, and returns one that reads its results. */
 static struct tide__run *begin_reader(struct tide_ruler *ruler, const char *tenant, int64_t now_ns)
@@ -636,21 +634,21 @@ static struct tide__run *begin_reader(struct tide_ruler *ruler, const char *tena
 static void expect_overtaking(struct tide_ruler *ruler, struct tide__run *reader, int64_t now_ns)
 {
     const int64_t missed_ns = now_ns - 300 * SECOND_NS, later_ns = now_ns + 31 * SECOND_NS;
-    bool waits_at_first, waits_behind, waits_on_time, waits_later;
 
-    capture_log();
-    waits_at_first = tide__waits_for_inputs(ruler, reader, missed_ns, now_ns + 29 * SECOND_NS);
-    waits_behind = tide__waits_for_inputs(ruler, reader, now_ns - 700 * SECOND_NS, later_ns);
-    waits_on_time = tide__waits_for_inputs(ruler, reader, later_ns, later_ns);
-    assert_false(has_logged(OVERTAKING));
-    assert_true(waits_at_first);
-    assert_false(waits_behind);
-    assert_false(waits_on_time);
-
-    capture_log();
-    waits_later = tide__waits_for_inputs(ruler, reader, missed_ns, later_ns);
-    assert_true(has_logged(OVERTAKING));
-    assert_false(waits_later);
+    assert_true(tide__waits_for_inputs(ruler, reader, missed_ns, now_ns + 29 * SECOND_NS));
+    assert_false(tide__waits_for_inputs(ruler, reader, now_ns - 700 * SECOND_NS, later_ns));
+    assert_false(tide__waits_for_inputs(ruler, reader, later_ns, later_ns));
+    assert_int_equal(reader->repeat.overtaken_ms, 0);
+    assert_false(tide__waits_for_inputs(ruler, reader, missed_ns, later_ns));
+    assert_int_equal(reader->repeat.overtaken_ms, missed_ns / 1000000);
+    /* The repeat is owed once the input has caught up. */
+    reader->state.repeat.since_ms = 0;
+    reader->state.eval_time_ns = missed_ns;
+    (void)tide__repeat_turn(ruler, reader, true);
+    assert_false(tide__repeat_plan_owes(&reader->state.repeat));
+    reader->state.eval_time_ns = now_ns - 600 * SECOND_NS;
+    (void)tide__repeat_turn(ruler, reader, true);
+    assert_int_equal(reader->state.repeat.results_ms, missed_ns / 1000000);
     /* The next outage has its own wait. */
     reader->state.outages[0].to_ms = later_ns / 1000000;
     assert_true(tide__waits_for_inputs(ruler, reader, missed_ns, later_ns));
@@ -676,7 +674,7 @@ static void overtake_after_late_samples(struct world *w, struct tide_ruler *rule
     expect_overtaking(ruler, reader, now_ns);
 }
 
-static void test_ruler__warns_when_a_group_overtakes_its_input(void **state)
+static void test_ruler__a_group_that_overtakes_its_input_repeats(void **state)
 {
     static struct world restarted = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                      .changed = PTHREAD_COND_INITIALIZER};
@@ -1108,7 +1106,7 @@ int main(void)
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
         cmocka_unit_test(test_ruler__a_run_that_has_found_no_state_replaces_none),
-        cmocka_unit_test(test_ruler__warns_when_a_group_overtakes_its_input),
+        cmocka_unit_test(test_ruler__a_group_that_overtakes_its_input_repeats),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),
         cmocka_unit_test(test_api__checks_parameters),
         cmocka_unit_test(test_api__large_responses_count_against_the_tenant),

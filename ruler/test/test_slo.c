@@ -11,6 +11,7 @@
 
 #include "tide/base/file.h"
 #include "tide/base/regex.h"
+#include "tide/promql/parse.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,12 +30,13 @@ static void read_slo(struct tide_slice text, struct tide__rule_file *out)
     tide_buf_deinit(&rules);
 }
 
+/* Checks the expression of a rule. */
 static void check_expr(const struct tide__rule_file *file, size_t group, const char *name,
                        const char *expr)
 {
     for (size_t i = 0; i < file->groups[group].rule_count; i++) {
         const struct tide__rule *rule = &file->groups[group].rules[i];
-        char found[1024];
+        char found[4096];
 
         if (!tide_slice_eq(rule->name, tide_slice_str(name)))
             continue;
@@ -43,6 +45,27 @@ static void check_expr(const struct tide__rule_file *file, size_t group, const c
         return;
     }
     fail_msg("there is no rule %s", name);
+}
+
+/* The same for a rule that counts the first values of new series, too. tests/api/test_slos.py
+ * checks what that rewrite of `expr` yields. */
+static void check_counting(const struct tide__rule_file *file, size_t group, const char *name,
+                           const char *expr)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_buf counting = {0}, printed = {0};
+    struct tide_promql query;
+
+    assert_int_equal(tide__sli_count_new_series(tide_slice_str(expr), arena, &counting), TIDE_OK);
+    assert_true(counting.len > tide_slice_str(expr).len);
+    assert_int_equal(tide_promql_parse(tide_buf_view(&counting), arena, &query, NULL), TIDE_OK);
+    tide_promql_print(query.root, &printed);
+    tide_buf_byte(&printed, 0);
+    check_expr(file, group, name, (const char *)printed.ptr);
+    tide_promql_release(&query);
+    tide_buf_deinit(&printed);
+    tide_buf_deinit(&counting);
+    tide_arena_free(arena);
 }
 
 static void read_example(const char *name, struct tide__rule_file *out)
@@ -68,12 +91,13 @@ static void test_slo__counts_events_once(void **state)
     /* The events have no labels that users may change, so that sums over them stay whole. */
     assert_int_equal(file.groups[0].rules[0].label_count, 3);
     assert_int_equal(file.groups[1].rules[0].label_count, 5);
-    check_expr(
+    check_counting(
         &file, 0, "slo:sli_error:increase1m",
         "60 * sum(rate(http_requests_total{job=\"shop\",status=~\"5..\"}[1m] anchored)) > -Inf");
-    check_expr(&file, 1, "slo:sli_error:ratio_rate5m",
-               "sum(rate(http_requests_total{job=\"shop\",status=~\"5..\"}[5m])) / fill_left (0) "
-               "(sum(rate(http_requests_total{job=\"shop\"}[5m])) > 0) > -Inf");
+    check_counting(
+        &file, 1, "slo:sli_error:ratio_rate5m",
+        "sum(rate(http_requests_total{job=\"shop\",status=~\"5..\"}[5m])) / fill_left (0) "
+        "(sum(rate(http_requests_total{job=\"shop\"}[5m])) > 0) > -Inf");
     check_expr(&file, 1, "slo:sli_error:ratio_rate28d",
                "sum_over_time(slo:sli_error:increase1m{sloth_id=\"shop-requests\"}[4w]) / "
                "fill_left (0) "
@@ -94,9 +118,10 @@ static void test_slo__has_a_result_for_each_group(void **state)
                    "- {name: a, objective: 99, by: [service, k8s.zone], total: all, good: ok}\n"
                    "- {name: b, objective: 99, by: [service], latency: h, below: 1s}\n"),
         &file);
-    check_expr(&file, 0, "slo:sli_error:increase1m",
-               "60 * ((sum by (service, \"k8s.zone\") (rate(all[1m] anchored))) - fill_right (0) "
-               "(sum by (service, \"k8s.zone\") (rate(ok[1m] anchored)))) > -Inf");
+    check_counting(
+        &file, 0, "slo:sli_error:increase1m",
+        "60 * ((sum by (service, \"k8s.zone\") (rate(all[1m] anchored))) - fill_right (0) "
+        "(sum by (service, \"k8s.zone\") (rate(ok[1m] anchored)))) > -Inf");
     for (size_t i = 0; i < 2; i++) { /* The events of the latency objective. */
         const struct tide_slice expr = file.groups[2].rules[i].expr;
 
@@ -123,13 +148,13 @@ static void test_slo__reads_sloth(void **state)
     assert_int_equal(file.group_count, 7);
     check_expr(&file, 0, "slo:sli_total:increase1m",
                "sum_over_time((count(satisfaction))[1m:]) > -Inf");
-    check_expr(&file, 2, "slo:sli_error:increase1m",
-               "60 * ((sum(rate(all[1m] anchored))) - fill_right (0) (sum(rate(good[1m] "
-               "anchored)))) > -Inf");
+    check_counting(&file, 2, "slo:sli_error:increase1m",
+                   "60 * ((sum(rate(all[1m] anchored))) - fill_right (0) (sum(rate(good[1m] "
+                   "anchored)))) > -Inf");
     check_expr(&file, 4, "slo:sli_error:ratio_rate1h", "avg(avg_over_time(bad_share[1h])) > -Inf");
     check_expr(&file, 4, "slo:sli_error:ratio_rate30d",
                "avg(avg_over_time(bad_share[30d])) > -Inf");
-    check_expr(&file, 5, "slo:sli_error:increase1m", "sum(increase(bad[1m] anchored)) > -Inf");
+    check_counting(&file, 5, "slo:sli_error:increase1m", "sum(increase(bad[1m] anchored)) > -Inf");
     tide__rule_file_deinit(&file);
 }
 
@@ -141,9 +166,9 @@ static void test_slo__reads_openslo(void **state)
     read_example("openslo", &file);
     assert_int_equal(file.group_count, 4);
     check_expr(&file, 1, "slo:time_period:days", "vector(28)");
-    check_expr(&file, 2, "slo:sli_error:increase1m",
-               "60 * sum(rate(x{code=~\"5..\"}[1m] anchored)) > -Inf");
-    check_expr(&file, 2, "slo:sli_total:increase1m", "60 * sum(rate(x[1m] anchored)) > -Inf");
+    check_counting(&file, 2, "slo:sli_error:increase1m",
+                   "60 * sum(rate(x{code=~\"5..\"}[1m] anchored)) > -Inf");
+    check_counting(&file, 2, "slo:sli_total:increase1m", "60 * sum(rate(x[1m] anchored)) > -Inf");
     assert_true(tide_slice_eq(file.groups[3].name, TIDE_SLICE("slo-shop-new-0")));
     tide__rule_file_deinit(&file);
 }

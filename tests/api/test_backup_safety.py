@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import tempfile
+import time
 import unittest
 import urllib.parse
 
@@ -354,14 +355,42 @@ class Selection(Case):
         self.backup(tide)
         proxy = object_store.Proxy(other.port)
         self.addCleanup(proxy.close)
-        said = self.restore(other, "--url", "http://127.0.0.1:%d" % proxy.port)
-        self.assertIn("rules are evaluated while their data is still arriving", said)
+        self.restore(other, "--url", "http://127.0.0.1:%d" % proxy.port)
         paths = [urllib.parse.unquote(request.path) for request in proxy.seen("POST")]
         uploads = [path for path in paths if "restore/block" in path]
         self.assertLess(paths.index("/config/v1/rules/n?replace=false&author="), paths.index(uploads[0]))
         ends = [int(re.search(r"max_ms=(\d+)", path)[1]) for path in uploads]
         self.assertGreater(len(ends), 8)
         self.assertIn(ends[0], sorted(ends)[-4:])  # Four threads begin at once.
+
+    def test_rules_wait_for_a_restore(self):
+        tide, other = self.start(), self.start()
+        write(tide, range(1, 280, 14))
+        rules = "name: g\ninterval: 1s\nrules:\n- record: %s\n  expr: count_over_time(m[1y]) or vector(0)\n"
+        self.assertEqual(tide.request("POST", "/config/v1/rules/n", rules % "restored").status, 202)
+        admin(tide, "compact?wait=true")
+        self.backup(tide, "--tenant", "anonymous")
+        elsewhere = {"X-Scope-OrgID": "elsewhere"}
+        self.assertEqual(other.request("POST", "/config/v1/rules/n", rules % "other", elsewhere).status, 202)
+        proxy = object_store.Proxy(other.port)
+        self.addCleanup(proxy.close)
+        serve_one, others = proxy.serve_one, []
+
+        def results(name, tenant=None):
+            return [v for one in other.query(name + "[1h]", time.time(), tenant=tenant) for _, v in one["values"]]
+
+        def serve_slowly(client, reader):
+            """Holds up the first blocks for some evaluations of another tenant."""
+            if b"restore/block" in reader.peek(100)[:100]:
+                others.append(len(results("other", "elsewhere")))
+                wait_until(lambda: len(results("other", "elsewhere")) >= others[0] + 4)
+            return serve_one(client, reader)
+
+        proxy.serve_one = serve_slowly
+        self.restore(other, "--tenant", "anonymous", "--url", "http://127.0.0.1:%d" % proxy.port)
+        self.assertTrue(others)
+        wait_until(lambda: len(results("restored")) >= 4)
+        self.assertEqual(set(results("restored")), {"20"})
 
 
 if __name__ == "__main__":

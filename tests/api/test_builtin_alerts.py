@@ -5,6 +5,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+import urllib.parse
 
 from alertmanager import Alertmanager
 from cluster import Cluster
@@ -49,6 +50,44 @@ class BuiltinAlerts(unittest.TestCase):
 
     def labels(self, name):
         return wait_until(lambda: self.manager.told(name), "no alert " + name)[-1]["labels"]
+
+    def test_a_tenant_near_its_series_limit_is_named(self):
+        with Tidemark(config=self.config() + "limits: {max_global_series_per_user: 1000}\n") as tide:
+            for tenant, count in ("near", 850), ("far", 700):
+                body = "".join('m{n="%d"} 1\n' % n for n in range(count))
+                reply = tide.request("POST", "/api/v1/import/prometheus", body, {"X-Scope-OrgID": tenant})
+                self.assertEqual(reply.status, 204)
+            query = 'ALERTS{alertname="TidemarkTenantNearSeriesLimit", tenant!="%s"}' % OWN_TENANT
+            alerts = wait_until(lambda: tide.query(query, time.time(), tenant=OWN_TENANT))
+            self.assertEqual([alert["metric"]["tenant"] for alert in alerts], ["near"])
+
+    def test_a_shorter_retention_names_its_tenants_and_links_to_its_runbook(self):
+        with Tidemark(config=self.config() + "shards: 2\nretention: 30d\n") as tide:
+            for tenant, days in ("old", 20), ("older", 25), ("young", 0):
+                at = int(time.time() - days * 86400) * 1000
+                body = b"".join(v1_series({"__name__": "m", "n": str(n)}, [(at, 1.0)]) for n in range(20))
+                self.assertEqual(tide.write(body, tenant=tenant).status, 204)
+            tide.stop()
+            pathlib.Path(tide.config_path).write_text(self.config() + "shards: 2\nretention: 10d\n")
+            tide.start()
+            summary = "A changed retention will delete data within an hour. Tenants: old older"
+            name = "TidemarkRetentionWillDelete"
+            alerts = wait_until(lambda: [a for a in self.manager.told(name) if a["annotations"]["summary"] == summary])
+            self.assertEqual(len({json.dumps(alert["labels"]) for alert in self.manager.told(name)}), 1)
+            path = urllib.parse.urlsplit(alerts[0]["annotations"]["runbook_url"]).path
+            runbook = tide.get(path).body.decode()
+            self.assertRegex(runbook, r"(?s)^%s\n\nA \[changed retention.*time that is left\.\n$" % name)
+            self.assertEqual(tide.get(path[:-1]).status, 404)
+
+    def test_two_entries_for_one_alertmanager_both_send(self):
+        target = {"static_configs": [{"targets": [self.manager.url.removeprefix("http://")]}]}
+        entries = [
+            target | {"alert_relabel_configs": [{"source_labels": ["alertname"], "regex": name, "action": "keep"}]}
+            for name in "AB"
+        ]
+        files = [self.rule_file(name, "vector(1)") for name in "AB"]
+        with Tidemark(config=self.config(*files, alertmanagers=entries)):
+            self.assertEqual([self.labels(name)["alertname"] for name in "AB"], ["A", "B"])
 
     def test_they_are_on_unless_a_setting_turns_them_off(self):
         shipped = SHIPPED.read_text().count("- alert:") + SHIPPED.read_text().count("- record:")
@@ -96,15 +135,9 @@ class BuiltinAlerts(unittest.TestCase):
             self.assertEqual(tide.request("POST", "/-/reload").status, 200)
             self.assertEqual(files_with(tide, "TidemarkDiskSlow"), ["built-in"])
 
-    def test_the_former_setup_neither_repeats_them_nor_mutes_a_prometheus_configuration(self):
-        prometheus = self.folder / "prometheus.yml"
-        prometheus.write_text(json.dumps({"rule_files": [self.rule_file("Down", "up == 0")]}))
-        config = self.config(str(SHIPPED), tenant=OWN_TENANT)
-        with Tidemark(config=config, args=["--prometheus.config", str(prometheus)]) as tide:
+    def test_a_copy_of_them_in_a_file_does_not_repeat_them(self):
+        with Tidemark(config=self.config(str(SHIPPED), tenant=OWN_TENANT)) as tide:
             self.assertEqual({rule["file"] for rule in rules(tide)}, {str(SHIPPED)})
-            tide.wait_for_log("whose rules are built in")
-            self.write_down(tide, "anonymous")
-            self.assertEqual(self.labels("Down")["job"], "anonymous")
 
     def test_the_commands_for_rule_files_know_their_tenants(self):
         def run(*words):

@@ -73,7 +73,7 @@ class Docs(unittest.TestCase):
                     r'TIDE_(?:COUNTER|GAUGE|HISTOGRAM_SECONDS)\(\s*\w+,\s*"(\w+)"', source.read_text(encoding="utf-8")
                 )
             )
-        cls.names.add("tide_allocator_bytes")
+        cls.names |= {"tide_allocator_bytes", "tide_object_store_failing_seconds"}
 
     def test_every_metric_is_in_metrics_md(self):
         text, exposition = page("reference/metrics.md"), self.exposition

@@ -207,7 +207,7 @@ class LogRules(unittest.TestCase):
         self.push("a", (now - 600, "error that is late"))
         clock.move(900)
         self.until(lambda: max(stored("errors")) > now + 800 and "4" in stored("twice").values())
-        self.assertEqual(stored("errors")[first], "1")
+        self.until(lambda: stored("errors")[first] == "2")
 
         self.run_command("backfill-rules", self.tide, "--from", now - 900, "--to", now - 300, "--rule", "errors")
         self.assertEqual([value for at, value in stored("errors").items() if at < now - 300], ["1"] * 5 + ["2"] * 5)

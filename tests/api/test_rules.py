@@ -62,7 +62,8 @@ class Rules(unittest.TestCase):
         )
         self.assertEqual(alert["annotations"], {"summary": "a is at 1.2k"})
         self.assertEqual(
-            alert["generatorURL"], "http://monitor.example/base/graph?g0.expr=load%3Adouble+%3E+2&g0.tab=1"
+            alert["generatorURL"],
+            "http://monitor.example/base/graph?g0.expr=load%3Adouble+%3E+2&g0.tab=1&tenant=anonymous",
         )
         self.tide.kill()  # SIGKILL
         time.sleep(2)
@@ -77,19 +78,6 @@ class Rules(unittest.TestCase):
         self.assertGreater(len(times), 5)
         self.assertEqual({round(b - a, 3) for a, b in zip(times, times[1:])}, {0.5})  # No gap, and no moment twice.
         self.assertEqual(self.tide.query("ALERTS", now), [])
-
-    def await_evaluations(self):
-        """Waits until the ruler has asked the shards for their delays again."""
-        until = time.time() + 2
-        self.until(lambda: self.tide.query("timestamp(load:double) > %f" % until, time.time()))
-
-    def test_samples_that_come_after_their_evaluation_are_named(self):
-        self.load(1, ahead=3)
-        self.await_evaluations()
-        at = int(time.time() * 1000) - 20000
-        self.assertEqual(self.tide.write(v1_series({"__name__": "load", "host": "b"}, [(at, 1.0)])).status, 204)
-        self.tide.wait_for_log("from_ms=%d " % at)
-        self.assertEqual(self.tide.whole_log().count("samples have arrived unusually late"), 1)
 
     def test_shows_rules_and_keeps_the_old_ones_if_a_file_is_bad(self):
         self.load(5)

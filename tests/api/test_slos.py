@@ -107,6 +107,53 @@ class Objectives(unittest.TestCase):
             (folder / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))
             self.run_tidemark("test-rules", folder / "tests.yml")
 
+    def check(self, objectives, series, expected):
+        """Checks the results of some queries after half an hour."""
+        with tempfile.TemporaryDirectory() as name:
+            folder = pathlib.Path(name)
+            (folder / "slo.yml").write_text(json.dumps({"service": "shop", "slos": objectives}), encoding="utf-8")
+            (folder / "rules.yml").write_text(self.run_tidemark("slo", folder / "slo.yml"), encoding="utf-8")
+            test = {
+                "input_series": [{"series": key, "values": values} for key, values in series.items()],
+                "promql_expr_test": [
+                    {"eval_time": "30m", "expr": "round(sum(%s), 0.001)" % expr, "exp_samples": [{"value": value}]}
+                    for expr, value in expected.items()
+                ],
+            }
+            (folder / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))
+            self.run_tidemark("test-rules", folder / "tests.yml")
+
+    def test_the_first_value_of_a_new_counter_counts_if_its_target_was_there(self):
+        self.check(
+            [{"name": "a", "objective": 99, "total": "requests", "errors": 'requests{code="500"}'}],
+            {
+                'up{job="j",instance="old"}': "1x30",
+                'requests{job="j",instance="old",code="200"}': "0+100x30",
+                'requests{job="j",instance="old",code="500"}': "_x10 50x4 stale 7x14",  # Then its process restarts.
+                'up{job="j",instance="found"}': "_x20 1x10",
+                'requests{job="j",instance="found",code="500"}': "_x20 9000x10",
+            },
+            {"sum_over_time(slo:sli_error:increase1m[1h])": 57},
+        )
+
+    def test_fractions_and_units_mean_what_they_say(self):
+        series = {"time_milliseconds_count": "0+100x30"}
+        series |= {'time_milliseconds_bucket{le="%s"}' % le: "0+%dx30" % n for le, n in (("0.25", 1), ("200", 80))}
+        latency = {"name": "a", "objective": 0.999, "latency": "time_milliseconds"}
+        for below in "250ms", 250:
+            self.check(
+                [latency | {"below": below}],
+                series,
+                {
+                    "slo:objective:ratio": 0.999,
+                    "slo:sli_error:ratio_rate5m": 0.2,
+                    "slo:latency_threshold:seconds": 0.25,
+                    "slo:latency_bucket:seconds": 0.2,
+                },
+            )
+        with self.assertRaisesRegex(AssertionError, "is not in seconds"):
+            self.check([latency | {"below": 0.25}], {}, {})
+
     def test_quiet_minutes_give_no_nan(self):
         step = "{{schema:0 count:10 sum:20 buckets:[5 0 5]}}"
         self.check_rules(

@@ -41,6 +41,7 @@ CONFIG = """query: {lookback_delta: 6h, max_fetched_series_per_query: 300}
 traces: {max_spans_per_trace: 20}
 span_metrics: {interval: 0s}
 limits: {cost_attribution_label: team}
+ha: {replica_label: ""}
 """
 
 
@@ -438,7 +439,7 @@ WITHHELD = {
     "/api/v1/query": {"stats"},
     "/api/v1/status/tsdb": {"numSamples", "chunkCount", "minTime", "maxTime"},
     "/api/v1/status/owners": {"storedBytes"},
-    "/api/v1/rules": {"health", "evaluationTime"},
+    "/api/v1/rules": {"health", "evaluationTime", "status", "behindSeconds"},
     "/api/v1/targets": {"droppedTargetCounts"},
     "/loki/api/v1/query": {"stats"},
     "/loki/api/v1/index/stats": {"chunks"},

@@ -29,10 +29,13 @@ static const char usage[] =
     "\n"
     "Restores a backup into a running Tidemark, which may be empty or in use, and may have\n"
     "any number of shards and processes. What it has stays: a restore is refused if the\n"
-    "retention would delete existing or restored data. Rules, dashboards and the newest data\n"
-    "come first. Exits with 3 if blocks are missing or damaged; all others are restored. It may\n"
-    "be repeated after a failure, because duplicates count once.\n";
+    "retention would delete existing or restored data. Dashboards and the newest data come\n"
+    "first. Rules wait until it ends, unless --match or --end leave out the newest data. Exits\n"
+    "with 3 if blocks are missing or damaged; all others are restored. It may be repeated after\n"
+    "a failure, because duplicates count once.\n";
 
+/* The lease of a restore lasts for several of these. */
+#define LEASE_RENEWAL_MS 20000
 /* An installation is named by 16 hexadecimal digits. */
 #define INSTALLATION_TEXT_BYTES 17u
 
@@ -56,6 +59,7 @@ struct restore {
     const Backup__Backup *store; /* What the store had before the restore. */
     struct backup_client *client;
     struct backup_progress progress;
+    int64_t leased_ms; /* Monotonic clock: when it has renewed its lease. 0: it has none. */
     struct tide_backup_options options;
     struct tide_split_table *splits;
     struct tide_sharding sharding; /* The store is sharded so. */
@@ -201,10 +205,27 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
 
 /* ---- Blocks ---- */
 
-static void print_progress(void *context, size_t done, size_t count)
+/* Makes the rules of the restored tenants wait for a while, or lets them go on. */
+static enum tide_err post_lease(struct restore *restore, bool ends, struct tide_diag *diag)
+{
+    const char *tenant = restore->as != NULL ? restore->as : restore->tenant;
+
+    restore->leased_ms = tide_clock_mono_ms();
+    return backup_client_post(restore->client,
+                              ends ? "/api/v1/admin/restore/lease?end=true&tenant="
+                                   : "/api/v1/admin/restore/lease?tenant=",
+                              tide_slice_str(tenant == NULL ? "" : tenant), TIDE_SLICE("-"), NULL,
+                              diag);
+}
+
+static void note_progress(void *context, size_t done, size_t count)
 {
     struct restore *restore = context;
+    struct tide_diag diag = {""};
 
+    /* A server that fails this fails the next block, too. */
+    if (restore->leased_ms != 0 && tide_clock_mono_ms() - restore->leased_ms >= LEASE_RENEWAL_MS)
+        (void)!post_lease(restore, false, &diag);
     backup_progress_print(&restore->progress, done, count);
 }
 
@@ -585,6 +606,12 @@ static bool has_selection(const struct flags *flags)
            flags->selection.end_ms < INT64_MAX;
 }
 
+/* Returns whether all series are restored up to the time of the backup. */
+static bool reaches_the_backup(const struct restore *restore, const struct flags *flags)
+{
+    return flags->match == NULL && flags->selection.end_ms >= restore->backup->taken_ms;
+}
+
 /* What a restore has added. */
 struct summary {
     uint64_t items[TIDE_SIGNALS];
@@ -599,9 +626,6 @@ static enum tide_err restore_rules_and_dashboards(const struct restore *restore,
     size_t refused = 0;
     enum tide_err err = TIDE_OK;
 
-    if (flags->as == NULL && backup->n_blocks > 0 && backup->n_rules + backup->n_rule_states > 0)
-        print_notice(NULL, "rules are evaluated while their data is still arriving: until the "
-                           "restore ends, recorded results may be too low, and alerts may resolve");
     /* The states come before the groups, so that their first evaluation finds their alerts. */
     for (size_t i = 0; err == TIDE_OK && flags->as == NULL && i < backup->n_rule_states; i++)
         err = restore_rule_state(restore, backup->rule_states[i], diag);
@@ -627,7 +651,7 @@ static enum tide_err restore_data(struct restore *restore, const struct flags *f
     err = tide_backup_restore(&restore->options, backup, &restore->sharding, new_tenant(restore),
                               summary->items, diag);
     /* What follows describes all series as they were when the backup was taken. */
-    if (err != TIDE_OK || flags->match != NULL || flags->selection.end_ms < backup->taken_ms)
+    if (err != TIDE_OK || !reaches_the_backup(restore, flags))
         return err;
     err = restore_pushes(restore, backup->pushes, backup->n_pushes, diag);
     /* Last, because a store that is short of memory rejects new series. */
@@ -670,12 +694,17 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
     err = list_store(restore, diag);
     if (err == TIDE_OK)
         err = check_retention(restore, flags, diag);
+    /* One that mends a few series or an earlier time must not keep a tenant from being paged. */
+    if (err == TIDE_OK && reaches_the_backup(restore, flags))
+        err = post_lease(restore, false, diag);
     if (err != TIDE_OK)
         return err;
     /* A rule group that the server rejects must not keep the data from being restored. */
     if (flags->match == NULL)
         rules_err = restore_rules_and_dashboards(restore, flags, &summary, &rules_diag);
     err = restore_data(restore, flags, &summary, diag);
+    if (restore->leased_ms != 0) /* If this fails, the lease runs out. */
+        (void)!post_lease(restore, true, &(struct tide_diag){""});
     printf("restored %s, %zu dashboards and %zu rule groups\n",
            backup_items_text(summary.items, text), summary.dashboards, summary.groups);
     fflush(stdout);
@@ -701,7 +730,7 @@ static int run(const struct flags *flags)
                     .tenant = tide_slice_str(flags->tenant == NULL ? "" : flags->tenant),
                     .selection = &flags->selection,
                     .context = &restore,
-                    .progress = print_progress,
+                    .progress = note_progress,
                     .bad_block = note_bad_block,
                     .notice = print_notice}};
     struct tide_diag diag = {""};

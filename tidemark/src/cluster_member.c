@@ -158,6 +158,7 @@ static enum tide_err open_blocks(struct member *member, struct tide_diag *diag)
     const struct tide_peerstore_options options = {
         .view = member->view,
         .folder = (c->roles & TIDE_CONFIG_ROLE_INGESTER) != 0 ? folder : NULL,
+        .bucket = cluster_settings_objects(member->cluster_settings),
         .disk_free_bytes_min = c->disk_free_bytes_min};
     enum tide_err err;
 

@@ -413,6 +413,7 @@ static enum tide_err make_backup(struct process *process)
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
         .dashboards = TIDE_SLICE(TIDE_DASHBOARDS_KEYS),
         .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
+        .leases = TIDE_SLICE(TIDE_RULER_RESTORE_KEYS),
         /* Only the heads: the exemplars of blocks are copied with them. */
         .source = process->member == NULL ? tide_ingest_source(process->ingester)
                                           : member_source(process->member),

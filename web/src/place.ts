@@ -4,6 +4,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { durationText, parseDuration, parseTime, timeText } from "./format";
 import { changedHref, latestRange, type Params } from "./range";
 import type { LineChoice } from "./series";
+import { changeSettings, settings } from "./settings";
 import { mayNavigate } from "./unsaved";
 
 export interface Place {
@@ -46,8 +47,7 @@ export const present = (): number => Math.ceil(Date.now() / 1000);
 function read(): Place {
   const [named, text] = location.hash.slice(1).split(/\?(.*)/s);
   const params = new URLSearchParams(text ?? "");
-  /* Bookmarks may still have the former name of the Usage page. */
-  const page = named.replace(/^cardinality$/, "usage") || (params.has("g0.expr") ? "query" : "overview");
+  const page = named || (params.has("g0.expr") ? "query" : "overview");
   if (params.get("g0.expr") && !params.has("g0.end_input") && !params.has("g0.moment_input")) {
     params.set("g0.end_input", timeText(present(), true));
     history.replaceState({ ...history.state, live: true }, "", `#${page}?${params}`);
@@ -60,6 +60,9 @@ function read(): Place {
 function begin(): void {
   const foreign = new URLSearchParams(location.search);
   if (foreign.has("g0.expr")) {
+    const tenant = foreign.get("tenant");
+    if (tenant && tenant !== (settings().tenant || "anonymous")) changeSettings({ tenant });
+    foreign.delete("tenant");
     if (foreign.get("g0.tab") === "1" && !foreign.has("g0.range_input")) foreign.set("g0.tab", "graph");
     history.replaceState(null, "", `${location.pathname}#query?${foreign}`);
   } else if (history.state?.live) {

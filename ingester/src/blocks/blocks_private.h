@@ -116,6 +116,14 @@ enum tide_err tide__migration_error(const struct tide_ingester *ingester);
 /* Adds to the report of a leader how much of its shard is left to copy. Threads: any. */
 void tide__migration_report_shard(const struct tide_shard *shard, struct Cluster__ShardReport *out);
 
+/* ---- recent_blocks.c ---- */
+
+/* Returns whether a block belongs into the disk cache, because rules may read it. */
+bool tide__block_is_recent(const struct tide_block_entry *entry);
+/* Starts the worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__recent_blocks_start(struct tide_ingester *ingester);
+void tide__recent_blocks_stop(struct tide_ingester *ingester);
+
 /* ---- size_retention.c ---- */
 
 /* The blocks of a tenant with a size limit, in all shards. */

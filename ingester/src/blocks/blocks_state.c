@@ -9,6 +9,11 @@ static void wake_size_retention(struct tide_ingester *ingester)
     tide_worker_wake(ingester->blocks->sizes.worker);
 }
 
+static void wake_recent_blocks(const struct tide_ingester *ingester)
+{
+    tide_worker_wake(ingester->blocks->recent.worker);
+}
+
 enum tide_err tide__blocks_new(struct tide_ingester *ingester)
 {
     ingester->blocks = tide_mem_new(sizeof(*ingester->blocks));
@@ -19,6 +24,7 @@ enum tide_err tide__blocks_new(struct tide_ingester *ingester)
     pthread_mutex_init(&ingester->blocks->progress_lock, NULL);
     ingester->listeners.evicting = tide__eviction_applied;
     ingester->listeners.retention_applied = wake_size_retention;
+    ingester->listeners.blocks_changed = wake_recent_blocks;
     return TIDE_OK;
 }
 
@@ -28,6 +34,8 @@ void tide__blocks_free(struct tide_ingester *ingester)
 
     if (blocks == NULL)
         return;
+    tide_worker_free(blocks->recent.worker);
+    tide_map_clear(&blocks->recent.blocks, tide_mem_free);
     tide_worker_free(blocks->sizes.worker);
     tide_map_clear(&blocks->sizes.tenant_sizes, tide_mem_free);
     pthread_mutex_destroy(&blocks->sizes.lock);

@@ -41,11 +41,17 @@ struct sender_progress {
         late_before_ms; /* The most that a push was late in this period and the last. */
 };
 
+struct recent_blocks {
+    struct tide_worker *_Atomic worker;
+    struct tide_map blocks; /* Those of the last round. For the worker alone. */
+};
+
 struct blocks_state {
     struct flusher *flusher;     /* NULL: everything stays in memory. */
     struct migration *migration; /* The same. */
     struct autovacuum *autovacuum;
     struct size_retention sizes;
+    struct recent_blocks recent;
     struct eviction eviction;
     pthread_mutex_t progress_lock; /* Guards the next field. No lock is taken while it is held. */
     struct sender_progress progress;

@@ -8,6 +8,7 @@
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
+#include "tide/object/migration.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -63,6 +64,9 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
     pthread_mutex_unlock(&work->lock);
     if (err == TIDE_OK)
         err = tide_objects_put(m->shard->ingester->options.objects, name.text, flush->path, diag);
+    if (err == TIDE_OK && tide__block_is_recent(&entry))
+        (void)!tide_objects_keep(m->shard->ingester->options.objects, name.text, entry.bytes,
+                                 TIDE_KEEP_FROM_FILE, flush->path);
     (void)unlink(flush->path);
     if (err != TIDE_OK)
         return err;

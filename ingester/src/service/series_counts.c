@@ -11,11 +11,12 @@
 /* Only the largest tenants have a metric, and others if they have a limit. */
 #define LIMITED_MAX 1000u
 #define LARGEST_MAX 100u
+#define LIMIT_METRIC "tide_ingester_tenant_series_limit"
 
 struct count {
     struct tide_slice tenant;
     uint64_t series;
-    bool is_limited;
+    uint32_t limit; /* 0: none. */
 };
 
 struct counts {
@@ -90,6 +91,7 @@ void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *
 {
     struct counts counts = {.ingester = ingester, .arena = tide_arena_new(0)};
     enum tide_err err = counts.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct tide_buf limits = {0};
     size_t limited = 0;
 
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
@@ -105,16 +107,22 @@ void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *
     tide_metrics_family(out, "tide_ingester_tenant_series", "gauge",
                         "Series in memory of the largest tenants, and of those with a limit, in "
                         "the shards that this process leads.");
+    tide_metrics_family(&limits, LIMIT_METRIC, "gauge", "The series limit of those tenants.");
     for (size_t i = 0; i < counts.count; i++) {
         const struct count *one = &counts.list[i];
         char labels[TIDE_TENANT_BYTES_MAX + 16];
 
-        if (i >= LARGEST_MAX && (!one->is_limited || limited == LIMITED_MAX))
+        if (i >= LARGEST_MAX && (one->limit == 0 || limited == LIMITED_MAX))
             continue;
-        limited += one->is_limited;
+        limited += one->limit > 0;
         snprintf(labels, sizeof(labels), "tenant=\"%.*s\"", TIDE_SLICE_ARGS(one->tenant));
         tide_metrics_sample(out, "tide_ingester_tenant_series", labels, (double)one->series);
+        if (one->limit > 0)
+            tide_metrics_sample(&limits, LIMIT_METRIC, labels, one->limit);
     }
+    if (!limits.failed)
+        tide_buf_slice(out, tide_buf_view(&limits));
+    tide_buf_deinit(&limits);
     tide_mem_free(counts.list);
     tide_arena_free(counts.arena);
 }

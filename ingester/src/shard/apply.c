@@ -124,6 +124,7 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
         return err;
     TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */
     apply->result.index = index;
+    tide__head_note_push(head, apply);
     tide__backlog_add(shard, signal, apply, head->ref_base);
     atomic_fetch_add_explicit(&head->written_bytes, logged_bytes, memory_order_relaxed);
     atomic_fetch_add_explicit(&shard->written_bytes, logged_bytes, memory_order_relaxed);

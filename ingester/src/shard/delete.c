@@ -134,6 +134,7 @@ enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
     if (message->tombstone != NULL)
         err = tide_tombstone_from_message(message->tombstone, arena, &t);
     if (err == TIDE_OK) {
+        tide__head_note_deletion(tide__state_head_find(shard->state, t.signal, t.tenant));
         /* The tombstone comes first, so that no reader finds deleted items in a block. */
         if (all || kind == TIDE__ITEM_DELETE_BLOCKS)
             err = delete_in_blocks(shard, message, &t, outcome);

@@ -21,6 +21,7 @@ void tide__state_head_unref(struct head *head)
     if (head == NULL || atomic_fetch_sub_explicit(&head->refs, 1, memory_order_acq_rel) > 1)
         return;
     head->signal->heads->head_free(head->data);
+    pthread_mutex_destroy(&head->arrivals_lock);
     tide_mem_free(head);
 }
 
@@ -106,6 +107,7 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
         return err;
     }
     atomic_init(&head->refs, 1);
+    pthread_mutex_init(&head->arrivals_lock, NULL);
     head->signal = signal;
     head->ref_base = ref_base;
     head->bucket = bucket_of(tenant);

@@ -12,11 +12,29 @@
 
 /* ---- What would be deleted ---- */
 
+/* An alert names the tenants that fit into about this much. */
+#define TENANTS_BYTES_MAX 256u
+#define TENANT_METRIC "tide_ingester_retention_grace_tenant"
+
 struct risk {
     const struct tide_shard *shard;
-    bool logs;
+    struct tide_buf *tenants; /* Gets those that are logged. NULL: nothing is. */
     uint64_t samples;
 };
+
+/* Adds a tenant to a list like grace.tenants. Returns false if it is there, or has no room. */
+static bool add_tenant(struct tide_buf *tenants, struct tide_slice tenant)
+{
+    struct tide_reader list = tide_reader(tide_buf_view(tenants));
+
+    if (tenants->failed || tenants->len >= TENANTS_BYTES_MAX)
+        return false;
+    while (list.rest.len > 0)
+        if (tide_slice_eq(tide_get_bytes(&list), tenant))
+            return false;
+    tide_buf_bytes(tenants, tenant);
+    return true;
+}
 
 /* Implements expiry.gone; also gets the samples in memory, without blocks. */
 static void risk_add(void *context, struct tide_slice tenant, const struct expired_blocks *gone,
@@ -30,16 +48,18 @@ static void risk_add(void *context, struct tide_slice tenant, const struct expir
     if (risk->shard->state->settings.has_extended_grace && samples < gone->blocks)
         samples = gone->blocks;
     risk->samples += samples;
-    if (risk->logs)
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "the new retention will delete data after a grace period, unless it is reverted",
-                 "tenant=%.*s shard=%u where=%s samples_max=%llu blocks=%llu bytes_max=%llu "
-                 "in_minutes=%lld signal=%s",
-                 TIDE_SLICE_ARGS(tenant), risk->shard->id, gone->blocks > 0 ? "blocks" : "memory",
-                 (unsigned long long)samples, (unsigned long long)gone->blocks,
-                 (unsigned long long)gone->bytes,
-                 (long long)((risk->shard->state->time.pause_ms + 59999) / 60000),
-                 tide_signal_name(gone->signal));
+    if (risk->tenants == NULL)
+        return;
+    (void)add_tenant(risk->tenants, tenant);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "the new retention will delete data after a grace period, unless it is reverted",
+             "tenant=%.*s shard=%u where=%s samples_max=%llu blocks=%llu bytes_max=%llu "
+             "in_minutes=%lld signal=%s",
+             TIDE_SLICE_ARGS(tenant), risk->shard->id, gone->blocks > 0 ? "blocks" : "memory",
+             (unsigned long long)samples, (unsigned long long)gone->blocks,
+             (unsigned long long)gone->bytes,
+             (long long)((risk->shard->state->time.pause_ms + 59999) / 60000),
+             tide_signal_name(gone->signal));
 }
 
 static void head_find_at_risk(const struct head *head, const struct shard_settings *settings,
@@ -62,10 +82,10 @@ static void head_find_at_risk(const struct head *head, const struct shard_settin
 /* Returns at most how many samples the settings would delete within an hour that the previous ones
  * keep. */
 static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_settings *previous,
-                             const struct shard_settings *settings, bool logs)
+                             const struct shard_settings *settings, struct tide_buf *tenants)
 {
     const struct shard_state *state = shard->state;
-    struct risk risk = {.shard = shard, .logs = logs};
+    struct risk risk = {.shard = shard, .tenants = tenants};
     /* After a downtime, the time of the log catches up within this hour. */
     const int64_t jump_ms = state->settings.has_extended_grace ? state->time.ahead_ms : 0;
     struct expiry expiry = {.now_ms = state->time.now_ms + jump_ms + TIDE__TIME_HELD_MS,
@@ -107,11 +127,18 @@ static void report(struct tide_shard *shard)
     struct grace *grace = &state->grace;
 
     if (!grace->active || !grace->reported) {
+        struct tide_buf tenants = {0};
         const uint64_t samples =
-            grace->active ? find_at_risk(shard, &grace->previous, &state->settings, true) : 0;
+            grace->active ? find_at_risk(shard, &grace->previous, &state->settings, &tenants) : 0;
 
         atomic_store_explicit(&grace->samples, samples, memory_order_relaxed);
         grace->reported = samples > 0;
+        if (tenants.failed)
+            tide_buf_deinit(&tenants);
+        pthread_rwlock_wrlock(&state->lock);
+        tide_buf_deinit(&grace->tenants);
+        grace->tenants = tenants;
+        pthread_rwlock_unlock(&state->lock);
     }
     atomic_store_explicit(&grace->left_ms, state->time.pause_ms, memory_order_relaxed);
 }
@@ -160,7 +187,7 @@ static enum tide_err settings_replace(struct tide_shard *shard,
     const bool deletes = before.tenants_max != TIDE__TENANTS_MAX_NONE &&
                          tide__shard_settings_keep_less(previous, settings) &&
                          (lowers_a_size(state, previous, settings) ||
-                          find_at_risk(shard, previous, settings, false) > 0);
+                          find_at_risk(shard, previous, settings, NULL) > 0);
     const bool begins = deletes && !grace->active, ends = !deletes && grace->active;
     /* Each reload proposes the settings, also if they are the same. */
     const bool changes = !tide__shard_settings_equal(&before, settings);
@@ -222,7 +249,7 @@ enum tide_err tide__grace_begin(struct tide_shard *shard, const struct shard_set
 
     if (!tide__shard_settings_keep_less(previous, &state->settings) ||
         (!lowers_a_size(state, previous, &state->settings) &&
-         find_at_risk(shard, previous, &state->settings, false) == 0))
+         find_at_risk(shard, previous, &state->settings, NULL) == 0))
         return TIDE_OK;
     err = previous_extend(state, previous);
     if (err != TIDE_OK)
@@ -319,11 +346,30 @@ enum tide_err tide__limits_split(struct shard_state *parent, struct shard_state 
 
 /* ---- Metrics ---- */
 
+/* Prints the tenants of a shard that `printed` lacks. */
+static void print_tenants(struct shard_state *state, struct tide_buf *printed, struct tide_buf *out)
+{
+    struct tide_reader list;
+
+    pthread_rwlock_rdlock(&state->lock);
+    list = tide_reader(tide_buf_view(&state->grace.tenants));
+    while (list.rest.len > 0) {
+        const struct tide_slice tenant = tide_get_bytes(&list);
+
+        if (add_tenant(printed, tenant))
+            tide_buf_printf(out, TENANT_METRIC "{tenant=\"%.*s\"} 1\n", TIDE_SLICE_ARGS(tenant));
+    }
+    pthread_rwlock_unlock(&state->lock);
+}
+
 void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out)
 {
+    struct tide_buf printed = {0};
     uint64_t samples = 0;
     int64_t longest_ms = 0;
 
+    tide_metrics_family(out, TENANT_METRIC, "gauge",
+                        "1 for some of the tenants whose data a changed retention will delete.");
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
         struct shard_state *state;
@@ -335,9 +381,11 @@ void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out)
         left_ms = atomic_load_explicit(&state->grace.left_ms, memory_order_relaxed);
         longest_ms = left_ms > longest_ms ? left_ms : longest_ms;
         samples += atomic_load_explicit(&state->grace.samples, memory_order_relaxed);
+        print_tenants(state, &printed, out);
         tide__state_unref(state);
         tide__shard_release(shard);
     }
+    tide_buf_deinit(&printed);
     tide_metrics_family(out, "tide_ingester_retention_grace_seconds", "gauge",
                         "Time until a changed retention starts to delete existing data; 0 if no "
                         "change is pending.");

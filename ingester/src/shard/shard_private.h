@@ -45,7 +45,16 @@ struct head {
     bool has_blocks;   /* For tide__state_prune(). */
     _Atomic uint64_t written_bytes; /* The pushes that this process has applied have this size.
                                        Relaxed: a statistic. */
+    /* For rulers: see head_arrivals.c. Replicas differ in these. */
+    pthread_mutex_t arrivals_lock; /* A leaf. Guards the rest. */
+    struct tide_arrivals items, results;
+    int64_t deleted_ms; /* Wall clock: the last deletion. 0: there was none. */
 };
+
+/* Call these after a push has been applied to a head, and before a deletion is, whose head may be
+ * NULL. */
+void tide__head_note_push(struct head *head, const struct tide_apply *apply);
+void tide__head_note_deletion(struct head *head);
 
 /* A flush that has begun; see flush_seal.c. */
 struct seal {
@@ -66,6 +75,7 @@ struct grace {
     /* For metrics. Relaxed. */
     _Atomic int64_t left_ms;
     _Atomic uint64_t samples;
+    struct tide_buf tenants; /* Some that will lose data, each by tide_buf_bytes(). Needs lock. */
 };
 
 /* How a shard has come by its last manifest. */
@@ -323,6 +333,8 @@ struct shard_listeners {
     void (*limits_changed)(struct tide_ingester *ingester, uint32_t shard);
     /* A shard that this node leads has applied its retention to its blocks. */
     void (*retention_applied)(struct tide_ingester *ingester);
+    /* The catalog of a shard is being changed, under its lock. */
+    void (*blocks_changed)(const struct tide_ingester *ingester);
     /* A flush that evicts series is published in a shard, whoever leads it. */
     void (*evicting)(struct tide_shard *shard);
     /* A split has retired the state of a shard. */

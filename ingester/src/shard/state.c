@@ -16,6 +16,8 @@ static void blocks_changed(void *context, enum tide_signal_id signal, struct tid
         tide__state_head_invalidate(head, min_ms, max_ms);
     else
         atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
+    if (state->ingester->listeners.blocks_changed != NULL)
+        state->ingester->listeners.blocks_changed(state->ingester);
 }
 
 enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard_state **out)
@@ -109,6 +111,7 @@ void tide__state_unref(struct shard_state *state)
     tide__owner_tables_deinit(state);
     tide__shard_settings_deinit(&state->settings);
     tide__shard_settings_deinit(&state->grace.previous);
+    tide_buf_deinit(&state->grace.tenants);
     pthread_rwlock_destroy(&state->lock);
     tide_mem_free(state);
 }

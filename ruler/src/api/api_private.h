@@ -63,6 +63,10 @@ void tide__handle_groups_delete(void *context, struct tide_http_exchange *x);
 void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
                               const struct tide_diag *diag);
 
+/* ---- runbooks.c ---- */
+
+void tide__handle_runbook(void *context, struct tide_http_exchange *x);
+
 /* ---- backfill.c: docs/reference/api.md, "Backfilling rules" ---- */
 
 void tide__backfill_list(void *context, struct tide_http_exchange *x);

@@ -48,6 +48,8 @@ void tide_ruler_routes(struct tide_ruler *ruler, struct tide_http_routes *routes
          TIDE_HTTP_FILTERS},
         {"GET", "/api/v1/alerts", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tide__handle_alerts,
          ruler, TIDE_HTTP_FILTERS},
+        {"GET", "/runbooks/*", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, 0,
+         tide__handle_runbook, NULL, TIDE_HTTP_SHARED},
         {"GET", "/api/v1/alertmanagers", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN, 0,
          tide__handle_alertmanagers, ruler, TIDE_HTTP_REFUSES},
         {"GET", "/api/v1/status/notifications", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0,

@@ -2,6 +2,7 @@
  * process can list those of all rulers. */
 #include "api_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
@@ -9,6 +10,9 @@
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
+
+/* A group that is less late is on time: it may wait this long for a slow scrape. */
+#define BEHIND_MS_MIN 15000
 
 /* ---- Parts ---- */
 
@@ -338,6 +342,28 @@ static void write_sources(struct tide_json *json, struct tide_slice sources)
     tide_json_array_end(json);
 }
 
+/* Writes how far a group is behind, and why. A group stores nothing while it waits, so this follows
+ * from the age of its state. */
+static void write_status(struct tide_json *json, const struct tide__group *group,
+                         const Ruler__Group *state)
+{
+    const int64_t now_ms = tide_clock_wall_ms();
+    const int64_t late_ms =
+        now_ms - (state->eval_time_ns / 1000000 + group->interval_ms + state->wait_ms);
+    const int64_t behind_ms = late_ms > BEHIND_MS_MIN ? late_ms : 0;
+    const char *status = state->repeat != NULL && state->repeat->results_ms != TIDE__NOTHING_OWED
+                             ? "repeating"
+                             : "current";
+
+    if (behind_ms > 0)
+        status = now_ms - state->evaluated_ns / 1000000 > BEHIND_MS_MIN ? "waiting" : "catching_up";
+    for (size_t i = 0; i < state->n_rules; i++)
+        if (state->rules[i] != NULL && state->rules[i]->error.len > 0)
+            status = "failing";
+    tide_json_field_str(json, "status", status);
+    tide_json_field_i64(json, "behindSeconds", behind_ms / 1000);
+}
+
 static void write_group(struct tide_json *json, const struct state_entry *entry,
                         const struct tide__rules_filter *filter, const struct states *states)
 {
@@ -357,6 +383,8 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
     tide_json_array_end(json);
     tide_json_field_number(json, "interval", (double)group->interval_ms / 1000);
     tide_json_field_u64(json, "limit", group->limit);
+    if (entry->state != NULL && !entry->state->is_retired && !states->policy.restricts)
+        write_status(json, group, entry->state);
     if (group->sources.len > 0)
         write_sources(json, group->sources);
     tide_json_field_number(json, "evaluationTime",

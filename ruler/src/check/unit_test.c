@@ -547,19 +547,20 @@ enum tide_err tide_rule_tests_run(struct tide_rule_tests *tests, const char *pat
     if (err == TIDE_OK)
         tide_engine_set_subquery_step(tests->engine, file.interval_ms);
     for (size_t i = 0; err == TIDE_OK && i < file.test_count; i++) {
-        struct run run = {.tests = tests,
-                          .file = &file,
-                          .test = &file.tests[i],
-                          .path = path,
-                          .number = i + 1,
-                          .env = {.engine = tests->engine,
-                                  .source = tests->source,
-                                  .logs = tests->logs,
-                                  .store = {tests->sink, tests->identity_seed},
-                                  .timeout_ms = TIMEOUT_MS,
-                                  .whole = tests->whole},
-                          .report = report,
-                          .diag = &why};
+        struct run run = {
+            .tests = tests,
+            .file = &file,
+            .test = &file.tests[i],
+            .path = path,
+            .number = i + 1,
+            .env = {.engine = tests->engine,
+                    .source = tests->source,
+                    .logs = tests->logs,
+                    .store = {.sink = tests->sink, .identity_seed = tests->identity_seed},
+                    .timeout_ms = TIMEOUT_MS,
+                    .whole = tests->whole},
+            .report = report,
+            .diag = &why};
 
         err = run_test(&run, &rules);
     }

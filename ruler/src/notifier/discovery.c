@@ -9,8 +9,6 @@
 
 #include <pthread.h>
 
-#define WARNING_INTERVAL_MS 3600000
-
 /* Kubernetes reports changes one by one. */
 #define DEBOUNCE_MS 200
 #define ALERTS_PATH "/api/v2/alerts"
@@ -80,25 +78,19 @@ static char *url_of(struct tide_arena *arena, struct tide_labels labels)
         TIDE_SLICE_ARGS(tide_labels_get(labels, TIDE_SLICE("__alerts_path__"))));
 }
 
-static const struct tide__alertmanager_target *find_url(const struct collection *c, const char *url)
+/* Returns how many entries have this URL so far, or SIZE_MAX if the present one is among them. */
+static size_t count_entries(const struct collection *c, const char *url)
 {
-    for (size_t i = 0; i < c->count; i++)
-        if (strcmp(c->targets[i].url, url) == 0)
-            return &c->targets[i];
-    return NULL;
-}
+    size_t count = 0;
 
-/* The notifier has one queue for each URL. */
-static void warn_of_second_entry(const char *url)
-{
-    static struct tide_log_limit warnings;
-
-    if (tide_log_is_due(&warnings, WARNING_INTERVAL_MS))
-        tide_log(
-            TIDE_LOG_WARN, "ruler",
-            "two entries name the same Alertmanager; only the credentials and the relabeling of "
-            "the first are used",
-            "url=%s", url);
+    for (size_t i = 0; i < c->count; i++) {
+        if (strcmp(c->targets[i].url, url) != 0)
+            continue;
+        if (c->targets[i].config == c->config)
+            return SIZE_MAX;
+        count++;
+    }
+    return count;
 }
 
 static enum tide_err add_target(void *context, struct tide_labels target, struct tide_arena *arena)
@@ -125,12 +117,12 @@ static enum tide_err add_target(void *context, struct tide_labels target, struct
         return TIDE_ERR_NO_MEMORY;
     if (err != TIDE_OK || c->count == TIDE__ALERTMANAGERS_MAX) {
         show_url(&c->dropped, url);
-    } else if (find_url(c, url) == NULL) {
+    } else if (count_entries(c, url) != SIZE_MAX) {
+        const size_t entry = count_entries(c, url);
+
         show_url(&c->active, url);
-        c->targets[c->count++] = (struct tide__alertmanager_target){url, c->settings, c->config};
-    } else if (find_url(c, url)->config != c->config) {
-        show_url(&c->dropped, url);
-        warn_of_second_entry(url);
+        c->targets[c->count++] =
+            (struct tide__alertmanager_target){url, c->settings, c->config, entry};
     }
     return TIDE_OK;
 }

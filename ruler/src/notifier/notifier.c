@@ -42,7 +42,7 @@ struct pending {
 
 struct alertmanager {
     struct tide_map_node node;
-    const char *url; /* With the path of the API. It is the key, with its NUL. */
+    const char *url; /* With the path of the API. The key begins with it, and its NUL. */
     struct tide_worker *worker;
     struct alertmanager *next_unwanted; /* These two are for tide__notifier_set(). */
     bool wanted;
@@ -300,11 +300,10 @@ static void alertmanager_free(void *entry)
     tide_mem_free(m);
 }
 
-/* Finds the Alertmanager with a URL, or adds one without settings. It is not wanted yet. */
-static enum tide_err find_locked(struct tide__notifier *notifier, const char *url,
+/* Finds the Alertmanager with a key, or adds one without settings. It is not wanted yet. */
+static enum tide_err find_locked(struct tide__notifier *notifier, struct tide_slice key,
                                  struct alertmanager **out)
 {
-    const struct tide_slice key = {(const uint8_t *)url, strlen(url) + 1};
     struct alertmanager *m;
     enum tide_err err;
 
@@ -354,9 +353,12 @@ enum tide_err tide__notifier_set(struct tide__notifier *notifier,
 
     pthread_mutex_lock(&notifier->lock);
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        struct tide_buf key = {0};
         struct alertmanager *m;
 
-        err = find_locked(notifier, targets[i].url, &m);
+        tide_buf_printf(&key, "%s%c%zu", targets[i].url, '\0', targets[i].entry);
+        err = key.failed ? TIDE_ERR_NO_MEMORY : find_locked(notifier, tide_buf_view(&key), &m);
+        tide_buf_deinit(&key);
         if (err == TIDE_OK) {
             alertmanager_update(m, &targets[i]);
             m->wanted = true;
@@ -393,8 +395,8 @@ size_t tide__notifier_targets(struct tide__notifier *notifier, struct tide_arena
         at = m->failures == 0 ? healthy++ : count;
         memmove(&out[at + 1], &out[at], (count++ - at) * sizeof(*out));
         pthread_mutex_lock(&m->lock);
-        out[at] =
-            (struct tide__alertmanager_target){url, tide__settings_ref(m->settings), m->config};
+        out[at] = (struct tide__alertmanager_target){
+            .url = url, .settings = tide__settings_ref(m->settings), .config = m->config};
         pthread_mutex_unlock(&m->lock);
     }
     pthread_mutex_unlock(&notifier->lock);

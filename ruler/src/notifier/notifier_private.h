@@ -19,6 +19,7 @@ struct tide__alertmanager_target {
     const char *url; /* With the path of the API. */
     struct tide_ruler_settings *settings;
     const struct tide__alertmanager_config *config; /* One of the settings. */
+    size_t entry; /* So many earlier entries have the same URL. Each has a queue of its own. */
 };
 
 TIDE_CHECK_RESULT enum tide_err tide__notifier_new(struct tide__notifier **out);

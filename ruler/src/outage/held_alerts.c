@@ -1,11 +1,13 @@
 /* After an outage, samples are missing until the senders have caught up, and those of the outage
  * itself may never come. Alerts must not begin, fire or end because of that. So for a grace period,
  * before an alert changes, the ruler looks at the series that influence it, also through recording
- * rules. The alert is held if one of them lags, and if fewer samples can cause such a change. */
+ * rules. The alert is held if one of them lags, and if fewer samples can cause such a change.
+ * Without an outage, a firing alert is held in the same way for the series of silent targets. */
 #include "influence_private.h"
 #include "labels_private.h"
 #include "logs/logs_private.h"
 #include "ruler_private.h"
+#include "silent_targets_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -15,17 +17,11 @@
 
 /* Maximum number of rules whose input is looked at for one alerting rule. */
 #define INPUTS_MAX 64u
-/* The interval of a series is the median of this many steps. Some may span earlier outages. */
-#define STEPS 5u
 /* A series has ended if it has missed this many samples before an outage. */
 #define MISSED_MAX 3
-/* How much later than its interval a sample may be, on a busy machine. */
-#define JITTER_MS 2000
 
-TIDE_COUNTER(
-    held_evaluations, "tide_ruler_rule_evaluations_suppressed_total", "",
-    "Rule evaluations that left an alert unchanged because senders had not caught up after "
-    "an outage.");
+TIDE_COUNTER(held_evaluations, "tide_ruler_rule_evaluations_suppressed_total", "",
+             "Rule evaluations that left an alert unchanged because senders had not caught up.");
 
 /* An alert that would begin, fire or end. An entry of tide__rule_state.held, by its labels' hash.
  */
@@ -35,6 +31,7 @@ struct change {
     bool ends;
     int64_t pending_ms; /* If it would fire: since when it is pending. Else INT64_MAX. */
     int64_t held_ms;    /* It is held up to this time. All times are those of the data. */
+    int64_t first_ms;   /* It would have changed since this time. */
 };
 
 /* The alerting rule, or a recording rule whose results it reads. */
@@ -51,6 +48,9 @@ struct check {
     const struct tide__eval_context *env;
     const struct tide__group_state *state;
     int64_t data_ms;
+    int64_t start_ms; /* No series lags since an earlier time. */
+    const struct tide_map
+        *silent; /* The targets whose series may lag. NULL: there was an outage. */
     struct tide_map changes;
     /* Data explains none of the changes unless its `begins` has one of these bits. */
     unsigned begins_mask;
@@ -85,23 +85,6 @@ static size_t count_before(const struct tide_series_samples *s, int64_t time_ms)
     return count;
 }
 
-/* Returns the interval at the end of the first `count` samples, which are at least two. */
-static int64_t interval_of(const struct tide_series_samples *s, size_t count)
-{
-    int64_t sorted_ms[STEPS] = {0};
-    size_t n = 0;
-
-    for (; n < STEPS && n + 1 < count; n++) {
-        const int64_t step_ms = s->times_ms[count - n - 1] - s->times_ms[count - n - 2];
-        size_t at = n;
-
-        for (; at > 0 && sorted_ms[at - 1] > step_ms; at--)
-            sorted_ms[at] = sorted_ms[at - 1];
-        sorted_ms[at] = step_ms;
-    }
-    return sorted_ms[(n - 1) / 2];
-}
-
 /* Returns since when a series lacks samples at time_ms because of an outage, or INT64_MIN if it
  * lacks none. Two recent ones are needed, because rate() has no result with fewer.
  * is_unread  Samples within the outage count as missing. */
@@ -114,8 +97,8 @@ static int64_t lags_since(const struct tide_series_samples *s, struct tide__time
 
     if (time_ms <= outage.from_ms || before < 2 || tide_samples_is_stale(s, count - 1))
         return INT64_MIN;
-    interval_ms = interval_of(s, before);
-    if (outage.from_ms - s->times_ms[before - 1] > MISSED_MAX * interval_ms + JITTER_MS)
+    interval_ms = tide__interval_of(s, before);
+    if (outage.from_ms - s->times_ms[before - 1] > MISSED_MAX * interval_ms + TIDE__JITTER_MS)
         return INT64_MIN; /* It had ended before. */
     if (count > before + 1 || (count > before && time_ms - s->times_ms[before] >= 2 * interval_ms))
         return INT64_MIN; /* Its sender has been back, so what is missing now has another reason. */
@@ -155,6 +138,9 @@ static enum tide_err see_series(void *context, struct tide_labels labels,
     struct lag *lag;
     uint64_t key;
 
+    if (scan->check->silent != NULL && tide__is_silent(s, scan->time_ms) &&
+        tide__silent_targets_have(scan->check->silent, labels))
+        since_ms = s->times_ms[s->count - 1];
     /* Another group may have caught up on the outage before its samples arrived. */
     for (size_t i = 0; i < state->outage_count; i++)
         raise_to(&since_ms,
@@ -191,7 +177,7 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
 {
     const struct check *check = scan->check;
     const struct tide__group_state *state = check->state;
-    const int64_t start_ms = outage_at(check, state->outage_count - 1).from_ms;
+    const int64_t start_ms = check->start_ms;
     const struct tide_select select = {
         .tenant = tide__read_tenants(state->group),
         .matchers = selector->matchers,
@@ -269,7 +255,7 @@ static enum tide_err check_range(const struct scan *scan, const struct tide_logq
 {
     const struct check *check = scan->check;
     const struct tide__group_state *state = check->state;
-    const int64_t start_ms = outage_at(check, state->outage_count - 1).from_ms;
+    const int64_t start_ms = check->start_ms;
     const int64_t end_ms = state->outages[0].to_ms;
     const struct tide_logql_log streams = {.matchers = range->log.matchers,
                                            .matcher_count = range->log.matcher_count};
@@ -420,7 +406,7 @@ static enum tide_err check_expr(struct check *check, const struct input *input,
     enum tide_err err = TIDE_OK;
 
     if (tide__is_logql_call(expr, &logql)) {
-        if (check->env->logs == NULL)
+        if (check->env->logs == NULL || check->silent != NULL)
             return TIDE_OK;
         if (check->read_err == TIDE_OK)
             check->read_err = check_logs(&scan, logql);
@@ -482,8 +468,12 @@ static enum tide_err add_change(struct check *check, const struct tide__rule_sta
 
     if (change == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *change = (struct change){change->node, alert, ends, pending_ms,
-                              last != NULL ? last->held_ms : INT64_MIN};
+    *change = (struct change){change->node,
+                              alert,
+                              ends,
+                              pending_ms,
+                              last != NULL ? last->held_ms : INT64_MIN,
+                              last != NULL ? last->first_ms : check->data_ms};
     check->begins_mask |= pending_ms != INT64_MAX ? ~0u : ends ? TIDE__APPEARS : TIDE__VANISHES;
     return TIDE_OK;
 }
@@ -517,6 +507,9 @@ static enum tide_err find_changes(struct check *check, size_t i, int64_t eval_ti
  * since senders cannot catch up in them. */
 static void expire_outages(struct tide__group_state *state, int64_t grace_ms, int64_t time_ms)
 {
+    const size_t count = state->outage_count;
+    struct tide__time_range *past = &state->past_outages;
+
     for (size_t i = 0; i < state->outage_count; i++) {
         const struct tide__time_range outage = state->outages[i];
 
@@ -525,6 +518,11 @@ static void expire_outages(struct tide__group_state *state, int64_t grace_ms, in
         if (grace_ms <= 0)
             state->outage_count = i;
     }
+    if (state->outage_count == count)
+        return;
+    if (past->to_ms < state->outages[count - 1].from_ms - TIDE_ARRIVALS_DELAY_MS_MAX)
+        past->from_ms = state->outages[count - 1].from_ms;
+    past->to_ms = state->outages[state->outage_count].to_ms;
 }
 
 /* Returns the error of a check's read if the evaluation should be retried. A shard may have gone
@@ -550,6 +548,7 @@ static enum tide_err hold(struct tide__group_state *state, size_t i,
     bool holds = false;
 
     of_reads.deadline_mono_ms = tide__rule_deadline(env); /* For all of them together. */
+    check.start_ms = outage_at(&check, state->outage_count - 1).from_ms;
     if (err == TIDE_OK && check.changes.count > 0)
         err = check_rule(&check, &state->group->rules[i]);
     if (err == TIDE_OK)
@@ -568,6 +567,50 @@ static enum tide_err hold(struct tide__group_state *state, size_t i,
     return TIDE_OK;
 }
 
+/* Keeps the firing alerts from ending that the series of silent targets influence. Targets may fall
+ * silent all the time, so each alert waits only for the grace period. If data cannot be read, its
+ * end stands, since the rule's own query has worked. */
+static void hold_for_silent_targets(struct tide__group_state *state, size_t i,
+                                    const struct tide__eval_context *env, int64_t eval_time_ns,
+                                    const struct tide__alerts *found)
+{
+    struct tide__rule_state *rule = &state->rules[i];
+    const int64_t grace_ms = env->ruler->settings->grace_ms;
+    const int64_t data_ms = tide__data_ms(state->group, eval_time_ns);
+    struct tide_map silent = {0};
+    struct check check = {.env = env,
+                          .state = state,
+                          .data_ms = data_ms,
+                          .start_ms = data_ms - grace_ms,
+                          .silent = &silent};
+    enum tide_err err = TIDE_OK;
+    bool holds = false;
+
+    for (size_t k = 0; k < rule->alerts.count && err == TIDE_OK; k++) {
+        struct tide__alert *old = &rule->alerts.list[k];
+
+        if (old->state == TIDE__ALERT_FIRING && tide__alerts_get(found, old->labels) == NULL)
+            err = add_change(&check, rule, old, true, INT64_MAX);
+    }
+    if (err == TIDE_OK && check.changes.count > 0)
+        err = tide__silent_targets_find(
+            env, tide__read_tenants(state->group),
+            (struct tide__time_range){check.start_ms - tide_engine_lookback_ms(env->engine),
+                                      data_ms},
+            &silent);
+    if (err == TIDE_OK && silent.count > 0)
+        (void)!check_rule(&check, &state->group->rules[i]);
+    tide_map_clear(&silent, tide_mem_free);
+    tide_map_clear(&rule->held, tide_mem_free);
+    rule->held = check.changes;
+    TIDE_MAP_EACH (const struct change, change, &check.changes) {
+        change->alert->is_held =
+            data_ms <= change->held_ms && data_ms < change->first_ms + grace_ms;
+        holds = holds || change->alert->is_held;
+    }
+    tide_metric_add(&held_evaluations, holds);
+}
+
 /* Keeps the alerts that an evaluation has not found from ending. */
 static void hold_ends(struct tide__alerts *alerts, const struct tide__alerts *found)
 {
@@ -577,6 +620,20 @@ static void hold_ends(struct tide__alerts *alerts, const struct tide__alerts *fo
         old->is_held =
             old->state != TIDE__ALERT_INACTIVE && tide__alerts_get(found, old->labels) == NULL;
     }
+}
+
+/* Returns whether an alert would end while another group cannot compute what its rule reads. */
+static bool ends_for_lack_of_input(const struct tide__group_state *state, size_t i,
+                                   const struct tide__eval_context *env,
+                                   const struct tide__alerts *found)
+{
+    const struct tide__alerts *alerts = &state->rules[i].alerts;
+
+    for (size_t k = 0; k < alerts->count && env->input_is_unreachable != NULL; k++)
+        if (alerts->list[k].state == TIDE__ALERT_FIRING &&
+            tide__alerts_get(found, alerts->list[k].labels) == NULL)
+            return env->input_is_unreachable(env->ruler, state->group, &state->group->rules[i]);
+    return false;
 }
 
 enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i,
@@ -592,8 +649,13 @@ enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i
         return hold(state, i, env, eval_time_ns, found);
     /* Nobody has asked that for the built-in alerts, and a change of leaders must not reset them.
      */
-    if (state->group->is_builtin && tide__rule_lacks_shards(env))
+    if ((state->group->is_builtin && tide__rule_lacks_shards(env)) ||
+        ends_for_lack_of_input(state, i, env, found)) {
         hold_ends(&state->rules[i].alerts, found);
+    } else if (env->ruler != NULL && state->outage_count == 0 && !state->group->is_builtin) {
+        hold_for_silent_targets(state, i, env, eval_time_ns, found);
+        return TIDE_OK;
+    }
     tide_map_clear(&state->rules[i].held, tide_mem_free);
     return TIDE_OK;
 }

@@ -111,11 +111,11 @@ static enum tide_err write_events(struct writer *w)
     enum tide_err err = begin_group(w, "slo-events", "  interval: 1m\n  query_offset: 1m\n", NULL);
 
     if (err == TIDE_OK)
-        err = tide__sli_print_minute(sli->total, w->yaml->arena, &expr);
+        err = tide__sli_print_minute(sli, sli->total, w->yaml->arena, &expr);
     record(w, "slo:sli_total:increase1m", NULL, tide_buf_view(&expr));
     tide_buf_reset(&expr);
     if (err == TIDE_OK && sli->is_additive) {
-        err = tide__sli_print_minute(sli->errors, w->yaml->arena, &expr);
+        err = tide__sli_print_minute(sli, sli->errors, w->yaml->arena, &expr);
         record(w, "slo:sli_error:increase1m", NULL, tide_buf_view(&expr));
     }
     tide_buf_deinit(&expr);

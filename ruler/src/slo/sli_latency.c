@@ -11,6 +11,7 @@
 /* The regular expression is made for exponents of one digit. */
 #define SECONDS_MIN 1e-9
 #define SECONDS_MAX 1e9
+#define AMBIGUOUS_BELOW 10
 #define ANY_FRACTION "([.][0-9]*)?"
 
 /* ---- Bounds of buckets ---- */
@@ -107,18 +108,18 @@ static const char *buckets_of(const struct tide_selector *from, double seconds,
  */
 #define NATIVE_END "unless (%s unless (%s unless %s)), \"sli_form\", \"native\", \"\", \"\"))"
 
-static enum tide_err make_queries(const struct tide_selector *from, double seconds, const char *by,
-                                  struct tide_arena *arena, struct tide__sli *out)
+static enum tide_err make_queries(const struct tide_selector *from, double bound, double per_second,
+                                  const char *by, struct tide_arena *arena, struct tide__sli *out)
 {
     const char *native = selector_of(from, "", TIDE_SLICE(""), arena);
     const char *count = selector_of(from, "_count", TIDE_SLICE(""), arena);
-    const char *buckets = buckets_of(from, seconds, arena);
+    const char *buckets = buckets_of(from, bound, arena);
     const char *good, *events, *errors, *total, *bucket;
     char threshold[TIDE_NUMBER_TEXT_MAX + 1];
 
     if (native == NULL || count == NULL || buckets == NULL)
         return TIDE_ERR_NO_MEMORY;
-    threshold[tide_number_format(seconds, threshold)] = '\0';
+    threshold[tide_number_format(bound, threshold)] = '\0';
     /* Each series has its own nearest bucket, because layouts change with deployments. The events
      * of a series without one are not counted at all. A series with both forms counts as classic.
      * Once only the native one goes on, that is added, for which it needs other labels. The
@@ -143,31 +144,64 @@ static enum tide_err make_queries(const struct tide_selector *from, double secon
                           "label_replace(0 * group without () (%s), \"le\", \"0\", \"\", \"\") or "
                           "label_replace(group without () (%s), \"le\", \"+Inf\", \"\", \"\")))",
                           buckets, count, count);
+    if (bucket != NULL && per_second != 1)
+        bucket = tide_arena_printf(arena, "%s / %.17g", bucket, per_second);
     if (errors == NULL || total == NULL || bucket == NULL)
         return TIDE_ERR_NO_MEMORY;
     *out = (struct tide__sli){.errors = tide_slice_str(errors),
                               .total = tide_slice_str(total),
-                              .threshold_s = seconds,
+                              .threshold_s = bound / per_second,
                               .bucket = tide_slice_str(bucket)};
     return TIDE_OK;
 }
 
-enum tide_err tide__sli_latency(struct tide_slice selector, double seconds, const char *by,
-                                struct tide_arena *arena, struct tide__sli *out,
+/* Returns how many units of a histogram make a second, by the end of its name. */
+static double units_per_second(struct tide_slice name)
+{
+    static const struct {
+        const char *suffix;
+        double per_second;
+    } units[] = {{"_milliseconds", 1e3}, {"_millis", 1e3}, {"_msec", 1e3}, {"_ms", 1e3},
+                 {"_microseconds", 1e6}, {"_micros", 1e6}, {"_usec", 1e6}, {"_us", 1e6},
+                 {"_nanoseconds", 1e9},  {"_nanos", 1e9},  {"_ns", 1e9},   {"_minutes", 1.0 / 60},
+                 {"_hours", 1.0 / 3600}};
+
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
+        if (tide_slice_ends(name, tide_slice_str(units[i].suffix)))
+            return units[i].per_second;
+    return 1;
+}
+
+static enum tide_err make_sli(const struct tide_selector *from,
+                              struct tide__sli_threshold threshold, const char *by,
+                              struct tide_arena *arena, struct tide__sli *out,
+                              struct tide_diag *diag)
+{
+    const double per_second = units_per_second(from->name);
+    const double bound = threshold.is_ms ? threshold.value * per_second / 1000 : threshold.value;
+
+    if (from->name.len == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the selector must begin with a name");
+    /* Such a number is more likely meant in seconds than in the unit of the name. */
+    if (!threshold.is_ms && per_second > 1 && threshold.value < AMBIGUOUS_BELOW)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%.*s is not in seconds, so `below` needs a unit, as in 250ms",
+                             TIDE_SLICE_ARGS(from->name));
+    if (!(bound >= SECONDS_MIN && bound <= SECONDS_MAX))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "`below` must be from 1e-9 to 1e9");
+    return make_queries(from, bound, per_second, by, arena, out);
+}
+
+enum tide_err tide__sli_latency(struct tide_slice selector, struct tide__sli_threshold threshold,
+                                const char *by, struct tide_arena *arena, struct tide__sli *out,
                                 struct tide_diag *diag)
 {
     struct tide_promql query;
-    enum tide_err err;
+    enum tide_err err = tide_promql_parse_selector(selector, arena, &query, diag);
 
-    if (!(seconds >= SECONDS_MIN && seconds <= SECONDS_MAX))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "`below` must be from 1e-9 to 1e9");
-    err = tide_promql_parse_selector(selector, arena, &query, diag);
     if (err != TIDE_OK)
         return err;
-    if (query.root->u.selector.name.len == 0)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the selector must begin with a name");
-    else
-        err = make_queries(&query.root->u.selector, seconds, by, arena, out);
+    err = make_sli(&query.root->u.selector, threshold, by, arena, out, diag);
     tide_promql_release(&query);
     return err;
 }

@@ -415,10 +415,12 @@ static void print_operand(const struct tide_expr *expr, struct tide_buf *out)
     tide_buf_str(out, is_open ? ")" : "");
 }
 
-static enum tide_err print_query(struct tide_slice text, const char *window, const char *after,
-                                 struct tide_arena *arena, struct tide_buf *out)
+static enum tide_err print_query(const struct tide__sli *sli, struct tide_slice text,
+                                 const char *window, const char *after, struct tide_arena *arena,
+                                 struct tide_buf *out)
 {
     struct tide_promql query;
+    struct tide_buf printed = {0};
     size_t windows;
     enum tide_err err = parse(text, window, arena, &query, &windows, NULL);
 
@@ -426,27 +428,32 @@ static enum tide_err print_query(struct tide_slice text, const char *window, con
         return err;
     if (strcmp(window, MINUTE) == 0 && count_exactly(query.root))
         tide_buf_str(out, "60 * "); /* Events, not events per second. */
-    print_operand(query.root, out);
+    /* The buckets of a latency exist from the first event on. */
+    print_operand(query.root, sli->bucket.len > 0 ? out : &printed);
+    err = tide_buf_ok(&printed);
+    if (err == TIDE_OK && printed.len > 0)
+        err = tide__sli_count_new_series(tide_buf_view(&printed), arena, out);
     tide_buf_str(out, after);
+    tide_buf_deinit(&printed);
     tide_promql_release(&query);
-    return tide_buf_ok(out);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
 enum tide_err tide__sli_print_ratio(const struct tide__sli *sli, const char *window,
                                     struct tide_arena *arena, struct tide_buf *out)
 {
-    enum tide_err err = print_query(sli->errors, window, "", arena, out);
+    enum tide_err err = print_query(sli, sli->errors, window, "", arena, out);
 
     if (err == TIDE_OK && sli->total.len > 0) {
         tide_buf_printf(out, " %s (", tide__sli_division(sli));
-        err = print_query(sli->total, window, " > 0)", arena, out);
+        err = print_query(sli, sli->total, window, " > 0)", arena, out);
     }
     tide_buf_str(out, NOT_NAN);
     return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
-enum tide_err tide__sli_print_minute(struct tide_slice query, struct tide_arena *arena,
-                                     struct tide_buf *out)
+enum tide_err tide__sli_print_minute(const struct tide__sli *sli, struct tide_slice query,
+                                     struct tide_arena *arena, struct tide_buf *out)
 {
-    return print_query(query, MINUTE, NOT_NAN, arena, out);
+    return print_query(sli, query, MINUTE, NOT_NAN, arena, out);
 }

@@ -45,18 +45,27 @@ static enum tide_err read_real(struct tide_yaml *yaml, const struct yaml_node_s 
     return err;
 }
 
-/* Reads a time in seconds, such as 0.25 or 250ms. */
-static enum tide_err read_seconds(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+/* Reads a number such as 0.25, or a duration such as 250ms. */
+static enum tide_err read_threshold(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
 {
+    struct tide__sli_threshold *threshold = out;
     struct tide_slice text = {0};
     int64_t ms = 0;
     enum tide_err err = tide_yaml_string(yaml, node, &text);
 
-    if (err != TIDE_OK || tide_number_parse(text, out))
+    if (err != TIDE_OK || tide_number_parse(text, &threshold->value))
         return err;
     err = tide_yaml_duration(yaml, node, &ms);
-    *(double *)out = (double)ms / 1000;
+    *threshold = (struct tide__sli_threshold){.value = (double)ms, .is_ms = true};
     return err;
+}
+
+/* Returns the share that a percentage means. Nobody has an objective below 1 %, so that is a share
+ * already. */
+static double share_of(double percent)
+{
+    return percent <= 1 ? percent : percent / 100;
 }
 
 static enum tide_err read_days(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
@@ -195,7 +204,7 @@ struct service_node {
 struct sli_node {
     const struct yaml_node_s *events, *raw;
     struct tide_slice errors, total, good, share, latency;
-    double below;
+    struct tide__sli_threshold below;
     const char *by; /* NULL, or a clause of PromQL such as " by (service) ". */
 };
 
@@ -282,10 +291,10 @@ static enum tide_err make_sli(struct slo_reader *r, const struct yaml_node_s *no
                               const struct sli_node *from, struct tide__sli *out)
 {
     struct tide_arena *arena = r->yaml.arena;
-    const bool is_latency = from->latency.len > 0 && from->below > 0;
+    const bool is_latency = from->latency.len > 0 && from->below.value > 0;
     const bool is_errors = from->total.len > 0 && from->errors.len > 0;
     const bool is_good = from->total.len > 0 && from->good.len > 0;
-    const int given = (from->latency.len > 0 || from->below != 0) + (from->errors.len > 0) +
+    const int given = (from->latency.len > 0 || from->below.value != 0) + (from->errors.len > 0) +
                       (from->good.len > 0) + (from->share.len > 0);
     const char *by = from->by != NULL ? from->by : "";
     struct tide_slice good = {NULL, 0};
@@ -333,7 +342,7 @@ static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *no
         KEY("good", tide_yaml_string, slo_node, queries.good),
         KEY("total", tide_yaml_string, slo_node, queries.total),
         KEY("latency", tide_yaml_string, slo_node, queries.latency),
-        KEY("below", read_seconds, slo_node, queries.below),
+        KEY("below", read_threshold, slo_node, queries.below),
         KEY("by", read_grouping, slo_node, queries.by),
     };
     struct slo_node from = {
@@ -348,7 +357,7 @@ static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *no
     (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
                    "objective \"%.*s\": ", TIDE_SLICE_ARGS(from.slo.name));
     slo = from.slo;
-    slo.objective /= 100;
+    slo.objective = share_of(slo.objective);
     err = tide__named_texts_join(&r->yaml, &service->labels, &slo.labels);
     if (err == TIDE_OK)
         err = read_sli(&r->yaml, from.sli, &from.queries);
@@ -506,7 +515,7 @@ static enum tide_err read_goal(struct slo_reader *r, const struct yaml_node_s *n
         return tide_yaml_fail(&r->yaml, node,
                               "it needs an `indicator` with a `ratioMetric` in the same document");
     made.name = tide_slice_str(name);
-    made.objective = from.target > 0 ? from.target : from.percent / 100;
+    made.objective = from.target > 0 ? from.target : share_of(from.percent);
     if (err == TIDE_OK)
         err = read_ratio(r, from.ratio, &made.sli);
     return err == TIDE_OK ? finish(r, node, &made) : err;

@@ -40,9 +40,14 @@ TIDE_CHECK_RESULT enum tide_err tide__sli_good(struct tide_slice good, struct ti
 /* Reads a query for the share of errors. If it is a division, its two sides are counted. */
 TIDE_CHECK_RESULT enum tide_err tide__sli_ratio(struct tide_slice text, struct tide_arena *arena,
                                                 struct tide__sli *out, struct tide_diag *diag);
-/* Makes the queries for events that took longer than some seconds, from a selector of a histogram
+struct tide__sli_threshold {
+    double value;
+    bool is_ms; /* It was written as a duration. Otherwise it has the unit of the histogram. */
+};
+/* Makes the queries for events that took longer than a threshold, from a selector of a histogram
  * with classic or native buckets. `by` is as above. */
-TIDE_CHECK_RESULT enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
+TIDE_CHECK_RESULT enum tide_err tide__sli_latency(struct tide_slice selector,
+                                                  struct tide__sli_threshold threshold,
                                                   const char *by, struct tide_arena *arena,
                                                   struct tide__sli *out, struct tide_diag *diag);
 /* Appends a regular expression for the values of `le` from 0 to some seconds, 1e-9 to 1e9. */
@@ -57,8 +62,13 @@ TIDE_CHECK_RESULT enum tide_err tide__sli_print_ratio(const struct tide__sli *sl
                                                       struct tide_buf *out);
 /* Appends how many events there were since a minute ago. Each event counts in one minute only.
  * query  The errors or the total. It must be additive. */
+TIDE_CHECK_RESULT enum tide_err tide__sli_print_minute(const struct tide__sli *sli,
+                                                       struct tide_slice query,
+                                                       struct tide_arena *arena,
+                                                       struct tide_buf *out);
+/* Appends a valid query, changed so that the first value of a new counter counts as an increase. */
 TIDE_CHECK_RESULT enum tide_err
-tide__sli_print_minute(struct tide_slice query, struct tide_arena *arena, struct tide_buf *out);
+tide__sli_count_new_series(struct tide_slice text, struct tide_arena *arena, struct tide_buf *out);
 /* Returns the operator that divides errors by a total. */
 static inline const char *tide__sli_division(const struct tide__sli *sli)
 {

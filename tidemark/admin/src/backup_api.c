@@ -22,6 +22,8 @@
 /* The keys of the KV entries that say which backups have been restored. Each value is an encoded
  * backup.Backup with one ancestor. */
 #define ANCESTOR_KEYS "{backup}/ancestors/"
+/* Rules wait this long for a restore that is no longer heard from. */
+#define LEASE_MS 120000
 /* Limits the ancestors of one request, which is enough for thousands. */
 #define ANCESTORS_BYTES_MAX ((size_t)1 << 20)
 
@@ -419,6 +421,32 @@ static void handle_add_rule_state(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
+/* Takes or renews the lease of a restore, or gives it up. */
+static void handle_lease(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_slice tenant = {NULL, 0}, ends = {NULL, 0}, value;
+    struct tide_buf key = {0}, until = {0}, body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    (void)tide_http_param(x, "tenant", &tenant);
+    (void)tide_http_param(x, "end", &ends);
+    tide_buf_slice(&key, api->options.leases);
+    tide_buf_slice(&key, tenant);
+    tide_buf_varint(&until, tide_clock_wall_ms() + LEASE_MS);
+    value = tide_buf_view(&until);
+    err = key.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&until);
+    if (err == TIDE_OK)
+        err = tide_kv_replace(api->options.kv, tide_buf_view(&key),
+                              tide_slice_eq(ends, TIDE_SLICE("true")) ? NULL : &value, &diag);
+    if (err == TIDE_ERR_DISK_FULL)
+        diag = (struct tide_diag){"no disk space left (storage.min_free_disk_space)"};
+    tide_buf_deinit(&key);
+    tide_buf_deinit(&until);
+    respond(x, err == TIDE_ERR_NOT_FOUND ? TIDE_OK : err, &diag, &body);
+}
+
 /* ---- Ancestors ---- */
 
 /* There is one entry for each installation and tenant, which the next restore of it replaces. */
@@ -527,6 +555,8 @@ void tide_backup_api_routes(struct tide_backup_api *api, struct tide_http_routes
          TIDE_PUSH_BYTES_MAX, handle_add_push, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          TIDE_KV_VALUE_BYTES_MAX, handle_add_rule_state, api, TIDE_HTTP_REFUSES},
+        {"POST", "/api/v1/admin/restore/lease", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_lease, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/restore/ancestors", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          ANCESTORS_BYTES_MAX, handle_add_ancestors, api, TIDE_HTTP_REFUSES},
     };

@@ -26,6 +26,9 @@ export interface Group {
   file: string;
   /** It is missing for PromQL. */
   language?: "logql";
+  /** Both are absent before its first evaluation, and for users who are restricted by label. */
+  status?: "current" | "repeating" | "catching_up" | "waiting" | "failing";
+  behindSeconds?: number;
   interval: number;
   evaluationTime: number;
   lastEvaluation: string;

@@ -55,6 +55,18 @@ const isShown = (filter: string) => (rule: Rule) =>
         : true;
 const secondsSince = (time: string) => Math.max(1, Math.round((Date.now() - Date.parse(time)) / 1000));
 
+const STATUS_TEXTS = {
+  current: "",
+  repeating: "repeats evaluations that missed data",
+  catching_up: "catches up",
+  waiting: "waits",
+  failing: "has rules that fail",
+};
+
+function statusText({ status = "current", behindSeconds = 0 }: Group): string {
+  return [STATUS_TEXTS[status], behindSeconds > 0 && `${spanText(behindSeconds)} behind`].filter(Boolean).join(", ");
+}
+
 function evaluatedText({ lastEvaluation, evaluationTime }: Rule | Group): string {
   return Date.parse(lastEvaluation) > 0
     ? `evaluated ${spanText(secondsSince(lastEvaluation))} ago in ${spanText(evaluationTime)}`
@@ -401,6 +413,7 @@ function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: bool
     >
       <p class="quiet">
         {group.file}, every {durationText(group.interval)}, {evaluatedText(group)}
+        {statusText(group) && <strong role="status">: {statusText(group)}</strong>}
       </p>
       {rules.map((rule, n) => (
         <RuleRow key={n} rule={rule} />

@@ -123,6 +123,11 @@ void *tide_pinned_head(const struct tide_pinned *pinned, size_t i);
 /* Returns whether anything in the i-th shard may have changed after this epoch
  * (tide/signal/changes.h) in a way that its head was not notified of. */
 bool tide_pinned_changed(const struct tide_pinned *pinned, size_t i, uint64_t since);
+/* Calls take with the tenant's arrivals, of all signals, in each shard that has some. */
+void tide_pinned_arrivals(const struct tide_pinned *pinned,
+                          void (*take)(void *context, const struct tide_arrival *list,
+                                       size_t count),
+                          void *context);
 /* Delays the removal of blocks that compactions replace, until the shards are released. */
 void tide_pinned_hold_blocks(struct tide_pinned *pinned);
 

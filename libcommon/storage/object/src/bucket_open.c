@@ -129,6 +129,7 @@ static enum tide_err set_all(struct tide__bucket *bucket,
 
 void tide__bucket_free(struct tide__bucket *bucket)
 {
+    tide__bucket_clear_failure(bucket);
     for (size_t i = 0; i < bucket->idle_count; i++)
         tide_http_client_free(bucket->idle[i].client);
     if (bucket->keys != NULL)
@@ -165,6 +166,7 @@ enum tide_err tide__bucket_open(const struct tide_objects_options *options,
         return err;
     }
     tide_metrics_register("tide_object_s3_");
+    tide__failing_stores_register();
     *out = &bucket->objects;
     return TIDE_OK;
 }

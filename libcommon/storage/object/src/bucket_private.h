@@ -58,6 +58,11 @@ struct tide__bucket {
     int64_t deadline_ms, stall_ms;
     size_t part_bytes, handles_max;
 
+    /* For failing_stores.c, whose lock guards these. Times are of the monotonic clock. */
+    atomic_bool is_failing;
+    int64_t failing_since_ms, failed_ms;
+    struct tide__bucket *next_failing;
+
     /* Each client keeps its connection open, and is used by one thread at a time. */
     /* Guards the following fields. No other lock is taken while it is held. */
     pthread_mutex_t lock;
@@ -310,5 +315,13 @@ struct tide__service {
 };
 
 extern const struct tide__service tide__s3_service, tide__azure_service, tide__gcs_service;
+
+/* ---- failing_stores.c ---- */
+
+void tide__failing_stores_register(void);
+/* Call this when a request has failed in a way that a retry may mend. */
+void tide__bucket_note_failure(struct tide__bucket *bucket);
+/* Call this when the bucket has responded, and before it is freed. */
+void tide__bucket_clear_failure(struct tide__bucket *bucket);
 
 #endif

@@ -452,9 +452,13 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
             err = judge_origin(request, client, http.status, again, diag);
         if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
             *again = tide__credentials_refused(prepared->bucket, keys);
-        if (!*again)
+        if (!*again) {
             note_response(prepared->bucket);
+            tide__bucket_clear_failure(prepared->bucket);
+        }
     }
+    if (*again)
+        tide__bucket_note_failure(prepared->bucket);
     tide_metric_add(err == TIDE_OK ? &requests_ok : &requests_failed, 1);
     if (err != TIDE_OK && request->into != NULL)
         request->into->len = len_before;

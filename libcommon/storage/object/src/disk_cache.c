@@ -8,6 +8,7 @@
 #include "tide/base/clock_offset.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -24,6 +25,8 @@
 
 #define PAGE_BYTES TIDE_DISK_CACHE_PAGE_BYTES
 #define CHECKSUM_BYTES 8u
+/* A blob that is kept is read so many pages at a time. */
+#define KEEP_PAGES 64u
 #define KEY_DIGITS 32u
 /* The keys of one object begin with the same digits. */
 #define OBJECT_DIGITS 16u
@@ -347,7 +350,8 @@ static enum tide_err fetch(const struct cached_blob *blob, uint64_t begin, uint6
 
     if (err != TIDE_OK)
         return err;
-    tide_metric_add(&misses, (int64_t)((end - begin + PAGE_BYTES - 1) / PAGE_BYTES));
+    if (blob->remote.remote)
+        tide_metric_add(&misses, (int64_t)((end - begin + PAGE_BYTES - 1) / PAGE_BYTES));
     if (atomic_load(&blob->cache->is_counted)) {
         (void)mkdir(blob->cache->dir, 0750);
         for (uint64_t at = begin; at < end; at += PAGE_BYTES)
@@ -446,6 +450,47 @@ void tide_disk_cache_wrap(struct tide_disk_cache *cache, struct tide_blob *blob)
                                .name = blob->name,
                                .remote = true,
                                .alignment = PAGE_BYTES};
+}
+
+uint64_t tide_disk_cache_bytes_max(const struct tide_disk_cache *cache)
+{
+    return cache == NULL ? 0 : cache->bytes_max;
+}
+
+enum tide_err tide_disk_cache_keep(struct tide_disk_cache *cache, const struct tide_blob *remote,
+                                   const struct tide_blob *source)
+{
+    struct cached_blob blob = {.cache = cache, .remote = source != NULL ? *source : *remote};
+    struct tide_buf bytes = {0};
+    enum tide_err err = atomic_load(&cache->is_counted) ? TIDE_OK : TIDE_ERR_BUSY;
+
+    blob.remote.name = remote->name;
+    for (uint64_t at = 0; at < remote->size && err == TIDE_OK; at += PAGE_BYTES) {
+        struct key text;
+
+        tide_buf_reset(&bytes);
+        if (source != NULL && !page_is_listed(&blob, at))
+            err = fetch(&blob, at, tide_min_u64(at + KEEP_PAGES * PAGE_BYTES, remote->size), &bytes,
+                        NULL);
+        touch(cache, key_of(&blob, at, &text));
+    }
+    tide_buf_deinit(&bytes);
+    return err;
+}
+
+static enum tide_err read_nothing(void *, uint64_t, size_t, struct tide_buf *, struct tide_diag *)
+{
+    return TIDE_ERR_NOT_FOUND;
+}
+
+enum tide_err tide_disk_cache_read(struct tide_disk_cache *cache, const struct tide_blob *remote,
+                                   uint64_t offset, size_t len, struct tide_buf *out)
+{
+    struct cached_blob blob = {
+        .cache = cache,
+        .remote = {.size = remote->size, .name = remote->name, .read = read_nothing}};
+
+    return blob_read(&blob, offset, len, out, NULL);
 }
 
 /* ---- Opening and closing ---- */

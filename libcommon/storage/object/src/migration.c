@@ -1,5 +1,7 @@
 #include "tide/object/migration.h"
 
+#include "peer_caches_private.h"
+
 #include "tide/base/mem.h"
 #include "tide/object/backend.h"
 #include "tide/signal/block_name.h"
@@ -10,6 +12,7 @@ struct migration {
     struct tide_objects objects;
     struct tide_objects *current, *previous, *cold; /* Stores that are opened lazily. */
     struct tide_disk_cache *cache;                  /* May be NULL. */
+    struct tide_objects *_Atomic cluster;           /* The same. */
     _Atomic uint64_t cold_sets;
     /* The store ID of the previous store. 0: there is none, or the stores are being set. */
     _Atomic uint64_t store_id;
@@ -79,8 +82,11 @@ static void cache_wrap(const struct migration *migration, const char *name, stru
 {
     uint32_t shard;
 
-    if (tide_block_name_shard(name, &shard))
-        tide_disk_cache_wrap(migration->cache, blob);
+    if (!tide_block_name_shard(name, &shard))
+        return;
+    if (!is_cold(name))
+        tide__peer_caches_wrap(&migration->cluster, name, blob);
+    tide_disk_cache_wrap(migration->cache, blob);
 }
 
 static enum tide_err get_cold(const struct migration *migration, const char *name, uint64_t size,
@@ -298,9 +304,66 @@ void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_
         tide_disk_cache_set_lister(cache, list_cached, objects);
 }
 
+uint64_t tide_objects_keep_bytes_max(struct tide_objects *objects)
+{
+    const struct migration *migration = migration_of(objects);
+
+    if (objects->kind != &migration_kind || !is_current_cached(migration) ||
+        !tide_objects_is_remote(migration->current))
+        return 0;
+    return tide_disk_cache_bytes_max(migration->cache) / 2; /* Queries need the rest. */
+}
+
+/* Opens a block that the cache may keep, which takes no request. Errors: TIDE_ERR_NOT_FOUND, it may
+ * not; those of a store that is not open. */
+static enum tide_err get_keepable(struct tide_objects *objects, const char *name, uint64_t size,
+                                  struct tide_blob *out)
+{
+    if (size == 0 || size > tide_objects_keep_bytes_max(objects) || is_cold(name))
+        return TIDE_ERR_NOT_FOUND;
+    return tide_objects_backend_get(migration_of(objects)->current, name, size, out, NULL);
+}
+
+enum tide_err tide_objects_keep(struct tide_objects *objects, const char *name, uint64_t size,
+                                enum tide_keep_source source, const char *path)
+{
+    struct tide_blob remote, file = {0};
+    enum tide_err err = get_keepable(objects, name, size, &remote);
+
+    if (err != TIDE_OK)
+        return err == TIDE_ERR_NOT_FOUND ? TIDE_OK : err;
+    if (source == TIDE_KEEP_FROM_FILE)
+        err = tide_blob_open_file(path, &file, NULL);
+    else
+        tide__peer_caches_wrap(&migration_of(objects)->cluster, name, &remote);
+    if (err == TIDE_OK)
+        err = tide_disk_cache_keep(migration_of(objects)->cache, &remote,
+                                   source == TIDE_KEEP_FROM_FILE    ? &file
+                                   : source == TIDE_KEEP_FROM_STORE ? &remote
+                                                                    : NULL);
+    tide_blob_close(&file);
+    tide_blob_close(&remote);
+    return err;
+}
+
+enum tide_err tide_objects_read_cached(struct tide_objects *objects, const char *name,
+                                       uint64_t size, uint64_t offset, size_t len,
+                                       struct tide_buf *out)
+{
+    struct tide_blob remote;
+    enum tide_err err = get_keepable(objects, name, size, &remote);
+
+    if (err != TIDE_OK)
+        return TIDE_ERR_NOT_FOUND;
+    err = tide_disk_cache_read(migration_of(objects)->cache, &remote, offset, len, out);
+    tide_blob_close(&remote);
+    return err;
+}
+
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,
                                           struct tide_objects *cluster)
 {
+    atomic_store(&migration_of(objects)->cluster, cluster);
     tide_objects_lazy_set_peerstore(migration_of(objects)->current, cluster);
     tide_objects_lazy_set_peerstore(migration_of(objects)->previous, cluster);
 }

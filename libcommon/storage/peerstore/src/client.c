@@ -26,6 +26,8 @@
 #define RETRY_PAUSE_MS 100
 /* A node that refuses a read because it has too many is tried this often. */
 #define BUSY_PASSES_MAX 20
+/* Only the replicas of its shard keep a block in their caches, and they are ranked first. */
+#define CACHES_ASKED_MAX 5u
 #define LIST_TIMEOUT_MS 30000
 
 TIDE_COUNTER(passed_over, "tide_peerstore_read_failovers_total", "",
@@ -146,7 +148,8 @@ struct range {
     const char *name;
     uint64_t offset;
     size_t len;
-    uint64_t size; /* Size of the object, once a node has responded. */
+    uint64_t size;        /* Size of the object, once a node has responded. */
+    uint64_t cached_size; /* See the message Read. */
 };
 
 static enum tide_err take_range(struct range *range, struct tide_slice response,
@@ -183,6 +186,7 @@ static enum tide_err read_at(struct tide_peerstore *blocks, const struct node *n
     read.name = tide_proto_bytes(tide_slice_str(range->name));
     read.offset = range->offset;
     read.len = range->len;
+    read.cached_size = range->cached_size;
     tide_proto_write(&read, &request);
     err = ask(blocks, node, TIDE__PEERSTORE_READ, &request, timeout_ms, &response, diag);
     if (err == TIDE_OK)
@@ -442,6 +446,27 @@ static enum tide_err blocks_get(struct tide_objects *store, const char *name, st
     return TIDE_OK;
 }
 
+/* Asks each node once, and briefly, since the caller has a bucket to wait for otherwise. */
+static enum tide_err blocks_read_cached(struct tide_objects *store, const char *name, uint64_t size,
+                                        uint64_t offset, size_t len, struct tide_buf *out)
+{
+    struct range range = {.name = name, .offset = offset, .cached_size = size};
+    struct nodes nodes;
+    const enum tide_err err = nodes_find(blocks_of(store), name, &nodes, NULL);
+
+    for (uint32_t i = 0; err == TIDE_OK && len > 0 && i < nodes.count && i < CACHES_ASKED_MAX;) {
+        range.len = len < TIDE__PEERSTORE_PIECE_BYTES ? len : TIDE__PEERSTORE_PIECE_BYTES;
+        if (nodes.list[i].suspect || read_at(blocks_of(store), &nodes.list[i], READ_TIMEOUT_MS,
+                                             &range, out, NULL) != TIDE_OK) {
+            i++;
+        } else {
+            range.offset += range.len;
+            len -= range.len;
+        }
+    }
+    return len == 0 ? TIDE_OK : TIDE_ERR_NOT_FOUND;
+}
+
 /* ---- Removing ---- */
 
 static enum tide_err blocks_remove(struct tide_objects *store, const char *name,
@@ -642,4 +667,5 @@ const struct tide_objects_backend tide__peerstore_kind = {.put = tide__peerstore
                                                           .cancel = blocks_cancel,
                                                           .close = blocks_close,
                                                           .own = always,
-                                                          .remote = always};
+                                                          .remote = always,
+                                                          .read_cached = blocks_read_cached};

@@ -42,6 +42,7 @@ enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
     tide_metrics_register("tide_peerstore_");
     blocks->store.kind = &tide__peerstore_kind;
     blocks->view = options->view;
+    blocks->bucket = options->bucket;
     blocks->disk_free_bytes_min = options->disk_free_bytes_min;
     blocks->stall_ms = PATIENCE_MS;
     blocks->grace_ms = GRACE_MS;

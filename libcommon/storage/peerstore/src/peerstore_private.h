@@ -32,6 +32,7 @@ struct tide__own_read {
 struct tide_peerstore {
     struct tide_objects store; /* The store of the whole cluster. */
     struct tide_cluster_view *view;
+    struct tide_objects *bucket; /* See the options. */
     uint64_t disk_free_bytes_min;
     int64_t stall_ms; /* A put skips a node that has not accepted a piece for this long. */
     /* Least time that other replicas get once a quorum of the voters have a new block. They get as

@@ -14,6 +14,7 @@
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 #include "tide/base/worker.h"
+#include "tide/object/migration.h"
 #include "tide/proto/proto.h"
 
 #include <dirent.h>
@@ -68,11 +69,36 @@ static enum tide_err bad_name(struct tide_diag *diag)
     return tide_diag_err(diag, TIDE_ERR_INVALID, "invalid block name");
 }
 
+static void write_range(uint64_t size, struct tide_slice bytes, struct tide_buf *out)
+{
+    Blocks__Range range = BLOCKS__RANGE__INIT;
+
+    range.size = size;
+    range.bytes = tide_proto_bytes(bytes);
+    range.crc = tide_crc32c(0, bytes);
+    tide_proto_write(&range, out);
+    tide_metric_add(&read_bytes, (int64_t)bytes.len);
+}
+
+static enum tide_err read_cached(struct tide_peerstore *blocks, const char *name,
+                                 const Blocks__Read *read, struct tide_buf *out)
+{
+    struct tide_buf bytes = {0};
+    enum tide_err err = TIDE_ERR_NOT_FOUND;
+
+    if (blocks->bucket != NULL && read->len <= TIDE__PEERSTORE_PIECE_BYTES)
+        err = tide_objects_read_cached(blocks->bucket, name, read->cached_size, read->offset,
+                                       (size_t)read->len, &bytes);
+    if (err == TIDE_OK)
+        write_range(read->cached_size, tide_buf_view(&bytes), out);
+    tide_buf_deinit(&bytes);
+    return err;
+}
+
 static enum tide_err read_range(struct tide_peerstore *blocks, const void *request,
                                 struct tide_buf *out, struct tide_diag *diag)
 {
     const Blocks__Read *read = request;
-    Blocks__Range range = BLOCKS__RANGE__INIT;
     char name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
     struct tide_buf bytes = {0};
     struct tide_blob blob;
@@ -80,6 +106,8 @@ static enum tide_err read_range(struct tide_peerstore *blocks, const void *reque
 
     if (!tide_object_name_copy(tide_proto_slice(read->name), name))
         return bad_name(diag);
+    if (read->cached_size > 0)
+        return read_cached(blocks, name, read, out);
     err = tide_objects_get(blocks->folder, name, &blob, diag);
     if (err != TIDE_OK)
         return err;
@@ -91,13 +119,8 @@ static enum tide_err read_range(struct tide_peerstore *blocks, const void *reque
     if (err == TIDE_OK && read->len > 0)
         err =
             tide__peerstore_read_own(blocks, &blob, read->offset, (size_t)read->len, &bytes, diag);
-    if (err == TIDE_OK) {
-        range.size = blob.size;
-        range.bytes = tide_proto_bytes(tide_buf_view(&bytes));
-        range.crc = tide_crc32c(0, tide_buf_view(&bytes));
-        tide_proto_write(&range, out);
-        tide_metric_add(&read_bytes, (int64_t)bytes.len);
-    }
+    if (err == TIDE_OK)
+        write_range(blob.size, tide_buf_view(&bytes), out);
     tide_buf_deinit(&bytes);
     tide_blob_close(&blob);
     return err;

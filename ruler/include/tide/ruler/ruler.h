@@ -176,6 +176,9 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_namespaces_set(struct tide_ruler *rul
 #define TIDE_RULER_MANAGED_KEYS "ruler/managed/"
 /* The same for the states of all groups. Each value is a ruler.Group. */
 #define TIDE_RULER_STATE_KEYS "ruler/state/"
+/* The key of a restore's lease is this and its tenant, or only this for all tenants. The value is a
+ * varint: until when rules wait, in milliseconds of the wall clock. */
+#define TIDE_RULER_RESTORE_KEYS "ruler/{restores}/"
 
 /* Adds the routes that list rules and alerts, manage rule groups and silences, and backfill
  * rules, and returns their number. Sources: Prometheus' HTTP API; Mimir's and Loki's HTTP APIs,

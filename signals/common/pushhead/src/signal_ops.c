@@ -117,6 +117,11 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     if (record == NULL)
         return TIDE_ERR_NO_MEMORY;
     apply->newest_ms = push->max_ns / TIDE_NS_PER_MS;
+    if (applier->format->signal == TIDE_SIGNAL_LOGS &&
+        apply->newest_ms >= clock_ms - TIDE_ARRIVALS_DELAY_MS_MAX)
+        apply->arrival = TIDE_ARRIVAL_LINES;
+    apply->oldest_ms = push->min_ns / TIDE_NS_PER_MS;
+    apply->clock_ms = clock_ms;
     if (is_retry(applier, apply->push))
         apply->result.duplicate_count = (uint32_t)push->items;
     record->sequence = by_clock > head->last_sequence ? by_clock : head->last_sequence + 1;

@@ -165,7 +165,6 @@ struct tide_head {
     _Atomic uint64_t delays[TIDE__DELAY_PERIODS];
     int64_t delays_since_ms; /* The start of the current period. For the writer alone. */
     _Atomic int64_t arrived_ms, newest_ms; /* See struct tide_ingestion_delays. Relaxed as well. */
-    _Atomic int64_t late_oldest_ms, late_arrived_ms; /* The same. */
     /* The slowest pushes of the last two periods, by their parity. Relaxed as well. */
     struct {
         _Atomic int64_t period, ts_ms;

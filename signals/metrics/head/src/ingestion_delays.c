@@ -11,9 +11,6 @@
 #define DELAY_SAMPLES 16
 /* The slowest push counts for one to two such periods. Prometheus retries every 5 s. */
 #define PROGRESS_PERIOD_MS 10000
-/* Only the last run of late samples is kept, so rulers get at least this long to see it. The slow
- * scrapes of a job with an interval of a minute do not form one run. */
-#define LATE_RUN_GAP_MS 45000
 
 /* Returns by how much to_ms is later than from_ms, if it is. Any times may come from outside. */
 static uint64_t distance(int64_t from_ms, int64_t to_ms)
@@ -32,22 +29,9 @@ static uint64_t usual_delays(const struct tide_head *head)
     return (delays[1] & (delays[0] | delays[2])) | (delays[0] & delays[2]);
 }
 
-static void observe_late_sample(struct tide_head *head, int64_t now_ms, int64_t ts_ms)
-{
-    const int64_t last_ms = atomic_load_explicit(&head->late_arrived_ms, memory_order_relaxed);
-    const bool begins_run =
-        distance(tide_min_i64(last_ms, now_ms), tide_max_i64(last_ms, now_ms)) > LATE_RUN_GAP_MS;
-
-    if (begins_run || ts_ms < atomic_load_explicit(&head->late_oldest_ms, memory_order_relaxed))
-        atomic_store_explicit(&head->late_oldest_ms, ts_ms, memory_order_relaxed);
-    if (begins_run || now_ms > last_ms)
-        atomic_store_explicit(&head->late_arrived_ms, now_ms, memory_order_relaxed);
-}
-
 void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
                               size_t count)
 {
-    const uint64_t usual = usual_delays(head);
     uint64_t delays = 0;
 
     if (now_ms < head->delays_since_ms || distance(head->delays_since_ms, now_ms) > DELAYS_MS) {
@@ -60,13 +44,9 @@ void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int6
     }
     for (size_t i = 0; i < count; i += 1 + count / DELAY_SAMPLES) {
         const uint64_t units = distance(times_ms[i], now_ms) / TIDE_DELAY_MS;
-        const uint64_t delay = (uint64_t)1 << (units < 63 ? units : 63);
 
-        if (now_ms <= times_ms[i])
-            continue;
-        delays |= delay;
-        if (units > 0 && delay > usual) /* Its bit is above all the usual ones. */
-            observe_late_sample(head, now_ms, times_ms[i]);
+        if (now_ms > times_ms[i])
+            delays |= (uint64_t)1 << (units < 63 ? units : 63);
     }
     atomic_fetch_or_explicit(&head->delays[0], delays, memory_order_relaxed);
 }
@@ -124,7 +104,5 @@ struct tide_ingestion_delays tide_head_delays(const struct tide_head *head, int6
         .usual = usual_delays(head),
         .arrived_ms = atomic_load_explicit(&head->arrived_ms, memory_order_relaxed),
         .newest_ms = atomic_load_explicit(&head->newest_ms, memory_order_relaxed),
-        .slowest_ms = slowest_at(head, mono_ms),
-        .late_oldest_ms = atomic_load_explicit(&head->late_oldest_ms, memory_order_relaxed),
-        .late_arrived_ms = atomic_load_explicit(&head->late_arrived_ms, memory_order_relaxed)};
+        .slowest_ms = slowest_at(head, mono_ms)};
 }

@@ -40,24 +40,6 @@ static void observe(struct tide_head *head, int64_t now_ms, int64_t units)
     tide_head_observe_delays(head, now_ms, &(int64_t){now_ms - units * TIDE_DELAY_MS}, 1);
 }
 
-static void test_ingestion_delays__the_last_run_of_late_samples_is_kept(void **state)
-{
-    struct tide_head *head = new_head();
-    int64_t now_ms = 1000000;
-
-    (void)state;
-    for (; now_ms < 1200000; now_ms += 1000)
-        observe(head, now_ms, 4);
-    assert_true(tide_head_delays(head, 0).late_arrived_ms < 1030000); /* They have become usual. */
-    observe(head, now_ms, 20);
-    observe(head, now_ms + 1000, 5);
-    observe(head, now_ms + 2000, 3);
-    assert_int_equal(tide_head_delays(head, 0).late_oldest_ms,
-                     now_ms - INT64_C(20) * TIDE_DELAY_MS);
-    assert_int_equal(tide_head_delays(head, 0).late_arrived_ms, now_ms + 1000);
-    tide_head_free(head);
-}
-
 static void test_ingestion_delays__they_outlast_a_restart(void **state)
 {
     struct model m;
@@ -139,7 +121,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ingestion_delays__usual_delays_are_those_that_last),
-        cmocka_unit_test(test_ingestion_delays__the_last_run_of_late_samples_is_kept),
         cmocka_unit_test(test_ingestion_delays__they_outlast_a_restart),
         cmocka_unit_test(test_ingestion_delays__any_time_may_come),
         cmocka_unit_test(test_ingestion_delays__the_newest_timestamp_is_never_ahead),

@@ -8,6 +8,9 @@
 #include "tide/base/metrics.h"
 #include "tide/model/push_compression.h"
 
+/* Rules wait at least this long for a scraper, even if it has died. */
+#define SCRAPE_AWAITED_MS 4000
+
 TIDE_COUNTER(applied_samples, "tide_ingester_samples_applied_total", "",
              "Samples applied from the Raft log, including duplicate and rejected ones.");
 
@@ -241,6 +244,34 @@ static int64_t newest_until(const struct tide_push *push, int64_t max_ms)
     return newest_ms;
 }
 
+/* Returns the oldest time of a push that is not before min_ms, or INT64_MAX. */
+static int64_t oldest_since(const struct tide_push *push, int64_t min_ms)
+{
+    int64_t oldest_ms = INT64_MAX;
+
+    for (uint32_t i = 0; i < push->sample_count; i++)
+        if (push->times_ms[i] < oldest_ms && push->times_ms[i] >= min_ms)
+            oldest_ms = push->times_ms[i];
+    for (uint32_t i = 0; i < push->histogram_count; i++)
+        if (push->histogram_times_ms[i] < oldest_ms && push->histogram_times_ms[i] >= min_ms)
+            oldest_ms = push->histogram_times_ms[i];
+    return oldest_ms;
+}
+
+/* Says what has arrived for rules, after the push has been applied. They wait for span metrics and
+ * for scrapers by themselves. Duplicates count, since a leader that is gone may have applied the
+ * original. */
+static void describe_arrival(const struct tide_push *push, struct tide_apply *apply)
+{
+    if ((push->results && (!push->replaces || push->raises)) ||
+        apply->result.reject_count >= push->sample_count + push->histogram_count)
+        return;
+    apply->clock_ms = tide_min_i64(tide_max_i64(push->now_ms, 0), SENSIBLE_MS_MAX);
+    apply->oldest_ms = oldest_since(push, apply->clock_ms - TIDE_ARRIVALS_DELAY_MS_MAX);
+    if (apply->oldest_ms < (push->scraped ? apply->clock_ms - SCRAPE_AWAITED_MS : INT64_MAX))
+        apply->arrival = push->results ? TIDE_ARRIVAL_RESULTS : TIDE_ARRIVAL_SAMPLES;
+}
+
 void tide__observe_arrival(struct tide_head *head, const struct tide_push *push)
 {
     if (!push->results && (push->sample_count > 0 || push->histogram_count > 0))
@@ -300,6 +331,7 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     result->rejects = applier->rejects.items;
     result->reject_count = (uint32_t)applier->rejects.count;
     result->duplicate_count = (uint32_t)applier->duplicates;
+    describe_arrival(push, apply);
     tide_metric_add(&applied_samples, (int64_t)push->sample_count + push->histogram_count);
     tide_metric_add(&applied_rejects, (int64_t)applier->rejects.count);
 

@@ -192,6 +192,16 @@ static enum tide_err tenant_ask(struct tenant *tenant,
     }
 }
 
+/* Implements the sink of tide_pinned_arrivals(). */
+static void give_arrivals(void *context, const struct tide_arrival *list, size_t count)
+{
+    const struct tide_response_sink *sink = context;
+    const union tide_source_response response = {
+        .delays = {.arrivals = list, .arrival_count = count, .clock_ms = tide_clock_wall_ms()}};
+
+    sink->take(sink->context, &response);
+}
+
 /* Implements tide_source.request. */
 static enum tide_err source_ask(void *context, const struct tide_source_request *source_request,
                                 struct tide_query_limits *limits, struct tide_response_sink sink,
@@ -213,6 +223,9 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
         if (tide_pinned_head(&pinned, i) != NULL)
             err = tenant_ask(tide_pinned_head(&pinned, i), source_request, &filter, limits,
                              &listing, sink);
+    if (err == TIDE_OK && source_request->kind == TIDE_REQUEST_DELAYS &&
+        source_request->name.len > 0)
+        tide_pinned_arrivals(&pinned, give_arrivals, &sink);
     if (err == TIDE_OK)
         err = blocks_end(&filter, &pinned, &source_request->select);
 

@@ -2,6 +2,9 @@
 #include "wire_private.h"
 
 #define MATCHERS_MAX 1024
+#define ARRIVAL_NUMBERS 4u
+/* Sums of a few such times cannot overflow. */
+#define TIME_MS_MAX (INT64_C(1) << 60)
 
 static_assert((int)SERIES__QUERY__KIND__DELAYS == TIDE_REQUEST_DELAYS,
               "the message has the same numbers");
@@ -68,6 +71,48 @@ enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena
 }
 
 /* ---- Results ---- */
+
+/* Returns false if there is no memory. */
+static bool write_arrivals(const struct tide_ingestion_delays *from, struct tide_arena *arena,
+                           Series__Delays *out)
+{
+    out->arrivals =
+        tide_arena_new_array(arena, from->arrival_count + 1, sizeof(int64_t[ARRIVAL_NUMBERS]));
+    for (size_t i = 0; i < from->arrival_count && out->arrivals != NULL; i++) {
+        out->arrivals[out->n_arrivals++] = from->arrivals[i].kind;
+        out->arrivals[out->n_arrivals++] = from->arrivals[i].end_ms;
+        out->arrivals[out->n_arrivals++] = from->arrivals[i].oldest_ms;
+        out->arrivals[out->n_arrivals++] = from->arrivals[i].delay_ms;
+    }
+    return out->arrivals != NULL;
+}
+
+static bool is_time(int64_t ms)
+{
+    return ms > -TIME_MS_MAX && ms < TIME_MS_MAX;
+}
+
+/* Leaves out kinds that only a later version has. */
+static enum tide_err read_arrivals(const Series__Delays *from, struct tide_arena *arena,
+                                   struct tide_ingestion_delays *out)
+{
+    const size_t count = from->n_arrivals / ARRIVAL_NUMBERS;
+    struct tide_arrival *list = tide_arena_new_array(arena, count + 1, sizeof(*list));
+
+    if (list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++) {
+        const int64_t *n = &from->arrivals[i * ARRIVAL_NUMBERS];
+
+        if (!is_time(from->clock_ms) || !is_time(n[1]) || !is_time(n[2]) || !is_time(n[3]))
+            return TIDE_ERR_CORRUPT;
+        if (n[0] > TIDE_ARRIVAL_NONE && n[0] <= TIDE_ARRIVAL_DELETION)
+            list[out->arrival_count++] =
+                (struct tide_arrival){(enum tide_arrival_kind)n[0], n[1], n[1], n[2], n[3]};
+    }
+    out->arrivals = list;
+    return TIDE_OK;
+}
 
 /* Returns names and values in turn; NULL: no memory. */
 static ProtobufCBinaryData *texts_of(struct tide_labels labels, struct tide_arena *arena,
@@ -147,8 +192,9 @@ enum tide_err tide__read_response_write(enum tide_request_kind ask,
         delays.arrived_ms = response->delays.arrived_ms;
         delays.newest_ms = response->delays.newest_ms;
         delays.slowest_ms = response->delays.slowest_ms;
-        delays.late_oldest_ms = response->delays.late_oldest_ms;
-        delays.late_arrived_ms = response->delays.late_arrived_ms;
+        delays.clock_ms = response->delays.clock_ms;
+        if (!write_arrivals(&response->delays, arena, &delays))
+            return TIDE_ERR_NO_MEMORY;
         break;
     default:
         result.value_case = SERIES__RESULT__VALUE_PAIR;
@@ -202,14 +248,13 @@ enum tide_err tide__read_response_of(enum tide_request_kind ask, const Series__R
             result->pair->series};
         return ask == TIDE_REQUEST_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
     case SERIES__RESULT__VALUE_DELAYS:
-        out->delays =
-            (struct tide_ingestion_delays){.usual = result->delays->bits,
-                                           .arrived_ms = result->delays->arrived_ms,
-                                           .newest_ms = result->delays->newest_ms,
-                                           .slowest_ms = result->delays->slowest_ms,
-                                           .late_oldest_ms = result->delays->late_oldest_ms,
-                                           .late_arrived_ms = result->delays->late_arrived_ms};
-        return ask == TIDE_REQUEST_DELAYS ? TIDE_OK : TIDE_ERR_CORRUPT;
+        out->delays = (struct tide_ingestion_delays){.usual = result->delays->bits,
+                                                     .arrived_ms = result->delays->arrived_ms,
+                                                     .newest_ms = result->delays->newest_ms,
+                                                     .slowest_ms = result->delays->slowest_ms,
+                                                     .clock_ms = result->delays->clock_ms};
+        return ask == TIDE_REQUEST_DELAYS ? read_arrivals(result->delays, arena, &out->delays)
+                                          : TIDE_ERR_CORRUPT;
     default:
         return TIDE_ERR_CORRUPT;
     }

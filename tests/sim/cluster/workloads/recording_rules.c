@@ -1,11 +1,13 @@
 /* A recording rule adds up the samples or lines of a client. Each result must have all that were
  * acknowledged before its time, and no others than those that were sent. Each evaluation time has
  * one result, whichever ruler has the group, and a result stays. Faults may leave gaps, and
- * in the end a backfill must close them. */
+ * in the end a backfill must close them. When the client is late, results must get all of its
+ * items, whatever the object store does. */
 #include "../faults.h"
 #include "../protocols.h"
 #include "../queries.h"
 #include "../requests.h"
+#include "../stores.h"
 #include "../swarm.h"
 #include "../workload.h"
 #include "workloads.h"
@@ -19,6 +21,9 @@
 /* A ruler catches up on the evaluations of the last hour, and may do so before an older copy of the
  * disks has adopted the manifests. */
 #define CATCH_UP_US (2 * SIM_HOUR)
+#define LATE_US (20 * SIM_SECOND)
+/* A repeat has ended this long after the last late item. */
+#define HEALING_US (90 * SIM_SECOND)
 
 struct result {
     int64_t time_ms, value;
@@ -26,7 +31,8 @@ struct result {
 
 static struct client *client;
 static int64_t interval_ms, uploaded_us;
-static struct tide_buf seen; /* The results of the last check, as struct result. */
+static int64_t late_from_ms = INT64_MAX; /* Late items may be as old as this. */
+static struct tide_buf seen;             /* The results of the last check, as struct result. */
 
 static void upload_group(void)
 {
@@ -70,7 +76,8 @@ static int64_t run_time_us(int64_t time_ms)
     return time_ms * SIM_MS - (sim_wall() - sim_now());
 }
 
-static void check_value(const struct result *result)
+/* The result must have all items that were acknowledged before known_us. */
+static void check_value(const struct result *result, int64_t known_us)
 {
     const int64_t time_us = run_time_us(result->time_ms);
     const bool has_seen_all = queries_were_expected_since(time_us) &&
@@ -82,7 +89,7 @@ static void check_value(const struct result *result)
 
         if (item->time_ms <= result->time_ms - WINDOW_MS || item->time_ms > result->time_ms)
             continue;
-        if (has_seen_all && model_expectation(item, time_us - CLOCK_ERROR_US) == ITEM_PRESENT)
+        if (has_seen_all && model_expectation(item, known_us) == ITEM_PRESENT)
             least += item->weight;
         most += item->weight;
     }
@@ -96,7 +103,8 @@ static void check_value(const struct result *result)
  * results of the rule for that time, as check_value() verifies, and only one is returned. */
 static bool is_same_or_repeated(const struct result *old, const struct result *now)
 {
-    const bool may_be_repeated = !requests_service_expected_since(run_time_us(old->time_ms));
+    const bool may_be_repeated =
+        old->time_ms >= late_from_ms || !requests_service_expected_since(run_time_us(old->time_ms));
 
     return now->time_ms == old->time_ms &&
            (now->value == old->value || (may_be_repeated && now->value > old->value));
@@ -141,7 +149,7 @@ static void verify(void)
         if ((results[i].time_ms - results[0].time_ms) % interval_ms != 0)
             sim_fail("a rule has a result for %.3f, between two of its evaluations",
                      (double)run_time_us(results[i].time_ms) / SIM_SECOND);
-        check_value(&results[i]);
+        check_value(&results[i], run_time_us(results[i].time_ms) - CLOCK_ERROR_US);
     }
     for (size_t i = 0; i < seen.len / sizeof(*olds); i++)
         check_still_there(&olds[i], results, count);
@@ -188,6 +196,29 @@ static void await_new_result(void)
         sim_fail("the recording rule is not evaluated any more");
 }
 
+/* Makes the client late for a while, and then compares the results of that time with its items. */
+static void check_healing(void)
+{
+    const int64_t since_ms = sim_wall() / SIM_MS;
+    const struct result *results;
+
+    late_from_ms = since_ms - 2 * LATE_US / SIM_MS;
+    client->late_us = LATE_US;
+    if (stores_have_bucket() && sim_one_in(2))
+        faults_disturb_s3();
+    sim_sleep(3 * LATE_US);
+    faults_heal_s3();
+    client->late_us = 0;
+    sim_sleep(HEALING_US);
+    verify();
+    results = (const void *)seen.ptr;
+    for (size_t i = 0; i < seen.len / sizeof(*results); i++)
+        if (results[i].time_ms >= since_ms && results[i].time_ms < since_ms + 3 * LATE_US / SIM_MS)
+            check_value(&results[i], sim_now());
+    if (count_seen(since_ms, since_ms + 3 * LATE_US / SIM_MS) < 3 * LATE_US / SIM_MS / interval_ms)
+        sim_fail("a rule lacks results of the time in which its client was late");
+}
+
 static int64_t first_second_ms(void)
 {
     return client->items[0].time_ms / 1000 * 1000;
@@ -218,6 +249,8 @@ static void finish(void)
     const int64_t to_ms = from_ms + count * interval_ms;
 
     await_new_result();
+    if (interval_ms * SIM_MS < LATE_US)
+        check_healing();
     if (!backfill(to_ms))
         sim_fail("the rule cannot be backfilled");
     verify();

@@ -12,6 +12,7 @@ struct tide_backup_api_options {
     const struct tide_kv *kv;
     struct tide_slice rules;           /* The key prefix of rule groups that clients manage. */
     struct tide_slice rule_states;     /* The key prefix of the states of rule groups. */
+    struct tide_slice leases;          /* That of the leases of restores, for which rules wait. */
     struct tide_slice dashboards;      /* The key prefix of uploaded dashboards. */
     const struct tide_source *source;  /* Provides metric metadata and exemplars. */
     const struct tide_push_sink *sink; /* Receives them on restore. */

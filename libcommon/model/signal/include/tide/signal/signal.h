@@ -21,6 +21,7 @@
 
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/signal/arrivals.h"
 #include "tide/signal/catalog.h"
 #include "tide/signal/push_sink.h"
 
@@ -75,6 +76,10 @@ struct tide_apply {
     struct tide_key_range keys;
     /* Set by `apply`: no item that it has stored is later than both this time and the clock. */
     int64_t newest_ms;
+    /* Set by `apply` if rules may read the items: their kind, the earliest timestamp that counts
+     * (arrivals.h), and the time of the push by its sender's clock. */
+    enum tide_arrival_kind arrival;
+    int64_t oldest_ms, clock_ms;
     /* The response. Its arrays belong to the applier, and are valid until the next `decode`. */
     struct tide_push_result result;
 };

@@ -26,6 +26,10 @@ struct tide_objects_backend {
     /* NULL if the size does not help. */
     enum tide_err (*get_sized)(struct tide_objects *objects, const char *name, uint64_t size,
                                struct tide_blob *out, struct tide_diag *diag);
+    /* Only for the store of a cluster: appends a range of a block of the bucket, which has this
+     * size, from the disk cache of another process. */
+    enum tide_err (*read_cached)(struct tide_objects *objects, const char *name, uint64_t size,
+                                 uint64_t offset, size_t len, struct tide_buf *out);
 };
 
 /* Calls get_sized of a store if it has that, or else get. */

@@ -30,6 +30,20 @@ void tide_disk_cache_close(struct tide_disk_cache *cache);
  * nothing if cache is NULL, the blob is not remote, or there is no memory. */
 void tide_disk_cache_wrap(struct tide_disk_cache *cache, struct tide_blob *blob);
 
+/* Returns the most that a cache may hold. NULL has no room. */
+uint64_t tide_disk_cache_bytes_max(const struct tide_disk_cache *cache);
+/* Makes the pages of a remote blob the last ones to be evicted. Those that the cache lacks are read
+ * from `source`, which has the same bytes, unless that is NULL. Errors: those of its reads;
+ * TIDE_ERR_BUSY, the cache takes no pages yet. */
+TIDE_CHECK_RESULT enum tide_err tide_disk_cache_keep(struct tide_disk_cache *cache,
+                                                     const struct tide_blob *remote,
+                                                     const struct tide_blob *source);
+/* Appends a range of a remote blob if the cache has it. Errors: TIDE_ERR_NOT_FOUND. */
+TIDE_CHECK_RESULT enum tide_err tide_disk_cache_read(struct tide_disk_cache *cache,
+                                                     const struct tide_blob *remote,
+                                                     uint64_t offset, size_t len,
+                                                     struct tide_buf *out);
+
 /* Gives sink all objects that may be cached. Only the part after the last slash of a name counts.
  */
 typedef enum tide_err (*tide_disk_cache_lister)(void *context, tide_objects_sink sink,

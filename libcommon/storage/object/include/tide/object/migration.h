@@ -35,7 +35,25 @@ tide_objects_migration_set_cold(struct tide_objects *objects,
  * store takes ownership of the cache. Call it before the store is used. */
 void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache);
 
-/* Sets the store that TIDE_OBJECTS_CLUSTER stands for: see tide_objects_lazy_set_peerstore(). */
+/* Returns how many bytes of recent blocks the cache may keep: 0 unless new blocks go to a bucket.
+ */
+uint64_t tide_objects_keep_bytes_max(struct tide_objects *objects);
+/* Where tide_objects_keep() gets the pages that the cache lacks. */
+enum tide_keep_source { TIDE_KEEP_FROM_NOWHERE, TIDE_KEEP_FROM_STORE, TIDE_KEEP_FROM_FILE };
+/* Makes a block of the current store the last to leave the cache, if it has no more than
+ * tide_objects_keep_bytes_max(). path is only for a file. Errors: those of tide_disk_cache_keep().
+ */
+TIDE_CHECK_RESULT enum tide_err tide_objects_keep(struct tide_objects *objects, const char *name,
+                                                  uint64_t size, enum tide_keep_source source,
+                                                  const char *path);
+/* Appends a range of such a block if the cache has it. Errors: TIDE_ERR_NOT_FOUND. */
+TIDE_CHECK_RESULT enum tide_err tide_objects_read_cached(struct tide_objects *objects,
+                                                         const char *name, uint64_t size,
+                                                         uint64_t offset, size_t len,
+                                                         struct tide_buf *out);
+
+/* Sets the store that TIDE_OBJECTS_CLUSTER stands for: see tide_objects_lazy_set_peerstore().
+ * Blocks are also read from the caches of that cluster while their bucket does not respond. */
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,
                                           struct tide_objects *cluster);
 

@@ -20,6 +20,8 @@ struct tide_peerstore_options {
     const char *folder;
     /* Blocks of other nodes are refused if they would leave less on the disk; 0: never. */
     uint64_t disk_free_bytes_min;
+    /* The store whose disk cache other processes may read. Borrowed until free. May be NULL. */
+    struct tide_objects *bucket;
 };
 
 TIDE_CHECK_RESULT enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,

@@ -6,6 +6,7 @@
 #include "tide/model/downsample.h"
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
+#include "tide/signal/arrivals.h"
 #include "tide/signal/catalog.h"
 #include "tide/signal/changes.h"
 #include "tide/signal/query_limits.h"
@@ -228,7 +229,8 @@ enum tide_request_kind {
      * without pushdown fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if it only
      * declines this request. */
     TIDE_REQUEST_PUSHDOWN,
-    /* Gets the ingestion delays from each shard that has the tenant. */
+    /* Gets the ingestion delays from each shard that has the tenant. If `name` is not empty,
+     * further responses have the arrivals of its samples and lines. */
     TIDE_REQUEST_DELAYS
 };
 
@@ -293,9 +295,10 @@ struct tide_ingestion_delays {
     /* While series are refused for lack of memory, the slowest queue of any client has only got to
      * this timestamp. Otherwise it is 0. */
     int64_t slowest_ms;
-    /* The last run of samples that were later than usual: the oldest of their timestamps, and when
-     * the last has arrived. A pause of 45 s ends a run. Both are 0 if there was none. */
-    int64_t late_oldest_ms, late_arrived_ms;
+    /* A response that has these has nothing else: see TIDE_REQUEST_DELAYS. */
+    const struct tide_arrival *arrivals;
+    size_t arrival_count;
+    int64_t clock_ms; /* The wall clock of their process, when it has responded. */
 };
 
 /* Returns the earlier of two values of slowest_ms, each of which may be 0. */

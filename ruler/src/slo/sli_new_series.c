@@ -1,0 +1,86 @@
+/* Makes the query of an indicator count the value with which a counter first appears. Client
+ * libraries create the series of an error when it first happens, and rate() sees only what follows.
+ * The value counts only if the target was there before, or a whole lifetime would count as new. */
+#include "slo_private.h"
+
+#include "tide/base/text.h"
+#include "tide/promql/parse.h"
+
+struct rewrite {
+    struct tide_slice text;
+    size_t at; /* So much of the text has been copied. */
+    struct tide_buf *out;
+};
+
+/* Returns the argument of a call of rate() or increase() on a plain range, or NULL. */
+static const struct tide_matrix *counter_of(const struct tide_expr *expr)
+{
+    const struct tide_matrix *matrix;
+    const struct tide_selector *selector;
+
+    if (expr->kind != TIDE_EXPR_CALL || tide_call_properties(expr)->reads != TIDE_READS_COUNTER ||
+        expr->u.call.args[0]->kind != TIDE_EXPR_MATRIX)
+        return NULL;
+    matrix = &expr->u.call.args[0]->u.matrix;
+    selector = &matrix->selector->u.selector;
+    return matrix->range->op == TIDE_DURATION_NUMBER && selector->shift.at == TIDE_AT_NONE &&
+                   selector->shift.offset == NULL && !selector->smoothed
+               ? matrix
+               : NULL;
+}
+
+/* Appends the first values of the series that begin within the range, in the unit of the call. One
+ * that was there within the lookback before has been reset, which the call sees by itself. */
+static void print_first_values(const struct tide_expr *call, const struct tide_matrix *matrix,
+                               struct tide_buf *out)
+{
+    const double seconds = matrix->range->seconds;
+    struct tide_expr selector = *matrix->selector;
+
+    selector.u.selector.anchored = false;
+    tide_buf_str(out, "(first_over_time(");
+    tide_promql_print(&selector, out);
+    tide_buf_printf(out, "[%.15g]) unless last_over_time(", seconds);
+    tide_promql_print(&selector, out);
+    tide_buf_printf(
+        out,
+        "[5m] offset %.15g) and on (job, instance) (up offset %.15g == 1 or target_info "
+        "offset %.15g)) / %.15g",
+        seconds, seconds, seconds,
+        tide_call_properties(call)->events == TIDE_EVENTS_RATE ? seconds : 1);
+}
+
+static void rewrite(struct rewrite *r, const struct tide_expr *expr)
+{
+    const struct tide_matrix *matrix = counter_of(expr);
+    const struct tide_slice call = {r->text.ptr + expr->pos.start, expr->pos.end - expr->pos.start};
+    const struct tide_expr *child;
+
+    for (size_t i = 0; matrix == NULL && (child = tide_expr_child(expr, i)) != NULL; i++)
+        rewrite(r, child);
+    if (matrix == NULL || expr->pos.start < r->at)
+        return;
+    tide_buf_add(r->out, r->text.ptr + r->at, expr->pos.start - r->at);
+    r->at = expr->pos.end;
+    /* No fill(0), which cannot be added to a histogram. */
+    tide_buf_printf(r->out, "(%.*s + ", TIDE_SLICE_ARGS(call));
+    print_first_values(expr, matrix, r->out);
+    tide_buf_printf(r->out, " or %.*s or ", TIDE_SLICE_ARGS(call));
+    print_first_values(expr, matrix, r->out);
+    tide_buf_str(r->out, ")");
+}
+
+enum tide_err tide__sli_count_new_series(struct tide_slice text, struct tide_arena *arena,
+                                         struct tide_buf *out)
+{
+    struct rewrite r = {.text = text, .out = out};
+    struct tide_promql query;
+    const enum tide_err err = tide_promql_parse(text, arena, &query, NULL);
+
+    if (err != TIDE_OK)
+        return err;
+    rewrite(&r, query.root);
+    tide_buf_slice(out, tide_slice_from(text, r.at));
+    tide_promql_release(&query);
+    return tide_buf_ok(out);
+}
