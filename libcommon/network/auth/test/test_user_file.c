@@ -131,8 +131,8 @@ static void test_user_file__adds_the_first_user(void **state)
         "users: ~\n",
         "users: []",
         "\xef\xbb\xbf# é stays\r\nrate_limit:\r\n  interval: 1s\r\n  burst: 99",
-        "  basic_auth_users: {root: " SECRET "} # é stays\n\n\n",
-        "{\"basic_auth_users\": {\"root\": \"" SECRET "\"}}",
+        ("  basic_auth_users: {root: " SECRET "} # é stays\n\n\n"),
+        ("{\"basic_auth_users\": {\"root\": \"" SECRET "\"}}"),
     };
 
     (void)state;
