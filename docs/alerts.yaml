@@ -273,6 +273,11 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations: {summary: "The tenant {{ $labels.tenant }} has used over 80% of its series limit", runbook: "docs/reference/alerts.md#tidemarktenantnearserieslimit"}
+      - alert: TidemarkMetricNearSeriesLimit
+        expr: sum by (tenant, metric) (tide_ingester_metric_series_limit_used_ratio) > 0.8
+        for: 30s
+        labels: {severity: warning}
+        annotations: {summary: "The metric {{ $labels.metric }} of the tenant {{ $labels.tenant }} has used over 80% of its series limit", runbook: "docs/reference/alerts.md#tidemarkmetricnearserieslimit"}
       - alert: TidemarkOwnerNearSeriesLimit
         expr: |
           max by (tenant, owner) (last_over_time(tide_owner_limited_series[2m]))

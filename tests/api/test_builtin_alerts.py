@@ -61,6 +61,16 @@ class BuiltinAlerts(unittest.TestCase):
             alerts = wait_until(lambda: tide.query(query, time.time(), tenant=OWN_TENANT))
             self.assertEqual([alert["metric"]["tenant"] for alert in alerts], ["near"])
 
+    def test_a_metric_near_its_series_limit_is_named(self):
+        with Tidemark(config=self.config() + "shards: 3\nlimits: {max_global_series_per_metric: 1000}\n") as tide:
+            for name, count in ('near "\\\n', 850), ("far", 700), ("small", 3):
+                sample = [(int(time.time() * 1000), 1.0)]
+                body = b"".join(v1_series({"__name__": name, "n": str(n)}, sample) for n in range(count))
+                self.assertEqual(tide.write(body).status, 204)
+            query = 'ALERTS{alertname="TidemarkMetricNearSeriesLimit"}'
+            alerts = wait_until(lambda: tide.query(query, time.time(), tenant=OWN_TENANT))
+            self.assertEqual([alert["metric"]["metric"] for alert in alerts], ['near "\\\n'])
+
     def test_a_shorter_retention_names_its_tenants_and_links_to_its_runbook(self):
         with Tidemark(config=self.config() + "shards: 2\nretention: 30d\n") as tide:
             for tenant, days in ("old", 20), ("older", 25), ("young", 0):

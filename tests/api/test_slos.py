@@ -7,7 +7,7 @@ import tempfile
 import time
 import unittest
 
-from tidemark import PROGRAM, Tidemark, v1_series
+from tidemark import PROGRAM, V2, Tidemark, v1_series, v2_request
 from waiting import TIMEOUT_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -135,6 +135,24 @@ class Objectives(unittest.TestCase):
             },
             {"sum_over_time(slo:sli_error:increase1m[1h])": 57},
         )
+
+    def test_a_start_timestamp_shows_a_new_counter_and_it_counts_once(self):
+        slo = {"name": "a", "objective": 99, "total": "requests", "errors": "errors"}
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "slo.yml")
+        path.write_text(json.dumps({"service": "shop", "slos": [slo]}))
+        at = int(time.time()) - 60
+        new, old = (at - 40) * 1000, (at - 4000) * 1000
+        series = [({"__name__": "up", "instance": "known"}, [((at - 70) * 1000, 1.0)], [], None)]
+        for instance, start, value in ("known", new, 50.0), ("unknown", new, 7.0), ("found", old, 9000.0):
+            samples = [((at - 30) * 1000, value, start), ((at - 10) * 1000, value + (start == new), start)]
+            series.append(({"__name__": "errors", "instance": instance}, samples, [], None))
+        for uses in "false", "true":
+            config = "query: {use_start_timestamps: %s}\nruler: {slo_files: ['%s']}\n" % (uses, path)
+            with self.subTest(use_start_timestamps=uses), Tidemark(config=config) as tide:
+                self.assertEqual(tide.write(v2_request(series), V2).status, 204)
+                rules = [rule for one in tide.get("/api/v1/rules").json()["data"]["groups"] for rule in one["rules"]]
+                (expr,) = [rule["query"] for rule in rules if rule["name"] == "slo:sli_error:increase1m"]
+                self.assertAlmostEqual(float(tide.query(expr, at)[0]["value"][1]), 51 + 8)
 
     def test_fractions_and_units_mean_what_they_say(self):
         series = {"time_milliseconds_count": "0+100x30"}

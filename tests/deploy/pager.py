@@ -74,24 +74,16 @@ class Pager(unittest.TestCase):
         cluster = self.stack.enter_context(Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more=more))
         return cluster.nodes["a1"], way
 
-    def prometheus(self, job, node, tenant):
-        """Starts a Prometheus with the same rules as the tenant, and returns its link to Tidemark."""
-        link, headers = self.closing(object_store.Proxy(node.port)), {"X-Scope-OrgID": tenant}
-        self.assertEqual(
-            answered(lambda: node.request("POST", "/config/v1/rules/n", json.dumps(GROUP), headers)).status, 202
-        )
+    def prometheus(self, job, node):
+        """Starts a Prometheus with the same rules as a cluster, and returns its link to Tidemark."""
+        link = self.closing(object_store.Proxy(node.port))
+        self.assertEqual(answered(lambda: node.request("POST", "/config/v1/rules/n", json.dumps(GROUP))).status, 202)
         own = {"source_labels": ["__name__"], "regex": "job:.*|ALERTS.*", "action": "drop"}
         config = {
             "global": {"scrape_interval": "15s"},
             "rule_files": [str(self.folder / "rules.yml")],
             "scrape_configs": [{"job_name": job, "static_configs": [{"targets": [self.exporter.address]}]}],
-            "remote_write": [
-                {
-                    "url": f"http://127.0.0.1:{link.port}/api/v1/write",
-                    "headers": headers,
-                    "write_relabel_configs": [own],
-                }
-            ],
+            "remote_write": [{"url": f"http://127.0.0.1:{link.port}/api/v1/write", "write_relabel_configs": [own]}],
             "alerting": {
                 "alertmanagers": [{"static_configs": [{"targets": [f"127.0.0.1:{self.manager.port}"]}]}],
                 "alert_relabel_configs": [{"target_label": "ruler", "replacement": "prometheus"}],
@@ -111,16 +103,16 @@ class Pager(unittest.TestCase):
     def sleep_until(self, seconds):
         time.sleep(max(0, self.exporter.faults_at + seconds - time.time()))
 
-    def check_results(self, node, tenant):
+    def check_results(self, node):
         """Compares each recorded result with its query. The samples of the newest ones may be on their way."""
         at = time.time() - PHASE_S
         for name, expr in RECORDS.items():
-            recorded = node.query(name + "[1h]", at, tenant=tenant)
+            recorded = node.query(name + "[1h]", at)
             times = sorted({moment for series in recorded for moment, _ in series["values"]})
             self.assertGreaterEqual(len(times), (at - self.exporter.faults_at) // 15)
             for moment in times:
                 stored, computed = (
-                    {one["metric"]["job"]: one["value"][1] for one in node.query(query, moment, tenant=tenant)}
+                    {one["metric"]["job"]: one["value"][1] for one in node.query(query, moment)}
                     for query in (name, expr)
                 )
                 self.assertEqual(stored, computed, f"{name} at {moment - self.exporter.faults_at:.0f} s")
@@ -134,11 +126,10 @@ class Pager(unittest.TestCase):
 
     def test_outages_of_the_bucket_and_of_links(self):
         nodes, ways = {}, {}
-        for name in "backup", "flush", "links":
+        for name in "backup", "flush", "alone", "two":
             nodes[name], ways[name] = self.cluster(name)
-        places = {"backup": "backup", "flush": "flush", "alone": "links", "first": "links", "second": "links"}
-        tenants = {job: "two" if job in ("first", "second") else job for job in places}
-        links = {job: self.prometheus(job, nodes[place], tenants[job]) for job, place in places.items()}
+        places = {"backup": "backup", "flush": "flush", "alone": "alone", "first": "two", "second": "two"}
+        links = {job: self.prometheus(job, nodes[place]) for job, place in places.items()}
         repeat(self.stack, 2, self.poll)
         time.sleep(60)
         wait_until(lambda: all(self.active["tidemark", job, "BusyByRecord"] for job in places))
@@ -154,13 +145,13 @@ class Pager(unittest.TestCase):
         for job in "alone", "first":
             links[job].always.clear()
         self.sleep_until(HEALED_S)
-        for tenant in "alone", "two":
-            with self.subTest(results=tenant):
-                self.check_results(nodes["links"], tenant)
+        for name in "alone", "two":
+            with self.subTest(results=name):
+                self.check_results(nodes[name])
         self.sleep_until(OUTAGE_S)
         for name in "backup", "flush":
             with self.subTest(results=name):
-                self.check_results(nodes[name], name)
+                self.check_results(nodes[name])
                 named = self.active["tidemark", f"s3://blocks/{name}/", "TidemarkObjectStoreUnreachable"]
                 self.assertLessEqual(min(named, default=float("inf")), self.exporter.faults_at + 120)
         for job in places:

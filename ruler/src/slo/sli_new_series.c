@@ -1,6 +1,7 @@
 /* Makes the query of an indicator count the value with which a counter first appears. Client
  * libraries create the series of an error when it first happens, and rate() sees only what follows.
- * The value counts only if the target was there before, or a whole lifetime would count as new. */
+ * The value counts only if the target was there before, or if a start timestamp says so. Otherwise
+ * a whole lifetime would count as new. */
 #include "slo_private.h"
 
 #include "tide/base/text.h"
@@ -29,25 +30,35 @@ static const struct tide_matrix *counter_of(const struct tide_expr *expr)
                : NULL;
 }
 
-/* Appends the first values of the series that begin within the range, in the unit of the call. One
- * that was there within the lookback before has been reset, which the call sees by itself. */
-static void print_first_values(const struct tide_expr *call, const struct tide_matrix *matrix,
-                               struct tide_buf *out)
+/* What shows that a series is a new counter. */
+enum evidence { BY_TARGET, BY_START };
+
+/* Appends the series that begin within the range, in the unit of the call: their first values if
+ * their target shows it, and their last ones if their start does. One that was there within the
+ * lookback before has been reset, which the call sees by itself. */
+static void print_new_series(const struct tide_expr *call, const struct tide_matrix *matrix,
+                             enum evidence evidence, struct tide_buf *out)
 {
     const double seconds = matrix->range->seconds;
     struct tide_expr selector = *matrix->selector;
 
     selector.u.selector.anchored = false;
-    tide_buf_str(out, "(first_over_time(");
+    tide_buf_str(out, evidence == BY_TARGET ? "(first_over_time(" : "(last_over_time(");
     tide_promql_print(&selector, out);
     tide_buf_printf(out, "[%.15g]) unless last_over_time(", seconds);
     tide_promql_print(&selector, out);
-    tide_buf_printf(
-        out,
-        "[5m] offset %.15g) and on (job, instance) (up offset %.15g == 1 or target_info "
-        "offset %.15g)) / %.15g",
-        seconds, seconds, seconds,
-        tide_call_properties(call)->events == TIDE_EVENTS_RATE ? seconds : 1);
+    tide_buf_printf(out, "[5m] offset %.15g) and ", seconds);
+    if (evidence == BY_TARGET) {
+        tide_buf_printf(out,
+                        "on (job, instance) (up offset %.15g == 1 or target_info offset %.15g)",
+                        seconds, seconds);
+    } else {
+        tide_buf_str(out, "start_timestamp(");
+        tide_promql_print(&selector, out);
+        tide_buf_printf(out, ") > 0 > time() - %.15g", seconds); /* 0: it has none. */
+    }
+    tide_buf_printf(out, ") / %.15g",
+                    tide_call_properties(call)->events == TIDE_EVENTS_RATE ? seconds : 1);
 }
 
 static void rewrite(struct rewrite *r, const struct tide_expr *expr)
@@ -62,11 +73,17 @@ static void rewrite(struct rewrite *r, const struct tide_expr *expr)
         return;
     tide_buf_add(r->out, r->text.ptr + r->at, expr->pos.start - r->at);
     r->at = expr->pos.end;
+    /* With query.use_start_timestamps the call has counted from the start, so nothing is added to
+     * it: the larger value counts. */
+    tide_buf_printf(r->out, "(%.*s >= ", TIDE_SLICE_ARGS(call));
+    print_new_series(expr, matrix, BY_START, r->out);
+    tide_buf_str(r->out, " or ");
+    print_new_series(expr, matrix, BY_START, r->out);
     /* No fill(0), which cannot be added to a histogram. */
-    tide_buf_printf(r->out, "(%.*s + ", TIDE_SLICE_ARGS(call));
-    print_first_values(expr, matrix, r->out);
+    tide_buf_printf(r->out, " or %.*s + ", TIDE_SLICE_ARGS(call));
+    print_new_series(expr, matrix, BY_TARGET, r->out);
     tide_buf_printf(r->out, " or %.*s or ", TIDE_SLICE_ARGS(call));
-    print_first_values(expr, matrix, r->out);
+    print_new_series(expr, matrix, BY_TARGET, r->out);
     tide_buf_str(r->out, ")");
 }
 

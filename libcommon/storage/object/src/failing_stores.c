@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 
 #include <string.h>
 
@@ -35,8 +36,7 @@ static void collect(void *, struct tide_buf *out)
         if (now_ms - bucket->failed_ms >= FORGOTTEN_MS || is_covered_locked(bucket, now_ms))
             continue;
         tide_buf_str(out, METRIC "{store=\"");
-        for (const char *c = bucket->place; *c != '\0'; c++) /* It has no control characters. */
-            tide_buf_printf(out, *c == '"' || *c == '\\' ? "\\%c" : "%c", *c);
+        tide_buf_escaped(out, tide_slice_str(bucket->place));
         tide_buf_printf(out, "\"} %lld\n", (long long)((now_ms - bucket->failing_since_ms) / 1000));
     }
     pthread_mutex_unlock(&lock);
