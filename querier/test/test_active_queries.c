@@ -181,7 +181,9 @@ static void test_waiting_queries__are_listed_and_canceled(void **state)
         nanosleep(&pause, NULL);
     }
     assert_true(second > first);
-    assert_non_null(strstr(service.body, "\"query\":\"waits\",\"state\":\"waiting\""));
+    assert_non_null(strstr(
+        service.body,
+        "\"query\":\"waits\",\"address\":\"127.0.0.1\",\"rangeEnd\":\"2\",\"state\":\"waiting\""));
     assert_int_equal(service_request(&service, "GET", "other", "/api/v1/status/active_queries"),
                      200);
     assert_string_equal(service.body, "{\"status\":\"success\",\"data\":[]}");

@@ -73,7 +73,7 @@ static void test_query_lists__joins_the_lists_of_all_processes(void **state)
     /* The only query thread has finished that call when it responds to this one. */
     assert_int_equal(service_get(&service, "/api/v1/labels"), 200);
     service_expect_part(&service, "/api/v1/status/top_queries", 200,
-                        "{\"status\":\"success\",\"data\":[{\"process\":\"q1:9009\",\"endpoint\":");
+                        "{\"status\":\"success\",\"data\":[{\"process\":\"q1:9009\",\"tenant\":");
     assert_non_null(strstr(service.body, "\"only this process has responded: no \\\"way\\\"\""));
 }
 
