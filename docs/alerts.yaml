@@ -155,7 +155,7 @@ groups:
           summary: 'A changed retention will delete data within an hour. Tenants:{{ range query "group by (tenant) (tide_ingester_retention_grace_tenant)" | sortByLabel "tenant" }} {{ .Labels.tenant }}{{ end }}'
           runbook: "docs/reference/alerts.md#tidemarkretentionwilldelete"
       - alert: TidemarkCompactionsFailing
-        expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
+        expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2 unless on () tide_object_store_failing_seconds
         labels: {severity: warning}
         annotations: {summary: "Compactions are failing, so queries get slower", runbook: "docs/reference/alerts.md#tidemarkcompactionsfailing"}
       - alert: TidemarkBlocksCorrupted
@@ -246,7 +246,9 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} may have created a second cluster", runbook: "docs/reference/alerts.md#tidemarkclusteridmismatch"}
       - alert: TidemarkClusterAlarm
-        expr: max by (alarm) (tide_cluster_alarm{alarm!~"deleted_samples|unreachable_node|cluster_id_mismatch"}) > 0
+        expr: |
+          max by (alarm) (tide_cluster_alarm{alarm!~"deleted_samples|unreachable_node|cluster_id_mismatch"}) > 0
+            unless (max by (alarm) (tide_cluster_alarm{alarm="store_unavailable"}) and on () tide_object_store_failing_seconds)
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The cluster reports {{ $labels.alarm }}", runbook: "docs/reference/alerts.md#tidemarkclusteralarm"}

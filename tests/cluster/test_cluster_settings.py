@@ -116,7 +116,7 @@ class Agree(unittest.TestCase):
         for reply in replies:
             self.assertEqual(reply.status, 500, reply)
             self.assertIn("block", reply.json()["error"])
-        self.until_alarm("missing_blocks")
+        self.until_alarm("store_unavailable")
         # The ingester still starts and accepts writes.
         ingester = self.cluster.ingesters[1]
         self.assertEqual(ingester.stop(), 0)

@@ -118,7 +118,7 @@ static void split_unknown_to_the_store(void)
     /* A split is refused while a node reports that the store fails. Such a report from an earlier
      * outage would last through this one. */
     for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;
-         cluster_has_alarm("missing_blocks"); sim_sleep(SIM_SECOND))
+         cluster_has_alarm("store_unavailable"); sim_sleep(SIM_SECOND))
         if (sim_now() > deadline_us)
             sim_fail("an ingester goes on reporting that the store fails");
     for (int i = 0; i < ingester_count; i++)

@@ -45,7 +45,9 @@ static const struct {
                                         "cluster may have been created by accident"},
     [TIDE_ALARM_MISSING_BLOCKS] =
         {"missing_blocks",
-         "blocks missing from the object store, or ingesters unable to access it"},
+         "blocks missing from the object store, or ingesters unable to copy them"},
+    [TIDE_ALARM_STORE_UNAVAILABLE] = {"store_unavailable",
+                                      "ingesters unable to use the object store"},
     [TIDE_ALARM_MEMORY_FILLING_UP] =
         {"memory_filling_up",
          "ingesters that will run out of memory because no object store is configured"},
@@ -83,6 +85,7 @@ ALARM_GAUGE(unhealthy_node);
 ALARM_GAUGE(unreachable_node);
 ALARM_GAUGE(cluster_id_mismatch);
 ALARM_GAUGE(missing_blocks);
+ALARM_GAUGE(store_unavailable);
 ALARM_GAUGE(memory_filling_up);
 ALARM_GAUGE(memory_exceeded);
 ALARM_GAUGE(disk_filling_up);
@@ -103,6 +106,7 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_UNREACHABLE_NODE] = &unreachable_node,
     [TIDE_ALARM_CLUSTER_ID_MISMATCH] = &cluster_id_mismatch,
     [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
+    [TIDE_ALARM_STORE_UNAVAILABLE] = &store_unavailable,
     [TIDE_ALARM_MEMORY_FILLING_UP] = &memory_filling_up,
     [TIDE_ALARM_MEMORY_EXCEEDED] = &memory_exceeded,
     [TIDE_ALARM_DISK_FILLING_UP] = &disk_filling_up,
@@ -392,8 +396,8 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
         counts[TIDE_ALARM_DISK_FULL] += report->write_failure[0] != 0;
         counts[TIDE_ALARM_UNHEALTHY_NODE] += report->fault[0] != 0;
         counts[TIDE_ALARM_MISSING_BLOCKS] +=
-            report->blocks_missing +
-            (report->store_failure[0] != 0 || report->copy_failure[0] != 0);
+            report->blocks_missing + (report->copy_failure[0] != 0);
+        counts[TIDE_ALARM_STORE_UNAVAILABLE] += report->store_failure[0] != 0;
         counts[TIDE_ALARM_MEMORY_FILLING_UP] +=
             report->memory_full_ms != 0 || only_fills(status->map);
         counts[TIDE_ALARM_MEMORY_EXCEEDED] += exceeds_memory(report);
