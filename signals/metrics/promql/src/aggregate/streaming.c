@@ -31,6 +31,7 @@ struct group_finder {
     /* The values of each label by which the series from `first` on are grouped. Each label has room
      * for a batch. */
     struct tide_slice *values;
+    struct tide_query_memory memory; /* It has those values, which grow with the query's text. */
     size_t first;
     size_t known; /* The last of these series whose group was found, or SIZE_MAX. */
     uint32_t known_group;
@@ -201,6 +202,7 @@ static bool cache_reset(struct group_finder *finder, size_t slot_count)
 static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct group_finder **out)
 {
     struct group_finder *finder = agg->finders[slot];
+    enum tide_err err = TIDE_OK;
 
     if (finder == NULL) {
         finder = tide_mem_new(sizeof(*finder));
@@ -211,10 +213,15 @@ static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct gr
         finder->pair_capacity = agg->name_count;
         finder->pairs = tide_mem_array(agg->name_count + 1, sizeof(*finder->pairs));
         finder->floats = tide_mem_array(tide__word_count(agg->step_count), sizeof(uint64_t));
-        finder->values = tide_mem_alloc((agg->name_count * agg->stream->batch_series + 1) *
-                                        sizeof(*finder->values));
+        finder->memory.limits = agg->eval->limits;
+        finder->values = tide_query_memory_alloc(
+            &finder->memory,
+            agg->expr->without ? 1 : agg->name_count * agg->stream->batch_series + 1,
+            sizeof(*finder->values), &err);
+        if (err != TIDE_OK)
+            return err;
         if (finder->labels == NULL || finder->pairs == NULL || finder->floats == NULL ||
-            finder->values == NULL || !cache_reset(finder, GROUP_CACHE_SLOTS_MIN))
+            !cache_reset(finder, GROUP_CACHE_SLOTS_MIN))
             return TIDE_ERR_NO_MEMORY;
     }
     *out = finder;
@@ -723,7 +730,7 @@ static void aggregation_deinit(struct aggregation *agg)
         tide_arena_free(agg->finders[slot]->labels);
         tide_mem_free(agg->finders[slot]->pairs);
         tide_mem_free(agg->finders[slot]->floats);
-        tide_mem_free(agg->finders[slot]->values);
+        tide_query_memory_deinit(&agg->finders[slot]->memory);
         tide_mem_free(agg->finders[slot]->cache);
         tide_mem_free(agg->finders[slot]);
     }
