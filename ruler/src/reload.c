@@ -49,6 +49,7 @@ static enum tide_err run_new(struct tide_ruler *ruler, const struct tide__group 
     run->ruler = ruler;
     run->limits.stalled = tide__run_may_wait_for_store;
     run->limits.stalled_context = run;
+    run->limits.waits_only_for_stores = true; /* Without a shard, an evaluation is retried. */
     run->bucket = tide__rule_queue_bucket(group->tenant);
     run->owner_bucket = owner_bucket_of(group->tenant, owner);
     if (group->is_managed) {

@@ -439,7 +439,8 @@ static bool yields(const struct tide_query_limits *limits)
 {
     while (limits != NULL && limits->stalled == NULL)
         limits = limits->whole;
-    return limits != NULL && limits->stalled(limits->stalled_context);
+    return limits != NULL && !limits->waits_only_for_stores &&
+           limits->stalled(limits->stalled_context);
 }
 
 /* Returns a wanted shard that has had no leader for a while, unless the read may wait for it. Only

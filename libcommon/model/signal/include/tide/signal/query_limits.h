@@ -66,6 +66,8 @@ struct tide_query_limits {
      * TIDE_ERR_UNAVAILABLE. NULL: `whole` decides, or else it waits until its deadline. */
     bool (*stalled)(void *context);
     void *stalled_context;
+    /* Otherwise `stalled` is also asked whether the query waits for a shard without a leader. */
+    bool waits_only_for_stores;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
     const struct tide_read_consistency *read_consistency;
     /* A replica with other keys of the tenant than these ranges have is unavailable, with
