@@ -135,7 +135,7 @@ class Away(unittest.TestCase):
         """Only ingesters read their blocks. They give up, and the querier repeats its requests."""
         with Cluster(ingesters=1, replication=1, distributors=1, queriers=1, shards=1, more=self.config) as cluster:
             writer, reader, now = cluster.distributors[0], cluster.queriers[0], int(time.time())
-            at_ns = (now - 3600) * logs.S
+            at_ns = (now - 30 * 3600) * logs.S  # A recent block would be in the disk cache.
             self.assertEqual(answered(lambda: logs.push(writer, [({"app": "a"}, [(at_ns, "old")])])).status, 204)
             flush(self, reader)
             self.assertEqual(
