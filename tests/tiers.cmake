@@ -191,6 +191,7 @@ set(tide_first_tests
     cluster/test_examples
     cluster/test_faults
     cluster/test_gray_failures
+    cluster/test_late_data
     cluster/test_model
     cluster/test_network_faults
     cluster/test_random_faults
