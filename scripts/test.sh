@@ -314,7 +314,7 @@ step_asan_unit() {
 }
 
 step_asan() {
-    say "Fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
+    say "The longest unit tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
     preparation_wait
     run_tests asan $((2 * cores)) -LE "unit|$system_labels"
     say "The fastest tests of the API with the same sanitizers"

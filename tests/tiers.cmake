@@ -87,6 +87,50 @@ set(tide_clients_tests
     api/test_bulk_senders
     api/test_senders)
 
+# `asan_unit` leaves these unit tests to `asan`. They would take most of its time, which CI does not have.
+set(tide_asan_long_tests
+    block/test_index
+    cluster/test_control
+    cluster/test_placement
+    cluster/test_placement_disk
+    cluster/test_view
+    compact/test_compactor
+    compact/test_memory
+    formats/test_allocations
+    head/test_head
+    head/test_head_model
+    head/test_replica_model
+    http/test_server
+    import/test_no_memory
+    index/test_index_model
+    ingest/test_delete
+    ingest/test_idle
+    ingest/test_owners
+    ingest/test_vacuum
+    ingester/test_checkpoint
+    ingester/test_cluster
+    ingester/test_flush
+    ingester/test_flush_policy
+    ingester/test_quotas
+    ingester/test_repair
+    ingester/test_split
+    ingester/test_takeover_model
+    logengine/test_shortcuts
+    promql/test_eval_property
+    promql/test_optimizer
+    promql/test_pushdown
+    promql/test_split_by_interval
+    querier/test_retry
+    raft/test_cluster
+    readrpc/test_cluster_source
+    rpc/test_peer
+    ruler/test_ruler
+    scraper/test_queue
+    source/test_downsample
+    source/test_window_edges
+    traceengine/test_engine
+)
+
 # `asan` runs the tests of tests/api that are in `quick`. `asan_api` runs the others, and these.
 set(tide_asan_api_tests cluster/test_attach cluster/test_model)
 # It never runs this one, because the sanitizer cannot start in a limited address space.
