@@ -17,7 +17,7 @@ enum tide_arrival_kind {
     TIDE_ARRIVAL_NONE, /* No rule needs to know of the items. */
     TIDE_ARRIVAL_SAMPLES,
     TIDE_ARRIVAL_LINES,
-    TIDE_ARRIVAL_RESULTS, /* Those of rules, if they replace others or are late. */
+    TIDE_ARRIVAL_RESULTS, /* Those of rules, if they replace others. */
     TIDE_ARRIVAL_DELETION /* Only the end of its period has a meaning. */
 };
 
