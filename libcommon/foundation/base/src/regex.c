@@ -36,6 +36,9 @@ struct tide_regex {
 /* Maximum number of classes such as \pL in a pattern. RE2 needs several KiB for each while it
  * parses, before its limit of memory applies. */
 #define UNICODE_CLASSES_MAX 1000u
+/* Maximum number of repetitions in a pattern. Nothing can interrupt RE2 while it compiles, which
+ * takes time in their square: a tenth of a second for so many. */
+#define REPETITIONS_MAX 5000u
 
 /* Returns the index behind the character class that opens at pattern.ptr[at], or SIZE_MAX if it is
  * not closed. A `]` right after the opening is a member, and so is everything in `[:name:]`. */
@@ -104,6 +107,7 @@ struct translation {
     struct tide_buf *out;
     /* A byte for the pattern and for each open group in it: whether it has had a `|`. */
     struct tide_buf alternations;
+    size_t repetitions;
     bool closed;       /* See translate(). */
     bool may_fold;     /* The flag i has been mentioned. */
     bool ends_in_char; /* The last piece is a character, an operator or a class such as \d. */
@@ -138,6 +142,27 @@ static size_t translate_opening(struct translation *t, struct tide_slice pattern
     return next;
 }
 
+/* Returns how many repetitions the character at pattern.ptr[at] begins. RE2 writes x{2,5} as two x
+ * and three x?. */
+static size_t repetitions_at(struct tide_slice pattern, size_t at)
+{
+    size_t bounds[2] = {0, 0}, bound = 0;
+
+    if (pattern.ptr[at] != '{')
+        return tide_is_one_of(pattern.ptr[at], "*+?");
+    for (at++; at < pattern.len && bounds[bound] <= REPETITIONS_MAX; at++) {
+        if (pattern.ptr[at] == ',' && bound == 0)
+            bound++;
+        else if (tide_is_digit(pattern.ptr[at]))
+            bounds[bound] = bounds[bound] * 10 + (size_t)(pattern.ptr[at] - '0');
+        else
+            break;
+    }
+    if (at == pattern.len || pattern.ptr[at] != '}')
+        return 0;
+    return bounds[1] > bounds[0] ? bounds[1] - bounds[0] : bound;
+}
+
 /* Translates the character, escape, class or parenthesis at pattern.ptr[at], and returns the index
  * behind it. */
 static size_t translate_piece(struct translation *t, struct tide_slice pattern, size_t at)
@@ -148,6 +173,7 @@ static size_t translate_piece(struct translation *t, struct tide_slice pattern, 
 
     if (first == '(')
         return translate_opening(t, pattern, at);
+    t->repetitions += repetitions_at(pattern, at);
     if (first == '\\') {
         next = escape_end(pattern, at);
     } else if (first == '[') {
@@ -187,6 +213,10 @@ static enum tide_err translate(struct tide_slice pattern, struct tide_buf *out, 
             err = tide_diag_err(diag, TIDE_ERR_INVALID, "invalid escape sequence: \\C");
         at = translate_piece(&t, pattern, at);
     }
+    if (err == TIDE_OK && t.repetitions > REPETITIONS_MAX)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "regular expression has %zu repetitions, at most %u are accepted",
+                            t.repetitions, REPETITIONS_MAX);
     if (err == TIDE_OK)
         err = tide_buf_ok(&t.alternations);
     *closed = err == TIDE_OK && t.closed && t.alternations.len == 1;
