@@ -551,6 +551,21 @@ static enum tide_err report_missing(const struct tide__read_round *round)
     return TIDE_OK;
 }
 
+/* Ends a query that may be killing the ingesters. */
+static enum tide_err check_deaths(const struct tide__read_round *round)
+{
+    const struct tide_read_fanout *fan = round->fan;
+    const struct tide__read_shard *wanted = tide__read_find_endangered(round);
+
+    if (wanted == NULL)
+        return TIDE_OK;
+    tide_query_give_up(fan->limits);
+    return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
+                         "shard %u: two of its ingesters have gone away while they served this "
+                         "query, so it is not sent again",
+                         wanted->shard);
+}
+
 static enum tide_err run_rounds(struct tide__read_round *round)
 {
     const struct tide__read_shard *unavailable = find_unavailable(round);
@@ -562,6 +577,8 @@ static enum tide_err run_rounds(struct tide__read_round *round)
     set_retry_deadline(round);
     for (uint32_t rounds = 1;; rounds++) {
         err = rounds > 1 ? tide__read_reroute(round) : TIDE_OK;
+        if (err == TIDE_OK)
+            err = check_deaths(round);
         if (err == TIDE_OK)
             err = send_all(round);
         if (err == TIDE_OK)

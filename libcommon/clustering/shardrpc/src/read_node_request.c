@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
+#include "tide/rpc/link.h"
 
 #include <stdio.h>
 
@@ -195,6 +196,8 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     if (call->err == TIDE_OK) {
         call->err = err;
         snprintf(call->detail, sizeof(call->detail), "%s", detail);
+        if (strcmp(detail, TIDE_RPC_CONNECTION_LOST) == 0)
+            tide_query_note_lost(call->memory.limits, call->node);
     }
     if (call->handler->closed != NULL)
         call->handler->closed(call->state, closed_error(call));

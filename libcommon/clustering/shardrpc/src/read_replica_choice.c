@@ -167,3 +167,25 @@ bool tide__read_is_last_resort(const struct tide__read_round *round, uint32_t no
         tide_cluster_view_release(view, map);
     return found;
 }
+
+const struct tide__read_shard *tide__read_find_endangered(const struct tide__read_round *round)
+{
+    const struct tide_query_limits *limits = round->fan->limits;
+    const struct tide_cluster_map *map = tide_cluster_view_map(round->fan->view);
+    const struct tide__read_shard *found = NULL;
+
+    for (size_t i = 0; found == NULL && i < round->wanted_count; i++) {
+        const struct tide__read_shard *wanted = &round->wanted[i];
+        uint32_t lost = 0;
+
+        if (wanted->answered || !tide__read_map_has(map, wanted->shard))
+            continue;
+        for (uint32_t k = 0; k < map->shards[wanted->shard].replica_count; k++)
+            lost += tide_query_has_lost(
+                limits, TIDE_RAFT_NODE_OF(map->shards[wanted->shard].replicas[k].id));
+        found = lost >= 2 ? wanted : NULL;
+    }
+    if (map != NULL)
+        tide_cluster_view_release(round->fan->view, map);
+    return found;
+}

@@ -44,6 +44,10 @@ bool tide__read_has_untried_replica(const struct tide__read_round *round);
  * other replica. The read then waits for it, even if it seems to hang. */
 bool tide__read_is_last_resort(const struct tide__read_round *round, uint32_t node);
 
+/* Returns a pending shard of which two replicas have gone away while they served the query, or
+ * NULL. The query may be what has killed them. */
+const struct tide__read_shard *tide__read_find_endangered(const struct tide__read_round *round);
+
 /* Requests the first count shards of round->shards from a node. primary: a slow call for the same
  * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be reached; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,

@@ -26,6 +26,44 @@ void tide_query_note_incomplete(const struct tide_query_limits *limits)
                               memory_order_relaxed);
 }
 
+/* It is not const, because what has happened to a query is a result and no limit. */
+static struct tide_query_limits *root_of(const struct tide_query_limits *limits)
+{
+    while (limits->whole != NULL)
+        limits = limits->whole;
+    return (struct tide_query_limits *)(uintptr_t)limits;
+}
+
+void tide_query_note_lost(const struct tide_query_limits *limits, uint32_t node)
+{
+    struct tide_query_lost_nodes *lost;
+    uint32_t place;
+
+    if (limits == NULL || tide_query_has_lost(limits, node))
+        return;
+    lost = &root_of(limits)->lost;
+    place = atomic_fetch_add(&lost->count, 1);
+    if (place < sizeof(lost->nodes) / sizeof(lost->nodes[0]))
+        atomic_store(&lost->nodes[place], node);
+}
+
+bool tide_query_has_lost(const struct tide_query_limits *limits, uint32_t node)
+{
+    const struct tide_query_lost_nodes *lost = limits == NULL ? NULL : &root_of(limits)->lost;
+
+    if (lost == NULL || atomic_load(&lost->count) == 0)
+        return false;
+    for (size_t i = 0; i < sizeof(lost->nodes) / sizeof(lost->nodes[0]); i++)
+        if (atomic_load(&lost->nodes[i]) == node)
+            return true;
+    return false;
+}
+
+void tide_query_give_up(const struct tide_query_limits *limits)
+{
+    atomic_store(&root_of(limits)->shard_lost, true);
+}
+
 /* Implements tide_waiter.check; context is the limits. */
 static enum tide_err check_wait(const void *context, bool stalled)
 {

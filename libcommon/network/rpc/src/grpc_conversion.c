@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/rpc/link.h"
 
 #include <grpc/byte_buffer_reader.h>
 
@@ -157,6 +158,11 @@ enum tide_err tide__rpc_status_read(grpc_status_code code, const grpc_metadata_a
                 (struct tide_slice){GRPC_SLICE_START_PTR(trailing->metadata[i].value),
                                     GRPC_SLICE_LENGTH(trailing->metadata[i].value)});
     }
+    /* These are gRPC's words for a connection that was open. Those of a failed attempt differ. */
+    if (grpc_slice_str_cmp(message, "Socket closed") == 0 ||
+        grpc_slice_str_cmp(message, "Connection reset by peer") == 0 ||
+        grpc_slice_str_cmp(message, "recvmsg:Connection reset by peer") == 0)
+        message = grpc_slice_from_static_string(TIDE_RPC_CONNECTION_LOST);
     tide_diag_set(detail, "%.*s",
                   TIDE_SLICE_ARGS(((struct tide_slice){GRPC_SLICE_START_PTR(message),
                                                        GRPC_SLICE_LENGTH(message)})));

@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/rpc/link.h"
 
 #include <errno.h>
 #include <openssl/err.h>
@@ -203,7 +204,7 @@ static void receive(struct tide__tcp_stream *stream, int64_t now_ms)
         got = tide__tcp_read(stream, room, READ_BYTES);
         if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
             fail(stream, stream->route != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_CANCELED,
-                 "the peer closed the connection");
+                 TIDE_RPC_CONNECTION_LOST);
         if (got <= 0)
             return;
         stream->received_ms = now_ms;
@@ -303,7 +304,7 @@ static void ready(struct tide__tcp_socket *socket, uint32_t events)
      * it by another route, so after a stall it could bring back what was deleted meanwhile. */
     if (stream->route == NULL && stream->state == TIDE__TCP_OPEN &&
         (events & (EPOLLERR | EPOLLHUP)) != 0)
-        tide__tcp_fail_locked(stream, TIDE_ERR_CANCELED, "the peer closed the connection");
+        tide__tcp_fail_locked(stream, TIDE_ERR_CANCELED, TIDE_RPC_CONNECTION_LOST);
     if (stream->state == TIDE__TCP_OPEN && stream->waits_out) {
         const size_t before = tide__tcp_waiting_locked(stream);
 

@@ -29,6 +29,12 @@ struct tide_query_shards {
     size_t count;
 };
 
+/* The nodes that have gone away while they served a query. Further ones are not noted. */
+struct tide_query_lost_nodes {
+    _Atomic uint32_t count;
+    _Atomic uint32_t nodes[8];
+};
+
 /* The limits of one query and what it has used, shared by all threads that work for it. Threads:
  * any. */
 struct tide_query_limits {
@@ -82,6 +88,7 @@ struct tide_query_limits {
     /* Set if the query fails because a shard will not be available soon. The query is then not
      * retried. */
     _Atomic bool shard_lost;
+    struct tide_query_lost_nodes lost; /* They are kept when the query is retried. */
     /* A shard has not replayed the WAL archive for some of the time that the query reads. */
     _Atomic bool is_incomplete;
     /* When a block was first missing, as a time of tide_clock_mono_ms(), or 0. It is kept when the
@@ -96,6 +103,11 @@ TIDE_CHECK_RESULT enum tide_err tide_query_check(const struct tide_query_limits 
 /* Sets is_incomplete of a query. limits may be NULL. It is const like those of all reads, because
  * the flag is a result and no limit. */
 void tide_query_note_incomplete(const struct tide_query_limits *limits);
+/* Note and say that a node has gone away during a query. limits may be NULL. */
+void tide_query_note_lost(const struct tide_query_limits *limits, uint32_t node);
+bool tide_query_has_lost(const struct tide_query_limits *limits, uint32_t node);
+/* Sets shard_lost of the whole query. */
+void tide_query_give_up(const struct tide_query_limits *limits);
 /* Calls `yield` of a query, or of the nearest parent that has it. limits may be NULL. */
 void tide_query_yield(const struct tide_query_limits *limits);
 /* Returns the waiter for a thread that reads blocks for the query. It borrows limits, which may be

@@ -66,6 +66,8 @@ void tide_rpc_link_wake(struct tide_rpc_link *link);
 
 /* The details of errors begin with these if another node has responded, or a name was not found. */
 #define TIDE_RPC_WRONG_NODE "the address belongs to another node"
+/* This is the detail if an open connection has ended without a word, as when a process dies. */
+#define TIDE_RPC_CONNECTION_LOST "the peer closed the connection"
 #define TIDE_RPC_UNRESOLVED "DNS resolution failed"
 
 /* Connections by address, shared by several links. All are kept until tide_rpc_channels_free(),
