@@ -15,6 +15,8 @@
 /* On its way, a push is in a message or a Raft log entry, and in the buffer of a socket or the WAL.
  */
 #define PUSH_COPIES 2u
+/* With more of the memory, a request would find no room beside its body and the process itself. */
+#define CAPACITY_PERCENT_MAX 66u
 
 static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
 {
@@ -67,8 +69,17 @@ static enum tide_err reject_inflight(const struct tide__request *request, enum t
 /* Raises the request's reservation in the memory budget to `bytes`. */
 static enum tide_err reserve(struct tide__request *request, uint64_t bytes, struct tide_diag *diag)
 {
+    const uint64_t capacity = tide_memory_budget_stats().capacity_bytes;
+
     if (bytes <= request->reserved_bytes)
         return TIDE_OK;
+    if (capacity > 0 && bytes > capacity * CAPACITY_PERCENT_MAX / 100) {
+        diag->text[0] = '\0'; /* A bad series is not why. */
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                             "the request needs more memory than this process has, about %llu MiB: "
+                             "send smaller requests",
+                             (unsigned long long)(bytes >> 20));
+    }
     if (tide_memory_reserve(&request->distributor->memory, bytes - request->reserved_bytes) !=
         TIDE_MEMORY_GRANTED) {
         diag->text[0] = '\0'; /* A bad series is not why. */

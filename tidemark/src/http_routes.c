@@ -531,10 +531,11 @@ static void add_influx_routes(struct process *process, struct tide_http_routes *
 static void add_routes(struct process *process, struct tide_http_routes *routes)
 {
     const struct tide_config *c = process->config;
+    const size_t body_bytes_max = process_write_bytes_max(c->write_body_bytes_max);
 
     add_admin_routes(process, routes);
     if (process->distributor != NULL) {
-        tide_distributor_metric_routes(process->distributor, c->write_body_bytes_max, routes);
+        tide_distributor_metric_routes(process->distributor, body_bytes_max, routes);
         add_influx_routes(process, routes);
     }
     if (process->querier != NULL) {
@@ -552,9 +553,9 @@ static void add_routes(struct process *process, struct tide_http_routes *routes)
     if (process->ruler != NULL)
         tide_ruler_routes(process->ruler, routes);
     if (process->distributor != NULL && !c->metrics_only) {
-        tide_distributor_trace_routes(process->distributor, c->write_body_bytes_max, routes);
+        tide_distributor_trace_routes(process->distributor, body_bytes_max, routes);
         /* These come after the others, because some of them begin with a wildcard. */
-        tide_distributor_log_routes(process->distributor, c->write_body_bytes_max, routes);
+        tide_distributor_log_routes(process->distributor, body_bytes_max, routes);
     }
     add_pages(process, routes);
 }

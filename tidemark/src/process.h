@@ -98,6 +98,8 @@ struct process {
 
 /* Return the limits of writes and of queries in a configuration. */
 struct tide_write_limits process_write_limits(const struct tide_config *config);
+/* Returns a limit on the size of write requests, lowered to what the memory can ever take. */
+size_t process_write_bytes_max(uint64_t configured_bytes);
 struct tide_querier_limits process_query_limits(const struct tide_config *config);
 /* Returns the options of an ingester, with or without a cluster. */
 struct tide_ingester_options process_ingester_options(const struct tide_config *config,

@@ -187,11 +187,19 @@ static enum tide_err admit(void *context, struct tide_diag *diag)
     return err;
 }
 
+/* A request is in memory as it has come, unpacked, and as pushes in buffers that double. */
+size_t process_write_bytes_max(uint64_t configured_bytes)
+{
+    const uint64_t capacity = tide_memory_budget_stats().capacity_bytes;
+
+    return capacity > 0 && capacity / 5 < configured_bytes ? capacity / 5 : configured_bytes;
+}
+
 struct tide_write_limits process_write_limits(const struct tide_config *config)
 {
     struct tide_write_limits limits = tide_write_limits_default;
 
-    limits.decoded_bytes_max = config->write_decoded_bytes_max;
+    limits.decoded_bytes_max = process_write_bytes_max(config->write_decoded_bytes_max);
     limits.labels_per_series_max = config->labels_per_series_max;
     limits.label_name_bytes_max = config->label_name_bytes_max;
     limits.label_value_bytes_max = config->label_value_bytes_max;
