@@ -55,7 +55,7 @@ groups:
   - name: tidemark
     rules:
       - alert: TidemarkWritesFailing
-        expr: sum without (tenant, reason) (rate(tide_distributor_rejected_requests_total{reason=~"unavailable"}[5m])) > 0
+        expr: sum without (tenant, reason) (rate(tide_distributor_rejected_requests_total{reason=~"unavailable"}[2m])) > 0
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "Write requests with {{ $labels.signal }} are failing", runbook: "docs/reference/alerts.md#tidemarkwritesfailing"}
@@ -261,12 +261,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "All requests to {{ $labels.store }} have failed for {{ $value | humanizeDuration }}", runbook: "docs/reference/alerts.md#tidemarkobjectstoreunreachable"}
       - alert: TidemarkNoMemoryForNewSeries
-        expr: max by (tenant, origin_label, origin, metric) (tide_ingester_series_shortage_seconds)
+        expr: max by (tenant, origin_label, origin, origin_namespace, metric) (tide_ingester_series_shortage_seconds)
         labels: {severity: warning}
         annotations:
           summary: >-
-            New series find no memory{{ with $labels.tenant }} in the tenant {{ . }}{{ end }}{{ with $labels.origin }},
-            where {{ $labels.origin_label }}={{ . }} has grown most{{ end }}{{ with $labels.metric }}, by the metric {{ . }}{{ end }}
+            New series do not fit{{ with $labels.tenant }} in the tenant {{ . }}{{ end }}{{ with $labels.origin }},
+            where {{ $labels.origin_label }}={{ . }}{{ with $labels.origin_namespace }} of the namespace {{ . }}{{ end }} has grown most{{ end }}{{ with $labels.metric }}, by the metric {{ . }}{{ end }}
           runbook: "docs/reference/alerts.md#tidemarknomemoryfornewseries"
       - alert: TidemarkTenantNearSeriesLimit
         expr: |

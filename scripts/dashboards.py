@@ -348,10 +348,15 @@ DASHBOARDS = {
         "Tidemark: storage",
         [
             ("Free disk space (%)", "percentunit", {"tide_disk_free_bytes{F} / tide_disk_size_bytes{F}": ALL}),
-            ("Predicted date of a full disk", "dateTimeAsIso", {"tide_disk_full_timestamp_seconds{F} * 1000": ALL}),
+            ("Predicted date of a full disk", "dateTimeAsIso", {"tide_disk_full_timestamp_seconds{F} * 1000 > 0": ALL}),
             ("Raft log size", "bytes", {"tide_raft_log_file_bytes{F}": ALL}),
             "Memory",
             ("Series", "short", {"tide_head_series{F}": ALL}),
+            (
+                "Live series (% of capacity)",
+                "percentunit",
+                {"tide_ingester_live_series{F} / (tide_ingester_series_capacity{F} > 0)": ALL},
+            ),
             ("Samples", "short", {"tide_head_samples{F}": ALL}),
             ("Usage", "bytes", {"sum by (purpose) (tide_head_memory_bytes{F})": "{{purpose}}"}),
             "Blocks",

@@ -534,9 +534,10 @@ step_pager() {
 }
 
 step_floods() {
-    say "Floods of real senders"
+    say "Floods and rollouts of real senders"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
     run_or_skip tests/deploy/floods.py
+    run_or_skip tests/deploy/rollouts.py
 }
 
 step_acceptance() {

@@ -13,7 +13,8 @@ struct tide__sent {
     int status;
     const char *text; /* The text of the response, or NULL. */
     bool has_failed;  /* As a whole, not because of some of its items. */
-    /* Its tenant exceeds a rate or the number of tenants. The status does not always say so. */
+    /* Its tenant exceeds a rate or the number of tenants, or its new series wait for room. The
+     * status does not always say so. */
     bool is_throttled;
     uint64_t bytes;    /* Size of the request's body as it was received. */
     uint64_t received; /* The items that were decoded. */

@@ -41,9 +41,9 @@
     X(SERIES_LIMIT, FUTILE, 400, 200, 200, DROPS, DROPS, DROPS,                                    \
       "New series exceed a series limit. The other samples are stored.")                           \
     X(MEMORY_LIMIT, FUTILE, 400, 200, 200, DROPS, DROPS, DROPS,                                    \
-      "New series find no memory, and the shortage is lasting. The other samples are stored.")     \
+      "New series do not fit beside the live ones. The other samples are stored.")     \
     X(MEMORY_SHORT, HELPS, 503, 503, 503, RETRIES, RETRIES, RETRIES,                               \
-      "New series find no memory, and a flush or an eviction may free some.")                      \
+      "New series fit, but wait until a flush has made room.")                      \
     X(SAMPLE_RATE, HELPS, 503, 503, 503, RETRIES, RETRIES, RETRIES,                                \
       "The tenant exceeds its rate of samples.")                                                   \
     X(BYTE_RATE, HELPS, 429, 429, 503, NEVER, NEVER, RETRIES,                                      \

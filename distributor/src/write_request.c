@@ -185,7 +185,8 @@ static void respond(struct write_request *request, int status, const char *text)
         .status = status,
         .text = text,
         .has_failed = request->base.has_failed || request->err != TIDE_OK || status >= 500,
-        .is_throttled = request->base.is_rate_limited || request->err == TIDE_ERR_LIMIT,
+        .is_throttled = request->base.is_rate_limited || request->err == TIDE_ERR_LIMIT ||
+                        (request->err == TIDE_OK && request->refused_why == TIDE_ERR_MEMORY_SHORT),
         .bytes = request->body.bytes.len,
         .received = outcome->samples_received,
         .stored = stored,

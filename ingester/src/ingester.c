@@ -129,6 +129,7 @@ static void collect(void *context, struct tide_buf *out)
         if (ingester->contexts[i] != NULL)
             ingester->options.signals.of[i]->lifecycle->collect(ingester->contexts[i], out);
     tide__series_counts_print(ingester, out);
+    tide__room_print(ingester, out);
     tide__last_backup_print(ingester, out);
     tide_metrics_family(out, "tide_ingester_tenants", "gauge",
                         "Highest number of tenants in any shard.");

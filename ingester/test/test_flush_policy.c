@@ -157,39 +157,50 @@ static void test_flush_policy__a_backfill_with_churn_leaves_by_block_ranges(void
     assert_int_equal(ended_after(store, 600, end_ms + 12 * DAY_MS, 1 << 30), INT64_MIN);
 }
 
-/* A flush of so few samples is only worth it for the series that have ended. */
-static void test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_sample(void **state)
+/* A node of which so many percent are pinned, live, and ended. */
+static struct eviction_facts node_with(uint32_t pinned, uint32_t live, uint32_t ended)
 {
-    const int64_t now_ms = INT64_C(21000) * DAY_MS;
-    struct store store;
-    struct request request;
-    struct tide_shard *shard;
-    uint32_t id;
+    const struct tide_memory_decision decision = memory_at(pinned);
+    const uint64_t percent_bytes = decision.write_limit_bytes / 100;
+
+    return (struct eviction_facts){
+        .memory = decision,
+        .census = {.live_bytes = live * percent_bytes, .ended_bytes = ended * percent_bytes},
+        .since_ms = MINUTE_MS,
+        .since_all_ms = DAY_MS};
+}
+
+static void test_flush_policy__ended_series_are_evicted_before_the_room_is_gone(void **state)
+{
+    struct eviction_facts facts = node_with(74, 30, 44);
 
     (void)state;
-    used_percent = 84;
-    store_init(&store);
-    store.options.memory = memory;
-    store_open(&store);
-    store_clock_set(&store, now_ms);
-    request_init(&request, &store, "t");
-    request_series(&request, "x", 0, &id);
-    request_deinit(&request);
-    write_one(&store, "t", "x", 0, now_ms, 1);
-    shard = tide__shard_use(store.ingester, id);
-    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
-    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= DAY_MS;
-    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 30 * MINUTE_MS;
-    used_percent = 74;
-    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
-    used_percent = 75;
-    assert_int_equal(planned(shard).cut_ms, INT64_MAX);
-    assert_true(planned(shard).evicts);
-    shard->blocks_part->evicted_ms = tide_clock_mono_ms() + DAY_MS; /* This is never long ago. */
-    assert_int_equal(planned(shard).cut_ms, INT64_MIN);
-    tide__shard_release(shard);
-    store_close(&store);
-    store_deinit(&store);
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_NONE);
+    facts = node_with(85, 81, 4);
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_NONE);
+    facts.since_ms = 3 * MINUTE_MS;
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_ROUTINE);
+    facts = node_with(85, 79, 6);
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_ENDED);
+    facts.since_ms = 3 * SECOND_MS;
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_NONE);
+}
+
+static void test_flush_policy__live_series_are_evicted_only_if_nothing_else_helps(void **state)
+{
+    struct eviction_facts facts = node_with(96, 90, 6);
+
+    (void)state;
+    facts.since_ms = 3 * SECOND_MS;
+    facts.short_ms = SECOND_MS;
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_ENDED);
+    facts.short_ms = MINUTE_MS;
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_ALL);
+    facts.since_all_ms = facts.since_ms;
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_NONE);
+    facts = node_with(130, 130, 0);
+    facts.short_ms = SECOND_MS;
+    assert_int_equal(tide__eviction_choose(&facts), EVICT_ALL);
 }
 
 static void test_flush_policy__no_series_has_ended_while_a_sender_is_behind(void **state)
@@ -212,12 +223,7 @@ static void test_flush_policy__no_series_has_ended_while_a_sender_is_behind(void
     write_one(&store, "t", "x", 0, sent_ms, 1);
     write_one(&store, "punctual", "x", 0, now_ms, 1);
     shard = tide__shard_use(store.ingester, id);
-    assert_true(planned(shard).active_since_ms <= sent_ms);
-    shard->blocks_part->flushes[TIDE_SIGNAL_METRICS].first_seen_ms -= DAY_MS;
-    shard->blocks_part->evicted_ms = tide_clock_mono_ms() - 10 * MINUTE_MS;
-    assert_false(planned(shard).evicts);
-    shard->blocks_part->evicted_ms -= 30 * MINUTE_MS;
-    assert_true(planned(shard).evicts);
+    assert_true(planned(shard).live_since_ms > 0 && planned(shard).live_since_ms <= sent_ms);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -441,8 +447,8 @@ int main(void)
             test_flush_policy__a_backfill_with_churn_leaves_by_block_ranges, flush_setup,
             flush_teardown),
         cmocka_unit_test(test_flush_policy__short_memory_takes_all_old_samples),
-        cmocka_unit_test(
-            test_flush_policy__series_are_evicted_when_they_have_had_time_for_a_sample),
+        cmocka_unit_test(test_flush_policy__ended_series_are_evicted_before_the_room_is_gone),
+        cmocka_unit_test(test_flush_policy__live_series_are_evicted_only_if_nothing_else_helps),
         cmocka_unit_test(test_flush_policy__a_seal_that_is_left_ends),
         cmocka_unit_test_setup_teardown(test_flush_policy__old_samples_put_a_checkpoint_off,
                                         flush_setup, flush_teardown),

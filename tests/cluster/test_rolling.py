@@ -20,7 +20,7 @@ from steps import START_MS, Load, Watcher
 from waiting import TIMEOUT_S, wait_until
 
 NEXT = {"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}
-NEXT_LEVEL = 10  # TIDE_FORMAT_LAST + 1
+NEXT_LEVEL = 11  # TIDE_FORMAT_LAST + 1
 NEXT_PUSH_KIND = b"\x10"  # TIDE_PUSH_KIND_LAST + 1
 SECONDS = amount("ROLLING_SECONDS", short=0, long=120)
 TENANT = "rolling"
@@ -31,7 +31,7 @@ REFUSAL_SECONDS_MAX = 30
 def clock_entries(data):
     """How many entries with the time of now stand in data, under the number that the next level gives them."""
     found = 0
-    for match in re.finditer(rb"\xa1\x08([\x80-\xff]{5}[\x01-\x7f])", data):
+    for match in re.finditer(rb"\xa2\x08([\x80-\xff]{5}[\x01-\x7f])", data):
         number = sum((byte & 0x7F) << 7 * place for place, byte in enumerate(match.group(1)))
         found += abs(number // 2 - time.time() * 1000) < 3_600_000
     return found

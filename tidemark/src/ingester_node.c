@@ -188,11 +188,11 @@ static enum tide_err quotas(void *context, uint32_t node, bool more,
     return tide_shard_quotas(self->view, node, more, request, arena, answer, diag);
 }
 
-static enum tide_err evict(void *context, uint32_t node, struct tide_diag *diag)
+static enum tide_err evict(void *context, uint32_t node, bool spares_live, struct tide_diag *diag)
 {
     const struct node *self = context;
 
-    return tide_shard_evict(self->view, node, diag);
+    return tide_shard_evict(self->view, node, spares_live, diag);
 }
 
 static void block_suspect(void *context, const char *name)

@@ -144,6 +144,7 @@ function Gauges() {
   const value = (key: string) => data.map((scrape) => scrape.values.get(key) ?? 0);
   const perSecond = (n: number) => `${numberText(Number(n.toPrecision(3)))}/s`;
   const limit = value("tide_memory_limit_bytes").at(-1);
+  const capacity = value("tide_ingester_series_capacity").at(-1) ?? 0;
   return (
     <LoadView of={loaded}>
       <h2>This process</h2>
@@ -161,6 +162,14 @@ function Gauges() {
         <Gauge name="queries" values={rate('tide_querier_requests_total{outcome="success"}')} text={perSecond} />
         <Gauge name="samples read" values={rate("tide_querier_samples_read_total")} text={perSecond} />
         <Gauge name="series in memory" values={value("tide_head_series")} text={countText} />
+        {capacity > 0 && (
+          <Gauge
+            name="live series"
+            values={value("tide_ingester_live_series")}
+            text={(live) => `${countText(live)} of ${countText(capacity)}`}
+            title="Up to this capacity, all series can be replaced at once without a refusal."
+          />
+        )}
         <Gauge
           name="memory"
           values={value("process_resident_memory_anon_bytes")}

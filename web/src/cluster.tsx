@@ -11,6 +11,7 @@ const HISTORY = [
   ["Replication lag (Raft log entries)", "tide_raft_lag_entries"],
   ["Leaders per ingester", "tide_raft_leaders"],
   ["Series in memory", "tide_head_series"],
+  ["Live series, as a part of those that fit", "tide_ingester_live_series / (tide_ingester_series_capacity > 0)"],
   ["Memory", "process_resident_memory_anon_bytes and on (instance) tide_build_info"],
 ] as const;
 

@@ -10,7 +10,8 @@
 #include "tide/base/memory_budget.h"
 
 #define POLL_MS 1000
-/* Repacking frees memory in the end, so after this time without room it takes what is left. */
+/* Repacking frees memory in the end, so after this time without room it takes what is left. It does
+ * so at once while new series wait for it. */
 #define MEMORY_WAIT_MS 30000
 
 struct autovacuum {
@@ -47,14 +48,15 @@ static struct head *find_sparse_head(struct shard_state *state)
 static bool reserve(struct autovacuum *autovacuum, const struct head *head,
                     struct tide_memory_consumer *memory)
 {
-    const uint64_t bytes = tide__repack_memory_bytes(head);
+    const uint64_t bytes = head->signal->repacking->repack_bytes(head->data);
     const int64_t now_ms = tide_clock_mono_ms();
 
     if (tide_memory_reserve(memory, bytes) == TIDE_MEMORY_GRANTED)
         return true;
     if (autovacuum->waiting_ms == 0)
         autovacuum->waiting_ms = now_ms;
-    if (now_ms - autovacuum->waiting_ms < MEMORY_WAIT_MS) {
+    if (now_ms - autovacuum->waiting_ms < MEMORY_WAIT_MS &&
+        tide__memory(autovacuum->ingester).pressure < TIDE_PRESSURE_CRITICAL) {
         autovacuum->is_waiting = true;
         return false;
     }

@@ -4,8 +4,7 @@
 #define TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 
 #include "archive/archive_private.h"
-
-#include "tide/signal/admission_ops.h"
+#include "series_room_private.h"
 
 /* ---- blocks_state.c ---- */
 
@@ -35,30 +34,27 @@ void tide__senders_forget(struct tide_ingester *ingester);
 /* Returns how long before now_ms the time is up to which the slowest sender has got. */
 int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t now_ms);
 
+/* ---- census.c. Threads: any. ---- */
+
+struct room_facts tide__room_facts(const struct tide_ingester *ingester);
+/* Returns the last census, after taking one if that is due. The caller holds no lock of a shard. */
+struct census tide__census_get(struct tide_ingester *ingester, const struct room_facts *facts);
+/* No other lock may be taken between these two. */
+struct series_room *tide__room_lock(struct tide_ingester *ingester);
+void tide__room_unlock(struct tide_ingester *ingester);
+
 /* ---- eviction.c. Threads: any. Times are those of tide_clock_mono_ms(). ---- */
 
-/* A series that goes on gets a sample within this time. Prometheus advises against scrape intervals
- * of more than two minutes. */
-#define TIDE__ACTIVE_MS 150000
-
-/* Makes the flusher evict all series of the shards that this node leads, as soon as it may. */
-void tide__eviction_request(struct tide_ingester *ingester);
-/* Does the same for a follower whose memory is full, unless there has just been an eviction. */
-void tide__eviction_note_full_follower(struct tide_ingester *ingester);
-/* The last time that it has done so. Both are 0 if it never has. */
-struct eviction_times {
-    int64_t ended_ms;
-    /* By then the memory is free and measured, also that of the shards of other leaders. */
-    int64_t settled_ms;
-    bool is_partial; /* It has left series that waited for an HA replica, and may have ended. */
+enum eviction_kind {
+    EVICT_NONE,
+    EVICT_ROUTINE, /* It takes the ended series, but nobody needs their room yet. */
+    EVICT_ENDED,
+    EVICT_ALL
 };
-struct eviction_times tide__eviction_times(const struct tide_ingester *ingester);
-/* Returns whether any leader has evicted active series from a replica of this node so lately, by
- * the progress of the senders, that they may still come back. */
-bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms);
-/* Gives TIDE_CANDIDATE_EVICTED to the new series that this node had before that. */
-void tide__eviction_find(struct tide_ingester *ingester, struct tide_series_candidate *series,
-                         size_t count);
+/* Makes the flusher evict series for a follower, unless it has just done so. */
+void tide__eviction_request(struct tide_ingester *ingester, enum eviction_kind kind);
+/* Notes that a sender has been told to wait for room. */
+void tide__eviction_note_waiting(struct tide_ingester *ingester, int64_t now_ms);
 
 /* ---- autovacuum.c ---- */
 

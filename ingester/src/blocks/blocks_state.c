@@ -20,7 +20,7 @@ enum tide_err tide__blocks_new(struct tide_ingester *ingester)
     if (ingester->blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&ingester->blocks->sizes.lock, NULL);
-    pthread_mutex_init(&ingester->blocks->eviction.lock, NULL);
+    pthread_mutex_init(&ingester->blocks->census.lock, NULL);
     pthread_mutex_init(&ingester->blocks->progress_lock, NULL);
     ingester->listeners.evicting = tide__eviction_applied;
     ingester->listeners.retention_applied = wake_size_retention;
@@ -39,9 +39,7 @@ void tide__blocks_free(struct tide_ingester *ingester)
     tide_worker_free(blocks->sizes.worker);
     tide_map_clear(&blocks->sizes.tenant_sizes, tide_mem_free);
     pthread_mutex_destroy(&blocks->sizes.lock);
-    tide_buf_deinit(&blocks->eviction.keys);
-    tide_buf_deinit(&blocks->eviction.saved_keys);
-    pthread_mutex_destroy(&blocks->eviction.lock);
+    pthread_mutex_destroy(&blocks->census.lock);
     pthread_mutex_destroy(&blocks->progress_lock);
     tide_mem_free(blocks);
 }

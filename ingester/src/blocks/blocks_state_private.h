@@ -12,25 +12,42 @@ struct size_retention {
     struct tide_map tenant_sizes; /* It holds the struct tenant_size of the last round. */
 };
 
-/* See eviction.c. Times are monotonic. Only ended_ms orders other accesses. */
+/* The least of some values in the present period, and in the one before. */
+struct low_water {
+    int64_t began_ms; /* 0: there is no value yet. */
+    uint64_t bytes, before_bytes;
+};
+
+/* See census.c. Times are monotonic. */
+struct census_state {
+    pthread_mutex_t lock; /* Guards the next four fields. No lock is taken while it is held. */
+    struct series_room room;
+    bool is_running;
+    int64_t taken_ms; /* 0: one is due. */
+    uint32_t percent; /* That of the pinned memory then. */
+
+    /* Only the thread that has set is_running uses these. */
+    uint64_t head_bytes; /* The heads took so much at measured_ms. */
+    int64_t measured_ms;
+    struct low_water overhead, recent_overhead;
+};
+
+struct eviction_run {
+    enum eviction_kind kind;
+    int64_t began_ms;
+};
+
+/* See eviction.c. Times are monotonic, and 0 is never. The atomic fields order nothing. */
 struct eviction {
-    _Atomic bool is_requested;
-    _Atomic bool is_follower_full;
-    _Atomic bool is_suggested; /* Another leader has evicted while this node was under pressure. */
-    _Atomic int64_t ended_ms, settled_ms; /* See struct eviction_times. */
-    _Atomic bool is_partial;              /* The same. */
-    _Atomic int64_t active_ms; /* When a replica last lost active series; 0: none are awaited. */
-    _Atomic int64_t keys_taken_ms; /* 0: there are no keys, or new ones are due. */
+    _Atomic unsigned requests;       /* It has a bit for each kind that followers have asked for. */
+    _Atomic int64_t waited_ms;       /* When a sender was last told to wait for room. */
+    _Atomic int64_t live_evicted_ms; /* When a replica lost live series that are still awaited. */
 
-    /* Only the flusher uses these three. */
-    int64_t ask_ms;        /* While it is full, it next asks other leaders at this time. */
-    int64_t full_since_ms; /* The series alone have filled the memory since then; 0: they do not. */
-    int64_t began_ms;      /* When the running eviction has begun; 0: none is running. */
-
-    pthread_mutex_t lock;       /* Guards the keys. No lock is taken while it is held. */
-    struct tide_buf keys;       /* These are sorted uint32_t. */
-    struct tide_buf saved_keys; /* Unsorted keys of series that are gone, for the next `keys`. */
-    uint64_t saved_generation;  /* Counts the times that they were emptied. */
+    /* Only the flusher uses these. */
+    struct eviction_run run;
+    int64_t ended_ms,
+        all_ended_ms; /* When the last one has ended, and the last one of all series. */
+    int64_t short_since_ms;
 };
 
 /* Times are monotonic. A zeroed struct has seen no push. */
@@ -52,6 +69,7 @@ struct blocks_state {
     struct autovacuum *autovacuum;
     struct size_retention sizes;
     struct recent_blocks recent;
+    struct census_state census;
     struct eviction eviction;
     pthread_mutex_t progress_lock; /* Guards the next field. No lock is taken while it is held. */
     struct sender_progress progress;
@@ -75,7 +93,6 @@ struct log_growth {
 
 /* What the leader remembers about the flushes of one signal in a shard. */
 struct flush_timing {
-    int64_t first_seen_ms; /* When the policy first looked at it, monotonic; 0: it has not. */
     struct flush_wait wait;
     uint64_t open_samples; /* About so many have stayed at the last flush, for an HA replica. */
 };
@@ -87,13 +104,6 @@ struct blocks_part {
     int64_t eviction_began_ms; /* The last eviction that has succeeded in this shard began then. */
     /* The time of the log when tide__seal_is_abandoned() first saw the seal; 0: there was none. */
     int64_t sealed_ms;
-
-    /* When an evicting flush was last applied, monotonic; 0: never. Relaxed: a hint. */
-    _Atomic int64_t evicted_ms;
-    /* Only the applier uses these three. */
-    int64_t evicted_log_ms;         /* The log had this time then. */
-    bool evicted_under_pressure;    /* The pressure was high then. */
-    uint64_t next_saved_generation; /* The first one that lacks its keys: see struct eviction. */
 
     struct log_growth growth; /* Guarded by the ingester's lock. */
 
@@ -111,33 +121,51 @@ struct blocks_part {
 void tide__progress_note(struct sender_progress *progress, int64_t now_ms, int64_t late_ms);
 int64_t tide__progress_behind_ms(const struct sender_progress *progress, int64_t now_ms);
 
+/* ---- census.c ---- */
+
+/* Makes a census due. */
+void tide__census_expire(struct tide_ingester *ingester);
+
 /* ---- eviction.c ---- */
 
 /* Implements shard_listeners.evicting. */
-void tide__eviction_applied(struct tide_shard *shard);
-/* Notes that a replica of this node is losing its active series. Threads: any. */
-void tide__eviction_note_active(struct tide_ingester *ingester);
-/* Returns whether the series keep all writes out, although there was time for an eviction. */
+void tide__eviction_applied(struct tide_ingester *ingester);
+/* Returns whether any leader has evicted live series from a replica of this node so lately, by the
+ * progress of the senders, that they may still come back. Threads: any. */
+bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms);
+
+struct eviction_facts {
+    struct tide_memory_decision memory;
+    struct census census;
+    int64_t short_ms;               /* Senders have waited so long for room; 0: none does. */
+    int64_t since_ms, since_all_ms; /* Since the last eviction, and the last one of all series. */
+    int64_t behind_ms;              /* The slowest sender is so far behind. */
+};
+/* Returns which eviction this node needs. It is pure. */
+enum eviction_kind tide__eviction_choose(const struct eviction_facts *facts);
+/* Returns whether senders have waited for room, although there was time for evictions. */
 bool tide__eviction_is_stuck(const struct tide_ingester *ingester);
-/* Takes or drops the keys of the series. Returns since when the flusher is to evict all series, or
- * 0 if it is not. Only the flusher calls this function, the one before and the next. */
-int64_t tide__eviction_update(struct tide_ingester *ingester);
+/* Returns the eviction that the flusher is to begin or go on with. Only the flusher calls this
+ * function, the one before and the next. */
+struct eviction_run tide__eviction_update(struct tide_ingester *ingester);
 /* Reports that the flusher has been through all shards. If it has failed in some, the eviction may
- * go on running for them. For is_partial, see struct eviction_times. */
-void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed, bool is_partial);
+ * go on running for them. */
+void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed);
 
 /* ---- flush_policy.c ---- */
 
 /* Returns the time from which items are still in the heads, unless a flush is requested. */
 int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_state *state,
                                  const struct tide_signal *signal);
+/* Returns the time before which the last sample of a series shows that it has ended. Threads: any.
+ */
+int64_t tide__live_since(const struct tide_shard *shard, struct shard_state *state);
 /* Returns awaits_since_ms for a flush that need not put all samples into the store. */
 int64_t tide__flush_awaits_since(const struct tide_shard *shard, struct shard_state *state);
 struct flush_job;
-/* Notes that a job has ended well. Returns whether it has left samples for an HA replica. The
- * caller holds flusher.lock. */
-bool tide__flush_note_open(const struct flush_job *job);
-/* Sets the times and `evicts` of a job that has its shard and signal. With a cut of
+/* Notes that a job has ended well. The caller holds flusher.lock. */
+void tide__flush_note_open(const struct flush_job *job);
+/* Sets the times of a job that has its shard and signal. With a cut of
  * INT64_MIN, no flush is due. Returns whether one is due, or may become due before the shard
  * changes. The caller holds flusher.lock. */
 bool tide__flush_plan(struct flush_job *job);
@@ -178,6 +206,7 @@ struct flush_job {
     uint64_t head_bytes_min;   /* Smaller heads are left out. Only for bulk signals. */
     bool evicts;               /* See struct tide_flush_commit. */
     int64_t active_since_ms;   /* The same. */
+    int64_t live_since_ms;     /* The same. Before format level 10 it counts as active_since_ms. */
     int64_t awaits_since_ms;   /* See store.Seal. */
     const char *dir;           /* The folder for blocks that are being written. */
     const _Atomic bool *stop;  /* Set to end early, with TIDE_ERR_CANCELED. */

@@ -7,6 +7,7 @@
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/format.h"
 #include "tide/base/idle.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
@@ -58,7 +59,6 @@ struct flusher {
     uint32_t next, next_bulk[TIDE_SIGNALS]; /* The shard that is looked at next. */
     uint32_t next_evicted;                  /* The same, for a running eviction. */
     bool has_eviction_failed;               /* It has failed in a shard before that one. */
-    bool is_eviction_partial; /* It has left series there that wait for an HA replica. */
     struct dirty_tracker dirty;
     struct retry retry, eviction_retry, bulk_retry[TIDE_SIGNALS];
 };
@@ -82,15 +82,21 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
     struct tide_buf item = {0};
+    enum command_kind kind;
 
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
     publish.upload = m->upload.id;
     publish.evicts = m->evicts;
     publish.is_partial = m->head_bytes_min > 0;
-    publish.active_since_ms = m->active_since_ms;
-    tide__item_write(publish.active_since_ms != 0 ? TIDE__ITEM_PUBLISH_ACTIVE : TIDE__ITEM_PUBLISH,
-                     &publish, &item);
+    publish.active_since_ms = m->live_since_ms != 0 ? m->live_since_ms : m->active_since_ms;
+    kind = publish.active_since_ms != 0 ? TIDE__ITEM_PUBLISH_ACTIVE : TIDE__ITEM_PUBLISH;
+    if (m->live_since_ms != 0 && tide_format() >= TIDE_FORMAT_0_5) {
+        kind = TIDE__ITEM_PUBLISH_LIVE;
+        publish.active_since_ms = INT64_MIN; /* Only the eviction removes series. */
+        publish.live_since_ms = m->live_since_ms;
+    }
+    tide__item_write(kind, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;
     return tide__shard_propose_wait(m->shard, &item, NULL);
@@ -246,7 +252,7 @@ static bool run_job(void *context, size_t i)
 
     round->results[i] = flush_shard(round->flusher, round->jobs[i], &cause);
     if (round->results[i] == TIDE_OK)
-        (void)tide__flush_note_open(&round->jobs[i]);
+        tide__flush_note_open(&round->jobs[i]);
     round->results[i] = report_flush(round->jobs[i].shard->id, round->results[i], &cause);
     tide__shard_release(round->jobs[i].shard);
     return true;
@@ -331,50 +337,52 @@ static enum tide_err flush_due(struct flusher *flusher, bool *more)
 
 /* ---- Evictions ---- */
 
-/* Evicts all series of a signal from a shard. The first flush leaves them without samples, and the
- * second one removes those that have got none in between. */
+/* Flushes all samples of a signal in a shard, and evicts series. */
 static enum tide_err evict_signal(struct flusher *flusher, struct tide_shard *shard,
-                                  const struct tide_signal *signal, struct tide_diag *diag)
+                                  const struct tide_signal *signal, enum eviction_kind kind,
+                                  struct tide_diag *diag)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const struct flush_job job = {.shard = shard,
-                                  .signal = signal,
-                                  .cut_ms = INT64_MAX,
-                                  .evicts = true,
-                                  .awaits_since_ms = tide__flush_awaits_since(shard, state)};
+    struct flush_job job = {.shard = shard,
+                            .signal = signal,
+                            .cut_ms = INT64_MAX,
+                            .evicts = tide_format() < TIDE_FORMAT_0_5,
+                            .awaits_since_ms = tide__flush_awaits_since(shard, state)};
     const bool has_heads = tide__state_head_count(state, signal->id) > 0;
     enum tide_err err;
 
+    if (!job.evicts)
+        job.live_since_ms = kind == EVICT_ALL ? INT64_MAX : tide__live_since(shard, state);
     tide__state_unref(state);
     if (!has_heads)
         return TIDE_OK;
+    TIDE_CODE_PROBE("memory: series are evicted");
     err = flush_shard(flusher, job, diag);
-    if (err != TIDE_OK)
-        return err;
-    tide__eviction_note_active(flusher->ingester);
-    err = flush_shard(flusher, job, diag);
-    if (err == TIDE_OK && tide__flush_note_open(&job))
-        flusher->is_eviction_partial = true;
+    /* Format level 9 can evict only the series that have had no sample since the last flush. */
+    if (err == TIDE_OK && job.evicts && kind != EVICT_ROUTINE)
+        err = flush_shard(flusher, job, diag);
+    if (err == TIDE_OK)
+        tide__flush_note_open(&job);
     return err;
 }
 
-/* Does the part of a shard in the eviction that began at began_ms, unless it is done. */
+/* Does the part of a shard in an eviction, unless it is done. */
 static enum tide_err evict_shard(struct flusher *flusher, struct tide_shard *shard,
-                                 int64_t began_ms)
+                                 struct eviction_run run)
 {
     struct tide_diag cause = {{0}};
     enum tide_err err = tide_raft_node_health(flusher->ingester->node);
 
-    if (!tide__shard_proposes(shard) || shard->blocks_part->eviction_began_ms == began_ms)
+    if (!tide__shard_proposes(shard) || shard->blocks_part->eviction_began_ms == run.began_ms)
         return TIDE_OK;
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(flusher->ingester, id);
 
         if (signal != NULL && signal->admission != NULL)
-            err = evict_signal(flusher, shard, signal, &cause);
+            err = evict_signal(flusher, shard, signal, run.kind, &cause);
     }
     if (err == TIDE_OK)
-        shard->blocks_part->eviction_began_ms = began_ms;
+        shard->blocks_part->eviction_began_ms = run.began_ms;
     return report_flush(shard->id, err, &cause);
 }
 
@@ -383,26 +391,26 @@ static enum tide_err evict_shard(struct flusher *flusher, struct tide_shard *sha
 static enum tide_err evict_due(struct flusher *flusher, bool *more)
 {
     struct tide_ingester *ingester = flusher->ingester;
-    const int64_t began_ms = tide__eviction_update(ingester);
+    const struct eviction_run run = tide__eviction_update(ingester);
     const int64_t until_ms = tide_clock_mono_ms() + tide_knobs.flush_turn_ms;
     enum tide_err err = TIDE_OK;
 
-    if (began_ms == 0)
+    if (run.kind == EVICT_NONE)
         return TIDE_OK;
     while (err == TIDE_OK && !*more && flusher->next_evicted < ingester->shard_count) {
         struct tide_shard *shard = tide__shard_use(ingester, flusher->next_evicted++);
 
         if (shard == NULL)
             continue;
-        err = evict_shard(flusher, shard, began_ms);
+        err = evict_shard(flusher, shard, run);
         tide__shard_release(shard);
         *more = tide_clock_mono_ms() >= until_ms;
     }
     flusher->has_eviction_failed |= err != TIDE_OK;
     if (flusher->next_evicted >= ingester->shard_count) {
-        tide__eviction_passed(ingester, flusher->has_eviction_failed, flusher->is_eviction_partial);
+        tide__eviction_passed(ingester, flusher->has_eviction_failed);
         flusher->next_evicted = 0;
-        flusher->has_eviction_failed = flusher->is_eviction_partial = false;
+        flusher->has_eviction_failed = false;
     }
     return err;
 }

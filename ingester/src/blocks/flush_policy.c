@@ -80,7 +80,7 @@ int64_t tide__flush_awaits_since(const struct tide_shard *shard, struct shard_st
     return now_ms == INT64_MIN ? 0 : now_ms - AWAITED_MS_MAX;
 }
 
-bool tide__flush_note_open(const struct flush_job *job)
+void tide__flush_note_open(const struct flush_job *job)
 {
     struct shard_state *state = tide__shard_state(job->shard);
     const bool is_open = tide__state_summary(state).has_open_choices;
@@ -88,7 +88,6 @@ bool tide__flush_note_open(const struct flush_job *job)
     job->shard->blocks_part->flushes[job->signal->id].open_samples =
         is_open ? held_before(state, job->signal, job->cut_ms).samples : 0;
     tide__state_unref(state);
-    return is_open;
 }
 
 /* Returns whether old samples should be flushed now. since_ms: time since that was done last. */
@@ -159,21 +158,20 @@ static int64_t senders_behind_ms(const struct tide_shard *shard, struct shard_st
     return is_replaying ? 0 : tide__senders_behind_ms(shard->ingester, tide_clock_mono_ms());
 }
 
-/* Returns whether the senders have got so far that each active series has had a sample since the
- * last evicting flush. That may have been just before this replica began to lead. */
-static bool may_evict(const struct flush_job *job, struct shard_state *state)
+int64_t tide__live_since(const struct tide_shard *shard, struct shard_state *state)
 {
-    const struct tide_shard *shard = job->shard;
-    const struct flush_timing *timing = &shard->blocks_part->flushes[job->signal->id];
-    const int64_t sent_ms = tide_clock_mono_ms() - senders_behind_ms(shard, state);
-    const int64_t evicted_ms =
-        atomic_load_explicit(&shard->blocks_part->evicted_ms, memory_order_relaxed);
+    const int64_t clock_ms = tide__clock_now(shard);
+    const int64_t now_ms = clock_ms != INT64_MIN
+                               ? clock_ms
+                               : atomic_load_explicit(&state->now_ms, memory_order_relaxed);
 
-    return sent_ms - tide_max_i64(evicted_ms, timing->first_seen_ms) >= TIDE__ACTIVE_MS;
+    /* Without a time, only stale markers end series. */
+    return now_ms == INT64_MIN
+               ? 1
+               : tide_max_i64(now_ms - senders_behind_ms(shard, state) - TIDE__ACTIVE_MS, 1);
 }
 
-/* Plans a flush of recent samples under high memory pressure. It removes the series that have
- * ended, but no active one, which might find no room when it comes back. */
+/* Plans a flush of recent samples under high memory pressure. */
 static void plan_under_pressure(struct flush_job *job, struct shard_state *state, int64_t now_ms)
 {
     const struct tide_signal *signal = job->signal;
@@ -184,13 +182,8 @@ static void plan_under_pressure(struct flush_job *job, struct shard_state *state
     const uint64_t samples = held.samples - tide_min_u64(held.samples, open_samples);
 
     job->awaits_since_ms = tide__flush_awaits_since(job->shard, state);
-    /* A head without series may still have the state of evicted ones. */
-    if (held.bytes > 0 && may_evict(job, state)) {
-        TIDE_CODE_PROBE("memory: ended series are evicted");
-        job->evicts = true;
-        job->cut_ms = INT64_MAX;
-    } else if (samples >= tide_knobs.flush_pressure_samples_min &&
-               samples / SERIES_SAMPLES_SHORT >= held.series) {
+    if (samples >= tide_knobs.flush_pressure_samples_min &&
+        samples / SERIES_SAMPLES_SHORT >= held.series) {
         const bool is_mostly_older =
             open_samples == 0 &&
             held_before(state, signal, partition_ms).samples >= held.samples / 2;
@@ -232,7 +225,7 @@ static bool plan(struct flush_job *job, struct shard_state *state)
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
         return pressure >= TIDE_PRESSURE_MODERATE;
     if (pressure >= TIDE_PRESSURE_HIGH)
-        job->active_since_ms = now_ms - senders_behind_ms(shard, state) - TIDE__ACTIVE_MS;
+        job->live_since_ms = tide__live_since(shard, state);
     old_ms = old_before(shard, signal, now_ms);
     old = held_before(state, signal, old_ms);
     /* If the time was set back since then, the last flushing counts as very long ago. */
@@ -341,12 +334,9 @@ bool tide__flush_is_near(struct tide_shard *shard)
 
 bool tide__flush_plan(struct flush_job *job)
 {
-    struct flush_timing *timing = &job->shard->blocks_part->flushes[job->signal->id];
     struct shard_state *state = tide__shard_state(job->shard);
     bool is_soon;
 
-    if (timing->first_seen_ms == 0)
-        timing->first_seen_ms = tide_clock_mono_ms();
     job->cut_ms = INT64_MIN;
     is_soon = plan(job, state);
     tide__state_unref(state);

@@ -1,22 +1,16 @@
 /* Admits pushes while memory is short (docs/design/series-admission.md).
  *
  * Only the leader decides, before a push enters the Raft log. It has the signal omit the series
- * that series_shares.c refuses, so a flood reaches neither the log nor the other replicas. The
+ * that blocks/series_room.c refuses, so a flood reaches neither the log nor the other replicas. The
  * shard then answers for a shorter push than its sender has sent, and that answer is translated
  * back. */
 #include "service_state_private.h"
 
-#include "series_shares_private.h"
-
-#include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/base/text.h"
 #include "tide/tenant/tenant.h"
 
-/* The shards that this node leads are counted this often. */
-#define COUNT_LEADERS_MS 1000
 /* If the pressure is critical even without the running work, a tenant may push one part in
  * TENANT_RATE_PART of the reserve for series in each TENANT_RATE_MS. That is several times what
  * scrapes need, but keeps a backlog of one tenant from filling the memory before a flush has ended.
@@ -26,8 +20,6 @@
 #define TENANT_RATE_COUNTERS 256u
 /* Rules do not wait for a sender that is further behind, because its clock is probably wrong. */
 #define HELD_UP_MS_MAX (INT64_C(5) * 60 * 1000)
-/* A shortage is exported once its senders have waited so long. A rollout needs less. */
-#define EXPORTED_AFTER_MS 10000
 
 TIDE_COUNTER(partly_refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"new_series\"",
              "Pushes rejected in whole or in part because of the memory limit.");
@@ -35,135 +27,12 @@ TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"a
              "Pushes rejected in whole or in part because of the memory limit.");
 
 struct admission {
-    struct tide_ingester *ingester;
-    /* These two are relaxed, because they are only an estimate. */
-    _Atomic uint32_t replicas_per_leader;
-    _Atomic int64_t counted_ms;
     _Atomic int64_t refused_ms; /* When it last refused anything; 0: never. Relaxed: a hint. */
 
     pthread_mutex_t lock; /* Guards the other fields. No lock is taken while it is held. */
-    struct series_shares shares;
     int64_t rate_since_ms;
     uint64_t pushed_bytes[TENANT_RATE_COUNTERS];
 };
-
-/* ---- Facts ---- */
-
-static uint32_t replicas_per_leader(struct admission *admission, int64_t now_ms)
-{
-    struct tide_ingester *ingester = admission->ingester;
-    uint32_t replicas = 0, leaders = 0;
-
-    if (now_ms - atomic_load_explicit(&admission->counted_ms, memory_order_relaxed) <
-        COUNT_LEADERS_MS)
-        return atomic_load_explicit(&admission->replicas_per_leader, memory_order_relaxed);
-    atomic_store_explicit(&admission->counted_ms, now_ms, memory_order_relaxed);
-    for (uint32_t id = 0; id < ingester->shard_count; id++) {
-        struct tide_shard *shard = tide__shard_use(ingester, id);
-
-        if (shard == NULL)
-            continue;
-        replicas++;
-        leaders += tide__shard_proposes(shard);
-        tide__shard_release(shard);
-    }
-    replicas = leaders == 0 ? 1 : (replicas + leaders / 2) / leaders;
-    atomic_store_explicit(&admission->replicas_per_leader, replicas, memory_order_relaxed);
-    return replicas;
-}
-
-/* Leaves out replicas_per_leader and behind_ms, which only pushes with new series need. */
-static struct shares_facts facts_of(const struct tide_ingester *ingester)
-{
-    const int64_t now_ms = tide_clock_mono_ms();
-
-    return (struct shares_facts){.now_ms = now_ms,
-                                 .memory = tide__memory(ingester),
-                                 .eviction = tide__eviction_times(ingester),
-                                 .awaits_evicted = tide__eviction_awaits_series(ingester, now_ms)};
-}
-
-/* ---- Saying whose series are refused ---- */
-
-static void print_name(struct tide_buf *out, const char *before, const struct shortage_name *name)
-{
-    tide_buf_str(out, before);
-    tide_buf_escaped(out, tide__shortage_name(name));
-}
-
-/* Writes the sentence for the sender. */
-static void explain(const struct shortage *shortage, struct tide_buf *out)
-{
-    tide_buf_str(out, tide_err_text(TIDE_ERR_MEMORY_LIMIT));
-    switch (shortage->scope) {
-    case SCOPE_ORIGIN:
-        print_name(out, "; those of ", &shortage->origin_label);
-        print_name(out, "=\"", &shortage->origin);
-        print_name(out, "\" have grown most, for example by the metric ", &shortage->metric);
-        break;
-    case SCOPE_METRIC:
-    case SCOPE_DERIVED:
-        print_name(out, "; those of the metric ", &shortage->metric);
-        tide_buf_str(out, " have grown most");
-        break;
-    case SCOPE_TENANT:
-        tide_buf_str(out, "; those of this tenant have grown most");
-        break;
-    case SCOPE_NODE:
-        break;
-    }
-}
-
-static void print_labels(const struct shortage *shortage, struct tide_buf *out)
-{
-    static const struct shortage_name none;
-    const bool has_origin = shortage->scope == SCOPE_ORIGIN;
-
-    print_name(out, "tenant=\"", &shortage->tenant);
-    print_name(out, "\",origin_label=\"", has_origin ? &shortage->origin_label : &none);
-    print_name(out, "\",origin=\"", has_origin ? &shortage->origin : &none);
-    print_name(out, "\",metric=\"", shortage->scope == SCOPE_TENANT ? &none : &shortage->metric);
-    tide_buf_str(out, "\"");
-}
-
-/* Returns whether an earlier shortage is exported with the same labels, which cutting can cause. */
-static bool is_repeated(const struct tide_buf labels[SHORTAGES_MAX], size_t index)
-{
-    for (size_t i = 0; i < index; i++)
-        if (tide_slice_eq(tide_buf_view(&labels[i]), tide_buf_view(&labels[index])))
-            return true;
-    return false;
-}
-
-static void collect(void *context, struct tide_buf *out)
-{
-    static const char name[] = "tide_ingester_series_shortage_seconds";
-    struct admission *admission = context;
-    const int64_t now_ms = tide_clock_mono_ms();
-    struct shortage shortages[SHORTAGES_MAX];
-    struct tide_buf labels[SHORTAGES_MAX] = {{0}};
-
-    pthread_mutex_lock(&admission->lock);
-    for (size_t i = 0; i < SHORTAGES_MAX; i++)
-        shortages[i] = admission->shares.shortages[i];
-    pthread_mutex_unlock(&admission->lock);
-
-    tide_metrics_family(out, name, "gauge",
-                        "How long new series have found no memory, by whose they are.");
-    for (size_t i = 0; i < SHORTAGES_MAX; i++) {
-        const struct shortage *shortage = &shortages[i];
-        const int64_t lasted_ms = shortage->last_ms - shortage->first_ms;
-
-        if (!tide__shortage_is_current(shortage, now_ms) || lasted_ms < EXPORTED_AFTER_MS)
-            continue;
-        print_labels(shortage, &labels[i]);
-        tide_buf_byte(&labels[i], 0);
-        if (!labels[i].failed && !is_repeated(labels, i))
-            tide_metrics_sample(out, name, (const char *)labels[i].ptr, (double)lasted_ms / 1000);
-    }
-    for (size_t i = 0; i < SHORTAGES_MAX; i++)
-        tide_buf_deinit(&labels[i]);
-}
 
 enum tide_err tide__admission_new(struct tide_ingester *ingester)
 {
@@ -171,10 +40,7 @@ enum tide_err tide__admission_new(struct tide_ingester *ingester)
 
     if (admission == NULL)
         return TIDE_ERR_NO_MEMORY;
-    admission->ingester = ingester;
-    admission->replicas_per_leader = 1;
     pthread_mutex_init(&admission->lock, NULL);
-    tide_metrics_collector_add(collect, admission);
     ingester->service->admission = admission;
     return TIDE_OK;
 }
@@ -185,7 +51,6 @@ void tide__admission_free(struct tide_ingester *ingester)
 
     if (admission == NULL)
         return;
-    tide_metrics_collector_remove(collect, admission);
     pthread_mutex_destroy(&admission->lock);
     tide_mem_free(admission);
 }
@@ -194,36 +59,29 @@ void tide__admission_free(struct tide_ingester *ingester)
 
 /* Decides about each series of a push. Returns whether any is refused. If one is refused for good,
  * `refusal` gets the sentence about the first. */
-static bool decide(struct admission *admission, const struct shares_facts *facts,
+static bool decide(struct tide_ingester *ingester, const struct room_facts *facts,
                    struct tide_slice tenant, struct tide_admission *push, struct tide_buf *refusal)
 {
-    struct shortage first = {.state = SHORTAGE_NONE};
-    bool refuses = false, wants_eviction;
+    struct series_room *room = tide__room_lock(ingester);
+    struct refusal first = {.last_ms = 0};
+    bool waits = false;
 
-    if (facts->awaits_evicted)
-        tide__eviction_find(admission->ingester, push->series, push->series_count);
-    pthread_mutex_lock(&admission->lock);
-    tide__shares_update(&admission->shares, facts);
     for (uint32_t i = 0; i < push->series_count; i++) {
         struct tide_series_candidate *series = &push->series[i];
-        const struct shortage *cause = NULL;
+        const struct refusal *cause;
 
-        series->why = tide__shares_admit(&admission->shares, facts, tenant, series, &cause);
-        refuses = refuses || series->why != TIDE_OK;
-        if (series->why == TIDE_ERR_MEMORY_LIMIT && first.state == SHORTAGE_NONE)
+        series->why = tide__room_admit(room, facts, tenant, series, &cause);
+        waits = waits || series->why == TIDE_ERR_MEMORY_SHORT;
+        if (cause != NULL && first.last_ms == 0)
             first = *cause;
     }
-    wants_eviction = admission->shares.wants_eviction;
-    admission->shares.wants_eviction = false;
-    pthread_mutex_unlock(&admission->lock);
+    tide__room_unlock(ingester);
 
-    if (wants_eviction) {
-        tide__eviction_request(admission->ingester);
-        tide__flusher_wake(admission->ingester);
-    }
-    if (first.state != SHORTAGE_NONE)
-        explain(&first, refusal);
-    return refuses;
+    if (waits)
+        tide__eviction_note_waiting(ingester, facts->now_ms);
+    if (first.last_ms != 0)
+        tide__refusal_explain(&first, refusal);
+    return waits || first.last_ms != 0;
 }
 
 /* Has the signal describe the series of a push. Errors: those of `describe`;
@@ -271,7 +129,7 @@ static enum tide_err omit_refused(struct write *write, struct tide_admission *pu
     return push->is_empty ? TIDE_END : TIDE_OK;
 }
 
-static enum tide_err admit_series(struct tide_shard *shard, struct shares_facts *facts,
+static enum tide_err admit_series(struct tide_shard *shard, const struct room_facts *facts,
                                   struct tide_slice tenant, struct write *write,
                                   struct admitted *out)
 {
@@ -281,9 +139,8 @@ static enum tide_err admit_series(struct tide_shard *shard, struct shares_facts 
     enum tide_err err =
         push.arena == NULL ? TIDE_ERR_NO_MEMORY : describe(shard, write->signal, tenant, &push);
 
-    facts->replicas_per_leader = replicas_per_leader(admission, facts->now_ms);
-    facts->behind_ms = tide__senders_behind_ms(shard->ingester, facts->now_ms);
-    if (err == TIDE_OK && decide(admission, facts, tenant, &push, &refusal)) {
+    (void)tide__census_get(shard->ingester, facts);
+    if (err == TIDE_OK && decide(shard->ingester, facts, tenant, &push, &refusal)) {
         atomic_store_explicit(&admission->refused_ms, facts->now_ms, memory_order_relaxed);
         err = omit_refused(write, &push, tide_buf_view(&refusal), out);
     }
@@ -295,7 +152,7 @@ static enum tide_err admit_series(struct tide_shard *shard, struct shares_facts 
 /* ---- Whole pushes ---- */
 
 /* Counts bytes that a tenant pushes, and returns whether it was within its rate before them. */
-static bool count_pushed(struct admission *admission, const struct shares_facts *facts,
+static bool count_pushed(struct admission *admission, const struct room_facts *facts,
                          uint64_t tenant_hash, uint64_t bytes)
 {
     uint64_t *pushed_bytes = &admission->pushed_bytes[tenant_hash % TENANT_RATE_COUNTERS];
@@ -314,7 +171,7 @@ static bool count_pushed(struct admission *admission, const struct shares_facts 
 
 /* Makes the rules of a tenant wait for the sender of a push, if this node may be holding it up. */
 static void hold_rules(struct tide_shard *shard, const struct write *write,
-                       struct tide_slice tenant, const struct shares_facts *facts)
+                       struct tide_slice tenant, const struct room_facts *facts)
 {
     const int64_t refused_ms = atomic_load_explicit(
         &shard->ingester->service->admission->refused_ms, memory_order_relaxed);
@@ -335,7 +192,7 @@ static void hold_rules(struct tide_shard *shard, const struct write *write,
 /* Notes how far the sender of a push has got. An import counts as on time, because its samples say
  * nothing about live series, and it needs the room of those that it has finished. */
 static void note_progress(struct tide_shard *shard, struct write *write, struct tide_slice tenant,
-                          const struct shares_facts *facts)
+                          const struct room_facts *facts)
 {
     const struct tide_push_summary *push = &write->summary;
     const int64_t clock_ms = tide__clock_now(shard);
@@ -370,14 +227,14 @@ enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct 
 {
     struct admission *admission = shard->ingester->service->admission;
     const struct tide_signal *signal = write->signal;
-    struct shares_facts facts = facts_of(shard->ingester);
+    const struct room_facts facts = tide__room_facts(shard->ingester);
     const bool is_critical = facts.memory.series_room_after_work_bytes == 0;
     struct tide_slice tenant;
     uint64_t tenant_hash;
     bool has_series;
     enum tide_err err = TIDE_OK;
 
-    if (facts.memory.pressure < TIDE_PRESSURE_HIGH && !facts.awaits_evicted)
+    if (facts.memory.pressure < TIDE_PRESSURE_MODERATE && !facts.awaits_evicted)
         return TIDE_OK;
     /* The own metrics are a few thousand series, and they say what is going on. */
     if (!tide__shard_proposes(shard) ||

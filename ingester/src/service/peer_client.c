@@ -61,13 +61,14 @@ enum tide_err tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t no
     return err;
 }
 
-enum tide_err tide_shard_evict(struct tide_cluster_view *view, uint32_t node,
+enum tide_err tide_shard_evict(struct tide_cluster_view *view, uint32_t node, bool spares_live,
                                struct tide_diag *diag)
 {
     Shard__Request request;
 
     shard__request__init(&request);
     request.ask = SHARD__REQUEST__METHOD__EVICT;
+    request.spares_live = spares_live;
     return tide_shard_call_node(view, node, &request, EVICT_MS, NULL, NULL, diag);
 }
 

@@ -35,7 +35,7 @@ static enum tide_err handle_flush(struct request_call *call)
 
 static enum tide_err handle_evict(struct request_call *call)
 {
-    tide__eviction_note_full_follower(call->ingester);
+    tide__eviction_request(call->ingester, call->request->spares_live ? EVICT_ENDED : EVICT_ALL);
     tide__flusher_wake(call->ingester);
     return TIDE_OK;
 }

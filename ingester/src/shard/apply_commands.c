@@ -213,6 +213,7 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, enu
         return tide__apply_seal(shard, index, message);
     case TIDE__ITEM_PUBLISH:
     case TIDE__ITEM_PUBLISH_ACTIVE:
+    case TIDE__ITEM_PUBLISH_LIVE:
         return tide__apply_publish(shard, message, outcome);
     case TIDE__ITEM_VACUUM:
         return tide__apply_vacuum(shard, message);

@@ -47,7 +47,9 @@
     X(VACUUM, 0x9c, store__vacuum, true)                                                           \
     X(OWNERS, 0x9d, store__owner_changes, false)                                                   \
     X(STOP_WRITES, 0x9e, history__stop_writes, true)                                               \
-    X(ARCHIVE, 0xa0, archive__change, true)
+    X(ARCHIVE, 0xa0, archive__change, true)                                                        \
+    /* Has live_since_ms. */                                                                       \
+    X(PUBLISH_LIVE, 0xa1, store__publish, false)
 
 enum command_kind {
 #define KIND(name, byte, message, uses_reserve) TIDE__ITEM_##name = (byte),
@@ -62,7 +64,7 @@ enum command_kind {
 #define TIDE__ITEM_COMPRESSED 0x9bu    /* a compressed push */
 #define TIDE__ITEM_REPLAYED 0x9fu      /* a push from the WAL archive */
 /* The last kind that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_ARCHIVE)
+#define TIDE__ITEM_LAST ((unsigned)TIDE__ITEM_PUBLISH_LIVE)
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

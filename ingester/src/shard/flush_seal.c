@@ -174,7 +174,8 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
                                        .now_ms = state->time.now_ms,
                                        .evicts = publish->evicts,
                                        .vacuums = state->has_vacuums,
-                                       .active_since_ms = publish->active_since_ms};
+                                       .active_since_ms = publish->active_since_ms,
+                                       .live_since_ms = publish->live_since_ms};
 
     if (head == NULL || head->signal->id != state->seal.signal)
         return TIDE_OK;
@@ -242,8 +243,9 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     tide__uploads_publish(&state->uploads, publish->upload);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
-    if (publish->evicts && shard->ingester->listeners.evicting != NULL)
-        shard->ingester->listeners.evicting(shard);
+    if ((publish->evicts || publish->live_since_ms == INT64_MAX) &&
+        shard->ingester->listeners.evicting != NULL)
+        shard->ingester->listeners.evicting(shard->ingester);
     if (err == TIDE_OK)
         err = commit_heads(state, publish);
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);

@@ -88,13 +88,6 @@ uint64_t tide__split_memory_bytes(struct shard_state *state)
            (CHECKPOINT_BACKLOG_COPIES + 2) * backlog_bytes(state);
 }
 
-/* The index is serialized, and a new one is read from that. It is up to half of a head, unless the
- * label values are long. */
-uint64_t tide__repack_memory_bytes(const struct head *head)
-{
-    return tide__state_head_usage(head).bytes;
-}
-
 struct tide_memory_decision tide__memory(const struct tide_ingester *ingester)
 {
     if (ingester->options.memory == NULL)

@@ -335,8 +335,8 @@ struct shard_listeners {
     void (*retention_applied)(struct tide_ingester *ingester);
     /* The catalog of a shard is being changed, under its lock. */
     void (*blocks_changed)(const struct tide_ingester *ingester);
-    /* A flush that evicts series is published in a shard, whoever leads it. */
-    void (*evicting)(struct tide_shard *shard);
+    /* A flush that may evict live series is published in a shard, whoever leads it. */
+    void (*evicting)(struct tide_ingester *ingester);
     /* A split has retired the state of a shard. */
     void (*state_retired)(struct tide_ingester *ingester);
 };
@@ -979,7 +979,6 @@ struct tide_memory_decision tide__memory(const struct tide_ingester *ingester);
 uint64_t tide__flush_memory_bytes(struct shard_state *state, const struct tide_signal *signal);
 uint64_t tide__checkpoint_memory_bytes(struct shard_state *state);
 uint64_t tide__split_memory_bytes(struct shard_state *state);
-uint64_t tide__repack_memory_bytes(const struct head *head);
 
 /* ---- checkpoint_write.c ---- */
 

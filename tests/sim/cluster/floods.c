@@ -273,7 +273,7 @@ static void flood_with_many_queues(void)
     flood.count = REQUESTS * QUEUE_BATCH_SERIES;
     sim_set_processor_slowness(BUSY_SLOWNESS);
     send_at_once(flood, scraped_us);
-    /* Evicted series that come back can fill the memory for a second or two. */
+    /* The requests themselves can fill the memory for a second or two. */
     if (repeated_requests > REQUESTS / 2)
         sim_fail("%d requests of a known flood were repeated %" PRId64 " times", REQUESTS,
                  repeated_requests);
@@ -337,28 +337,33 @@ void floods_flood(void)
         flood_until_it_ends();
 }
 
+/* The pods send no stale markers. All generations together would need the memory twice. */
 void floods_rollout(void)
 {
-    enum { SCRAPES = 5 };
-    const int64_t series = FITTING_SERIES * 80 / 100;
-    /* Users must be able to replace a third, and replacing all takes most memory. */
-    const int64_t replaced = swarm_is_on("the rollout replaces all", 50) ? series : series / 3;
+    enum { GENERATIONS = 10, SCRAPES_EACH = 8, HIGH_PERCENT = 75 };
+    const int64_t capacity =
+        MEMORY_LIMIT_BYTES * (HIGH_PERCENT - USED_PERCENT) / 100 / 2 / (PADDING_BYTES + 200);
     /* The new series may also belong to another job than those that they replace. */
-    const char *new_job = swarm_is_on("the rollout renames the job", 50) ? "shop-2" : "shop";
+    const bool renames = swarm_is_on("the rollout renames the job", 50);
     int64_t scraped_us;
 
     create();
     scraped_us = sim_wall();
-    send_scrape((struct target){"shop", "pods", 0, series, PADDING_BYTES}, scraped_us);
-    for (int scrape = 1; scrape < SCRAPES; scrape++) {
+    for (int scrape = 0; scrape < GENERATIONS * SCRAPES_EACH; scrape++) {
+        const int generation = scrape / SCRAPES_EACH;
+        const char *job = renames && generation % 2 == 1 ? "shop-2" : "shop";
+
         scraped_us = next_scrape(scraped_us);
-        send_scrape((struct target){new_job, "pods", series, replaced, PADDING_BYTES}, scraped_us);
-        send_scrape((struct target){"shop", "pods", replaced, series - replaced, PADDING_BYTES},
-                    scraped_us);
+        /* Two scrapes show that the series are live, and cost less than all. */
+        if (scrape % SCRAPES_EACH < 2)
+            send_scrape(
+                (struct target){job, "pods", generation * capacity, capacity, PADDING_BYTES},
+                scraped_us);
+        send_small("shop", "steady", scraped_us);
     }
     if (refused_requests > 0)
         sim_fail("a rollout is refused: %s", last_refusal);
-    expect_samples("pods", SCRAPES * series);
+    expect_samples("pods", 2 * GENERATIONS * capacity);
 }
 
 /* The sender repeats the same timestamp for a minute, so the rules wait again and again. */

@@ -112,7 +112,7 @@ struct tide_ingester_cluster {
                             struct tide_quotas *answer, struct tide_diag *diag);
     /* Asks another node to evict the series of the shards that it leads. Blocks for at most a
      * second. May be NULL. */
-    enum tide_err (*evict)(void *context, uint32_t node, struct tide_diag *diag);
+    enum tide_err (*evict)(void *context, uint32_t node, bool spares_live, struct tide_diag *diag);
     /* Called when this node begins to lead a shard, or no longer leads it. Runs on a loop thread
      * and must not block. */
     void (*led)(void *context, uint32_t shard, uint64_t term, bool leads);

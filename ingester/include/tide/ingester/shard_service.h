@@ -57,7 +57,7 @@ tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t node, uint32_t s
 
 /* Implements tide_ingester_cluster.evict. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_evict(struct tide_cluster_view *view, uint32_t node,
-                                                 struct tide_diag *diag);
+                                                 bool spares_live, struct tide_diag *diag);
 
 /* Implements tide_ingester_cluster.quotas. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_quotas(struct tide_cluster_view *view, uint32_t node,

@@ -69,6 +69,7 @@ static void decide_writes(const struct tide_memory_facts *facts, struct tide_mem
 
     out->percent =
         (uint32_t)tide_max_u64(tide_min_u64(percent, UINT32_MAX), facts->address_percent);
+    out->write_limit_bytes = limit;
     out->pressure = pressure_of(facts, out->pinned_bytes, out->percent);
     out->series_reserve_bytes =
         part_of(limit, TIDE_MEMORY_CRITICAL_PERCENT) - part_of(limit, TIDE_MEMORY_HIGH_PERCENT);

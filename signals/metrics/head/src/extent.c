@@ -16,6 +16,15 @@ bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct ti
     return r->count > 0;
 }
 
+bool tide__ends_stale(const struct tide_head *head, uint32_t ref, int64_t ts_ms)
+{
+    const struct tide__record *r = tide__record(&head->records, ref);
+
+    if (r->count > 0 && tide__open_last_ms(head, r) == ts_ms)
+        return r->open.last == TIDE_STALE_BITS;
+    return tide__histograms_find(&head->histograms, ref)->open.ends_stale;
+}
+
 static void include(struct tide_head_extent *extent, uint64_t samples, int64_t first_ms,
                     int64_t last_ms)
 {

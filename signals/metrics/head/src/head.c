@@ -5,9 +5,6 @@
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
-/* The keys of so many series are read before writers get the lock. */
-#define KEYS_SLICE_SERIES 1024u
-
 const struct tide_head_options tide_head_options_default = {
     .partition_ms = TIDE_HEAD_PARTITION_MS,
     .chunk_samples = 60,
@@ -477,28 +474,6 @@ bool tide_head_series_key(struct tide_head *head, uint32_t ref, uint32_t *out)
     tide__head_unlock(head);
     tide_index_unref(index);
     return is_there;
-}
-
-void tide_head_append_keys(struct tide_head *head, struct tide_buf *keys)
-{
-    uint32_t slice[KEYS_SLICE_SERIES];
-    uint32_t ref = 0;
-    size_t count;
-
-    do {
-        struct tide_index *index;
-
-        tide__head_lock_read(head);
-        index = tide__index_hold(head);
-        /* A truncation that keeps no series drops the index before their records. */
-        for (count = 0; count < KEYS_SLICE_SERIES && tide_head_next(head, &ref) &&
-                        tide_index_contains(index, ref);
-             ref++)
-            slice[count++] = tide_index_order_key(index, ref);
-        tide__head_unlock(head);
-        tide_index_unref(index);
-        tide_buf_add(keys, slice, count * sizeof(slice[0]));
-    } while (count == KEYS_SLICE_SERIES);
 }
 
 uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair)

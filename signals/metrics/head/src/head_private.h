@@ -45,7 +45,10 @@ enum tide__record_flags {
  * arrived. */
 struct tide__record {
     struct tide_chunk_open open;
-    uint32_t column; /* Column of the open chunk, or its clock. */
+    union {
+        uint32_t column; /* Column of the open chunk, or its clock. */
+        uint32_t idle_s; /* Without an open chunk: see tide_head_note_idle(). In Unix seconds. */
+    };
     uint32_t sealed; /* Id of the newest sealed chunk, or 0. */
     uint16_t row;    /* Row of the open chunk's first sample. */
     uint16_t count;  /* Number of samples in the open chunk. */
@@ -375,6 +378,8 @@ TIDE_CHECK_RESULT enum tide_err tide__histogram_exists(struct tide_head *head, u
  * samples. */
 bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
                      int64_t *ts_ms);
+/* Returns whether the newest sample of a record, which has this time, is a stale marker. */
+bool tide__ends_stale(const struct tide_head *head, uint32_t ref, int64_t ts_ms);
 /* Returns whether a series has a sample from mint_ms on in any of its records. */
 bool tide__has_since(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
                      int64_t mint_ms);

@@ -25,11 +25,10 @@ static uint8_t newest_type(const struct tide_head *head, uint32_t ref, uint32_t 
 {
     const struct tide__record *r = tide__record(&head->records, ref);
 
-    if (r->count == 0 || tide__open_last_ms(head, r) != ts_ms)
-        return tide__histograms_find(&head->histograms, ref)->open.ends_stale ? TIDE__POINT_MARKER
-                                                                              : TIDE__POINT_VALUE;
-    if (r->open.last == TIDE_STALE_BITS)
+    if (tide__ends_stale(head, ref, ts_ms))
         return TIDE__POINT_MARKER;
+    if (r->count == 0 || tide__open_last_ms(head, r) != ts_ms)
+        return TIDE__POINT_VALUE;
     return (traits & TIDE__TRAIT_UP) != 0 && tide_value(r->open.last) == 0 ? TIDE__POINT_DOWN
                                                                            : TIDE__POINT_VALUE;
 }

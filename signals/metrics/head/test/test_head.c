@@ -278,26 +278,31 @@ static void test_append__backfills_in_little_time_and_memory(void **state)
     tide_head_free(head);
 }
 
-/* Keeps no series, and stands for another thread that reads the keys at that moment. */
-static bool read_keys(void *head, uint32_t ref)
+/* Keeps no series, and stands for another thread that takes a census at that moment. */
+static bool examine_all(void *head, uint32_t ref)
 {
-    struct tide_buf keys = {0};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_head_walk walk = {.stride = 1};
+    struct tide_head_examined series;
+    size_t count = 0;
 
     (void)ref;
-    tide_head_append_keys(head, &keys);
-    assert_true(keys.len == 0 || keys.len == 100 * sizeof(uint32_t));
-    tide_buf_deinit(&keys);
+    while (tide_head_examine(head, &walk, arena, &series) == TIDE_OK)
+        count++;
+    assert_true(count == 0 || count == 100);
+    tide_arena_free(arena);
     return false;
 }
 
-static void test_truncate__lets_others_read_the_keys_meanwhile(void **state)
+static void test_truncate__lets_others_examine_series_meanwhile(void **state)
 {
     struct tide_head *head = new_head();
 
     (void)state;
     for (size_t i = 0; i < 100; i++)
         append(head, add_series(head, i, 0), 1000, 1);
-    assert_int_equal(tide_head_truncate_keeping(head, INT64_C(1) << 40, read_keys, head), TIDE_OK);
+    assert_int_equal(tide_head_truncate_keeping(head, INT64_C(1) << 40, examine_all, head),
+                     TIDE_OK);
     tide_head_free(head);
 }
 
@@ -1019,7 +1024,7 @@ int main(void)
         cmocka_unit_test(test_append__rewrites_only_the_chunks_around_an_ooo_sample),
         cmocka_unit_test(test_append__finds_old_samples_in_a_long_chain),
         cmocka_unit_test(test_restore__merges_ooo_chunks_that_overlap),
-        cmocka_unit_test(test_truncate__lets_others_read_the_keys_meanwhile),
+        cmocka_unit_test(test_truncate__lets_others_examine_series_meanwhile),
         cmocka_unit_test(test_truncate__gives_the_memory_back),
         cmocka_unit_test(test_truncate__frees_ooo_samples_and_labels_of_an_import),
         cmocka_unit_test(test_repack__gives_back_labels_of_removed_series),

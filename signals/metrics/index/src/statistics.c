@@ -1,6 +1,7 @@
 /* Counts the series of label pairs, and computes statistics. */
 #include "series_ref_set_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 
 #include <roaring/roaring.h>
@@ -90,10 +91,16 @@ static uint64_t dead_bytes(const struct tide_index *index)
     return index->dead_bytes + index->symbols.dead_bytes;
 }
 
+uint64_t tide_index_dead_bytes(const struct tide_index *index)
+{
+    return tide_min_u64(dead_bytes(index), tide_index_bytes(index));
+}
+
 bool tide_index_is_sparse(const struct tide_index *index)
 {
-    return index->removed_count > index->series_count / SPARSE_RATIO &&
-           dead_bytes(index) >= tide_knobs.index_repack_bytes_min;
+    return dead_bytes(index) >= tide_knobs.index_repack_bytes_min &&
+           (index->removed_count > index->series_count / SPARSE_RATIO ||
+            dead_bytes(index) > tide_index_bytes(index) / (SPARSE_RATIO + 1));
 }
 
 bool tide_index_is_compact(const struct tide_index *index)

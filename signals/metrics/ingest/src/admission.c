@@ -6,14 +6,11 @@
 #include "tide/model/push_filter.h"
 #include "tide/signal/admission_ops.h"
 
-/* These estimate the memory of a series: its record and open chunk, its entry in the postings of
- * each label, and each label pair that no other series has, beside the text of that pair. */
-#define SERIES_BYTES 160u
-#define LABEL_BYTES 6u
-#define NEW_PAIR_BYTES 64u
-/* The sum of deltas, or the time ranges of HA replicas, outlast an eviction with about this size.
- */
-#define STATE_BYTES 120u
+/* These estimate the memory of a new series: its record, its entry in the postings of each label,
+ * and each label pair that no other series has, beside the text of that pair. */
+#define SERIES_BYTES 120u
+#define LABEL_BYTES 4u
+#define NEW_PAIR_BYTES 48u
 /* The lock of the head is held for so many series at a time. */
 #define SLICE_SERIES 256u
 
@@ -77,17 +74,6 @@ static enum tide_candidate_kind kind_of(const struct tide_admission *admission, 
     return TIDE_CANDIDATE_NEW;
 }
 
-static struct tide_label origin_of(struct tide_labels labels, struct tide_slice owner_label)
-{
-    const struct tide_slice names[] = {owner_label, TIDE_SLICE("job"),
-                                       TIDE_SLICE(TIDE_LABEL_METRIC)};
-    struct tide_label origin = {{NULL, 0}, {NULL, 0}};
-
-    for (size_t i = 0; origin.value.len == 0 && i < sizeof(names) / sizeof(names[0]); i++)
-        origin = (struct tide_label){names[i], tide_labels_get(labels, names[i])};
-    return origin;
-}
-
 /* Estimates the memory of a series. Asking the head for each pair would make a flood expensive, so
  * a pair counts as new unless the series before has it in the same place. */
 static uint32_t estimate_bytes(struct tide_labels labels, struct tide_labels before)
@@ -100,11 +86,29 @@ static uint32_t estimate_bytes(struct tide_labels labels, struct tide_labels bef
     return (uint32_t)bytes; /* A push is far smaller than 4 GiB. */
 }
 
+/* Finds the new series that a push only ends. A sender that has lost a series does not know it. */
+static void find_markers(const struct tide_push *push, struct tide_series_candidate *series)
+{
+    for (uint32_t i = 0; i < push->sample_count; i++) {
+        const uint32_t at = push->refs[i] & ~TIDE_PUSH_NEW;
+
+        if (at != push->refs[i] && push->bits[i] == TIDE_STALE_BITS &&
+            series[at].kind == TIDE_CANDIDATE_NEW)
+            series[at].kind = TIDE_CANDIDATE_MARKER;
+    }
+    for (uint32_t i = 0; i < push->sample_count; i++) {
+        const uint32_t at = push->refs[i] & ~TIDE_PUSH_NEW;
+
+        if (at != push->refs[i] && push->bits[i] != TIDE_STALE_BITS &&
+            series[at].kind == TIDE_CANDIDATE_MARKER)
+            series[at].kind = TIDE_CANDIDATE_NEW;
+    }
+}
+
 static void describe_series(struct tide_admission *admission, const uint32_t *refs,
                             const int64_t *oldest_ms)
 {
     const struct tide_push *push = admission->decoded;
-    const uint32_t state_bytes = push->deltas || push->ha_replica_count > 0 ? STATE_BYTES : 0;
     const int64_t backfill_ms = backfill_before(push, admission->backfill_ms);
 
     for (uint32_t i = 0; i < push->series_count; i++) {
@@ -119,11 +123,10 @@ static void describe_series(struct tide_admission *admission, const uint32_t *re
             .key = tide_identity_key(push->series[i].identity)};
         if (series->kind == TIDE_CANDIDATE_EXISTING)
             continue;
-        series->origin = origin_of(labels, admission->owner_label);
-        series->metric = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
-        series->bytes = estimate_bytes(labels, before) + state_bytes;
-        series->evicted_bytes = state_bytes;
+        series->profile = tide__series_profile(labels, admission->owner_label);
+        series->profile.bytes = estimate_bytes(labels, before);
     }
+    find_markers(push, admission->series);
 }
 
 static enum tide_err describe(void *head, struct tide_admission *admission)
@@ -207,13 +210,6 @@ static enum tide_err omit(struct tide_admission *admission, struct tide_buf *out
     return admission->is_empty ? TIDE_OK : err;
 }
 
-static void append_keys(void *head, struct tide_buf *keys)
-{
-    const struct tenant *tenant = head;
-
-    tide_head_append_keys(tenant->head, keys);
-}
-
 static void note_progress(void *head, int64_t mono_ms, int64_t newest_ms)
 {
     const struct tenant *tenant = head;
@@ -226,5 +222,5 @@ const struct tide_admission_ops tide__admission_ops = {
     .note_progress = note_progress,
     .describe = describe,
     .omit = omit,
-    .append_keys = append_keys,
+    .census = tide__census,
 };

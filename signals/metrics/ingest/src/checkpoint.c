@@ -163,6 +163,8 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
         err = tide__exempt_count_restored(tenant);
     if (err == TIDE_OK && (parts & PART_EVICTED) != 0)
         err = tide__evicted_restore(tenant, tide_get_bytes(r));
+    if (err == TIDE_OK)
+        tide__idle_note_all(tenant);
     return err;
 }
 
@@ -319,6 +321,7 @@ enum tide_err tide__copy_take(void *context, const struct tide_head_spec *spec, 
         err = tide__exempt_count_restored(tenant);
     if (err == TIDE_OK)
         err = copy_stores(copy->original, tenant);
+    tide__idle_note_all(tenant);
     if (err == TIDE_OK)
         *out = tenant;
     else

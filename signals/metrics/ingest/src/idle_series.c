@@ -6,10 +6,10 @@
  * flush on request also keeps the series that would be in the head without it, because a limit may
  * be set later.
  *
- * Labels take most of the memory of series with few samples. So a shard that lacks memory makes
- * evicting flushes. Each keeps all series that were written since the one before, and evicts the
- * others. Two in a row thus evict all series. Their sums and their state of deduplication are
- * saved: evicted_series.c. */
+ * Labels take most of the memory of series with few samples. So the flushes of a shard that lacks
+ * memory evict the series that have ended. Their sums and their state of deduplication are saved:
+ * evicted_series.c. Up to format level 9 such a flush keeps all series that were written since the
+ * one before, and evicts the others, so that two in a row evict all. */
 #include "ingest_private.h"
 
 #include "tide/base/code_probe.h"
@@ -87,7 +87,24 @@ enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref, int64_t newest
     *(struct idle *)item =
         (struct idle){.used = 1, .newest_ms = newest_ms, .expires_ms = expires_ms};
     tide_head_allow_empty(tenant->head); /* The push may have only duplicates for it. */
+    tide__idle_note(tenant, ref);
     return TIDE_OK;
+}
+
+void tide__idle_note(struct tenant *tenant, uint32_t ref)
+{
+    const struct idle *idle = idle_of(tenant, ref);
+
+    if (idle != NULL)
+        tide_head_note_idle(tenant->head, ref, idle->newest_ms);
+}
+
+void tide__idle_note_all(struct tenant *tenant)
+{
+    for (uint32_t ref = 0; tide__series_table_next(&tenant->tables[TABLE_IDLE], &ref) != NULL;
+         ref++)
+        tide__idle_note(tenant, ref);
+    tide__tenant_count_tables(tenant);
 }
 
 /* ---- Removing series ---- */
@@ -160,6 +177,7 @@ struct idle_rules tide__idle_rules(const struct tide_flush_commit *commit)
         .cut_ms = commit->cut_ms,
         .now_ms = commit->now_ms,
         .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
+        .live_since_ms = commit->live_since_ms == 0 ? INT64_MIN : commit->live_since_ms,
         .evicts = commit->evicts,
         .is_limited = tide_limits_count_series(commit->limits)};
 }
@@ -261,6 +279,34 @@ enum tide_err tide__idle_decide(struct tenant *tenant, const struct idle_rules *
     }
     tide__series_table_remove(&tenant->tables[TABLE_IDLE], ref);
     return err;
+}
+
+bool tide__has_ended(const struct tenant *tenant, const struct idle_rules *rules, uint32_t ref)
+{
+    int64_t live_ms;
+
+    if (rules->live_since_ms == INT64_MIN)
+        return false;
+    if (!tide_head_live_ms(tenant->head, ref, &live_ms))
+        live_ms = tide__series_newest_ms(tenant, ref);
+    return live_ms < rules->live_since_ms;
+}
+
+enum tide_err tide__evict(struct tenant *tenant, uint32_t *refs, size_t count)
+{
+    size_t evicted = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct idle *idle = idle_of(tenant, refs[i]);
+
+        if (idle == NULL || has_samples(tenant, refs[i]))
+            continue;
+        if (tide__series_state_exists(tenant, refs[i]))
+            err = tide__evicted_add(tenant, refs[i], idle->newest_ms, idle->expires_ms);
+        refs[evicted++] = refs[i];
+    }
+    return err == TIDE_OK && evicted > 0 ? tide__tenant_remove(tenant, refs, evicted) : err;
 }
 
 /* ---- Expiry ---- */

@@ -14,6 +14,7 @@
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/shard.h"
 #include "tide/model/push.h"
+#include "tide/signal/admission_ops.h"
 #include "tide/signal/owners.h"
 
 #include <stdatomic.h>
@@ -77,6 +78,7 @@ struct idle_rules {
     int64_t cut_ms;
     int64_t now_ms;          /* INT64_MIN: not known. */
     int64_t active_since_ms; /* INT64_MAX: no series stays just because it is active. */
+    int64_t live_since_ms;   /* INT64_MIN: no series is evicted for having ended. */
     uint32_t spared;         /* Series that have been idle since the last evicting flush. */
     bool evicts;
     bool is_limited; /* The tenant has a limit on its series. */
@@ -119,6 +121,7 @@ struct tenant {
     struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
     struct vacuum *vacuum;                     /* For the applier alone; NULL: there is none. */
     struct exempt_counts exempt;
+    _Atomic uint64_t table_bytes; /* What flushes have put into the tables. Relaxed: an estimate. */
 
     /* For the applier alone: series_owners.c. */
     struct tide_owners *owners;           /* The shard's table. NULL: the tenant has no owners. */
@@ -163,9 +166,15 @@ struct tide_key_range tide__push_keys(const struct ingest *ingest, const struct 
 enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
 
-/* ---- admission.c ---- */
+/* ---- admission.c, census.c ---- */
 
 extern const struct tide_admission_ops tide__admission_ops;
+/* Returns whose a series is. The caller sets its bytes. */
+struct tide_series_profile tide__series_profile(struct tide_labels labels,
+                                                struct tide_slice owner_label);
+enum tide_err tide__census(void *head, struct tide_head_census *census);
+/* Updates tenant->table_bytes. */
+void tide__tenant_count_tables(struct tenant *tenant);
 
 /* ---- archive.c ---- */
 
@@ -360,6 +369,14 @@ TIDE_CHECK_RESULT enum tide_err tide__idle_decide(struct tenant *tenant,
                                                   const struct idle_rules *rules, uint32_t ref,
                                                   bool is_in_use);
 bool tide__is_idle(const struct tenant *tenant, uint32_t ref);
+/* Returns whether a flush evicts a series. Call it before its samples are dropped. */
+bool tide__has_ended(const struct tenant *tenant, const struct idle_rules *rules, uint32_t ref);
+/* Evicts those of some series that have no samples left. Changes refs. Errors: TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__evict(struct tenant *tenant, uint32_t *refs, size_t count);
+/* Tells the head the time of one series if that is idle, or of all, for the census. */
+void tide__idle_note(struct tenant *tenant, uint32_t ref);
+void tide__idle_note_all(struct tenant *tenant);
 /* Drops the samples before a time, and the series that are then neither idle nor have others. */
 TIDE_CHECK_RESULT enum tide_err tide__truncate_keeping_idle(struct tenant *tenant,
                                                             int64_t before_ms);

@@ -149,6 +149,14 @@ static enum tide_err truncate_before(void *head, int64_t before_ms)
     return err;
 }
 
+/* The copy has the labels that stay, and their postings, which take about half as much. */
+static uint64_t repack_bytes(void *head)
+{
+    const struct tenant *tenant = head;
+
+    return tide_head_series_bytes(tenant->head).labels * 3 / 2;
+}
+
 static bool needs_repack(void *head)
 {
     return tide_head_needs_compaction(((struct tenant *)head)->head);
@@ -335,6 +343,7 @@ static const struct tide_split_copy_ops split_copy_ops = {
 
 static const struct tide_repack_ops repack_ops = {
     .needs_repack = needs_repack,
+    .repack_bytes = repack_bytes,
     .repack = repack,
 };
 

@@ -32,6 +32,9 @@ struct group {
     struct tenant *tenant;
     struct tide_head_truncated series[TIDE_KNOB_MAX(vacuum_group_series)];
     size_t count;
+    /* These are evicted afterwards, unless they have deferred samples. */
+    uint32_t ended_refs[TIDE_KNOB_MAX(vacuum_group_series)];
+    size_t ended_count;
 
     /* The series that have deferred samples, and their places in the array above. */
     uint32_t deferred_refs[TIDE_KNOB_MAX(vacuum_group_series)];
@@ -125,13 +128,16 @@ static enum tide_err group_truncate(struct group *group, int64_t *budget)
         err = tide_head_truncate_series(tenant->head, group->series, group->count);
     for (size_t i = 0; i < group->deferred_count; i++)
         tide__series_table_remove(&tenant->tables[TABLE_DEFERRED], group->deferred_refs[i]);
+    if (err == TIDE_OK)
+        err = tide__evict(tenant, group->ended_refs, group->ended_count);
     for (size_t i = 0; i < group->count; i++) {
+        tide__idle_note(tenant, group->series[i].ref);
         if (tide_head_contains(tenant->head, group->series[i].ref))
             continue;
         *budget -= TIDE__VACUUM_CHANGE_COST;
         tide__tenant_forget(tenant, group->series[i].ref);
     }
-    group->count = group->deferred_count = 0;
+    group->count = group->deferred_count = group->ended_count = 0;
     tide_arena_reset(group->remains);
     return err;
 }
@@ -228,6 +234,8 @@ static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use
         TIDE_CODE_PROBE("vacuum: a group of series is full");
         err = group_truncate(group, budget);
     }
+    if (!is_in_use && tide__has_ended(tenant, &tenant->vacuum->rules, ref))
+        group->ended_refs[group->ended_count++] = ref;
     if (err == TIDE_OK) /* A series stays idle for its flushed ranges, so those come first. */
         err = prepare_replicas(group, &series, budget);
     if (err == TIDE_OK)
@@ -376,6 +384,7 @@ enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step)
         err = tide__idle_expire(tenant, &step->budget);
         break;
     }
+    tide__tenant_count_tables(tenant);
     return err == TIDE_END ? vacuum_end(tenant, step) : err;
 }
 
@@ -387,7 +396,7 @@ enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *com
     enum tide_err err;
 
     TIDE_ASSERT(commit->vacuums);
-    if (commit->evicts)
+    if (commit->evicts || commit->live_since_ms != 0)
         tide__evicted_count_flush(tenant);
     /* Readers that have selected series before may lack the new blocks, and must begin again. */
     tide_head_flush_begin(tenant->head, commit->cut_ms);

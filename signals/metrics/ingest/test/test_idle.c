@@ -621,11 +621,82 @@ static void test_idle__short_memory_evicts_series_that_are_no_longer_written(voi
     assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
-/* Evicts all series, however few they are. */
+/* Publishes flushes that evict the series which have ended before a time, without blocks. */
+static void publish_live(struct store *store, const uint64_t seals[STORE_SHARDS], int64_t since_ms)
+{
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        Store__Publish publish = STORE__PUBLISH__INIT;
+
+        if (seals == NULL) /* The first step makes the shard end its flushes in vacuums. */
+            assert_int_equal(tide__vacuum_propose(store->ingester->shards[id]), TIDE_OK);
+        publish.seal = seals == NULL ? store_seal(store, id, INT64_MAX) : seals[id];
+        publish.active_since_ms = INT64_MIN;
+        publish.live_since_ms = since_ms;
+        store_propose(store, id, TIDE__ITEM_PUBLISH_LIVE, &publish);
+        while (tide__shard_is_vacuuming(store->ingester->shards[id]))
+            assert_int_equal(tide__vacuum_propose(store->ingester->shards[id]), TIDE_OK);
+    }
+}
+
+static void count_live(void *count, const struct tide_series_profile *series, bool is_live)
+{
+    (void)series;
+    *(int *)count += is_live;
+}
+
+static void take_census(void *census, void *head)
+{
+    assert_int_equal(tide_metrics_signal.admission->census(head, census), TIDE_OK);
+}
+
+static int live_since(struct store *store, int64_t since_ms)
+{
+    int count = 0;
+    struct tide_head_census census = {.live_since_ms = since_ms,
+                                      .stride = 1,
+                                      .arena = tide_arena_new(0),
+                                      .visit = count_live,
+                                      .context = &count};
+
+    tide_ingester_each_head(store->ingester, TIDE_SIGNAL_METRICS, take_census, &census);
+    tide_arena_free(census.arena);
+    return count;
+}
+
+static void test_idle__a_flush_evicts_the_series_that_a_census_finds_ended(void **state)
+{
+    struct store *store = *state;
+    struct tide_diag diag = {{0}};
+    uint64_t seals[STORE_SHARDS];
+
+    store_open(store);
+    flush_await_time(store);
+    publish_live(store, NULL, 1);
+    write_one(store, "t", "silent", 0, 10000, 1);
+    write_one(store, "t", "stale", 0, 30000, tide_value(TIDE_STALE_BITS));
+    write_one(store, "t", "returns", 0, 30000, tide_value(TIDE_STALE_BITS));
+    write_one(store, "t", "live", 0, 30000, 1);
+    assert_int_equal(live_since(store, 20000), 1);
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        seals[id] = store_seal(store, id, INT64_MAX);
+    write_one(store, "t", "returns", 0, 40000, 1);
+    publish_live(store, seals, 20000);
+    assert_int_equal(series_in_heads(store, "t"), 2);
+
+    /* Without samples, series keep their times, also through a restart. */
+    publish_live(store, NULL, 20000);
+    assert_int_equal(tide_ingester_checkpoint(store->ingester, &diag), TIDE_OK);
+    store_close(store);
+    store_open(store);
+    assert_int_equal(live_since(store, 20000), 2);
+    assert_int_equal(live_since(store, 35000), 1);
+    publish_live(store, NULL, 35000);
+    assert_int_equal(series_in_heads(store, "t"), 1);
+}
+
 static void evict_all(struct store *store)
 {
-    for (int i = 0; i < 17; i++)
-        flush_evicting(store);
+    publish_live(store, NULL, INT64_MAX);
     assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
@@ -763,8 +834,8 @@ static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
     assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:2\n");
     capture_log();
-    flush_evicting(store);
-    flush_evicting(store);
+    for (int i = 0; i < 16; i++)
+        publish_live(store, NULL, 1);
     assert_true(has_logged("tenant=t cause=memory"));
     deltas_init(&request, store, "t");
     request_sample(&request, "x", 1, 2000, 1);
@@ -809,6 +880,9 @@ int main(void)
         FLUSHED(test_idle__a_deletion_resets_evicted_sums_of_its_metric),
         FLUSHED(test_idle__evicted_sums_expire),
         FLUSHED(test_idle__many_evicted_sums_go_if_memory_stays_short),
+        cmocka_unit_test_setup_teardown(
+            test_idle__a_flush_evicts_the_series_that_a_census_finds_ended, store_setup,
+            store_teardown),
         cmocka_unit_test_setup_teardown(
             test_idle__short_memory_evicts_series_that_are_no_longer_written, store_setup,
             store_teardown),

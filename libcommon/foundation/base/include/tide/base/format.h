@@ -14,7 +14,8 @@
 
 /* The lowest and the highest level that this program reads. */
 #define TIDE_FORMAT_FIRST 6u
-#define TIDE_FORMAT_LAST 9u
+#define TIDE_FORMAT_LAST 10u
+#define TIDE_FORMAT_0_5 10u
 /* A store with a manifest of this level has writer records, and a pointer for each shard. */
 #define TIDE_FORMAT_POINTERS 9u
 /* The lowest level that this program can write. A store with a lower one is raised to it before

@@ -64,6 +64,7 @@ struct tide_memory_decision {
     uint64_t pinned_bytes;
     uint32_t percent; /* The same in percent of the write limit, or address_percent if higher. */
     enum tide_memory_pressure pressure;
+    uint64_t write_limit_bytes; /* That of the facts. 0: there is no limit. */
 
     /* New series have this room until the pressure is critical. Below a high pressure it stays at
      * series_reserve_bytes, which is the distance between the two. */

@@ -11,26 +11,46 @@ enum tide_candidate_kind {
     /* It takes no further memory, because the head has it or the push has no item for it. */
     TIDE_CANDIDATE_EXISTING,
     TIDE_CANDIDATE_NEW,
-    /* It was in the head until the last eviction. Only the ingester knows that. */
-    TIDE_CANDIDATE_EVICTED,
+    /* It is new, and has only a stale marker. */
+    TIDE_CANDIDATE_MARKER,
     /* Tidemark itself makes it, as the result of a rule or as a span metric. */
     TIDE_CANDIDATE_DERIVED,
-    /* It is both of these. */
-    TIDE_CANDIDATE_EVICTED_DERIVED,
     /* It belongs to a backfill or a restore, and so a flush will remove it again. */
     TIDE_CANDIDATE_BACKFILL,
 };
 
-/* A series that a push names by its labels. The texts borrow from the push or are static. */
+/* Whose a series is, and what it takes. The texts borrow from its labels or are static. */
+struct tide_series_profile {
+    struct tide_label origin;    /* Its owner; or else its job; or else its metric. */
+    struct tide_slice namespace; /* It belongs to the origin, and is empty beside an owner. */
+    struct tide_slice target, metric;
+    uint32_t bytes; /* This estimates its memory in the head. */
+};
+
+/* A series that a push names by its labels. */
 struct tide_series_candidate {
     enum tide_candidate_kind kind;
     uint32_t key;
-    /* These four are set unless the series exists. */
-    struct tide_label origin; /* Its owner; or else its job; or else its metric. */
-    struct tide_slice metric;
-    uint32_t bytes;         /* This estimates its memory in the head. */
-    uint32_t evicted_bytes; /* So much of that would stay after an eviction. */
-    enum tide_err why;      /* The ingester sets this if it refuses the series. */
+    struct tide_series_profile profile; /* It is set unless the series exists. */
+    enum tide_err why;                  /* The ingester sets this if it refuses the series. */
+};
+
+/* The census of one head. */
+struct tide_head_census {
+    /* The ingester sets these. */
+    struct tide_slice owner_label;
+    int64_t live_since_ms;
+    uint32_t stride; /* One in so many series is visited. */
+    uint64_t seed;
+    struct tide_arena *arena; /* It is reset for each series. */
+    void (*visit)(void *context, const struct tide_series_profile *series, bool is_live);
+    void *context;
+
+    /* `census` sets these. They are about all series, and not only the visited ones. */
+    uint64_t series_bytes;  /* This stays after a flush, as long as the series do. */
+    uint64_t sample_bytes;  /* A flush would free this. */
+    uint64_t garbage_bytes; /* This is about to be freed. */
+    uint64_t later_bytes;   /* The series do not take this yet, but they will. */
 };
 
 /* A push whose series are being admitted. All its arrays are in the arena. */
@@ -64,8 +84,8 @@ struct tide_admission_ops {
     /* Fills an empty buffer with the push, but without the refused series and their items. Errors:
      * TIDE_ERR_UNAVAILABLE, the push cannot be stored in part; TIDE_ERR_NO_MEMORY. */
     enum tide_err (*omit)(struct tide_admission *admission, struct tide_buf *out);
-    /* Appends the key of each series of a head as a uint32_t. Check the buffer afterwards. */
-    void (*append_keys)(void *head, struct tide_buf *keys);
+    /* Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*census)(void *head, struct tide_head_census *census);
 };
 
 #endif

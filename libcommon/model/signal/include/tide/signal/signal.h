@@ -127,9 +127,11 @@ struct tide_flush {
 struct tide_flush_commit {
     int64_t cut_ms;
     int64_t now_ms; /* The time of the Raft log; INT64_MIN if it is unknown. */
-    bool evicts;    /* Memory is short: series that have been idle for a while are removed. */
+    bool evicts;    /* Up to format level 9: series that have been idle for a while are evicted. */
     bool vacuums;   /* The shard has vacuums, to which the work on each series may be left. */
     int64_t active_since_ms; /* Series with an item from this time on stay, too. 0: none. */
+    /* Series are evicted unless they were live at this time or later. 0: none are. */
+    int64_t live_since_ms;
     const struct tide_shard_limits *limits; /* The tenant's limits on series. */
 };
 
@@ -394,6 +396,8 @@ struct tide_split_copy_ops {
 struct tide_repack_ops {
     /* Returns quickly whether `repack` would free memory. */
     bool (*needs_repack)(void *head);
+    /* Returns about how much memory `repack` takes while it runs. */
+    uint64_t (*repack_bytes)(void *head);
     /* Frees memory by copying, which would take too long on the applier. The content of the head
      * stays the same, also after an error. Errors: those of `applier`; TIDE_ERR_NO_MEMORY. */
     enum tide_err (*repack)(void *head, const struct tide_applier_call *applier);

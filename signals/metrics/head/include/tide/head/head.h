@@ -346,6 +346,43 @@ bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *s
 uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t before_ms,
                               int64_t *last_ms);
 
+/* ---- Live series ---- */
+
+/* Gets the time of the newest sample of a series that is no stale marker and is followed by none of
+ * the same replica, or INT64_MIN. Returns false if the series has no samples. It depends on the
+ * samples alone, not on how they are stored. Only for the writer, or under the head's lock. */
+bool tide_head_live_ms(struct tide_head *head, uint32_t ref, int64_t *live_ms);
+/* Gives a series without samples the time that tide_head_examine() reports for it. Nothing else
+ * depends on that time, and checkpoints lack it. For the writer. */
+void tide_head_note_idle(struct tide_head *head, uint32_t ref, int64_t newest_ms);
+
+/* A walk over a pseudo-random part of the series. The same series are in it each time. */
+struct tide_head_walk {
+    uint32_t stride; /* It has one in so many. */
+    uint64_t seed;
+    uint64_t next_ref; /* Begin with 0. */
+};
+struct tide_head_examined {
+    struct tide_labels labels;
+    int64_t live_ms;
+    uint32_t replica_count;
+    bool has_histograms;
+    uint32_t bytes; /* About its part of the memory, without samples. */
+};
+/* Gets the next series of a walk, with its labels in arena. Threads: any. Errors: TIDE_END, there
+ * is none; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_examine(struct tide_head *head,
+                                                  struct tide_head_walk *walk,
+                                                  struct tide_arena *arena,
+                                                  struct tide_head_examined *out);
+/* The parts of tide_head_bytes() that a flush of all samples does not free. */
+struct tide_head_series_bytes {
+    uint64_t records, labels;
+    uint64_t garbage; /* Labels of removed series, which a compaction is about to free. */
+};
+/* Threads: any. */
+struct tide_head_series_bytes tide_head_series_bytes(struct tide_head *head);
+
 /* ---- Ingestion delays ---- */
 
 /* Tracks the usual ingestion delay of samples. For the writer. */
@@ -401,9 +438,6 @@ void tide_head_find_all(struct tide_head *head, const struct tide_push_series *s
 size_t tide_head_find_key(struct tide_head *head, uint32_t key, uint32_t *refs, size_t refs_max);
 /* Gets the tide_identity_key() of a series. Returns false if the head does not have it. */
 bool tide_head_series_key(struct tide_head *head, uint32_t ref, uint32_t *out);
-/* Appends the tide_identity_key() of each series as a uint32_t. Writers go on meanwhile, so series
- * that come or go may be missing. Check the buffer afterwards. */
-void tide_head_append_keys(struct tide_head *head, struct tide_buf *keys);
 /* Returns the newest series that has a label pair, or TIDE_PUSH_NEW if there is none. */
 uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair);
 /* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */

@@ -66,8 +66,10 @@ size_t tide_index_find_key(const struct tide_index *index, uint32_t key, uint32_
 void tide_index_remove(struct tide_index *index, const uint32_t *refs, size_t count);
 
 /* [shared] Returns whether tide_index_compact() is worth its time: more than a fifth of the
- * series that take memory have been removed. */
+ * series that take memory have been removed, or they take a fifth of it. */
 bool tide_index_is_sparse(const struct tide_index *index);
+/* [shared] Returns about how much of tide_index_bytes() belongs to removed series. */
+uint64_t tide_index_dead_bytes(const struct tide_index *index);
 /* [shared] Creates a copy of the index, with the same references, but without the memory of removed
  * series. Ids of names and values may differ. The caller replaces the old index by it; readers of
  * the old one keep that alive. Takes about 1 us per series. Errors: TIDE_ERR_NO_MEMORY. */

@@ -1,0 +1,108 @@
+/* Decides which new series get the memory that is left, and whether the senders of the others
+ * should wait. docs/design/series-admission.md has the invariants. The functions read no clock and
+ * allocate nothing. Threads: one at a time. */
+#ifndef TIDE_INGESTER_BLOCKS_SERIES_ROOM_PRIVATE_H
+#define TIDE_INGESTER_BLOCKS_SERIES_ROOM_PRIVATE_H
+
+#include "tide/base/memory_policy.h"
+#include "tide/signal/admission_ops.h"
+
+/* A series that goes on gets a sample within this time. Prometheus advises against scrape intervals
+ * of more than two minutes. */
+#define TIDE__ACTIVE_MS 150000
+
+#define SKETCH_ROWS 2u
+#define SKETCH_COLUMNS 2048u
+/* Further refused sets are not named. */
+#define NAMED_SETS_MAX 32u
+/* Names are cut to this length, so that all of them fit into a response. */
+#define REFUSAL_NAME_BYTES_MAX 64u
+
+/* The sets that a series belongs to, from the narrowest on. */
+enum set_scope {
+    SCOPE_ORIGIN_METRIC,
+    SCOPE_TARGET,
+    SCOPE_ORIGIN,
+    SCOPE_METRIC,
+    SCOPE_TENANT,
+    SCOPE_NODE
+};
+
+/* A count-min sketch (Cormode and Muthukrishnan, 2005) of the bytes that sets take. Its size is
+ * fixed, because a flood may have any number of them. */
+struct set_sizes {
+    uint64_t bytes[SKETCH_ROWS][SKETCH_COLUMNS];
+};
+
+/* What a census has found. */
+struct census {
+    uint64_t live_series;
+    uint64_t live_bytes, ended_bytes, sample_bytes; /* The heads take these. */
+    uint64_t overhead_bytes;
+    uint64_t rise_bytes; /* The overhead has been so much higher for a moment, and may stay so. */
+    /* The node has so many replicas for each one that it leads. They all grow alike. */
+    uint32_t replicas_per_leader;
+};
+
+struct refusal_name {
+    uint8_t bytes[REFUSAL_NAME_BYTES_MAX];
+    size_t len;
+};
+
+/* A set whose new series have been refused for good. */
+struct refusal {
+    enum set_scope scope;
+    uint64_t set;
+    int64_t first_ms, last_ms; /* last_ms is 0 if the place is free. */
+    /* These are taken from the first series that was refused. */
+    struct refusal_name tenant, origin_label, origin, namespace, target, metric;
+};
+
+/* A zeroed struct is that of a node without series. */
+struct series_room {
+    struct census census;
+    struct set_sizes sizes;
+    /* What was admitted in this second and in the last, by their parity. A census may lack it. */
+    struct admitted_series {
+        int64_t second;
+        uint64_t bytes;
+        struct set_sizes sizes;
+    } admitted[2];
+    /* These are from the last census that has found the live memory below the reserve. */
+    struct set_sizes sizes_before;
+    uint64_t live_bytes_before;
+    struct refusal refusals[NAMED_SETS_MAX]; /* The first is that of the node. */
+};
+
+struct room_facts {
+    int64_t now_ms; /* It is monotonic, and above 0. */
+    struct tide_memory_decision memory;
+    bool awaits_evicted; /* Live series have been evicted, and may still come back. */
+};
+
+/* Adds bytes to all sets of a series. */
+void tide__set_sizes_add(struct set_sizes *sizes, struct tide_slice tenant,
+                         const struct tide_series_profile *series, uint64_t bytes);
+/* Takes over a census, and the sizes of the sets of its live series. */
+void tide__room_update(struct series_room *room, const struct room_facts *facts,
+                       const struct census *census, const struct set_sizes *sizes);
+/* Decides about one series. Returns TIDE_OK, and counts it as admitted; TIDE_ERR_MEMORY_SHORT, its
+ * sender should try again; or TIDE_ERR_MEMORY_LIMIT, and sets *cause until the next call. */
+enum tide_err tide__room_admit(struct series_room *room, const struct room_facts *facts,
+                               struct tide_slice tenant, const struct tide_series_candidate *series,
+                               const struct refusal **cause);
+/* Returns how many live series like the present ones a node has room to replace all at once. */
+uint64_t tide__series_capacity(const struct census *census, uint64_t write_limit_bytes);
+
+/* A flood is refused only once in each of its scrapes. */
+static inline bool tide__refusal_is_current(const struct refusal *refusal, int64_t now_ms)
+{
+    return refusal->last_ms != 0 && now_ms - refusal->last_ms < TIDE__ACTIVE_MS;
+}
+
+static inline struct tide_slice tide__refusal_name(const struct refusal_name *name)
+{
+    return (struct tide_slice){name->bytes, name->len};
+}
+
+#endif
