@@ -348,7 +348,7 @@ DASHBOARDS = {
         "Tidemark: storage",
         [
             ("Free disk space (%)", "percentunit", {"tide_disk_free_bytes{F} / tide_disk_size_bytes{F}": ALL}),
-            ("Predicted date of a full disk", "dateTimeAsIso", {"tide_disk_full_timestamp_seconds{F} * 1000 > 0": ALL}),
+            ("Predicted date of a full disk", "dateTimeAsIso", {"tide_disk_full_timestamp_seconds{F} * 1000": ALL}),
             ("Raft log size", "bytes", {"tide_raft_log_file_bytes{F}": ALL}),
             "Memory",
             ("Series", "short", {"tide_head_series{F}": ALL}),

@@ -145,14 +145,14 @@ static void flush(void)
     take_census();
 }
 
-static void test_series_room__each_flood_takes_half_of_what_is_left(void **unused)
+static void test_series_room__each_flood_takes_a_third_of_what_is_left(void **unused)
 {
     (void)unused;
     assert_int_equal(grow(group_of(0, 0, 0, 0), UINT32_MAX), TIDE_ERR_MEMORY_LIMIT);
-    assert_in_range(live_percent(), 84, 85);
+    assert_in_range(live_percent(), 81, 82);
     assert_int_equal(node.cause->scope, SCOPE_ORIGIN_METRIC);
     assert_int_equal(grow(group_of(1, 1, 1, 1), UINT32_MAX), TIDE_ERR_MEMORY_LIMIT);
-    assert_in_range(live_percent(), 89, 90);
+    assert_in_range(live_percent(), 85, 86);
 }
 
 /* Each of three leaders admits a third, and no census sees any of it before all have. */
@@ -171,7 +171,7 @@ static void test_series_room__a_burst_waits_for_the_next_census(void **unused)
     assert_int_equal(offer(group_of(0, 0, 1, 1), TIDE_CANDIDATE_NEW), TIDE_OK);
     flood->live = node.live = before + 3 * (flood->live - before);
     take_census();
-    assert_in_range(live_percent(), 85, 86);
+    assert_in_range(live_percent(), 82, 83);
     assert_int_equal(offer(flood, TIDE_CANDIDATE_NEW), TIDE_ERR_MEMORY_LIMIT);
 }
 
@@ -185,6 +185,19 @@ static void test_series_room__the_neighbours_of_a_flood_go_on(void **unused)
     assert_int_equal(grow(large, PERCENT_SERIES), TIDE_OK);
     assert_int_equal(grow(group_of(0, 0, 2, 2), PERCENT_SERIES), TIDE_OK);
     assert_int_equal(grow(group_of(0, 1, 3, 0), PERCENT_SERIES), TIDE_OK);
+}
+
+static void test_series_room__requests_that_never_pause_refuse_no_neighbour(void **unused)
+{
+    struct group *neighbour = group_of(0, 0, 1, 1);
+
+    (void)unused;
+    assert_int_equal(grow(group_of(0, 0, 0, 0), UINT32_MAX), TIDE_ERR_MEMORY_LIMIT);
+    node.work = 15 * PERCENT_SERIES;
+    node.room.census.overhead_bytes += bytes_of(node.work);
+    assert_int_equal(offer(neighbour, TIDE_CANDIDATE_NEW), TIDE_ERR_MEMORY_SHORT);
+    node.work = 10 * PERCENT_SERIES;
+    assert_int_equal(offer(neighbour, TIDE_CANDIDATE_NEW), TIDE_OK);
 }
 
 /* Each way to spread a flood meets a wider set, and leaves room for whoever is outside of that. */
@@ -341,9 +354,10 @@ static void test_series_room__nothing_is_refused_for_good_while_the_live_series_
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(each_flood_takes_half_of_what_is_left),
+        TEST(each_flood_takes_a_third_of_what_is_left),
         TEST(a_burst_waits_for_the_next_census),
         TEST(the_neighbours_of_a_flood_go_on),
+        TEST(requests_that_never_pause_refuse_no_neighbour),
         TEST(a_spread_flood_leaves_room),
         TEST(a_refusal_ends_as_soon_as_there_is_room),
         TEST(the_markers_of_a_flood_make_no_series),

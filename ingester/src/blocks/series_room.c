@@ -1,7 +1,8 @@
 /* The reserve for live series is shared by a dynamic threshold (Choudhury and Hahne, "Dynamic queue
  * length thresholds for shared-memory packet switches", 1998): a set gets a new series only if it
- * has grown by less than is left. So a flood takes half of the reserve and stops, a second one
- * takes a quarter, and whoever grows little always fits. Nobody has to be ranked. */
+ * has grown by less than a multiple of what is left. So a flood takes a third of the reserve and
+ * stops, a second one a third of the rest, and whoever grows little always fits. Nobody has to be
+ * ranked. */
 #include "series_room_private.h"
 
 #include "tide/base/assert.h"
@@ -29,11 +30,11 @@
 
 /* By how many times the room that is left each set may grow. The wider ones contain the narrower,
  * and leave room for the neighbours of those. */
-static const uint64_t multiples[SCOPE_NODE] = {[SCOPE_ORIGIN_METRIC] = 1,
-                                               [SCOPE_TARGET] = 1,
-                                               [SCOPE_ORIGIN] = 3,
-                                               [SCOPE_METRIC] = 3,
-                                               [SCOPE_TENANT] = 8};
+static const double multiples[SCOPE_NODE] = {[SCOPE_ORIGIN_METRIC] = 0.5,
+                                             [SCOPE_TARGET] = 0.5,
+                                             [SCOPE_ORIGIN] = 2,
+                                             [SCOPE_METRIC] = 2,
+                                             [SCOPE_TENANT] = 8};
 
 /* The hashes of the sets of one series. */
 struct sets {
@@ -153,7 +154,8 @@ void tide__room_update(struct series_room *room, const struct room_facts *facts,
 
 /* A set, and how much of the room it may take. */
 struct share {
-    uint64_t set, multiple;
+    uint64_t set;
+    double multiple;
     uint32_t ceiling_percent; /* The room ends there. */
 };
 
@@ -172,12 +174,15 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
         growth_of(room, share.set) + tide_excess_u64(admitted_to(room, share.set), slack);
     const uint64_t live =
         tide_max_u64(census->live_bytes + admitted, facts->awaits_evicted ? before + growth : 0);
+    const bool is_flood = (double)growth >= share.multiple * (double)reserve / FLOOD_RESERVE_PART;
     /* A flood is what raises the overhead. If it waited to see that last, so would its sender. */
-    const uint64_t rise = is_foreseen || growth >= share.multiple * reserve / FLOOD_RESERVE_PART
-                              ? census->rise_bytes
-                              : 0;
+    const uint64_t rise = is_foreseen || is_flood ? census->rise_bytes : 0;
     const uint64_t reserve_from = bytes_until(census, limit, TIDE_MEMORY_HIGH_PERCENT);
-    const uint64_t ceiling = bytes_until(census, limit, share.ceiling_percent);
+    /* The requests of a flood never pause, and so look like overhead. They must not refuse others.
+     */
+    const uint64_t left = tide_max_u64(
+        tide_excess_u64(bytes_until(census, limit, share.ceiling_percent), live + rise),
+        is_flood ? 0 : facts->memory.series_room_after_work_bytes);
 
     if (live + (is_foreseen ? rise : 0) < reserve_from)
         return false;
@@ -186,7 +191,7 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
     if (before + rise < reserve_from)
         growth = (uint64_t)((double)growth * (double)(live + rise - reserve_from) /
                             (double)(live - before));
-    return growth >= share.multiple * tide_excess_u64(ceiling, live + rise);
+    return (double)growth >= share.multiple * (double)left;
 }
 
 /* ---- Refusals ---- */
