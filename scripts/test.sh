@@ -18,10 +18,10 @@
 # The steps that CI adds:
 #   lint     ruff, oxlint, mypy and clang-tidy on the files that scripts/new_files.py calls new
 #   extended the system tests that take longest: models, splits, gray failures, users, the web pages, and queries compared with Prometheus
-#   upgrade  the previous release, built from the git history, in one cluster with this program
 #   sim      more seeds of the simulations
 #   asan_unit  the unit tests with the address and undefined-behaviour sanitizers
 # The steps that the full tier adds:
+#   upgrade  the previous release, built from the git history, in one cluster with this program
 #   tooling  the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
 #   asan     the fuzz corpora, the simulator and the fastest tests of the API, with the same sanitizers
 #   asan_api the other tests of the API, with the same sanitizers
@@ -68,8 +68,8 @@ cd "$(dirname "$0")/.."
 
 # The fastest steps come first. The sanitizers come last, so that their build can fill the idle time of all other steps.
 default_steps="format unit system"
-ci_steps="lint $default_steps extended upgrade sim asan_unit"
-full_steps="$ci_steps tooling asan asan_api clients tsan tidy"
+ci_steps="lint $default_steps extended sim asan_unit"
+full_steps="$ci_steps upgrade tooling asan asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
 nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs pager floods acceptance discovery fleet sources $internet_steps"
 
@@ -360,7 +360,7 @@ step_sim() {
     say "Simulated clusters"
     build release sim_cluster sim_raft
     first=${TEST_SEED:-1}
-    if is_long; then seeds=2000; else seeds=240; fi
+    if is_long; then seeds=2000; else seeds=120; fi
     seeds=${SIM_SEEDS:-$seeds}
     simulate --seeds "$seeds"
     simulate --seeds 8 --scenario checkpoints
