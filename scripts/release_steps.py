@@ -98,7 +98,7 @@ STEPS = {
     "clouds": Step(NOT_DEPLOYED),
     "migration": deployment("migration"),
     "pairs": deployment("pairs"),
-    "floods": deployment("floods"),
+    "floods": deployment("floods", "rollouts"),
     "acceptance": deployment("acceptance", "floods", "pairs"),  # It takes two hours, and cannot be divided.
     "discovery": deployment("discovery"),
     "fleet": Step(NOT_DEPLOYED, reads=("docs/how-to/single-sign-on.md", "docs/how-to/opentelemetry.md", *WEB_PAGES)),

@@ -281,6 +281,8 @@ class Manifests(WithPrevious):
                 self.enterContext(contextlib.closing(Tidemark(config=each, args=args)))
                 for each, args in ((config, []), (config, history.take_over()), (tiers.SETTINGS, []))
             )
+            self.switch(writer, False)
+            writer.start().stop()  # A new store of this version has a level that the previous one cannot read.
             self.switch(writer, newer)
             history.fill(writer.start())
             backups.run("backup", writer, place, program=writer.program)

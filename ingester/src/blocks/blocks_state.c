@@ -22,7 +22,7 @@ enum tide_err tide__blocks_new(struct tide_ingester *ingester)
     pthread_mutex_init(&ingester->blocks->sizes.lock, NULL);
     pthread_mutex_init(&ingester->blocks->census.lock, NULL);
     pthread_mutex_init(&ingester->blocks->progress_lock, NULL);
-    ingester->listeners.evicting = tide__eviction_applied;
+    ingester->listeners.evicting = tide__census_note_eviction;
     ingester->listeners.retention_applied = wake_size_retention;
     ingester->listeners.blocks_changed = wake_recent_blocks;
     return TIDE_OK;

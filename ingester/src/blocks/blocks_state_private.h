@@ -26,6 +26,9 @@ struct census_state {
     int64_t taken_ms; /* 0: one is due. */
     uint32_t percent; /* That of the pinned memory then. */
 
+    /* When a replica lost live series that are still awaited; 0: none are. Relaxed: a hint. */
+    _Atomic int64_t live_evicted_ms;
+
     /* Only the thread that has set is_running uses these. */
     uint64_t head_bytes; /* The heads took so much at measured_ms. */
     int64_t measured_ms;
@@ -39,9 +42,8 @@ struct eviction_run {
 
 /* See eviction.c. Times are monotonic, and 0 is never. The atomic fields order nothing. */
 struct eviction {
-    _Atomic unsigned requests;       /* It has a bit for each kind that followers have asked for. */
-    _Atomic int64_t waited_ms;       /* When a sender was last told to wait for room. */
-    _Atomic int64_t live_evicted_ms; /* When a replica lost live series that are still awaited. */
+    _Atomic unsigned requests; /* It has a bit for each kind that followers have asked for. */
+    _Atomic int64_t waited_ms; /* When a sender was last told to wait for room. */
 
     /* Only the flusher uses these. */
     struct eviction_run run;
@@ -117,22 +119,21 @@ struct blocks_part {
 
 /* ---- sender_progress.c ---- */
 
+/* Returns the time before which the last sample of a series shows that it has ended. Threads: any.
+ */
+int64_t tide__live_since(const struct tide_shard *shard, struct shard_state *state);
 /* These are the pure parts of tide__senders_note() and tide__senders_behind_ms(). */
 void tide__progress_note(struct sender_progress *progress, int64_t now_ms, int64_t late_ms);
 int64_t tide__progress_behind_ms(const struct sender_progress *progress, int64_t now_ms);
 
 /* ---- census.c ---- */
 
+/* Implements shard_listeners.evicting. */
+void tide__census_note_eviction(struct tide_ingester *ingester);
 /* Makes a census due. */
 void tide__census_expire(struct tide_ingester *ingester);
 
 /* ---- eviction.c ---- */
-
-/* Implements shard_listeners.evicting. */
-void tide__eviction_applied(struct tide_ingester *ingester);
-/* Returns whether any leader has evicted live series from a replica of this node so lately, by the
- * progress of the senders, that they may still come back. Threads: any. */
-bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms);
 
 struct eviction_facts {
     struct tide_memory_decision memory;
@@ -157,9 +158,6 @@ void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed);
 /* Returns the time from which items are still in the heads, unless a flush is requested. */
 int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_state *state,
                                  const struct tide_signal *signal);
-/* Returns the time before which the last sample of a series shows that it has ended. Threads: any.
- */
-int64_t tide__live_since(const struct tide_shard *shard, struct shard_state *state);
 /* Returns awaits_since_ms for a flush that need not put all samples into the store. */
 int64_t tide__flush_awaits_since(const struct tide_shard *shard, struct shard_state *state);
 struct flush_job;

@@ -222,6 +222,33 @@ static void take(struct tide_ingester *ingester, const struct room_facts *facts)
     tide_mem_free(count);
 }
 
+/* ---- Whether evicted series are awaited ---- */
+
+void tide__census_note_eviction(struct tide_ingester *ingester)
+{
+    /* With more room, as in a replay of the log, nobody could take their place. */
+    if (tide__memory(ingester).pressure >= TIDE_PRESSURE_HIGH)
+        atomic_store_explicit(&ingester->blocks->census.live_evicted_ms, tide_clock_mono_ms(),
+                              memory_order_relaxed);
+}
+
+/* Returns whether any leader has evicted live series from a replica of this node so lately, by the
+ * progress of the senders, that they may still come back. */
+static bool awaits_evicted(const struct tide_ingester *ingester, int64_t now_ms)
+{
+    _Atomic int64_t *evicted_ms = &ingester->blocks->census.live_evicted_ms;
+    int64_t seen_ms = atomic_load_explicit(evicted_ms, memory_order_relaxed);
+
+    if (seen_ms == 0)
+        return false;
+    if (now_ms - tide__senders_behind_ms(ingester, now_ms) - seen_ms < TIDE__ACTIVE_MS)
+        return true;
+    /* A sender that falls behind later must not renew the wait. */
+    atomic_compare_exchange_strong_explicit(evicted_ms, &seen_ms, 0, memory_order_relaxed,
+                                            memory_order_relaxed);
+    return false;
+}
+
 /* ---- When it is taken ---- */
 
 static bool is_due_locked(const struct census_state *state, const struct room_facts *facts)
@@ -239,7 +266,7 @@ struct room_facts tide__room_facts(const struct tide_ingester *ingester)
 
     return (struct room_facts){.now_ms = now_ms,
                                .memory = tide__memory(ingester),
-                               .awaits_evicted = tide__eviction_awaits_series(ingester, now_ms)};
+                               .awaits_evicted = awaits_evicted(ingester, now_ms)};
 }
 
 struct series_room *tide__room_lock(struct tide_ingester *ingester)

@@ -31,33 +31,6 @@ TIDE_COUNTER(evictions, "tide_ingester_evictions_total", "",
              "Times that this node has flushed all shards that it leads, and evicted series from "
              "them, because memory was short.");
 
-/* ---- Whether evicted series are awaited ---- */
-
-void tide__eviction_applied(struct tide_ingester *ingester)
-{
-    /* With more room, as in a replay of the log, nobody could take their place. */
-    if (tide__memory(ingester).pressure >= TIDE_PRESSURE_HIGH)
-        atomic_store_explicit(&ingester->blocks->eviction.live_evicted_ms, tide_clock_mono_ms(),
-                              memory_order_relaxed);
-}
-
-bool tide__eviction_awaits_series(const struct tide_ingester *ingester, int64_t now_ms)
-{
-    _Atomic int64_t *evicted_ms = &ingester->blocks->eviction.live_evicted_ms;
-    int64_t seen_ms = atomic_load_explicit(evicted_ms, memory_order_relaxed);
-
-    if (seen_ms == 0)
-        return false;
-    if (now_ms - tide__senders_behind_ms(ingester, now_ms) - seen_ms < TIDE__ACTIVE_MS)
-        return true;
-    /* A sender that falls behind later must not renew the wait. */
-    atomic_compare_exchange_strong_explicit(evicted_ms, &seen_ms, 0, memory_order_relaxed,
-                                            memory_order_relaxed);
-    return false;
-}
-
-/* ---- When to evict ---- */
-
 enum eviction_kind tide__eviction_choose(const struct eviction_facts *facts)
 {
     const struct census *census = &facts->census;

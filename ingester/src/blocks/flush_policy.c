@@ -143,34 +143,6 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
     return mono_ms - wait->changed_ms < tide_knobs.flush_quiet_ms;
 }
 
-static void read_is_replaying(void *is_replaying, const struct shard_state *state)
-{
-    *(bool *)is_replaying = state->archive.replay != 0;
-}
-
-/* Returns how far the senders are behind. A replay does not wait for them: it needs the room of its
- * own series, and may have no senders at all. */
-static int64_t senders_behind_ms(const struct tide_shard *shard, struct shard_state *state)
-{
-    bool is_replaying;
-
-    tide__state_read(state, read_is_replaying, &is_replaying);
-    return is_replaying ? 0 : tide__senders_behind_ms(shard->ingester, tide_clock_mono_ms());
-}
-
-int64_t tide__live_since(const struct tide_shard *shard, struct shard_state *state)
-{
-    const int64_t clock_ms = tide__clock_now(shard);
-    const int64_t now_ms = clock_ms != INT64_MIN
-                               ? clock_ms
-                               : atomic_load_explicit(&state->now_ms, memory_order_relaxed);
-
-    /* Without a time, only stale markers end series. */
-    return now_ms == INT64_MIN
-               ? 1
-               : tide_max_i64(now_ms - senders_behind_ms(shard, state) - TIDE__ACTIVE_MS, 1);
-}
-
 /* Plans a flush of recent samples under high memory pressure. */
 static void plan_under_pressure(struct flush_job *job, struct shard_state *state, int64_t now_ms)
 {

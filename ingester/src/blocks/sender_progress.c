@@ -9,6 +9,7 @@
  * that has ended. Source: the low watermark of Akidau and others, "MillWheel" (VLDB 2013). */
 #include "blocks_state_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/integer.h"
 
 /* A late push counts for one to two such periods. Senders retry at least once a minute. */
@@ -66,4 +67,32 @@ int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t no
     behind_ms = tide__progress_behind_ms(&blocks->progress, now_ms);
     pthread_mutex_unlock(&blocks->progress_lock);
     return behind_ms;
+}
+
+static void read_is_replaying(void *is_replaying, const struct shard_state *state)
+{
+    *(bool *)is_replaying = state->archive.replay != 0;
+}
+
+/* Returns how far the senders are behind. A replay does not wait for them: it needs the room of its
+ * own series, and may have no senders at all. */
+static int64_t senders_behind_ms(const struct tide_shard *shard, struct shard_state *state)
+{
+    bool is_replaying;
+
+    tide__state_read(state, read_is_replaying, &is_replaying);
+    return is_replaying ? 0 : tide__senders_behind_ms(shard->ingester, tide_clock_mono_ms());
+}
+
+int64_t tide__live_since(const struct tide_shard *shard, struct shard_state *state)
+{
+    const int64_t clock_ms = tide__clock_now(shard);
+    const int64_t now_ms = clock_ms != INT64_MIN
+                               ? clock_ms
+                               : atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+
+    /* Without a time, only stale markers end series. */
+    return now_ms == INT64_MIN
+               ? 1
+               : tide_max_i64(now_ms - senders_behind_ms(shard, state) - TIDE__ACTIVE_MS, 1);
 }
