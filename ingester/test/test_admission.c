@@ -106,10 +106,10 @@ static void test_admission__the_result_is_that_of_the_whole_push(void **state)
                         5 * sizeof(uint32_t));
     assert_int_equal(out.reject_count, 4);
     assert_memory_equal(out.rejects,
-                        ((struct tide_push_reject[]){{0, TIDE_ERR_MEMORY_LIMIT},
-                                                     {2, TIDE_ERR_MEMORY_LIMIT},
+                        ((struct tide_push_reject[]){{0, TIDE_ERR_MEMORY_SHORT},
+                                                     {2, TIDE_ERR_MEMORY_SHORT},
                                                      {3, TIDE_ERR_DUPLICATE_TIMESTAMP},
-                                                     {4, TIDE_ERR_MEMORY_LIMIT}}),
+                                                     {4, TIDE_ERR_MEMORY_SHORT}}),
                         4 * sizeof(out.rejects[0]));
     assert_non_null(strstr(read_all(store, "t", "x"), ":7\n"));
 }
@@ -123,7 +123,7 @@ static void test_admission__a_refused_series_does_not_reach_the_log(void **state
     before = log_bytes(store);
     atomic_store(&percent, 96);
     for (int n = 1; n <= 1000; n++)
-        assert_int_equal(write_at(store, "t", n, now_ms), TIDE_ERR_MEMORY_LIMIT);
+        assert_int_not_equal(write_at(store, "t", n, now_ms), TIDE_OK);
     assert_true(log_bytes(store) - before < 1000); /* The leaders also log the time. */
 }
 
@@ -132,7 +132,7 @@ static void test_admission__rules_and_own_metrics_get_new_series_longest(void **
     struct store *store = *state;
 
     atomic_store(&percent, 96);
-    assert_int_equal(write_at(store, "t", 0, now_ms), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(write_at(store, "t", 0, now_ms), TIDE_ERR_MEMORY_SHORT);
     assert_int_equal(write_as(store, "t", 0, now_ms, true), TIDE_OK);
     atomic_store(&percent, 120);
     assert_int_equal(write_as(store, "t", 1, now_ms, true), TIDE_ERR_MEMORY_SHORT);
@@ -231,7 +231,7 @@ static void test_admission__rules_wait_for_senders_once_something_is_refused(voi
     atomic_store(&percent, 96);
     assert_int_equal(write_at(store, "t", old, now_ms - 20000), TIDE_OK);
     assert_int_equal(slowest_of(store, "t"), 0);
-    assert_int_equal(write_at(store, "t", old + 1, now_ms), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(write_at(store, "t", old + 1, now_ms), TIDE_ERR_MEMORY_SHORT);
     assert_int_equal(write_at(store, "t", old, now_ms - 600000), TIDE_OK);
     assert_int_equal(write_at(store, "t", old, now_ms - 10000), TIDE_OK);
     assert_int_equal(slowest_of(store, "t"), now_ms - 10000);

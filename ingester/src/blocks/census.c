@@ -173,6 +173,11 @@ static void observe_overhead(struct census_state *state, const struct room_facts
     const uint64_t bytes =
         tide_excess_u64(used, follows ? tide_min_u64(head_bytes, state->head_bytes) : head_bytes);
 
+    /* What has come since the last census may soon pass, however long ago that was. */
+    if (facts->now_ms - state->measured_ms >= OVERHEAD_PERIOD_MS || state->measured_ms == 0)
+        state->overhead = (struct low_water){
+            facts->now_ms, bytes,
+            memory->pressure < TIDE_PRESSURE_MODERATE ? bytes : state->overhead.bytes};
     state->head_bytes = head_bytes;
     state->measured_ms = facts->now_ms;
     census->overhead_bytes =
