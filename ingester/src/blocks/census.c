@@ -3,6 +3,7 @@
  * costs nothing while memory is plentiful. */
 #include "blocks_state_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
@@ -198,6 +199,7 @@ static struct census result_of(struct count *count, struct tide_ingester *ingest
         count->series_bytes + sample_bytes + count->garbage_bytes + count->bulk_bytes;
     struct census census;
 
+    TIDE_ASSERT(count->live <= count->visited && count->live_bytes <= count->visited_bytes);
     for (size_t row = 0; row < SKETCH_ROWS; row++)
         for (size_t column = 0; column < SKETCH_COLUMNS; column++)
             count->sizes.bytes[row][column] =

@@ -188,9 +188,11 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
         return false;
     /* Growth below the reserve is free. If no census has seen where that ends, each set has had the
      * same part of its growth there. */
-    if (before + rise < reserve_from)
+    if (before + rise < reserve_from) {
+        TIDE_ASSERT(live > before);
         growth = (uint64_t)((double)growth * (double)(live + rise - reserve_from) /
                             (double)(live - before));
+    }
     return (double)growth >= share.multiple * (double)left;
 }
 

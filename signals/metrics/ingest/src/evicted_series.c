@@ -14,7 +14,7 @@ TIDE_COUNTER(lost_states, "tide_ingester_evicted_series_states_lost_total", "",
              "Evicted series that lost their sum of deltas or their state of HA deduplication, "
              "because memory stayed short.");
 
-/* Otherwise it outlasts this many evicting flushes, which take two minutes or more. */
+/* Otherwise it outlasts this many evicting flushes. */
 #define FLUSHES_MAX 15u
 
 struct evicted {
