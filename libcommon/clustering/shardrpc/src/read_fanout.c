@@ -598,6 +598,8 @@ static enum tide_err run_rounds(struct tide__read_round *round)
     if (err == TIDE_OK && round->fan->limits != NULL)
         err = tide_query_check(
             round->fan->limits); /* A passed deadline comes before the errors of calls. */
+    if (err == TIDE_OK)
+        err = check_deaths(round);
     return err == TIDE_OK ? report_missing(round) : err;
 }
 
