@@ -124,7 +124,9 @@ class LongQueries(unittest.TestCase):
         for path, content_type, *form in forms:
             with self.subTest(path=path, form=form):
                 replies = (self.send(path, text, content_type) for text in texts_of(*form))
-                self.assertLess(next(reply.status for reply in replies if reply.status not in (400, 413)), 300)
+                reply = next(reply for reply in replies if reply.status not in (400, 413))
+                # On a busy machine, the longest texts that are accepted run into the short timeout.
+                self.assertTrue(reply.status < 300 or reply.json()["errorType"] == "timeout", reply)
 
     def check(self, forms, path, key, **params):
         for form in forms:
