@@ -202,7 +202,7 @@ static size_t translate_piece(struct translation *t, struct tide_slice pattern, 
  * error, and alternatives are kept apart. *closed is set if all groups, classes and escapes of the
  * pattern are closed within it: only then can anchors be put around it. */
 static enum tide_err translate(struct tide_slice pattern, struct tide_buf *out, bool *closed,
-                               struct tide_diag *diag)
+                               bool is_stored, struct tide_diag *diag)
 {
     struct translation t = {.out = out, .closed = true, .ends_in_char = true};
     enum tide_err err = TIDE_OK;
@@ -213,7 +213,7 @@ static enum tide_err translate(struct tide_slice pattern, struct tide_buf *out, 
             err = tide_diag_err(diag, TIDE_ERR_INVALID, "invalid escape sequence: \\C");
         at = translate_piece(&t, pattern, at);
     }
-    if (err == TIDE_OK && t.repetitions > REPETITIONS_MAX)
+    if (err == TIDE_OK && !is_stored && t.repetitions > REPETITIONS_MAX)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "regular expression has %zu repetitions, at most %u are accepted",
                             t.repetitions, REPETITIONS_MAX);
@@ -358,8 +358,8 @@ static enum tide_err check_length(struct tide_slice pattern, struct tide_diag *d
     return TIDE_OK;
 }
 
-enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,
-                             struct tide_diag *diag)
+static enum tide_err new_anchored(struct tide_slice pattern, bool is_stored,
+                                  struct tide_regex **out, struct tide_diag *diag)
 {
     struct tide_buf translated = {0};
     struct tide_slice text;
@@ -368,7 +368,7 @@ enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,
 
     tide_buf_str(&translated, ANCHOR_START);
     if (err == TIDE_OK)
-        err = translate(pattern, &translated, &closed, diag);
+        err = translate(pattern, &translated, &closed, is_stored, diag);
     if (closed)
         tide_buf_str(&translated, ANCHOR_END);
     if (err == TIDE_OK)
@@ -403,8 +403,8 @@ static enum tide_err compile_aligned(struct tide_regex *regex, struct tide_slice
     return err;
 }
 
-enum tide_err tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out,
-                                    struct tide_diag *diag)
+static enum tide_err new_search(struct tide_slice pattern, bool is_stored, struct tide_regex **out,
+                                struct tide_diag *diag)
 {
     struct tide_buf translated = {0};
     struct tide_regex *regex = NULL;
@@ -413,7 +413,7 @@ enum tide_err tide_regex_new_search(struct tide_slice pattern, struct tide_regex
 
     tide_buf_str(&translated, "(?-s)"); /* tide__re2_new() lets a dot match newlines. */
     if (err == TIDE_OK)
-        err = translate(pattern, &translated, &closed, diag);
+        err = translate(pattern, &translated, &closed, is_stored, diag);
     if (err == TIDE_OK)
         err = compile(tide_buf_view(&translated), &regex, diag);
     if (err == TIDE_OK && tide_slice_find(pattern, TIDE_SLICE("\\B")) != SIZE_MAX)
@@ -424,6 +424,30 @@ enum tide_err tide_regex_new_search(struct tide_slice pattern, struct tide_regex
         tide_regex_free(regex);
     tide_buf_deinit(&translated);
     return err;
+}
+
+enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,
+                             struct tide_diag *diag)
+{
+    return new_anchored(pattern, false, out, diag);
+}
+
+enum tide_err tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out,
+                                    struct tide_diag *diag)
+{
+    return new_search(pattern, false, out, diag);
+}
+
+enum tide_err tide_regex_restore(struct tide_slice pattern, struct tide_regex **out,
+                                 struct tide_diag *diag)
+{
+    return new_anchored(pattern, true, out, diag);
+}
+
+enum tide_err tide_regex_restore_search(struct tide_slice pattern, struct tide_regex **out,
+                                        struct tide_diag *diag)
+{
+    return new_search(pattern, true, out, diag);
 }
 
 void tide_regex_free(struct tide_regex *regex)

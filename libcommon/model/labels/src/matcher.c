@@ -43,9 +43,9 @@ static enum tide_err regex_prefix(struct tide_matcher *m, struct tide_arena *are
     return err;
 }
 
-enum tide_err tide_matcher_init(struct tide_matcher *m, enum tide_match_op op,
-                                struct tide_slice name, struct tide_slice value,
-                                struct tide_arena *arena, struct tide_diag *diag)
+static enum tide_err init(struct tide_matcher *m, typeof(tide_regex_new) *compile,
+                          enum tide_match_op op, struct tide_slice name, struct tide_slice value,
+                          struct tide_arena *arena, struct tide_diag *diag)
 {
     struct tide_matcher matcher = {.op = op};
     bool simple = false;
@@ -65,7 +65,7 @@ enum tide_err tide_matcher_init(struct tide_matcher *m, enum tide_match_op op,
             matcher.kind = TIDE_MATCH_REGEX;
             err = tide__matcher_factor(matcher.value, arena, &pattern);
             if (err == TIDE_OK)
-                err = tide_regex_new(pattern, &matcher.regex, diag);
+                err = compile(pattern, &matcher.regex, diag);
             if (err == TIDE_OK)
                 err = regex_prefix(&matcher, arena);
         }
@@ -76,6 +76,20 @@ enum tide_err tide_matcher_init(struct tide_matcher *m, enum tide_match_op op,
     }
     *m = matcher;
     return TIDE_OK;
+}
+
+enum tide_err tide_matcher_init(struct tide_matcher *m, enum tide_match_op op,
+                                struct tide_slice name, struct tide_slice value,
+                                struct tide_arena *arena, struct tide_diag *diag)
+{
+    return init(m, tide_regex_new, op, name, value, arena, diag);
+}
+
+enum tide_err tide_matcher_restore(struct tide_matcher *m, enum tide_match_op op,
+                                   struct tide_slice name, struct tide_slice value,
+                                   struct tide_arena *arena, struct tide_diag *diag)
+{
+    return init(m, tide_regex_restore, op, name, value, arena, diag);
 }
 
 struct tide_matcher tide_matcher_like(const struct tide_matcher *like, enum tide_match_op op,

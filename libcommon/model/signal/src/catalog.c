@@ -116,9 +116,9 @@ enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages, size_
 
         err = (unsigned)m->op > TIDE_MATCH_NRE
                   ? TIDE_ERR_CORRUPT
-                  : tide_matcher_init(&matchers[i], (enum tide_match_op)m->op,
-                                      tide_proto_slice(m->name), tide_proto_slice(m->value), arena,
-                                      diag);
+                  : tide_matcher_restore(&matchers[i], (enum tide_match_op)m->op,
+                                         tide_proto_slice(m->name), tide_proto_slice(m->value),
+                                         arena, diag);
         if (err != TIDE_OK)
             tide_matchers_release(matchers, i);
     }
@@ -184,7 +184,7 @@ static enum tide_err line_filters_from_message(const Store__Tombstone *message,
         if (filters[i].text.len != from->value.len)
             return TIDE_ERR_NO_MEMORY;
         if (filters[i].op == TIDE_MATCH_RE || filters[i].op == TIDE_MATCH_NRE)
-            err = tide_regex_new_search(filters[i].text, &filters[i].regex, NULL);
+            err = tide_regex_restore_search(filters[i].text, &filters[i].regex, NULL);
         out->line_filter_count += err == TIDE_OK;
     }
     return err;

@@ -28,10 +28,17 @@ bool tide_regex_match(const struct tide_regex *regex, struct tide_slice text);
 bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
                        struct tide_slice template_text, size_t bytes_max, struct tide_buf *out);
 /* Compiles a pattern that may match any part of a text, and whose dot does not match newlines, as
- * Go's regexp.Compile() does. Use it only with the three functions below; the rest is as for
- * tide_regex_new(). */
+ * Go's regexp.Compile() does. Use it only with the functions from tide_regex_found() on; the rest
+ * is as for tide_regex_new(). */
 TIDE_CHECK_RESULT enum tide_err
 tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out, struct tide_diag *diag);
+/* These compile a pattern that has been accepted before, as that of a tombstone. It must open
+ * whatever it costs, so its repetitions are not limited. */
+TIDE_CHECK_RESULT enum tide_err tide_regex_restore(struct tide_slice pattern,
+                                                   struct tide_regex **out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_regex_restore_search(struct tide_slice pattern,
+                                                          struct tide_regex **out,
+                                                          struct tide_diag *diag);
 bool tide_regex_found(const struct tide_regex *regex, struct tide_slice text);
 /* Returns an upper bound of the work of one search in so many bytes, in units of about 10 ns. */
 uint64_t tide_regex_cost(const struct tide_regex *regex, size_t bytes);

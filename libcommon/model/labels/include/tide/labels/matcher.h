@@ -42,6 +42,10 @@ struct tide_matcher {
 TIDE_CHECK_RESULT enum tide_err tide_matcher_init(struct tide_matcher *m, enum tide_match_op op,
                                                   struct tide_slice name, struct tide_slice value,
                                                   struct tide_arena *arena, struct tide_diag *diag);
+/* Does the same for a matcher that has been accepted before; see tide_regex_restore(). */
+TIDE_CHECK_RESULT enum tide_err
+tide_matcher_restore(struct tide_matcher *m, enum tide_match_op op, struct tide_slice name,
+                     struct tide_slice value, struct tide_arena *arena, struct tide_diag *diag);
 /* Returns a regex matcher for another label or operator that shares the compiled pattern of `like`.
  * Release `like` last, or both together. */
 struct tide_matcher tide_matcher_like(const struct tide_matcher *like, enum tide_match_op op,
