@@ -126,7 +126,6 @@ DASHBOARDS = {
                 "cps",
                 {
                     rate("tide_ingester_metadata_dropped_total"): "metadata",
-                    rate("tide_ingester_evicted_series_states_lost_total"): "state of evicted series",
                     rate("tide_raft_skipped_entries_total"): "corrupt entries of the Raft log",
                     rate("tide_compactor_conflicting_samples_total"): "conflicting samples in blocks",
                 },

@@ -82,18 +82,6 @@ static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
     pthread_mutex_unlock(&c->lock);
 }
 
-static void warn_of_hidden_samples(const struct tide__shard *shard, int64_t since_ms)
-{
-    const struct tide_block_entry *raw = tide__planner_hidden_block(&shard->planner, since_ms);
-
-    if (raw != NULL)
-        tide_log(TIDE_LOG_WARN, "compactor",
-                 "raw samples lie in a time of which only downsampled data was left; that hides "
-                 "them in its series and intervals, until you delete it and send them again",
-                 "tenant=%.*s shard=%u from_ms=%lld to_ms=%lld", TIDE_SLICE_ARGS(raw->tenant),
-                 shard->number, (long long)raw->min_ms, (long long)raw->max_ms);
-}
-
 /* Reads the blocks of a shard. Leaves the planner empty if the shard is not assigned to this
  * compactor now. */
 static enum tide_err planner(struct tide_compactor *c, struct tide__shard *shard, int64_t mono_ms,
@@ -111,8 +99,7 @@ static enum tide_err planner(struct tide_compactor *c, struct tide__shard *shard
                                             shard->until != 0, diag);
     shard->is_empty = !on_demand && (err == TIDE_ERR_NOT_LEADER ||
                                      (err == TIDE_OK && shard->planner.block_count == 0));
-    if (err == TIDE_OK)
-        warn_of_hidden_samples(shard, mono_ms);
+
     if (err != TIDE_ERR_NOT_LEADER)
         return err;
     tide__planner_deinit(&shard->planner);

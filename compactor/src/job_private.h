@@ -74,11 +74,6 @@ TIDE_CHECK_RESULT enum tide_err tide__planner_refresh(struct tide__planner *plan
                                                       uint32_t shard, int64_t mono_ms, bool all,
                                                       struct tide_diag *diag);
 
-/* Returns a raw block that overlaps a downsampled block whose own raw block is gone, if either was
- * first seen at since_ms or later; otherwise NULL. Queries then prefer the downsampled data. */
-const struct tide_block_entry *tide__planner_hidden_block(const struct tide__planner *planner,
-                                                          int64_t since_ms);
-
 /* Blocks of one tenant to merge, downsample or clean. It borrows from the planner. */
 struct tide__job {
     size_t *blocks; /* Indices into the planner's blocks. */

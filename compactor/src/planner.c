@@ -449,31 +449,6 @@ static bool drops_downsampled(const struct tide__planner *planner, const struct 
     return false;
 }
 
-const struct tide_block_entry *tide__planner_hidden_block(const struct tide__planner *planner,
-                                                          int64_t since_ms)
-{
-    for (size_t first = 0, end = 0; first < planner->block_count; first = end) {
-        end = group_end(planner, first);
-        for (size_t i = first; i < end; i++) {
-            const struct tide__planner_block *downsampled = &planner->blocks[i];
-
-            if (tide_level_resolution_ms(downsampled->entry.level) == 0 ||
-                has_raw_block(planner, first, end, downsampled->entry.index))
-                continue;
-            for (size_t k = first; k < end; k++) {
-                const struct tide__planner_block *raw = &planner->blocks[k];
-
-                if (tide_level_resolution_ms(raw->entry.level) == 0 &&
-                    tide_max_i64(raw->history.seen_ms, downsampled->history.seen_ms) >= since_ms &&
-                    raw->entry.min_ms <= downsampled->entry.max_ms &&
-                    raw->entry.max_ms >= downsampled->entry.min_ms)
-                    return &raw->entry;
-            }
-        }
-    }
-    return NULL;
-}
-
 /* ---- Retention by selector ---- */
 
 /* Returns a hash of the retention tombstones for which the block is to be rewritten, or 0. It waits

@@ -129,23 +129,6 @@ static void test_planner__a_request_to_merge_everything_does_not_wait(void **sta
     tide__work_deinit(&shard.work);
 }
 
-static void test_planner__finds_raw_samples_behind_downsampled_data_once(void **state)
-{
-    struct shard paired = {.downsampled_index = 7}, hidden = {.downsampled_index = 5};
-
-    (void)state;
-    assert_false(is_due(&paired, HOUR_MS, false));
-    assert_null(tide__planner_hidden_block(&paired.planner, HOUR_MS));
-    assert_false(is_due(&hidden, HOUR_MS, false));
-    assert_int_equal(tide__planner_hidden_block(&hidden.planner, HOUR_MS)->index, 7);
-    assert_false(is_due(&hidden, 2 * HOUR_MS, false));
-    assert_null(tide__planner_hidden_block(&hidden.planner, 2 * HOUR_MS));
-    tide__planner_deinit(&paired.planner);
-    tide__planner_deinit(&hidden.planner);
-    tide__work_deinit(&paired.work);
-    tide__work_deinit(&hidden.work);
-}
-
 static void test_planner__waits_for_neighbours_that_may_be_in_heads(void **state)
 {
     struct shard shard = {.hidden_until_ms = BEGIN_MS + TIDE__DAY_MS, .setting = 1};
@@ -230,7 +213,6 @@ int main(void)
         cmocka_unit_test(test_planner__the_signals_of_a_tenant_take_turns),
         cmocka_unit_test(test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention),
         cmocka_unit_test(test_planner__a_request_to_merge_everything_does_not_wait),
-        cmocka_unit_test(test_planner__finds_raw_samples_behind_downsampled_data_once),
         cmocka_unit_test(test_planner__waits_for_neighbours_that_may_be_in_heads),
         cmocka_unit_test(test_planner__rewrites_a_shared_block_some_time_after_its_last_split),
     };

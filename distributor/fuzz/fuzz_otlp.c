@@ -55,8 +55,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const char *const attributes[] = {"a", "service.name"};
     const uint8_t choice = size > 0 ? data[0] : 0;
     const struct tide_otlp_options options = {.strategy = (enum tide_otlp_strategy)(choice & 3),
-                                              .delta = choice & 64 ? TIDE_OTLP_DELTA_CUMULATIVE
-                                                                   : TIDE_OTLP_DELTA_NATIVE,
                                               .attributes = attributes,
                                               .attribute_count = 2,
                                               .promote_all = (choice & 4) != 0,

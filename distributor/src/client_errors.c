@@ -56,8 +56,6 @@ enum tide__client_error tide__client_error_of(enum tide_err err)
     switch (err) {
     case TIDE_ERR_DUPLICATE_TIMESTAMP:
         return TIDE__CLIENT_ERROR_DUPLICATE_TIMESTAMP;
-    case TIDE_ERR_OUT_OF_ORDER:
-        return TIDE__CLIENT_ERROR_OUT_OF_ORDER;
     case TIDE_ERR_TOO_OLD:
         return TIDE__CLIENT_ERROR_TOO_OLD;
     case TIDE_ERR_TOO_NEW:

@@ -20,7 +20,6 @@
     X(LABELS_INVALID, "labels_invalid")                                                            \
     X(HISTOGRAM_INVALID, "histogram_invalid")                                                      \
     X(DUPLICATE_TIMESTAMP, "duplicate_timestamp")                                                  \
-    X(OUT_OF_ORDER, "out_of_order")                                                                \
     X(TOO_OLD, "too_old")                                                                          \
     X(TOO_NEW, "too_new")                                                                          \
     X(TIME_UNIT, "time_unit")                                                                      \

@@ -1,4 +1,5 @@
 #include "distributor_private.h"
+#include "logs/repeats_private.h"
 
 #include "logs/log_request_private.h"
 #include "traces/trace_request_private.h"
@@ -96,6 +97,7 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
     pthread_mutex_init(&distributor->large_decode, NULL);
     tide__recent_keys_init(&distributor->active_streams, ACTIVE_STREAMS_MAX);
     tide__recent_keys_init(&distributor->undated_documents, UNDATED_DOCUMENTS_MAX);
+    tide__logs_seen_init(&distributor->seen_entries);
     tide__accounting_init(&distributor->accounting);
     tide__client_error_log_init(&distributor->error_log);
     if (options->in_flight_bytes_max == 0)
@@ -168,6 +170,7 @@ void tide_distributor_free(struct tide_distributor *distributor)
     pthread_mutex_destroy(&distributor->large_decode);
     tide__recent_keys_deinit(&distributor->active_streams);
     tide__recent_keys_deinit(&distributor->undated_documents);
+    tide__recent_slots_deinit(&distributor->seen_entries.slots);
     tide_metrics_collector_remove(tide__accounting_collect, &distributor->accounting);
     tide__accounting_deinit(&distributor->accounting);
     tide__client_error_log_deinit(&distributor->error_log);

@@ -4,6 +4,7 @@
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
 #include "recent_keys_private.h"
+#include "recent_slots_private.h"
 #include "request_private.h"
 #include "series/stage_private.h"
 #include "tide/base/memory_budget.h"
@@ -13,6 +14,14 @@
 #include <pthread.h>
 
 struct tide__bulk_batch;
+
+/* The log entries of recent requests whose timestamps are whole seconds. With finer ones, equal
+ * entries of different requests are retries. A slot counts them, and has the connection of the last
+ * one. */
+struct tide__logs_seen {
+    struct tide__recent_slots slots;
+    size_t offset; /* It keeps the positions from being those of another distributor. */
+};
 
 struct tide_distributor {
     struct tide_distributor_options options;
@@ -26,6 +35,7 @@ struct tide_distributor {
     /* See tide__logs_batch. */
     _Atomic int64_t logs_arrival_ns;
     struct tide__recent_keys active_streams, undated_documents;
+    struct tide__logs_seen seen_entries;
     pthread_mutex_t large_decode; /* Held while a large request with logs or spans is decoded. */
 
     pthread_mutex_t lock;             /* Guards the fields up to the blank line. */

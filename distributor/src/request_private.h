@@ -23,6 +23,8 @@ struct tide__write_caller {
     void (*token)(void *context, const char *token);
     struct tide_slice address; /* For the log. */
     struct tide_slice agent;
+    uint32_t
+        connection; /* For logs and spans, this is tide_http_connection(). Otherwise it is 0. */
     struct tide_slice traceparent; /* The header; may be empty. */
     bool is_self; /* It is this process, which may write to TIDE_TENANT_INTERNAL, and is not traced.
                    */

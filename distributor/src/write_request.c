@@ -387,8 +387,7 @@ static bool is_same_push(const struct tide__staged_push *push,
 {
     const size_t count = (size_t)push->sample_count + push->histogram_count;
 
-    return push->has_deltas == earlier->has_deltas && push->series_count == 0 &&
-           push->sample_count == earlier->sample_count &&
+    return push->series_count == 0 && push->sample_count == earlier->sample_count &&
            push->histogram_count == earlier->histogram_count &&
            push->exemplar_count == earlier->exemplar_count &&
            push->metadata_count == earlier->metadata_count &&
@@ -412,7 +411,7 @@ static void skip_push(struct write_request *request, struct tide__staged_push *p
 /* Skips the pushes that the pass before has stored completely, and returns how many are left.
  *
  * The other pushes are sent whole, although only some of their samples may be missing. These
- * samples take a few bytes each, and a shard recognizes repeated deltas only in the same groups. */
+ * samples take a few bytes each. */
 static uint32_t skip_stored(struct write_request *request, const struct tide__staged *before,
                             const struct tide_routing *routing_before)
 {

@@ -184,6 +184,7 @@ static void flush(void *context)
 static void stop_workers(struct tide_ingester *ingester)
 {
     tide__throttle_stop(ingester);
+    tide__comparisons_stop(ingester);
     tide__quotas_stop(ingester);
     tide__size_retention_stop(ingester);
     tide__recent_blocks_stop(ingester);
@@ -300,6 +301,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     snprintf(log_dir, sizeof(log_dir), "%s/log", ingester->data_dir);
     snprintf(segment_list, sizeof(segment_list), "%s/segments", ingester->data_dir);
     err = tide__throttle_start(ingester);
+    if (err == TIDE_OK)
+        err = tide__comparisons_start(ingester);
     if (err == TIDE_OK)
         err = tide__quotas_start(ingester);
     if (err == TIDE_OK)

@@ -514,8 +514,8 @@ static size_t whole_messages_len(struct tide_slice bytes)
  * size of the largest family. */
 static enum tide_err append_protobuf(struct tide__appender *a)
 {
-    const struct tide_native_histogram_sink natives = {a, append_native,
-                                                       a->in.settings.always_classic};
+    const struct tide_native_histogram_sink natives = {
+        .context = a, .take = append_native, .keeps_classic = a->in.settings.always_classic};
     const struct tide_family_text_sink text = {a, append_converted, &a->text};
     struct tide__body *body = a->body;
 

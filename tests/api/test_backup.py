@@ -169,8 +169,8 @@ class Backups(unittest.TestCase):
         for tenant in "ab":
             self.assertEqual(exemplars(other, tenant), exemplars(tide, "a"))
 
-    def test_sums_of_deltas_and_ha_deduplication_go_on(self):
-        config = "otlp: {delta: cumulative}\nha: {replica_label: replica, cluster_label: i}\nshards: "
+    def test_deltas_and_ha_deduplication_go_on(self):
+        config = "ha: {replica_label: replica, cluster_label: i}\nshards: "
 
         def send(tide, second, change, replica, scrapes):
             points = [
@@ -198,7 +198,7 @@ class Backups(unittest.TestCase):
         run("backup", tide, self.place)
         run("restore", other, self.place)
         send(other, 60, -5, "b", range(12))
-        for query, value in ("open", "45"), ("count_over_time(m[1h])", "12"):
+        for query, value in ("increase(open[1h])", "45"), ("count_over_time(m[1h])", "12"):
             self.assertEqual([series["value"][1] for series in other.query(query, START + 200)], [value] * 10)
 
     def test_one_tenant_into_a_store_in_use(self):

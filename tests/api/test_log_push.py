@@ -1,7 +1,9 @@
 """Logs are written by each protocol and encoding, within the limits of their tenant, and are read back.
 distributor/test/test_logs.c has the details of the decoders."""
+import contextlib
 import gzip
 import json
+import socket
 import time
 import unittest
 import zlib
@@ -332,6 +334,33 @@ class LogPush(unittest.TestCase):
         with Tidemark(config=logs.NO_DISCOVERY) as tide:
             self.assertEqual(logs.push(tide, [({"app": "a"}, [(NOW, "error")])]).status, 204)
             self.assertEqual(logs.entries(tide, '{app="a"}', NOW, NOW + 1), [(NOW, "error", {"app": "a"})])
+
+
+class EqualLines(unittest.TestCase):
+    def test_each_request_counts_until_its_connection_has_closed(self):
+        """syslog-ng sends whole seconds and no id, on several connections that stay open."""
+        now = int(time.time())
+        body = logs.bulk_body(['{"message": "denied", "@timestamp": %d}' % (now * 1000)])
+        with Tidemark() as tide:
+
+            def send(connection, tenant):
+                headers = {"Content-Type": "application/x-ndjson", "X-Scope-OrgID": tenant}
+                connection.request("POST", "/elasticsearch/syslog/_bulk", body, headers)
+                self.assertIn(b'"errors":false', connection.getresponse().read())
+
+            def count(tenant):
+                return len(logs.entries(tide, '{index="syslog"}', (now - 1) * logs.S, (now + 1) * logs.S, tenant))
+
+            connections = [self.enterContext(contextlib.closing(tide.connect(60))) for _ in range(4)]
+            for connection in connections * 10:
+                send(connection, "burst")
+            self.assertEqual(count("burst"), 40)
+            # A sender that has missed the response closes its connection, and retries on a new one.
+            for connection in connections:
+                send(connection, "retry")
+                connection.sock.shutdown(socket.SHUT_WR)
+                self.assertEqual(connection.sock.recv(1), b"")
+            self.assertEqual(count("retry"), 1)
 
 
 if __name__ == "__main__":

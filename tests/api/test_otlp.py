@@ -441,7 +441,7 @@ class Otlp(unittest.TestCase):
     def test_partial_success_counts_points_and_names_the_first(self):
         good = metric("good", 5, [number(1.0)])
         cases = [
-            (metric("delta", 7, [number(1.0), number(2.0)], "", 1), 2, "metric delta: delta temporality"),
+            (metric("unset", 7, [number(1.0), number(2.0)], "", 0), 2, "metric unset: its aggregation temporality"),
             (metric("...", 5, [number(1.0)]), 1, "nothing is left of its name"),
             (metric("untimed", 5, [number(1.0, 0)]), 1, "no time"),
             (metric("good", 5, [number(5.0)]), 1, "1 of 3 samples refused; first in good{"),
@@ -525,7 +525,7 @@ class Deltas(unittest.TestCase):
 
     def setUp(self):
         self.grpc = "127.0.0.1:%d" % free_port()
-        self.tide = Tidemark(config="otlp: {delta: cumulative, grpc_listen: '%s'}\n" % self.grpc).start()
+        self.tide = Tidemark(config="otlp: {grpc_listen: '%s'}\n" % self.grpc).start()
 
     def tearDown(self):
         self.tide.close()
@@ -550,40 +550,21 @@ class Deltas(unittest.TestCase):
         )
         self.assertEqual(reply, b"")
 
-    def test_the_shard_adds_them_up(self):
+    def test_they_are_stored_as_they_come(self):
         self.export_changes(NOW - 3, 5)
-        self.export_changes(NOW - 2, 2)
-        self.export_changes(NOW - 2, 2)  # Sent again.
-        self.tide.kill()
-        self.tide.launch()
-        self.tide.wait_for("/-/ready")
-        self.export_changes(NOW - 3, 5)  # The same, much later.
-        self.assertGreaterEqual(self.tide.metrics()["tide_ingester_delta_points_deduplicated_total"], 2)
         self.export_changes(NOW - 1, 1)
-        (series,) = self.tide.query("changes_total[1m]", NOW)
-        self.assertEqual([value for _, value in series["values"]], ["5", "7", "8"])
-        (series,) = self.tide.query("native[1m]", NOW)
-        self.assertEqual(
-            [(h["count"], h["sum"], [bucket[3] for bucket in h["buckets"]]) for _, h in series["histograms"]],
-            [("15", "1", ["5", "10"]), ("21", "2", ["7", "14"]), ("24", "3", ["8", "16"])],
-        )
-
-    def test_each_point_is_added_or_reported(self):
-        def send(*seconds):
-            return partial(
-                self.export(
-                    request(metric("ordered", 7, [number(1.0, NOW + second) for second in seconds], "", DELTA, True))
-                )
-            )
-
-        self.assertEqual(send(-3, -4, -6), (0, ""))
+        self.export_changes(NOW - 1, 1)  # Sent again.
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        rejected, message = send(-5, -4, -2)  # Overtaken, sent again, and new.
-        self.assertEqual(rejected, 1)
-        self.assertIn("out of order", message)
-        (series,) = self.tide.query("ordered_total[1m]", NOW)
-        self.assertEqual([value for _, value in series["values"]], ["1", "2", "3", "4"])
-        self.assertEqual(self.tide.metrics()['tide_distributor_client_errors_total{reason="out_of_order"}'], 1)
+        self.tide.kill()
+        self.tide.start()
+        self.export_changes(NOW - 3, 5)  # The same, much later.
+        self.export_changes(NOW - 2, 2)  # Overtaken.
+        (series,) = self.tide.query("changes_total[1m]", NOW)
+        self.assertEqual(series["metric"]["__temporality__"], "delta")
+        self.assertEqual([value for _, value in series["values"]], ["5", "2", "1"])
+        (series,) = self.tide.query("increase(native[1m])", NOW)
+        h = series["histogram"][1]
+        self.assertEqual((h["count"], h["sum"], [bucket[3] for bucket in h["buckets"]]), ("24", "3", ["8", "16"]))
 
     def export_ones(self, *nanoseconds, **resource):
         """Adds 1 to a counter and to a histogram at each time after NOW. Returns the number of rejected points."""
@@ -596,20 +577,26 @@ class Deltas(unittest.TestCase):
         return partial(self.export(body))[0]
 
     def assert_ones(self, count):
-        for query in "ones_total", "histogram_count(native)":
+        for query in "increase(ones_total[5m])", "histogram_count(increase(native[5m]))":
             self.assertEqual([s["value"][1] for s in self.tide.query(query, NOW + 60)], [str(count)], query)
 
     def test_points_of_one_millisecond_count_each_and_retries_once(self):
         for _ in "sent", "retried after a crash":
             self.assertEqual(self.export_ones(*[0] * 2000, 1000, 2000), 0)
-            for n in range(50):  # More than a series usually remembers. The resource gives no label.
+            for n in range(50):  # The resource gives no label.
                 self.assertEqual(self.export_ones(5000 + n % 2, pid=str(n // 2)), 0)
             self.assert_ones(2052)
             self.tide.kill()
             self.tide.start()
-        self.assertEqual(self.export_ones(10**6), 0)  # The next millisecond has a sum already.
-        self.assertEqual(self.export_ones(7000, 8000), 4)  # These have been overtaken.
-        self.assert_ones(2053)
+
+    def test_a_point_passes_those_that_have_moved_to_its_time(self):
+        self.assertEqual(self.export_ones(1000, 2000, 3000), 0)
+        self.assertEqual(self.export_ones(10**6), 0)
+        self.assert_ones(4)
+
+    def test_too_many_points_of_one_millisecond_are_reported(self):
+        self.assertEqual(self.export_ones(*[0] * 10003), 2 * 3)
+        self.assert_ones(10000)
 
     def test_points_of_one_series_count_once_after_its_reference_is_lost(self):
         def one(second, pid):
@@ -620,46 +607,7 @@ class Deltas(unittest.TestCase):
         reply = self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=lost_total")
         self.assertEqual(reply.status, 204)
         self.assertEqual(self.export(one(NOW - 1, "known") + one(NOW - 1, "new")), b"")
-        self.assertEqual([s["value"][1] for s in self.tide.query("lost_total", NOW)], ["2"])
-
-    def test_a_deletion_warns_if_it_ends_a_sum(self):
-        self.export_changes(NOW - 4, 1)
-        self.assertEqual(
-            self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=changes_total").status, 204
-        )
-        self.tide.wait_for_log("its next point begins a new sum")
-
-    def test_a_sum_begins_anew(self):
-        """After a stale marker, and before a histogram has too many buckets."""
-        stale = fixed(3, (NOW - 3) * 10**9)
-        points = [number(5.0, NOW - 4), stale + field_varint(8, 1), number(2.0, NOW - 2), number(1.0, NOW - 1)]
-        natives = [
-            fixed(3, second * 10**9) + fixed(4, count) + field_bytes(8, field_bytes(2, bytes([count])))
-            for second, count in ((NOW - 4, 5), (NOW - 2, 2), (NOW - 1, 1))
-        ]
-        natives.insert(1, stale + field_varint(10, 1))
-        wide = [
-            fixed(3, (NOW - 700 + i) * 10**9)
-            + fixed(4, 1)
-            + field_bytes(8, field_varint(1, 4 * i) + field_bytes(2, b"\1"))
-            for i in range(700)
-        ]
-        self.assertEqual(
-            self.export(
-                request(
-                    metric("sum", 7, points, "", DELTA, True),
-                    metric("native", 10, natives, "", DELTA),
-                    metric("wide", 10, wide, "", DELTA),
-                )
-            ),
-            b"",
-        )
-        (series,) = self.tide.query("sum_total[1m]", NOW)
-        self.assertEqual([value for _, value in series["values"]], ["5", "2", "3"])
-        (series,) = self.tide.query("native[1m]", NOW)
-        self.assertEqual([h["count"] for _, h in series["histograms"]], ["5", "2", "3"])
-        (series,) = self.tide.query("wide[750s]", NOW)
-        self.assertEqual([h["count"] for _, h in series["histograms"]][638:642], ["639", "640", "1", "2"])
+        self.assertEqual([s["value"][1] for s in self.tide.query("increase(lost_total[1m])", NOW)], ["2"])
 
     def test_errors(self):
         self.assertIsNone(self.export(b"\xff\xfe"))  # A status without a reply.

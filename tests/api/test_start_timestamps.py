@@ -1,6 +1,7 @@
 """Start timestamps of remote_write 2.0 are stored, used by queries if a setting says so, and kept after a restart."""
 import unittest
 
+from importing import ImportCase
 from tidemark import V2, Tidemark, field_varint, histogram, v2_request
 
 C = {"__name__": "c_total", "job": "a", "instance": "i"}
@@ -76,6 +77,19 @@ class Starts(unittest.TestCase):
             again = v2_request([(C, [(60000, 10.0, 5000), (120000, 20.0)], [], None)])
             self.assertEqual(tide.write(again, content_type=V2).status, 204)
             self.check(tide)
+
+
+class Export(ImportCase):
+    def test_it_refuses_to_drop_them_unless_it_is_told_to(self):
+        tide = self.server("retention: 0s\n")
+        self.assertEqual(tide.write(BODY, content_type=V2).status, 204)
+        times = "--from", "0", "--to", "7000"
+        refusal = self.call(tide, *times, self.folder / "a", command="export", status=1)
+        self.assertIn("--drop-start-timestamps", refusal)
+        self.call(tide, *times, "--drop-start-timestamps", self.folder / "b", command="export")
+        other = self.server("retention: 0s\n")
+        self.call(other, self.folder / "b")
+        self.assertEqual(other.query("c_total", 180)[0]["value"][1], "30")
 
 
 if __name__ == "__main__":

@@ -175,7 +175,7 @@ class Lines(unittest.TestCase):
         wait_until(lambda: text in self.tide.get("/api/v1/status/senders", tenant=tenant).body)
         wait_until(lambda: self.tide.metrics()[counter] == before + count)
 
-    def test_dropped_native_buckets_are_reported(self):
+    def test_native_buckets_are_kept_if_there_are_no_others(self):
         """The second histogram keeps its classic bucket."""
         native = field_varint(1, 1) + field_bytes(12, field_varint(2, 1)) + field_varint(13, 2)
         classic = field_bytes(3, field_varint(1, 1) + field_double(2, 0.5))
@@ -183,15 +183,10 @@ class Lines(unittest.TestCase):
         for name, value in (b"native", native), (b"both", native + classic):
             message = field_bytes(1, name) + field_varint(3, 4) + field_bytes(4, field_bytes(7, value))
             body += varint(len(message)) + message
-        self.assert_reports_ignored(
-            1,
-            b"the sum of native histograms",
-            "native",
-            "/metrics/job/a",
-            body,
-            200,
-            Content_Type=FAMILIES % "delimited",
-        )
+        self.post("/metrics/job/a", body, 200, tenant="native", Content_Type=FAMILIES % "delimited")
+        (series,) = self.tide.query('histogram_count({job="a"})', time.time(), "native")
+        self.assertEqual(series["value"][1], "1")
+        self.assertEqual(len(self.held("native", "both_bucket")), 2)
         self.assertEqual(self.held("native", "native_count")["native_count job=a"][0], "1")
 
     def test_dropped_strings_are_reported(self):

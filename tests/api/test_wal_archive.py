@@ -316,7 +316,6 @@ class Loss(Case):
         self.assertEqual(counts(self.replace(node), NOW_MS)[0], 2)
 
     def test_deltas_are_added_once(self):
-        self.settings = tiers.SETTINGS + "otlp: {delta: cumulative}\n"
         node = self.start()
         for age_ms, value in (3000, 5), (2000, 2), (2000, 2):
             send_delta(node, NOW_MS - age_ms, value)
@@ -324,18 +323,7 @@ class Loss(Case):
         node = self.replace(node)
         for age_ms, value in (2000, 2), (1000, 1):  # The sender repeats a point whose response it has missed.
             send_delta(node, NOW_MS - age_ms, value)
-        self.assertEqual(values(node, "sales_total[1m]", NOW_MS), ["5", "7", "8"])
-
-    def test_a_sum_that_was_flushed_before_the_loss_begins_again_with_a_warning(self):
-        self.settings += "otlp: {delta: cumulative}\n"
-        node = self.start()
-        send_delta(node, NOW_MS, 4)
-        flush(node)
-        self.assertNotIn("soon after a takeover", node.whole_log())
-        node = self.replace(node)
-        send_delta(node, NOW_MS + 10000, 7)
-        self.assertEqual(values(node, "sales_total[1m]", NOW_MS + 10000), ["4", "7"])
-        node.wait_for_log("a sum of deltas begins soon after a takeover")
+        self.assertEqual(values(node, "sales_total[1m]", NOW_MS), ["5", "2", "1"])
 
     def test_spans_are_counted_once(self):
         def await_totals():
@@ -1051,51 +1039,27 @@ class Bucket(Case):
             self.proxy.always.clear()
             tail.lines_until("late")
 
-    def overtake_a_replay(self, silent_s):
-        """Writes three deltas and exemplars. Returns the successor of that process, whose replay is stuck after the first.
-        The archive goes on for silent_s after these."""
-        clock = self.enterContext(contextlib.closing(Clock()))
-        self.settings = tiers.SETTINGS + "shards: 1\notlp: {delta: cumulative}\n"
-        clock.move(-silent_s)  # The bucket allows a skew of 15 minutes.
-        node = self.start(env=clock.env)
+    def test_deltas_and_exemplars_that_overtake_a_replay_hide_no_older_ones(self):
+        self.settings = tiers.SETTINGS + "shards: 1\n"
+        node = self.start()
         for step, delta in enumerate((1000, 500, 200)):
             send_delta(node, EARLIER_MS + step * 5000, delta)
             send_exemplar(node, EARLIER_MS + step * 5000, delta)
             node.await_idle()
         node.kill()
         (stuck,) = {put.path for put in self.proxy.seen("PUT") if re.search("/store/wal/.*-0001$", put.path)}
-        if silent_s:
-            node = self.start(data_dir=node.data_dir)
-            write(node, NOW_MS)
-            node.await_idle()
-            node.kill()
         self.proxy.always["GET"] = refuse(stuck + "$")
         node = self.start(args=history.take_over())
         wait_until(lambda: values(node, "sales_total[1m]", EARLIER_MS + 20000) == ["1000"])
-        return node
-
-    def finish_replay(self, node):
+        send_delta(node, EARLIER_MS + 20000, 5)
+        send_exemplar(node, EARLIER_MS + 20000, 5)
         self.proxy.always.clear()
         node.await_idle()
-
-    def test_a_delta_waits_for_the_newest_sums_and_an_exemplar_hides_no_older_ones(self):
-        node = self.overtake_a_replay(silent_s=0)
-        self.assertEqual(post_delta(node, EARLIER_MS + 20000, 5).status, 503)
-        send_exemplar(node, EARLIER_MS + 20000, 5)
-        self.finish_replay(node)
-        send_delta(node, EARLIER_MS + 20000, 5)
-        self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "1500", "1700", "1705"])
+        self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "500", "200", "5"])
         (found,) = node.get("/api/v1/query_exemplars", "a", query="c_total").json()["data"]
         self.assertEqual([exemplar["value"] for exemplar in found["exemplars"]], ["1000", "500", "200", "5"])
         node.stop()
-        self.assertNotRegex(node.whole_log(), "a delta begins a new sum|replayed spans")
-
-    def test_a_delta_does_not_go_on_from_a_sum_that_may_be_outdated(self):
-        node = self.overtake_a_replay(silent_s=800)
-        send_delta(node, EARLIER_MS + 20000, 5)
-        self.finish_replay(node)
-        self.assertEqual(values(node, "sales_total[1m]", EARLIER_MS + 20000), ["1000", "1500", "1700", "5"])
-        node.wait_for_log("a delta begins a new sum")
+        self.assertNotRegex(node.whole_log(), "replayed spans")
 
     def test_a_migration_waits_for_a_replay_from_the_previous_store(self):
         node = self.start()

@@ -36,6 +36,20 @@ service: {pipelines: {traces: {exporters: [otlp_http, span_metrics]}, metrics: {
                 self.send(documented(PAGE, "otlp_grpc:"), config)
                 self.expect_all_of_sdk(100)
 
+    def test_deltas_through_restarts_of_the_program_the_collector_and_tidemark(self):
+        self.start()
+        port = free_port()
+        for runs in (1, 2):
+            env = {
+                "OTEL_EXPORTER_OTLP_ENDPOINT": self.collector(port=port),
+                "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE": "delta",
+            }
+            for _ in "first", "restarted":
+                self.send_through_crash(self.application("sdks", "opentelemetry_sdk", "http", **env), 100)
+            self.expect_deltas_of_sdk(runs * 600)
+            self.process.terminate()
+            self.process.wait()
+
     def test_remote_write_1(self):
         self.start()
         self.send(documented(PAGE, "prometheus_remote_write:"))

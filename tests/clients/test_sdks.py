@@ -6,20 +6,23 @@ from tidemark import free_port
 
 
 class Sdks(ClientTest):
-    def check_opentelemetry(self, protocol, path, **env):
+    def send_opentelemetry(self, protocol, path, **env):
         endpoint = "http://" + self.proxy.address + path
         send = self.application("sdks", "opentelemetry_sdk", protocol, OTEL_EXPORTER_OTLP_ENDPOINT=endpoint, **env)
         self.send_through_crash(send, 100)
-        self.expect_all_of_sdk(100)
 
     def test_opentelemetry_by_http(self):
         self.start()
-        self.check_opentelemetry("http", "/otlp")
+        self.send_opentelemetry("http", "/otlp")
+        self.expect_all_of_sdk(100)
 
     def test_opentelemetry_by_grpc_with_deltas(self):
         port = free_port()
-        self.start("otlp: {grpc_listen: '127.0.0.1:%d', delta: cumulative}" % port, port)
-        self.check_opentelemetry("grpc", "", OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE="delta")
+        self.start("otlp: {grpc_listen: '127.0.0.1:%d'}" % port, port)
+        self.send_opentelemetry("grpc", "", OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE="delta")
+        self.expect_deltas_of_sdk(300)
+        self.expect(self.lines, '{service_name="shop"}', 300)
+        self.expect(self.spans, '{resource.service.name="shop"}', 600)
 
     def test_jaeger_exporter(self):
         """Datagrams are not acknowledged, so only those that a query has seen must survive."""

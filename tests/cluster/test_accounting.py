@@ -215,9 +215,7 @@ class OneProcess(Accounting, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.grpc = "127.0.0.1:%d" % free_port()
-        tide = cls.enterClassContext(
-            Tidemark(config=CONFIG + "otlp: {delta: cumulative, grpc_listen: '%s'}" % cls.grpc)
-        )
+        tide = cls.enterClassContext(Tidemark(config=CONFIG + "otlp: {grpc_listen: '%s'}" % cls.grpc))
         cls.first = cls.second = cls.querier = tide
 
     def test_a_retried_delta_is_a_duplicate(self):

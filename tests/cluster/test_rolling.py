@@ -21,7 +21,7 @@ from waiting import TIMEOUT_S, wait_until
 
 NEXT = {"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}
 NEXT_LEVEL = 11  # TIDE_FORMAT_LAST + 1
-NEXT_PUSH_KIND = b"\x10"  # TIDE_PUSH_KIND_LAST + 1
+NEXT_PUSH_KIND = b"\x11"  # TIDE_PUSH_KIND_LAST + 1
 SECONDS = amount("ROLLING_SECONDS", short=0, long=120)
 TENANT = "rolling"
 # A generous limit for the measured time, because the speed of machines varies.

@@ -24,7 +24,6 @@ OLD_MS = (NOW_MS // (14 * DAY_MS) - 2) * 14 * DAY_MS  # In a block range that is
 TENANTS = {"big": 120, **{"small-%d" % n: 2 for n in range(6)}}
 CONFIG = """
 ha: {replica_label: __replica__, cluster_label: cluster}
-otlp: {delta: cumulative}
 blocks: {downsample: true}
 span_metrics: {interval: %s}
 """
@@ -288,7 +287,7 @@ class SplitBlocks(unittest.TestCase):
 
             for tenant, count in TENANTS.items():
                 self.assertEqual(total(tenant, "sum_over_time(ha[1d])"), rounds * count, tenant)
-                self.assertEqual(total(tenant, "last_over_time(delta[1d])"), rounds * count, tenant)
+                self.assertEqual(total(tenant, "increase(delta[1d])"), rounds * count, tenant)
                 metadata = querier.get("/api/v1/metadata", tenant=tenant).json()["data"]
                 self.assertEqual(
                     [[entry["help"] for entry in metadata["m_%d" % n]] for n in range(count)],

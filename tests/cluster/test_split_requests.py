@@ -171,7 +171,7 @@ class SplitRequests(unittest.TestCase):
         with open(folder.name + "/rules.yml", "w") as f:
             f.write(RULES)
         self.start(
-            "otlp: {delta: cumulative}\nspan_metrics: {interval: 1s}\n"
+            "span_metrics: {interval: 1s}\n"
             "ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}\n" % folder.name
         )
         begin = int(time.time()) - 1800
@@ -218,7 +218,7 @@ class SplitRequests(unittest.TestCase):
                 ),
             )
             self.assertEqual(reply.json(), {})
-            self.assertEqual(total("last_over_time(d[1h])"), (step + 1) * WIDTH)
+            self.assertEqual(total("increase(d[1h])"), (step + 1) * WIDTH)
 
         def lines(step):
             self.expect(

@@ -44,7 +44,6 @@ HEADERS = {"X-Scope-OrgID": TENANT}
 CONFIG = """shards: 2
 retention: 0s
 query: {timeout: 5m, lookback_delta: 5m}
-otlp: {delta: cumulative}
 ha: {replica_label: replica, cluster_label: cluster}
 span_metrics: {dimensions: [ok]}
 limits:

@@ -25,10 +25,12 @@ import errno
 import json
 import os
 import pathlib
+import re
 import shutil
 import socket
 import tarfile
 import time
+import urllib.parse
 
 import golden
 from waiting import TIMEOUT_S, answered, eventually, wait_until
@@ -118,6 +120,9 @@ def unpack(archive, parent):
     with tarfile.open(archive) as files:
         files.extractall(parent, filter="data")
     folder = pathlib.Path(parent, "golden")
+    # This is the step that the changelog asks for at the upgrade to 0.5.0.
+    config = folder / "tidemark.yaml"
+    config.write_text(config.read_text(encoding="ascii").replace("otlp: {delta: cumulative}\n", ""), encoding="ascii")
     layout = json.loads((folder / "layout.json").read_text(encoding="ascii"))
     offset_s = clock_offset_s(layout["clock_s"])
     shift_file_times(folder, -offset_s)
@@ -133,6 +138,17 @@ def shift_file_times(folder, seconds):
 def openings(archive):
     with tarfile.open(archive) as files:
         return list(json.load(files.extractfile("golden/layout.json"))["openings"])
+
+
+def with_deltas(continued):
+    """The archives of 0.4.0 expect running sums of the six later deltas. Asks for their increase instead."""
+    responses = {}
+    for request, response in continued.items():
+        if "increase" not in request and (name := re.search(r"%28(sales_total|waits)%29", request)):
+            increase = urllib.parse.quote(f'(increase({name[1]}{{__temporality__="delta"}}[90s]))')
+            request, response = request.replace(name[0], increase), re.sub(r'"\d+"]', '"6"]', response)
+        responses[request] = response
+    return responses
 
 
 def check(test, program, archive, name, parent):
@@ -175,7 +191,7 @@ def check(test, program, archive, name, parent):
             tide.args += opening["promotion"]
             start()
         send(tide, layout["writes"])
-        responses.update(opening["continued"])
+        responses.update(with_deltas(opening["continued"]))
         compare("continued")
         installation.stop()
         start()

@@ -116,6 +116,14 @@ class ClientTest(unittest.TestCase):
         for total in range(count, ROUNDS * count, count):  # The samples before the last one.
             self.expect(lambda query: total in self.samples(query), "orders_total[1h]", True)
 
+    def expect_deltas_of_sdk(self, total):
+        for query in (
+            "increase(orders_total[1h])",
+            "increase(order_duration_seconds_sum[1h]) * 4",
+            "histogram_count(increase(order_value[1h]))",
+        ):
+            self.expect(self.value, query, total)
+
     def samples(self, query):
         return [float(value) for series in self.tide.query(query, time.time()) for _, value in series["values"]]
 
@@ -132,9 +140,9 @@ class CollectorTest(ClientTest):
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def collector(self, *configs, flags=()):
+    def collector(self, *configs, flags=(), port=None):
         """Starts a Collector, which merges `configs` into the basic configuration. Returns its URL for OTLP."""
-        port, flags = free_port(), list(flags)
+        port, flags = port or free_port(), list(flags)
         places = {
             "tidemark:9009": self.proxy.address,
             "tidemark:4317": self.proxy.address,
@@ -147,7 +155,7 @@ class CollectorTest(ClientTest):
                 config = config.replace(place, here)
             (path := self.folder / ("%d.yaml" % number)).write_text(config)
             flags += ["--config", path]
-        process = self.launch(programs.go_program("otelcol"), *flags)
+        self.process = process = self.launch(programs.go_program("otelcol"), *flags)
 
         def listens():
             self.assertIsNone(process.poll())

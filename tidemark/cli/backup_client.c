@@ -97,9 +97,8 @@ static enum tide_err store_list(void *client, const struct tide_backup_listing *
 
     if (listing->shard != TIDE_BACKUP_ALL_SHARDS)
         snprintf(shard, sizeof(shard), "&shard=%" PRIu32, listing->shard);
-    snprintf(path, sizeof(path), "/api/v1/admin/backup?flush=%s&state_bytes=%zu%s%s",
-             listing->flushes ? "true" : "false", listing->state_bytes, shard,
-             listing->tenant.len > 0 ? "&tenant=" : "");
+    snprintf(path, sizeof(path), "/api/v1/admin/backup?flush=%s%s%s",
+             listing->flushes ? "true" : "false", shard, listing->tenant.len > 0 ? "&tenant=" : "");
     return backup_client_post(client, path, listing->tenant, TIDE_SLICE("-"), out, diag);
 }
 

@@ -22,6 +22,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct tide_export_op
         {"--tenant NAME", TIDE_OPTION_TEXT, &options->client.tenant, "The tenant to export."},
         {"--match SELECTOR", TIDE_OPTION_TEXTS, &matches,
          "Only these series, such as 'up{job=\"api\"}'. May be repeated."},
+        {"--drop-start-timestamps", TIDE_OPTION_FLAG, &options->drops_starts,
+         "Export samples without their start timestamps, instead of failing."},
         TIDE_CLIENT_LOGIN_OPTION(&options->client.login),
         {"--timeout DURATION", TIDE_OPTION_TIME, &options->client.retry_for_ms,
          "How long a failing request is retried (default: 5m)."},

@@ -60,6 +60,8 @@ static enum tide_err read_options(int argc, char **argv, struct command_line *li
          "Count the imported series towards the tenant's series limits."},
         {"--dry-run", TIDE_OPTION_FLAG, &o->dry_run,
          "Write nothing, but estimate time and disk space."},
+        {"--drop-start-timestamps", TIDE_OPTION_FLAG, &o->drops_starts,
+         "Import samples without their start timestamps, instead of failing."},
         {"--verify", TIDE_OPTION_FLAG, &o->verify,
          "Write nothing, but compare all samples of both sides."},
         {"--verify-match SELECTOR", TIDE_OPTION_TEXTS, &o->verify_match.texts,

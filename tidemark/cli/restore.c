@@ -653,11 +653,7 @@ static enum tide_err restore_data(struct restore *restore, const struct flags *f
     /* What follows describes all series as they were when the backup was taken. */
     if (err != TIDE_OK || !reaches_the_backup(restore, flags))
         return err;
-    err = restore_pushes(restore, backup->pushes, backup->n_pushes, diag);
-    /* Last, because a store that is short of memory rejects new series. */
-    if (err == TIDE_OK)
-        err = restore_pushes(restore, backup->series_states, backup->n_series_states, diag);
-    return err;
+    return restore_pushes(restore, backup->pushes, backup->n_pushes, diag);
 }
 
 /* Fails if a restore has added no data although the operator must expect some. */

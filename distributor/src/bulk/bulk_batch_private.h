@@ -24,6 +24,7 @@ struct tide__bulk_rules {
     const struct tide_tenant_routing *routing;
     struct tide_write_limits limits; /* Those on labels and on the decompressed size. */
     size_t record_bytes_max;
+    uint32_t connection; /* As in struct tide__write_caller. */
     int64_t now_ns;
     int64_t min_ns, max_ns;          /* The timestamps that are accepted. min_ns is not negative. */
     struct tide__owner_meter *meter; /* NULL: the owners of the records do not matter. */
@@ -39,8 +40,9 @@ struct tide__bulk_outcome {
     uint64_t bytes;             /* The accepted records have this size, uncompressed. */
     uint64_t label_bytes;       /* The labels of their streams have this size. */
     struct tide__client_errors client_errors;
-    struct tide_diag first; /* The first rejected record, and the reason. */
-    struct tide_buf items;  /* A decoder's part of the response. The caller frees it. */
+    struct tide_diag first;   /* The first rejected record, and the reason. */
+    struct tide_buf numbered; /* See tide__bulk_signal.take_back. The caller frees it. */
+    struct tide_buf items;    /* A decoder's part of the response. The caller frees it. */
 };
 
 /* The first member of the batch of a signal. */

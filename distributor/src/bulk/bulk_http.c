@@ -16,6 +16,7 @@ struct tide__write_caller tide__bulk_http_caller(struct tide_http_exchange *x)
     struct tide__write_caller caller = tide__http_caller(x);
 
     caller.respond = respond_http;
+    caller.connection = tide_http_connection(x);
     return caller;
 }
 

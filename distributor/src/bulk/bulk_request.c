@@ -109,6 +109,15 @@ static void warn_of_undated(const struct bulk_request *request, uint64_t stored_
 }
 
 /* Responds and frees the request. */
+static void end_numbering(struct bulk_request *request, bool has_failed)
+{
+    struct tide_buf *numbered = &request->outcome.numbered;
+
+    if (has_failed && numbered->len > 0)
+        request->signal->take_back(request->base.distributor, tide_buf_view(numbered));
+    tide_buf_deinit(numbered);
+}
+
 static void respond(struct bulk_request *request, int status, const char *text)
 {
     const struct tide__write_caller caller = request->base.caller;
@@ -133,6 +142,7 @@ static void respond(struct bulk_request *request, int status, const char *text)
                         (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
     tide__owner_meter_end(&request->base.meter, stored_bytes(outcome, sent.stored),
                           !sent.has_failed);
+    end_numbering(request, sent.has_failed);
     tide__request_end(&request->base, &sent);
     for (size_t i = 0; i < request->push_count; i++)
         tide_buf_deinit(&request->pushes[i].bytes);
@@ -348,6 +358,7 @@ static struct tide__bulk_rules rules_of(const struct bulk_request *request,
         .limits = tide__tenant_write_limits(tide__stagers_limits(base->distributor->stagers), own),
         .record_bytes_max =
             own_bytes_max != 0 && own_bytes_max < bytes_max ? own_bytes_max : bytes_max,
+        .connection = base->caller.connection,
         .now_ns = tide_clock_wall_ns(),
         .max_ns = INT64_MAX - 1}; /* INT64_MAX stands for times that are out of range. */
     struct tide_write_window window = {0, 0};
@@ -417,6 +428,7 @@ static enum tide_err stage(struct bulk_request *request, const struct tide__bulk
         return TIDE_OK;
     while (request->push_count > 0)
         tide_buf_deinit(&request->pushes[--request->push_count].bytes);
+    end_numbering(request, true);
     tide_buf_deinit(&request->outcome.items);
     request->outcome = (struct tide__bulk_outcome){0};
     return err;

@@ -58,6 +58,9 @@ struct tide__bulk_signal {
     enum tide_err (*stage)(struct tide_distributor *distributor, struct tide__bulk_batch *batch,
                            const struct tide__bulk_body *body, struct tide_slice bytes,
                            tide__bulk_push_sink sink, void *context);
+    /* Gives back the numbers that `stage` has given to repeated records, because their request has
+     * failed. Its retry then gets the same ones. May be NULL. */
+    void (*take_back)(struct tide_distributor *distributor, struct tide_slice numbered);
     /* Returns the number of records in one of these pushes, which has no duplicates. */
     uint64_t (*count)(struct tide_slice push);
     /* Divides one of these pushes among the shards of a batch that has begun with a newer routing.

@@ -532,8 +532,15 @@ static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_st
 {
     const struct tide_logs_push_stream header = {.key = stream->key, .labels = stream->node.key};
     struct tide__logs_batch *batch = e->batch;
+    const struct tide__bulk_rules *rules = &batch->base.rules;
     enum tide_err err = tide__logs_number_repeats(stream->first);
 
+    if (err == TIDE_OK && rules->connection != 0 && !batch->drops_repeats)
+        err = tide__logs_continue_repeats(
+            &(struct tide__logs_numbering){
+                batch->seen_entries, tide_hash64(header.labels, tide_hash_keyed(rules->tenant)),
+                rules->connection, &batch->base.outcome->numbered},
+            stream->first);
     for (const struct tide__logs_event *event = stream->first; err == TIDE_OK && event != NULL;
          event = event->next) {
         struct tide_logs_entry entry = event->entry;

@@ -34,6 +34,7 @@ struct tide__logs_batch {
     _Atomic int64_t *arrival_ns; /* The last time of arrival that was given out. */
     struct tide__recent_keys *active_streams;
     struct tide__recent_keys *undated_documents; /* Their times of arrival by their ids. */
+    struct tide__logs_seen *seen_entries;
 
     /* A decoder may set these. */
     bool drops_repeats;             /* Equal entries of the request count once, as in Loki. */

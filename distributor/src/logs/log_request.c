@@ -66,11 +66,17 @@ static enum tide_err stage(struct tide_distributor *distributor, struct tide__bu
         tide_limits_get(distributor->options.tenant_limits, any_body->tenant).logs_streams_max;
     batch->active_streams = &distributor->active_streams;
     batch->undated_documents = &distributor->undated_documents;
+    batch->seen_entries = &distributor->seen_entries;
     batch->arrival_ns = &distributor->logs_arrival_ns;
     body->decode(batch, bytes, &body->params);
     err = base->err == TIDE_OK ? tide__logs_batch_encode(batch, sink, context) : base->err;
     tide__logs_batch_clear(batch);
     return err;
+}
+
+static void take_back(struct tide_distributor *distributor, struct tide_slice numbered)
+{
+    tide__logs_take_back(&distributor->seen_entries, numbered);
 }
 
 static uint64_t count(struct tide_slice bytes)
@@ -103,5 +109,6 @@ const struct tide__bulk_signal tide__bulk_logs = {.kind = {.items = "entries",
                                                   .batch_new = batch_new,
                                                   .batch_free = batch_free,
                                                   .stage = stage,
+                                                  .take_back = take_back,
                                                   .count = count,
                                                   .reroute = tide__logs_reroute};

@@ -2,6 +2,7 @@
  * opentelemetry.io, "OTLP Specification 1.x". */
 #include "content_negotiation_private.h"
 #include "otlp/response_private.h"
+#include "series/delta_times_private.h"
 #include "series/push_builder_private.h"
 #include "write_request_private.h"
 
@@ -16,7 +17,6 @@ struct tide__otlp_stage {
     uint32_t last_refused;    /* Index of a data point. */
     uint32_t last_over_share; /* That of the last one whose owner was above its share. */
     bool skips_info;          /* The target_info of this resource says nothing, or is invalid. */
-    int64_t first_delta_ms;   /* The time of the first delta of the request. 0: none yet. */
 };
 
 static const struct tide_otlp_options defaults;
@@ -35,7 +35,7 @@ static enum tide_err prepare(struct tide__stager *s)
     s->otlp->s = s;
     s->otlp->waiting_count = 0;
     s->otlp->skips_info = false;
-    s->otlp->first_delta_ms = 0;
+
     s->otlp->last_refused = s->otlp->last_over_share = UINT32_MAX;
     return s->otlp_reader != NULL ? TIDE_OK
                                   : tide_otlp_reader_new(options, &s->limits, &s->otlp_reader);
@@ -126,7 +126,7 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
                                 uint32_t *ref, struct tide_diag *diag)
 {
     struct tide__stager *s = otlp->s;
-    struct tide__metered_item item = {
+    const struct tide__metered_item item = {
         .index = sample->point, .count = 1, .amount = 1, .time_ms = sample->ts_ms};
     struct tide_hash128 identity;
     struct tide_labels labels;
@@ -139,21 +139,14 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
         "an attribute of target_info has no valid name or text, or is longer than "
         "write.max_label_value_length");
     identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
-    /* A shard recognizes a retry only if it gets all deltas of a series or none. So they all count
-     * for one minute. */
-    if (sample->is_delta) {
-        if (otlp->first_delta_ms == 0)
-            otlp->first_delta_ms = sample->ts_ms;
-        item.time_ms = otlp->first_delta_ms;
-    }
     err = tide__stager_add_series(s, sample->series.key, identity, labels, &item, shard, ref, diag);
     return count_dropped(s->outcome, sample, err);
 }
 
 /* Finds the shard and the reference of a series, or adds the series. Returns TIDE_END if its sample
- * must be skipped. */
+ * must be skipped. With needs_labels, the series is added although it may be known. */
 static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otlp_sample *sample,
-                            uint32_t *shard, uint32_t *ref)
+                            bool needs_labels, uint32_t *shard, uint32_t *ref)
 {
     struct tide__stager *s = otlp->s;
     struct tide_diag diag = {{0}};
@@ -161,7 +154,7 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
 
     if (!tide__time_is_ordinary(sample->ts_ms) && rejects_time(otlp, sample))
         return TIDE_END;
-    if (!sample->is_delta && tide__stager_find(s, sample->series.key, true, shard, ref))
+    if (!needs_labels && tide__stager_find(s, sample->series.key, true, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
     if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused) {
         s->outcome->client_errors.rejected[TIDE__CLIENT_ERROR_LABELS_INVALID] +=
@@ -181,6 +174,46 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
     if (err != TIDE_ERR_INVALID)
         return err;
     refuse_labels(otlp, sample, &diag);
+    return TIDE_END;
+}
+
+/* Several keys can stand for one series, as when two resources differ in an attribute that becomes
+ * no label. So the cache has a second entry for the key of a delta, with bits of the identity in
+ * place of a shard and a reference. */
+static struct tide_hash128 fingerprint_key(struct tide_hash128 key)
+{
+    return (struct tide_hash128){.hi = ~key.hi, .lo = ~key.lo};
+}
+
+/* Does what locate() does, and moves a delta to a millisecond of its own. */
+static enum tide_err locate_delta(struct tide__otlp_stage *otlp, struct tide_otlp_sample *sample,
+                                  uint32_t *shard, uint32_t *ref)
+{
+    struct tide__stager *s = otlp->s;
+    const struct tide_hash128 key = fingerprint_key(sample->series.key);
+    uint32_t high = 0, low = 0, equal_count = 0;
+    const bool is_known = tide__ref_cache_get(s->options.cache, key, &high, &low);
+    enum tide_err err = locate(otlp, sample, !is_known, shard, ref);
+
+    if (err != TIDE_OK)
+        return err;
+    if (!is_known) {
+        high = (uint32_t)(s->new_identity.hi % TIDE_REF_CACHE_SHARDS_MAX);
+        low = (uint32_t)s->new_identity.lo;
+        tide__ref_cache_put(s->options.cache, key, high, low);
+    }
+    /* Equal points of one request are no retries of each other. */
+    err = tide__stager_count(s, tide_hash128(TIDE_MAP_KEY(key), sample->delta_id), &equal_count);
+    if (err == TIDE_OK)
+        err = tide__delta_times_assign(s->options.delta_times, (uint64_t)high << 32 | low,
+                                       sample->delta_id + equal_count, &sample->ts_ms);
+    if (err != TIDE_ERR_LIMIT)
+        return err;
+    if (sample->point != otlp->last_refused)
+        refuse(otlp, sample->series.metric.name, 1, TIDE__CLIENT_ERROR_POINT_INVALID,
+               "a series of deltas has more than one data point in each millisecond; have the "
+               "sender add them up");
+    otlp->last_refused = sample->point;
     return TIDE_END;
 }
 
@@ -207,8 +240,6 @@ static void add_sample(struct tide__stager *s, const struct tide_otlp_sample *sa
     const bool has_start =
         sample->start_ms != 0 && tide__stager_has_start(s, sample->point, sample->start_ms);
 
-    if (sample->is_delta)
-        tide_push_delta_id(builder, sample->histogram != NULL, sample->delta_id);
     if (sample->histogram == NULL) {
         tide_push_add_sample(builder, ref, sample->ts_ms, sample->bits);
         if (has_start)
@@ -223,16 +254,13 @@ static void add_sample(struct tide__stager *s, const struct tide_otlp_sample *sa
     s->staged_bytes += builder->histograms.len - before;
 }
 
-static enum tide_err stage_sample(struct tide__otlp_stage *otlp,
-                                  const struct tide_otlp_sample *sample)
+static enum tide_err stage_sample(struct tide__otlp_stage *otlp, struct tide_otlp_sample *sample)
 {
     struct tide__stager *s = otlp->s;
     struct tide__shard_stage *stage;
     uint32_t shard, ref;
-    enum tide_err err;
-
-    s->adds_deltas = sample->is_delta;
-    err = locate(otlp, sample, &shard, &ref);
+    enum tide_err err = sample->series.metric.is_delta ? locate_delta(otlp, sample, &shard, &ref)
+                                                       : locate(otlp, sample, false, &shard, &ref);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
     stage = tide__stager_stage(s, shard);
@@ -271,10 +299,14 @@ static enum tide_err take_sample(void *context, const struct tide_otlp_sample *s
     /* No sender has sent target_info, so it counts only once it has valid labels. */
     otlp->s->outcome->samples_received += sample->point != UINT32_MAX;
     if (sample->histogram != NULL || sample->exemplar_count > 0) {
+        struct tide_otlp_sample copy = *sample;
+
         err = stage_waiting(otlp);
-        return err == TIDE_OK ? stage_sample(otlp, sample) : err;
+        return err == TIDE_OK ? stage_sample(otlp, &copy) : err;
     }
     tide__ref_cache_prefetch(otlp->s->options.cache, sample->series.key);
+    if (sample->series.metric.is_delta)
+        tide__ref_cache_prefetch(otlp->s->options.cache, fingerprint_key(sample->series.key));
     otlp->waiting[otlp->waiting_count++] = *sample;
     return otlp->waiting_count == TIDE__LOOKUPS_MAX ? stage_waiting(otlp) : TIDE_OK;
 }

@@ -365,6 +365,9 @@ static enum tide_err emit_native(struct tide_otlp_reader *r, const struct point 
     }
     if (err != TIDE_OK)
         return err;
+    /* A delta that is lower than the one before is no counter reset. */
+    if (sample->series.metric.is_delta && sample->bits != TIDE_STALE_BITS)
+        h.reset = TIDE_RESET_GAUGE;
     sample->histogram = &h;
     err = tide__otlp_emit(r, sample);
     sample->histogram = NULL; /* The caller's sample outlives `h`. */
@@ -372,6 +375,17 @@ static enum tide_err emit_native(struct tide_otlp_reader *r, const struct point 
 }
 
 /* ---- Points ---- */
+
+static uint32_t delta_id_of(const struct tide_otlp_reader *r, const struct metric_data *data,
+                            const struct point *p, struct tide_slice attributes)
+{
+    const uint64_t fields[] = {p->start_ns, p->time_ns, p->value, p->count, p->sum};
+    const uint64_t seed = tide_hash64(data->metric.name, r->origin);
+
+    return (uint32_t)tide_hash64(
+        attributes,
+        tide_hash64((struct tide_slice){(const uint8_t *)fields, sizeof(fields)}, seed));
+}
 
 /* Returns the sample that all series of the point have in common. */
 static struct tide_otlp_sample sample_of(const struct tide_otlp_reader *r,
@@ -385,15 +399,14 @@ static struct tide_otlp_sample sample_of(const struct tide_otlp_reader *r,
                    .attributes = attributes,
                    .attributes_field = layouts[data->kind].attributes},
         .point = r->points - 1,
-        .is_delta = data->is_delta,
+
         .ts_ms = (int64_t)(p->time_ns / NS_PER_MS),
         .bits = (p->flags & NO_RECORDED_VALUE) != 0 ? TIDE_STALE_BITS : p->value};
 
     sample.series.key.hi ^= data->metric.key.hi;
-    if (data->is_delta)
-        sample.delta_id = (uint32_t)tide_hash64(
-            attributes, tide_hash64(data->metric.name, r->origin ^ p->start_ns) ^ p->time_ns);
-    if (data->metric.kind != TIDE_KIND_GAUGE)
+    if (data->metric.is_delta)
+        sample.delta_id = delta_id_of(r, data, p, attributes);
+    else if (data->metric.kind != TIDE_KIND_GAUGE)
         sample.start_ms = (int64_t)(p->start_ns / NS_PER_MS);
     return sample;
 }
@@ -439,7 +452,7 @@ enum tide_err tide__otlp_point(struct tide_otlp_reader *r, const struct metric_d
     if (refuse_incomplete(r, data, &p))
         return TIDE_OK;
     sample = sample_of(r, data, &p);
-    if (data->is_delta && !isfinite(tide_value(data->kind == SUM ? p.value : p.sum))) {
+    if (data->metric.is_delta && !isfinite(tide_value(data->kind == SUM ? p.value : p.sum))) {
         r->sink->refused(r->sink->context, &data->metric, 1,
                          "a data point with delta temporality is not a finite number");
         return TIDE_OK;

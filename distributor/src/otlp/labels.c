@@ -605,6 +605,8 @@ enum tide_err tide_otlp_labels(struct tide_otlp_reader *r, const struct tide_otl
         err = is_info ? begin_target_info(r, &why) : begin_series(r, series, &why);
     if (err == TIDE_OK)
         err = add_name(r, series, &why);
+    if (err == TIDE_OK && series->metric.is_delta)
+        err = set_label(r, TIDE_SLICE(TIDE_LABEL_TEMPORALITY), TIDE_SLICE(TIDE_TEMPORALITY_DELTA));
     if (err == TIDE_OK)
         err = settle(r, out, &culprit, &why);
     if (err != TIDE_ERR_INVALID)

@@ -100,7 +100,7 @@ struct tide_otlp_reader {
 /* The data of a metric that data_points.c needs. */
 struct metric_data {
     struct tide_otlp_metric metric;
-    bool is_delta; /* Its data points are to be added up. */
+
     enum metric_kind { GAUGE = 5, SUM = 7, HISTOGRAM = 9, EXPONENTIAL = 10, SUMMARY = 11 } kind;
 };
 

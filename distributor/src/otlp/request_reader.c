@@ -138,8 +138,7 @@ static bool read_data_header(struct tide_wire *m, struct data_header *header)
 }
 
 /* Decides what the metric is for Prometheus. Returns NULL, or why it is rejected. */
-static const char *validate_metric(const struct tide_otlp_reader *r,
-                                   const struct data_header *header, struct metric_data *data)
+static const char *validate_metric(const struct data_header *header, struct metric_data *data)
 {
     struct tide_otlp_metric *metric = &data->metric;
 
@@ -155,12 +154,7 @@ static const char *validate_metric(const struct tide_otlp_reader *r,
         return NULL;
     if (header->temporality != 1)
         return "its aggregation temporality is not set";
-    if (r->options->delta == TIDE_OTLP_DELTA_REFUSE)
-        return "delta temporality is not accepted: have the sender make it cumulative, or set "
-               "otlp.delta";
-    data->is_delta = r->options->delta == TIDE_OTLP_DELTA_CUMULATIVE;
-    if (!data->is_delta)
-        metric->kind = TIDE_KIND_UNKNOWN;
+    metric->is_delta = true;
     return NULL;
 }
 
@@ -200,7 +194,7 @@ static enum tide_err read_metric(struct tide_otlp_reader *r, struct tide_slice r
         return malformed(m.why, diag);
     if (header.point_count == 0)
         return TIDE_OK;
-    fault = validate_metric(r, &header, &data);
+    fault = validate_metric(&header, &data);
     if (fault != NULL) {
         r->points += header.point_count;
         r->sink->refused(r->sink->context, &data.metric, header.point_count, fault);

@@ -1,11 +1,12 @@
+#include "delta_times_private.h"
 #include "push_builder_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
-#include "tide/model/downsample.h"
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -18,6 +19,8 @@
 #define SENT_LABEL_BYTES_MAX ((size_t)1 << 30)
 
 struct tide__stagers {
+    struct tide__recent_slots delta_times;
+
     pthread_mutex_t lock; /* Guards what follows. */
     struct tide__stage_options options;
     uint32_t limits_version; /* Goes up with each change of the limits or the rules. */
@@ -28,7 +31,7 @@ static void stager_free(struct tide__stager *s)
 {
     if (s == NULL)
         return;
-    for (uint32_t i = 0; s->stages != NULL && i < 2 * s->shard_count; i++) {
+    for (uint32_t i = 0; s->stages != NULL && i < s->shard_count; i++) {
         tide_push_builder_deinit(&s->stages[i].builder);
         tide_buf_deinit(&s->stages[i].items);
         tide_buf_deinit(&s->stages[i].histogram_items);
@@ -81,8 +84,8 @@ static struct tide__stager *stager_take(struct tide__stagers *all, uint32_t shar
     /* Another seed than that of identities: the two kinds of keys share one table. */
     s->label_seed = tide_hash64(TIDE_SLICE("remote_write wire labels"), options.identity_seed);
     s->shard_count = shard_count;
-    s->stages = tide_mem_array(2 * (size_t)shard_count, sizeof(*s->stages));
-    s->used = tide_mem_array(2 * (size_t)shard_count, sizeof(*s->used));
+    s->stages = tide_mem_array(shard_count, sizeof(*s->stages));
+    s->used = tide_mem_array(shard_count, sizeof(*s->used));
     if (s->stages == NULL || s->used == NULL ||
         tide_write_scanner_new(&s->limits, &s->scanner) != TIDE_OK) {
         stager_free(s);
@@ -126,10 +129,11 @@ enum tide_err tide__stagers_new(const struct tide__stage_options *options,
                                 struct tide__stagers **out)
 {
     struct tide__stagers *all = tide_mem_new(sizeof(*all));
-
     if (all == NULL)
         return TIDE_ERR_NO_MEMORY;
     all->options = *options;
+    all->options.delta_times = &all->delta_times;
+    tide__recent_slots_init(&all->delta_times);
     tide_tenant_relabel_ref(options->tenant_relabel);
     pthread_mutex_init(&all->lock, NULL);
     *out = all;
@@ -147,6 +151,7 @@ void tide__stagers_free(struct tide__stagers *all)
         stager_free(s);
     }
     tide_tenant_relabel_unref(all->options.tenant_relabel);
+    tide__recent_slots_deinit(&all->delta_times);
     pthread_mutex_destroy(&all->lock);
     tide_mem_free(all);
 }
@@ -312,13 +317,6 @@ static uint32_t shard_of(const struct tide__stager *s, struct tide_hash128 ident
     return tide_routing_shard(&s->body->routing, s->tenant_hash, tide_identity_key(identity));
 }
 
-/* Returns the key of a series in s->added. The references for deltas count on their own. */
-static struct tide_hash128 added_key(const struct tide__stager *s, struct tide_hash128 key)
-{
-    key.hi ^= s->adds_deltas;
-    return key;
-}
-
 bool tide__stager_is_lost(const struct tide__stager *s, uint32_t shard, uint32_t ref)
 {
     const uint64_t wanted = tide__shard_ref(shard, ref);
@@ -331,7 +329,7 @@ static bool find_known(const struct tide__stager *s, struct tide_hash128 key, bo
                        uint32_t *shard, uint32_t *ref)
 {
     return (ask_cache && tide__stager_cached(s, key, shard, ref)) ||
-           (s->added != NULL && tide__ref_cache_get(s->added, added_key(s, key), shard, ref));
+           (s->added != NULL && tide__ref_cache_get(s->added, key, shard, ref));
 }
 
 static bool needs_owner(const struct tide__stager *s)
@@ -381,20 +379,26 @@ static bool is_admitted(struct tide__stager *s, struct tide_labels labels,
     return false;
 }
 
-/* Finds a series of deltas by its identity, and gives the same answer for the whole request.
- *
- * Data points with different keys may belong to one series, for example if a label is dropped.
- * Their shard must get all their deltas or none, because it recognizes a retry only by the whole
- * group. If each key had its own reference, one could be lost while another is not. */
-static bool delta_series_find(struct tide__stager *s, struct tide_hash128 identity, uint32_t *shard,
-                              uint32_t *ref)
+static enum tide_err begin_added(struct tide__stager *s)
 {
-    if (tide__ref_cache_get(s->added, added_key(s, identity), shard, ref))
-        return true;
-    if (s->body->with_labels || !tide__stager_cached(s, identity, shard, ref))
-        return false;
-    tide__ref_cache_put(s->added, added_key(s, identity), *shard, *ref);
-    return true;
+    /* A sample may add a series, and count itself. */
+    const uint32_t count_max =
+        (uint32_t)tide_min_u64(2 * (uint64_t)s->options.limits.samples_max, UINT32_MAX);
+
+    return s->added != NULL ? TIDE_OK : tide__ref_cache_new(count_max, &s->added);
+}
+
+enum tide_err tide__stager_count(struct tide__stager *s, struct tide_hash128 key, uint32_t *earlier)
+{
+    uint32_t unused;
+    const enum tide_err err = begin_added(s);
+
+    if (err != TIDE_OK)
+        return err;
+    if (!tide__ref_cache_get(s->added, key, &unused, earlier))
+        *earlier = 0;
+    tide__ref_cache_put(s->added, key, 0, *earlier + 1);
+    return TIDE_OK;
 }
 
 enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash128 key,
@@ -406,38 +410,32 @@ enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash12
     struct tide__shard_stage *stage;
     size_t before;
 
-    if (s->added == NULL &&
-        tide__ref_cache_new(s->options.limits.samples_max, &s->added) != TIDE_OK)
+    if (begin_added(s) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     if (changes_labels(s)) {
         enum tide_err err = relabel(s, &labels, diag);
 
         if (err == TIDE_END) {
             tide__ref_cache_put(s->options.cache, key, 0, TIDE__REF_DROPPED);
-            tide__ref_cache_put(s->added, added_key(s, key), 0, TIDE__REF_DROPPED);
+            tide__ref_cache_put(s->added, key, 0, TIDE__REF_DROPPED);
         }
         if (err != TIDE_OK)
             return err;
         identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
     }
+    s->new_identity = identity;
     if (!is_admitted(s, labels, item))
         return TIDE_ERR_LIMIT;
     /* Only a rejected sample would show that a cached reference is lost. */
-    if (may_be_known && !s->adds_deltas &&
-        find_known(s, key, !s->body->with_labels && item->count > 0, shard, ref))
+    if (may_be_known && find_known(s, key, !s->body->with_labels && item->count > 0, shard, ref))
         return tide__stager_known(*ref);
-    if (s->adds_deltas) {
-        if (delta_series_find(s, identity, shard, ref))
-            return TIDE_OK;
-        key = identity;
-    }
     *shard = shard_of(s, identity);
     stage = tide__stager_stage(s, *shard);
     before = stage->builder.series.len;
     *ref = TIDE_PUSH_NEW | tide_push_add_series(&stage->builder, identity, labels);
     s->staged_bytes += stage->builder.series.len - before;
     tide_buf_add(&stage->keys, &key, sizeof(key));
-    tide__ref_cache_put(s->added, added_key(s, key), *shard, *ref);
+    tide__ref_cache_put(s->added, key, *shard, *ref);
     return TIDE_OK;
 }
 
@@ -460,7 +458,7 @@ bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t star
 {
     if (start_ms == 0)
         return false;
-    if (!tide_downsample_is_count(start_ms))
+    if (!tide_start_is_reserved(start_ms))
         return true;
     s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_START_INVALID]++;
     tide_diag_set(&s->outcome->client_errors.first,
@@ -490,7 +488,6 @@ enum tide_err tide__stager_metadata(struct tide__stager *s, const struct tide_me
     struct tide__shard_stage *stage;
     size_t before;
 
-    s->adds_deltas = false;
     stage = tide__stager_stage(s, shard_of(s, identity));
     before = stage->builder.metadata.len;
     tide_push_add_metadata(&stage->builder, metadata);
@@ -516,22 +513,21 @@ static void *joined(const struct tide_buf *a, const struct tide_buf *b)
 }
 
 /* Encodes one of the stages. After an error *push still has to be freed. */
-static enum tide_err make_push(const struct tide__stager *s, uint32_t index,
+static enum tide_err make_push(const struct tide__stager *s, uint32_t shard,
                                struct tide__staged_push *push)
 {
-    struct tide__shard_stage *stage = &s->stages[index];
+    struct tide__shard_stage *stage = &s->stages[shard];
 
-    stage->builder.deltas = index % 2 == 1;
-    stage->builder.replaces = !stage->builder.deltas && s->body->replaces;
+    stage->builder.replaces = s->body->replaces;
     /* No kind of push has both. */
     stage->builder.generated = s->body->is_exempt && stage->builder.ha_replica_count == 0;
     stage->builder.scraped = s->body->scraped != NULL;
-    *push = (struct tide__staged_push){.shard = index / 2,
+    *push = (struct tide__staged_push){.shard = shard,
                                        .sample_count = stage->builder.sample_count,
                                        .histogram_count = stage->builder.histogram_count,
                                        .exemplar_count = stage->builder.exemplar_count,
                                        .metadata_count = stage->builder.metadata_count,
-                                       .has_deltas = stage->builder.deltas,
+
                                        .series_count = stage->builder.series_count};
     if (tide_buf_ok(&stage->items) != TIDE_OK || tide_buf_ok(&stage->histogram_items) != TIDE_OK ||
         tide_buf_ok(&stage->keys) != TIDE_OK || tide_buf_ok(&stage->stored) != TIDE_OK)
@@ -611,7 +607,7 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
     s->outcome = outcome;
     s->staged_bytes = 0;
     s->tenant_hash = tide_tenant_hash(body->tenant);
-    s->adds_deltas = false;
+
     s->lookup_count = 0;
     rules_begin(s);
     choose_lookups(s);

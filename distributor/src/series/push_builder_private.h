@@ -34,8 +34,8 @@ struct tide__stager {
     struct tide_write_scanner *scanner;
     struct tide_buf decoded; /* The body, decompressed. */
     uint32_t shard_count;
-    struct tide__shard_stage *stages; /* Two for each shard. The second is for deltas. */
-    uint32_t *used;                   /* The indexes of the stages that the request has touched. */
+    struct tide__shard_stage *stages; /* One for each shard. */
+    uint32_t *used;                   /* The shards that the request has touched. */
     uint32_t used_count;
     struct tide__lookup lookups[TIDE__LOOKUPS_MAX];
     unsigned lookup_count;
@@ -58,7 +58,7 @@ struct tide__stager {
     /* What the cache says about the next series is enough to stage it. This is one flag, because it
      * is tested for each sample. */
     bool trusts_cache;
-    bool adds_deltas; /* The samples that are added now are deltas. */
+
     /* Seeds the keys that series have in the cache. It differs for each tenant, and for each
      * version of its relabeling rules, as key_salt does. */
     uint64_t wire_seed;
@@ -69,19 +69,18 @@ struct tide__stager {
     struct tide_slice awaited_replica_label;
     struct tide_arena *relabelled; /* The labels that rules have made, of one series at a time. */
     struct tide_slice new_metric;  /* The metric name that rules gave the series added last. */
-    struct tide_ref_cache *added;  /* Series of this request that were new. NULL: none yet. */
+    struct tide_hash128 new_identity; /* The identity of that series, after the rules. */
+    struct tide_ref_cache *added;     /* Series of this request that were new. NULL: none yet. */
 };
 
-/* Returns where samples for a shard are added now. */
+/* Returns where samples for a shard are added. */
 static inline struct tide__shard_stage *tide__stager_stage(struct tide__stager *s, uint32_t shard)
 {
-    const uint32_t index = 2 * shard + s->adds_deltas;
-
-    if (!s->stages[index].is_used) {
-        s->stages[index].is_used = true;
-        s->used[s->used_count++] = index;
+    if (!s->stages[shard].is_used) {
+        s->stages[shard].is_used = true;
+        s->used[s->used_count++] = shard;
     }
-    return &s->stages[index];
+    return &s->stages[shard];
 }
 /* Returns whether a reference is among the body's lost_refs, which must not be empty. */
 bool tide__stager_is_lost(const struct tide__stager *s, uint32_t shard, uint32_t ref);
@@ -113,8 +112,7 @@ static inline enum tide_err tide__stager_known(uint32_t ref)
  * ask_cache  Whether to look into the cache. */
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref);
-/* Adds a series, which tide__stager_find() does not know under this key. Call it for each delta
- * without asking that: their series are found here, by identity. Applies the tenant's
+/* Adds a series, which tide__stager_find() does not know under this key. Applies the tenant's
  * relabeling rules first. Sets the shard, and the reference for its samples. labels must have been
  * checked. Returns TIDE_END if a rule drops the series; the cache will know that. Errors:
  * TIDE_ERR_INVALID, the rules make labels that cannot be stored, as diag says; TIDE_ERR_LIMIT, the
@@ -126,6 +124,9 @@ tide__stager_add_series(struct tide__stager *s, struct tide_hash128 key,
                         struct tide_hash128 identity, struct tide_labels labels,
                         const struct tide__metered_item *item, uint32_t *shard, uint32_t *ref,
                         struct tide_diag *diag);
+/* Gets how often the request has counted a key before. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__stager_count(struct tide__stager *s, struct tide_hash128 key,
+                                                   uint32_t *earlier);
 /* Adds this key to the cache once the push is stored. */
 void tide__stager_stored(struct tide__shard_stage *stage, struct tide_hash128 key, uint32_t ref);
 /* Rejects the request if it has grown too large. Call it after each addition, so that a request

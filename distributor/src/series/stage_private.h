@@ -143,14 +143,14 @@ struct tide__staged_push {
     uint32_t histogram_count;
     uint32_t exemplar_count;
     uint32_t metadata_count;
-    bool has_deltas;
+
     struct tide_hash128 *keys; /* The key in the reference cache of each new series. */
     uint32_t series_count;     /* New series: the length of keys. */
     struct tide__stored *stored;
     uint32_t stored_count;
 };
 
-/* All pushes of one request, in rising order of their shards. A shard has a second one for deltas.
+/* All pushes of one request, in rising order of their shards.
  */
 struct tide__staged {
     struct tide__staged_push *pushes;
@@ -169,8 +169,9 @@ struct tide__stage_options {
     struct tide_write_limits limits;
     struct tide_limits *tenant_limits; /* Borrowed; NULL: all tenants have those above. */
     struct tide_tenant_relabel
-        *tenant_relabel;                  /* Relabeling rules, or NULL. Copied as a reference. */
-    const struct tide_otlp_options *otlp; /* Borrowed; NULL: the defaults. */
+        *tenant_relabel;                    /* Relabeling rules, or NULL. Copied as a reference. */
+    const struct tide_otlp_options *otlp;   /* Borrowed; NULL: the defaults. */
+    struct tide__recent_slots *delta_times; /* tide__stagers_new() sets this. */
 };
 
 TIDE_CHECK_RESULT enum tide_err tide__stagers_new(const struct tide__stage_options *options,

@@ -124,10 +124,57 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-/* Replaces protobuf messages in s->decoded by the same metrics as text. dropped_count is that of
- * tide_metric_families_print(). It and diag may be NULL. */
-static enum tide_err validate_text(struct tide__stager *s, size_t *dropped_count,
-                                   struct tide_diag *diag)
+/* A body that may have come as protobuf messages. */
+struct body {
+    struct tide__lines lines; /* It comes first, so that read_with_natives() finds the rest. */
+    struct tide_buf messages;
+    size_t native_count; /* Histograms that have only native buckets, which the text lacks. */
+};
+
+/* Implements tide_native_histogram_sink.take. They have no line, so errors name the first. */
+static enum tide_err add_native(void *context, const struct tide_exposition_item *item,
+                                const struct tide_histogram *histogram)
+{
+    struct tide__lines *lines = context;
+
+    if (histogram == NULL)
+        return TIDE_OK;
+    lines->s->outcome->samples_received++;
+    if (histogram->schema > TIDE_HISTOGRAM_SCHEMA_MAX) {
+        tide__lines_reject(lines, 1, 1, "a native histogram has a schema above 8");
+        return TIDE_OK;
+    }
+    return tide__lines_add(lines, &(struct tide__line_sample){
+                                      .series = &item->series,
+                                      .key = tide_hash128(item->series, lines->seed),
+                                      .line = 1,
+                                      .ts_ms = item->has_time ? item->ts_ms : lines->head->now_ms,
+                                      .histogram = histogram});
+}
+
+static enum tide_err read_with_natives(struct tide__lines *lines, struct tide_slice text)
+{
+    const struct body *body = (const struct body *)lines;
+    const struct tide_native_histogram_sink sink = {
+        .context = lines, .take = add_native, .skips_classic = true};
+    struct tide_buf unused = {};
+    const char *why = NULL;
+    enum tide_err err = read_body(lines, text);
+
+    if (err == TIDE_OK && body->native_count > 0)
+        err = tide_metric_families_print(tide_buf_view(&body->messages),
+                                         lines->s->limits.decoded_bytes_max, &sink, &unused, NULL,
+                                         &why);
+    tide_buf_deinit(&unused);
+    return why == NULL ? err
+                       : tide_diag_err(&lines->s->outcome->diag, TIDE_ERR_INVALID,
+                                       "invalid protobuf message: %s", why);
+}
+
+/* Moves protobuf messages from s->decoded to the body, and puts the same metrics there as text. The
+ * caller frees body->messages. diag may be NULL. */
+static enum tide_err convert_to_text(struct tide__stager *s, struct body *body,
+                                     struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     const char *why = NULL;
@@ -136,12 +183,11 @@ static enum tide_err validate_text(struct tide__stager *s, size_t *dropped_count
     if (!s->body->lines->is_families)
         return TIDE_OK;
     err = tide_metric_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, NULL,
-                                     &text, dropped_count, &why);
+                                     &text, &body->native_count, &why);
     if (err == TIDE_OK) {
-        const struct tide_buf messages = s->decoded;
-
+        body->messages = s->decoded;
         s->decoded = text;
-        text = messages;
+        text = (struct tide_buf){};
     } else if (why != NULL) {
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "invalid protobuf message: %s", why);
     }
@@ -149,29 +195,25 @@ static enum tide_err validate_text(struct tide__stager *s, size_t *dropped_count
     return err;
 }
 
-static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
+static enum tide_err stage(struct tide__stager *s, struct tide_slice)
 {
-    struct tide__lines lines = {.s = s, .labels = read_labels};
-    size_t dropped_count = 0;
-    const enum tide_err err = validate_text(s, &dropped_count, &s->outcome->diag);
+    struct body body = {.lines = {.s = s, .labels = read_labels}};
+    enum tide_err err = convert_to_text(s, &body, &s->outcome->diag);
 
-    (void)body; /* It is in s->decoded. */
-    if (err != TIDE_OK)
-        return err;
-    tide__client_errors_note_ignored(
-        &s->outcome->client_errors, dropped_count,
-        "only the count and the sum of native histograms are stored; give them "
-        "classic buckets, or use remote write");
-    return tide__lines_stage(&lines, tide_buf_view(&s->decoded), read_body);
+    if (err == TIDE_OK)
+        err = tide__lines_stage(&body.lines, tide_buf_view(&s->decoded), read_with_natives);
+    tide_buf_deinit(&body.messages);
+    return err;
 }
 
 /* Names a line of the text. */
-static bool print(struct tide__stager *s, struct tide_slice body, uint32_t index,
-                  struct tide_buf *out)
+static bool print(struct tide__stager *s, struct tide_slice, uint32_t index, struct tide_buf *out)
 {
-    (void)body;
-    return validate_text(s, NULL, NULL) == TIDE_OK &&
-           tide__lines_print(s, tide_buf_view(&s->decoded), index, out);
+    struct body body = {};
+    const enum tide_err err = convert_to_text(s, &body, NULL);
+
+    tide_buf_deinit(&body.messages);
+    return err == TIDE_OK && tide__lines_print(s, tide_buf_view(&s->decoded), index, out);
 }
 
 static const char *write_response(void *caller, int status, const char *text,

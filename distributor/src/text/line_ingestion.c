@@ -222,6 +222,17 @@ static bool deduplicate(struct tide__lines *lines, const struct tide__line_sampl
     return true;
 }
 
+static enum tide_err add_histogram(struct tide__stager *s, struct tide__shard_stage *stage,
+                                   uint32_t ref, const struct tide__line_sample *sample)
+{
+    const size_t before = stage->builder.histograms.len;
+
+    tide_push_add_histogram(&stage->builder, ref, sample->ts_ms, sample->histogram);
+    tide_buf_add(&stage->histogram_items, &sample->line, sizeof(sample->line));
+    s->staged_bytes += stage->builder.histograms.len - before;
+    return tide__stager_fits(s, stage);
+}
+
 enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line_sample *sample)
 {
     struct tide__stager *s = lines->s;
@@ -239,6 +250,8 @@ enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line
     err = locate(lines, sample, &shard, &ref);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
+    if (sample->histogram != NULL)
+        return add_histogram(s, tide__stager_stage(s, shard), ref, sample);
     if (lines->staged_indexes != NULL && deduplicate(lines, sample, shard))
         return TIDE_OK;
     stage = tide__stager_stage(s, shard);

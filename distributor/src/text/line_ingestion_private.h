@@ -50,7 +50,8 @@ struct tide__line_sample {
     int64_t ts_ms;
     uint32_t fraction_ns; /* Orders the samples of one millisecond. */
     uint64_t bits;
-    const struct tide_exemplar *exemplar; /* NULL: there is none. */
+    const struct tide_histogram *histogram; /* NULL: it is a float. */
+    const struct tide_exemplar *exemplar;   /* NULL: there is none. */
 };
 
 /* Stages a sample. A series whose labels are bad is rejected and counted. Errors: those of

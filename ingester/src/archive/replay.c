@@ -47,7 +47,7 @@ struct outcome {
     uint32_t shards, unknown_shards; /* The latter have no recovery point. */
     int64_t complete_ms;
     uint64_t lost_segments;
-    bool has_overwrites, has_spans;
+    bool has_spans;
 };
 
 struct replayer {
@@ -548,7 +548,7 @@ static void note_outcome(struct replayer *replayer, const struct target *target)
     else if (outcome->shards == outcome->unknown_shards || complete_ms < outcome->complete_ms)
         outcome->complete_ms = complete_ms;
     outcome->shards++;
-    outcome->has_overwrites = outcome->has_overwrites || target->has_overwrites;
+
     outcome->has_spans = outcome->has_spans || target->has_spans;
 }
 
@@ -577,12 +577,6 @@ static void log_outcome(struct replayer *replayer)
     char time[TIDE_RFC3339_TEXT_MAX] = "unknown";
 
     log_unusable_periods(replayer);
-    if (outcome->has_overwrites)
-        tide_log(
-            TIDE_LOG_WARN, "ingester",
-            "replayed points that have replaced others; if a leader changed in between, or a "
-            "flush or a new value came before the replay has ended, the earlier value may be back",
-            "shards=%u", outcome->shards);
     if (outcome->has_spans)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "replayed spans; span metrics lack those of the last span_metrics.interval before "

@@ -13,6 +13,7 @@
 #include "tide/base/metrics.h"
 #include "tide/base/rfc3339.h"
 #include "tide/object/migration.h"
+#include "tide/signal/comparison_ops.h"
 #include "tide/tenant/tenant.h"
 
 /* Without room, a segment waits so long for its memory, and then takes what is left. */
@@ -182,6 +183,36 @@ static enum tide_err import_record(const struct delivery *delivery, struct tide_
     return err;
 }
 
+/* Takes out of a replayed push what the blocks have already. Returns TIDE_END if nothing is left.
+ */
+static enum tide_err omit_flushed(const struct delivery *delivery, int64_t oldest_ms,
+                                  struct tide_buf *item)
+{
+    const struct tide_signal *signal = delivery->signal;
+    struct tide_comparison comparison = {.push = {item->ptr + 1, item->len - 1},
+                                         .shard = delivery->shard->id,
+                                         .flushed_before_ms =
+                                             tide__flushed_before(delivery->shard, signal->id),
+                                         .is_replayed = true,
+                                         .arena = delivery->run->arena};
+    enum tide_err err;
+
+    if (signal->comparisons == NULL)
+        return TIDE_OK;
+    (void)signal->comparisons->peek_oldest(comparison.push, &oldest_ms);
+    if (oldest_ms >= comparison.flushed_before_ms)
+        return TIDE_OK;
+    err = signal->comparisons->compare(delivery->run->replay->ingester->contexts[signal->id],
+                                       &comparison);
+    if (err == TIDE_OK && comparison.rest.len > 0) {
+        item->len = 1;
+        tide_buf_slice(item, tide_buf_view(&comparison.rest));
+        err = tide_buf_ok(item);
+    }
+    tide_buf_deinit(&comparison.rest);
+    return err == TIDE_OK && comparison.is_empty ? TIDE_END : err;
+}
+
 static enum tide_err deliver_push(const struct delivery *delivery, struct tide_slice record,
                                   uint32_t ref_base, uint64_t *next_item)
 {
@@ -201,9 +232,11 @@ static enum tide_err deliver_push(const struct delivery *delivery, struct tide_s
             signal->pushes->check(delivery->run->replay->ingester->contexts[signal->id],
                                   (struct tide_slice){item.ptr + 1, item.len - 1}, &summary, NULL);
     if (err == TIDE_OK && item.len > 1)
+        err = omit_flushed(delivery, summary.min_ms, &item);
+    if (err == TIDE_OK && item.len > 1)
         err = propose(delivery->run, delivery->shard, delivery->target, &item);
     tide_buf_deinit(&item);
-    return err;
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
 static enum tide_err deliver(struct delivery delivery, struct tide_slice content)

@@ -24,6 +24,8 @@ TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingest
 void tide__flusher_stop(struct tide_ingester *ingester);
 /* Makes the flusher look for due shards now. Threads: any. */
 void tide__flusher_wake(struct tide_ingester *ingester);
+/* Waits as a requested flush does for HA replicas that are behind, if this node leads the shard. */
+void tide__flush_await_replicas(struct tide_ingester *ingester, uint32_t id);
 
 /* ---- sender_progress.c. Threads: any. Times are those of tide_clock_mono_ms(). ---- */
 

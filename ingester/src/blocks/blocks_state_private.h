@@ -66,8 +66,11 @@ struct recent_blocks {
 };
 
 struct blocks_state {
-    struct flusher *flusher;     /* NULL: everything stays in memory. */
-    struct migration *migration; /* The same. */
+    struct flusher *flusher;
+    /* Requested flushes do not wait for an HA replica that has been silent since before this time.
+     */
+    _Atomic int64_t away_before_ms; /* NULL: everything stays in memory. */
+    struct migration *migration;    /* The same. */
     struct autovacuum *autovacuum;
     struct size_retention sizes;
     struct recent_blocks recent;
@@ -231,5 +234,11 @@ struct tiering {
 
 /* Moves one block to the cold store. Returns the milliseconds until the next step. */
 int64_t tide__tiering_step(struct tiering *tiering);
+
+/* ---- await_replicas.c ---- */
+
+/* Waits until the preferred HA replicas have delivered the scrapes that were due at the call, or
+ * are away. Returns flush_job.awaits_since_ms for a flush that follows. */
+int64_t tide__await_replicas(struct tide_shard *shard, const _Atomic bool *stop);
 
 #endif

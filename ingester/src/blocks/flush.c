@@ -82,9 +82,12 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
     struct tide_buf item = {0};
+    const bool is_compared = m->signal->comparisons != NULL;
     enum command_kind kind;
+    enum tide_err err;
 
     TIDE_ASSERT(seal > 0);
+    publish.is_compared = is_compared && tide_format() >= TIDE_FORMAT_0_5;
     publish.seal = seal;
     publish.upload = m->upload.id;
     publish.evicts = m->evicts;
@@ -99,7 +102,10 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
     tide__item_write(kind, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;
-    return tide__shard_propose_wait(m->shard, &item, NULL);
+    atomic_fetch_add(&m->shard->publications, is_compared);
+    err = tide__shard_propose_wait(m->shard, &item, NULL);
+    atomic_fetch_add(&m->shard->publications, is_compared);
+    return err;
 }
 
 /* Ends a seal without blocks, so that late samples are no longer kept apart. */
@@ -616,22 +622,37 @@ static enum tide_err await_all_items(struct tide_ingester *ingester, uint32_t id
     return err == TIDE_OK ? tide__archive_await_replay(ingester, id, diag) : err;
 }
 
+void tide__flush_await_replicas(struct tide_ingester *ingester, uint32_t id)
+{
+    struct tide_shard *shard;
+
+    if (use_led(ingester, id, &shard, NULL) != TIDE_OK)
+        return;
+    (void)tide__await_replicas(shard, &ingester->blocks->flusher->stop);
+    tide__shard_release(shard);
+}
+
 enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
                                   struct tide_diag *diag)
 {
     struct tide_shard *shard;
     struct shard_state *state;
+    int64_t awaits_since_ms;
     enum tide_err err = use_led(ingester, id, &shard, diag);
 
     if (err != TIDE_OK)
         return err;
     err = await_all_items(ingester, id, diag);
+    awaits_since_ms =
+        err == TIDE_OK ? tide__await_replicas(shard, &ingester->blocks->flusher->stop) : 0;
     pthread_rwlock_rdlock(&ingester->blocks->flusher->lock);
     pthread_mutex_lock(&ingester->blocks->flusher->requests[id % REQUESTS_MAX]);
     state = tide__shard_state(shard);
     for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++) {
-        struct flush_job job = {
-            .shard = shard, .signal = tide__signal(ingester, i), .cut_ms = INT64_MAX};
+        struct flush_job job = {.shard = shard,
+                                .signal = tide__signal(ingester, i),
+                                .cut_ms = INT64_MAX,
+                                .awaits_since_ms = awaits_since_ms};
 
         if (!is_flushed(shard, job.signal))
             continue;

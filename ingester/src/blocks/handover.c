@@ -47,8 +47,10 @@ enum tide_err tide__handover_drain(struct tide_ingester *ingester, uint32_t shar
     err = tide__history_sync(ingester, TIER_HOT, shard, &why);
     if (err == TIDE_ERR_FENCED && tide__history_is_handed_over(ingester, shard))
         return TIDE_OK; /* The request is repeated. */
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        tide__flush_await_replicas(ingester, shard); /* They cannot catch up after the stop. */
         err = tide__history_propose(ingester, shard, TIDE__ITEM_STOP_WRITES, &stop);
+    }
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
     warn_of_recent_spans(ingester, shard);

@@ -3,12 +3,10 @@
 #include "blocks_private.h"
 #include "blocks_state_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/waiter.h"
 #include "tide/object/migration.h"
 
-#define RECENT_MS INT64_C(10800000)
 /* Their pages are marked as used this often, so that queries of old data do not evict them. */
 #define ROUND_MS 60000
 #define RETRY_MS 5000
@@ -30,7 +28,7 @@ struct search {
 
 bool tide__block_is_recent(const struct tide_block_entry *entry)
 {
-    return entry->signal != TIDE_SIGNAL_TRACES && entry->max_ms >= tide_clock_wall_ms() - RECENT_MS;
+    return entry->signal != TIDE_SIGNAL_TRACES && tide__time_is_recent(entry->max_ms);
 }
 
 static void search_shard(void *context, const struct shard_state *state)

@@ -112,11 +112,14 @@ static enum tide_err omit_refused(struct write *write, struct tide_admission *pu
                                   struct tide_slice refusal, struct admitted *out)
 {
     struct tide_buf shorter = {0};
-    struct omission *omission = NULL;
+
     enum tide_err err = write->signal->admission->omit(push, &shorter);
 
     if (err == TIDE_OK)
-        err = tide__omission_new(push, refusal, out->done, out->done_context, &omission);
+        err = tide__omission_new(&(struct omitted){push->series, push->series_count, push->rejects,
+                                                   push->reject_count, push->exemplar_reject_count,
+                                                   refusal},
+                                 out);
     if (err != TIDE_OK) {
         tide_buf_deinit(&shorter);
         return err;
@@ -125,7 +128,7 @@ static enum tide_err omit_refused(struct write *write, struct tide_admission *pu
     tide_metric_add(&partly_refused, 1);
     tide_buf_deinit(&write->bytes);
     write->bytes = shorter;
-    *out = (struct admitted){tide__omission_done, omission};
+
     return push->is_empty ? TIDE_END : TIDE_OK;
 }
 

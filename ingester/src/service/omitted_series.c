@@ -1,4 +1,5 @@
-/* Translates the result of a push without its refused series into that of the whole push. */
+/* Translates the result of a push without its refused series or its duplicates into that of the
+ * whole push. */
 #include "service_private.h"
 
 #include "tide/base/assert.h"
@@ -21,26 +22,26 @@ static void omission_free(struct omission *omission)
     tide_mem_free(omission);
 }
 
-enum tide_err tide__omission_new(const struct tide_admission *push, struct tide_slice refusal,
-                                 tide_push_done done, void *done_context, struct omission **out)
+enum tide_err tide__omission_new(const struct omitted *omitted, struct admitted *receiver)
 {
     struct omission *omission = tide_mem_alloc(sizeof(*omission));
 
     if (omission == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *omission = (struct omission){.done = done,
-                                  .done_context = done_context,
-                                  .series_count = push->series_count,
-                                  .exemplar_reject_count = push->exemplar_reject_count};
-    tide_buf_slice(&omission->refusal, refusal);
-    for (uint32_t i = 0; i < push->series_count; i++)
-        tide_buf_byte(&omission->is_omitted, push->series[i].why != TIDE_OK);
-    tide_buf_add(&omission->rejects, push->rejects, push->reject_count * sizeof(*push->rejects));
+    *omission = (struct omission){.done = receiver->done,
+                                  .done_context = receiver->done_context,
+                                  .series_count = omitted->series_count,
+                                  .exemplar_reject_count = omitted->exemplar_count};
+    tide_buf_slice(&omission->refusal, omitted->refusal);
+    for (uint32_t i = 0; i < omitted->series_count; i++)
+        tide_buf_byte(&omission->is_omitted,
+                      omitted->series != NULL && omitted->series[i].why != TIDE_OK);
+    tide_buf_add(&omission->rejects, omitted->items, omitted->item_count * sizeof(*omitted->items));
     if (omission->refusal.failed || omission->is_omitted.failed || omission->rejects.failed) {
         omission_free(omission);
         return TIDE_ERR_NO_MEMORY;
     }
-    *out = omission;
+    *receiver = (struct admitted){tide__omission_done, omission};
     return TIDE_OK;
 }
 
@@ -59,6 +60,12 @@ static void merge_refs(const struct omission *omission, const struct tide_push_r
     TIDE_ASSERT(next == shorter->new_ref_count);
 }
 
+static void add_omitted(const struct tide_push_reject *item, struct tide_buf *rejects)
+{
+    if (item->why != TIDE_OK)
+        tide_buf_add(rejects, item, sizeof(*item));
+}
+
 /* Appends the rejects of the whole push, in their order. An item of the shorter push moves back by
  * the number of omitted items before it. */
 static void merge_rejects(const struct omission *omission, const struct tide_push_result *shorter,
@@ -72,12 +79,12 @@ static void merge_rejects(const struct omission *omission, const struct tide_pus
         struct tide_push_reject reject = shorter->rejects[i];
 
         for (; next < omitted_count && omitted[next].index <= reject.index + next; next++)
-            tide_buf_add(out, &omitted[next], sizeof(*omitted));
+            add_omitted(&omitted[next], out);
         reject.index += next;
         tide_buf_add(out, &reject, sizeof(reject));
     }
     for (; next < omitted_count; next++)
-        tide_buf_add(out, &omitted[next], sizeof(*omitted));
+        add_omitted(&omitted[next], out);
 }
 
 /* Returns whether the first reject of a series limit, which a result explains, is for memory. */
@@ -103,6 +110,8 @@ void tide__omission_done(void *context, const struct tide_push_result *shorter)
         result.rejects = (const void *)rejects.ptr;
         result.reject_count = (uint32_t)(rejects.len / sizeof(*result.rejects));
         result.exemplar_reject_count += omission->exemplar_reject_count;
+        result.duplicate_count += (uint32_t)(omission->rejects.len / sizeof(*result.rejects)) +
+                                  shorter->reject_count - result.reject_count;
     }
     if (shorter->err == TIDE_OK && is_memory_first(&result)) {
         result.refusal = tide_buf_view(&omission->refusal);

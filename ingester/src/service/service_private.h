@@ -74,15 +74,32 @@ bool tide__is_own_push(const struct tide_ingester *ingester, struct tide_slice p
 
 /* ---- omitted_series.c ---- */
 
-struct omission;
-/* Remembers what `omit` has taken out of a push. refusal is the sentence about the first series
- * that is refused for good, and is copied. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__omission_new(const struct tide_admission *push,
-                                                   struct tide_slice refusal, tide_push_done done,
-                                                   void *done_context, struct omission **out);
+/* What was taken out of a push before it entered the log. */
+struct omitted {
+    const struct tide_series_candidate *series; /* NULL: all are left. */
+    uint32_t series_count;
+    const struct tide_push_reject *items; /* They are sorted. TIDE_OK stands for a duplicate. */
+    uint32_t item_count, exemplar_count;
+    struct tide_slice refusal; /* The sentence about the first series that is refused for good. */
+};
+/* Copies that, and replaces *receiver by tide__omission_done(). Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__omission_new(const struct omitted *omitted,
+                                                   struct admitted *receiver);
 /* Takes the result of the shorter push, calls `done` with that of the whole one, and frees the
  * omission, which is the context. */
 void tide__omission_done(void *context, const struct tide_push_result *shorter);
+
+/* ---- comparisons.c ---- */
+
+/* Start and stop the threads that compare pushes with blocks. No push may come after the stop. */
+TIDE_CHECK_RESULT enum tide_err tide__comparisons_start(struct tide_ingester *ingester);
+void tide__comparisons_stop(struct tide_ingester *ingester);
+void tide__comparisons_free(struct tide_ingester *ingester);
+/* Proposes a push. If it has items for a flushed time, another thread compares it with the blocks
+ * first. Takes over the bytes, unless there is an error: TIDE_ERR_OVERLOADED, or one of
+ * tide__write_check(). Threads: any. */
+TIDE_CHECK_RESULT enum tide_err
+tide__propose_compared(struct tide_shard *shard, struct write *write, struct admitted receiver);
 
 /* ---- bulk_admission.c ---- */
 

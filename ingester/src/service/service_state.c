@@ -15,6 +15,7 @@ void tide__service_free(struct tide_ingester *ingester)
     if (ingester->service == NULL)
         return;
     tide__throttle_free(ingester);
+    tide__comparisons_free(ingester);
     tide__admission_free(ingester);
     tide_mem_free(ingester->service);
 }

@@ -28,8 +28,9 @@ struct wal_purge {
 };
 
 struct service_state {
-    struct throttle *throttle;   /* Pushes of old samples that wait for queries. */
-    struct admission *admission; /* See memory_admission.c. */
+    struct throttle *throttle;       /* Pushes of old samples that wait for queries. */
+    struct comparisons *comparisons; /* Pushes that wait to be compared with blocks. */
+    struct admission *admission;     /* See memory_admission.c. */
     struct disk disk;
     struct memory_forecast memory;
     struct wal_purge purge;

@@ -40,9 +40,6 @@ TIDE_CHECK_RESULT enum tide_err tide__request_execute(struct tide_ingester *inge
 
 /* idle_check.c. It does not wait. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__handle_check_idle(struct request_call *call);
-/* series_states.c. Errors: TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY, those of
- * tide_raft_group_call(). */
-TIDE_CHECK_RESULT enum tide_err tide__handle_series_states(struct request_call *call);
 /* owner_report.c. Errors: those of tide_ingester_pin() and of the Raft log; TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__handle_owner_usage(struct request_call *call);
 TIDE_CHECK_RESULT enum tide_err tide__handle_owner_changes(struct request_call *call);

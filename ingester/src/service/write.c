@@ -211,12 +211,22 @@ static enum tide_err check_share(struct tide_shard *shard, const struct write *w
                : TIDE_OK;
 }
 
+/* Ends a push that is not proposed. TIDE_END says that nothing is left of it. */
+static void respond(struct write *write, struct admitted receiver, enum tide_err err)
+{
+    struct tide_buf bytes = write->bytes; /* The callback may free the write. */
+
+    receiver.done(receiver.done_context,
+                  err == TIDE_END ? &(struct tide_push_result){.err = TIDE_OK}
+                                  : &(struct tide_push_result){.err = err, .rest = &bytes});
+    tide_buf_deinit(&bytes);
+}
+
 void tide__write_submit(struct tide_ingester *ingester, struct write *write)
 {
     struct tide_shard *shard = tide__shard_use(ingester, write->shard);
     enum tide_err err = shard == NULL ? TIDE_ERR_NOT_LEADER : check_share(shard, write);
     struct admitted admitted = {write->done, write->done_context};
-    struct tide_buf bytes;
 
     if (err == TIDE_OK)
         err = check_format(ingester, write);
@@ -232,16 +242,10 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
         warn_if_overtaken(shard, write);
     if (err == TIDE_OK && !tide__is_bulk(write->signal))
         err = tide__admit(shard, write, &admitted);
-    bytes = write->bytes; /* The callback may free the write. */
-    if (err == TIDE_OK) {
-        tide__shard_propose_push(shard, &bytes, admitted.done, admitted.done_context);
-    } else if (err == TIDE_END) {
-        tide_buf_deinit(&bytes);
-        admitted.done(admitted.done_context, &(struct tide_push_result){.err = TIDE_OK});
-    } else {
-        write->done(write->done_context, &(struct tide_push_result){.err = err, .rest = &bytes});
-        tide_buf_deinit(&bytes);
-    }
+    if (err == TIDE_OK)
+        err = tide__propose_compared(shard, write, admitted);
+    if (err != TIDE_OK)
+        respond(write, admitted, err);
     if (shard != NULL)
         tide__shard_release(shard);
 }

@@ -9,8 +9,6 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
-#define FOLLOWS_REPLAY_MS 3600000
-
 TIDE_COUNTER(skipped_pushes, "tide_ingester_compressed_pushes_skipped_total", "",
              "Compressed pushes that had no effect, because a series that they name was gone.");
 
@@ -56,8 +54,6 @@ struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
         .sealed_ms = tide__sealed_before(state, signal),
         .defer_is_full = tide__defer_is_full(state),
         .unreplayed_ms = unreplayed_ms(&state->archive, signal),
-        .follows_replay = shard->replayed_ms != 0 &&
-                          tide_clock_mono_ms() - shard->replayed_ms < FOLLOWS_REPLAY_MS,
         .vacuums = state->has_vacuums};
 }
 

@@ -167,7 +167,7 @@ static enum tide_err apply_progress(struct tide_shard *shard, const Archive__Pro
         state->blocks.last =
             tide_max_u64(state->blocks.last, progress->index_end + progress->index_end % 2);
         archive->replayed_index = tide__catalog_next_index(&state->blocks);
-        shard->replayed_ms = tide_clock_mono_ms();
+
         archive->replay = 0;
         archive->deleted_index = 0;
         archive->own_sequence = 0;

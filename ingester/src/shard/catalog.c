@@ -157,6 +157,8 @@ static void block_enter(struct catalog *blocks, const struct tide_block_entry *e
 {
     blocks->bytes += tide_block_part(entry, entry->bytes);
     blocks->hot_bytes += tide__block_hot_bytes(entry);
+    if (entry->max_ms > blocks->newest_ms[entry->signal])
+        blocks->newest_ms[entry->signal] = entry->max_ms;
     note_block(blocks, entry, false);
 }
 

@@ -83,6 +83,8 @@ struct catalog {
     size_t count, capacity;
     uint64_t bytes;     /* Size of all blocks. Of a shared one only its part counts. */
     uint64_t hot_bytes; /* The same without the blocks in the cold store. */
+    /* For each signal, the latest time of any block that has been in the list, or 0. */
+    int64_t newest_ms[TIDE_SIGNALS];
     struct tombstone **tombstones;
     size_t tombstone_count, tombstone_capacity;
     struct ended_tombstones ended; /* Only in the list of marked blocks. */

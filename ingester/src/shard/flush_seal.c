@@ -2,11 +2,10 @@
  *
  *   SEAL     has a signal and a time, the cut. From now on the signal remembers the items before
  *            the cut that still arrive, which are called deferred. So blocks can be built from the
- *            live heads, however long that takes. Under memory pressure, the samples whose choice
- *            among HA replicas is open are deferred from the start.
- *   PUBLISH  has the new blocks. They join the catalog, and the heads drop all items before the cut
- *            except the deferred ones, at once or in a vacuum (vacuum.c). An item that is in
- *            a block too counts once.
+ *            live heads, however long that takes. On request and under memory pressure, the samples
+ * whose choice among HA replicas is open are deferred from the start. PUBLISH  has the new blocks.
+ * They join the catalog, and the heads drop all items before the cut except the deferred ones, at
+ * once or in a vacuum (vacuum.c). An item that is in a block too counts once.
  *
  * A SEAL replaces the one before, and a PUBLISH is valid only for the last SEAL. So a new leader
  * can start over, whatever the old one has done. The SEAL reserves a catalog index for the blocks,
@@ -14,7 +13,9 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/mover/upload.h"
@@ -22,6 +23,7 @@
 #include <stdio.h>
 
 #define WARNING_INTERVAL_MS 60000
+#define RECENT_MS INT64_C(10800000)
 
 /* ---- While a shard is sealed ---- */
 
@@ -44,6 +46,24 @@ int64_t tide_shard_unflushed_since(const struct tide_shard *shard, enum tide_sig
             since_ms = entry->max_ms + 1;
     }
     return since_ms;
+}
+
+bool tide__time_is_recent(int64_t ts_ms)
+{
+    return ts_ms >= tide_clock_wall_ms() - RECENT_MS;
+}
+
+int64_t tide__flushed_before(struct tide_shard *shard, enum tide_signal_id signal)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    int64_t newest_ms;
+
+    pthread_rwlock_rdlock(&state->lock);
+    newest_ms = state->blocks.count == 0 ? INT64_MIN
+                                         : tide_saturating_add(state->blocks.newest_ms[signal], 1);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return newest_ms;
 }
 
 void tide_shard_deferred_add(struct tide_shard *shard, uint64_t items)
@@ -168,14 +188,16 @@ static enum tide_err check_blocks(Store__BlockEntry *const *blocks, size_t count
 }
 
 static enum tide_err commit_head(const struct shard_state *state, const Store__Publish *publish,
-                                 const struct head *head)
+                                 int64_t flushed_before_ms, const struct head *head)
 {
     struct tide_flush_commit commit = {.cut_ms = state->seal.cut_ms,
                                        .now_ms = state->time.now_ms,
                                        .evicts = publish->evicts,
                                        .vacuums = state->has_vacuums,
                                        .active_since_ms = publish->active_since_ms,
-                                       .live_since_ms = publish->live_since_ms};
+                                       .live_since_ms = publish->live_since_ms,
+                                       .is_compared = publish->is_compared,
+                                       .flushed_before_ms = flushed_before_ms};
 
     if (head == NULL || head->signal->id != state->seal.signal)
         return TIDE_OK;
@@ -183,20 +205,21 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
     return head->signal->flushes->flush_commit(head->data, &commit);
 }
 
-static enum tide_err commit_heads(struct shard_state *state, const Store__Publish *publish)
+static enum tide_err commit_heads(struct shard_state *state, const Store__Publish *publish,
+                                  int64_t flushed_before_ms)
 {
     enum tide_err err = TIDE_OK;
 
     if (publish->is_partial) {
         for (size_t i = 0; err == TIDE_OK && i < publish->n_tenants; i++)
-            err = commit_head(state, publish,
+            err = commit_head(state, publish, flushed_before_ms,
                               tide__state_head_find(state, state->seal.signal,
                                                     tide_proto_slice(publish->tenants[i])));
         return err;
     }
     TIDE__EACH_HEAD (head, state)
         if (err == TIDE_OK)
-            err = commit_head(state, publish, head);
+            err = commit_head(state, publish, flushed_before_ms, head);
     return err;
 }
 
@@ -220,6 +243,8 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
                                   enum tide_err *outcome)
 {
     struct shard_state *state = shard->state;
+    const int64_t flushed_before_ms =
+        tide_saturating_add(state->blocks.newest_ms[state->seal.signal], 1);
     enum tide_err err = check_blocks(publish->blocks, publish->n_blocks);
 
     if (err != TIDE_OK)
@@ -247,7 +272,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
         shard->ingester->listeners.evicting != NULL)
         shard->ingester->listeners.evicting(shard->ingester);
     if (err == TIDE_OK)
-        err = commit_heads(state, publish);
+        err = commit_heads(state, publish, flushed_before_ms);
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);
     unseal(state);
     if (err == TIDE_OK && state->has_vacuums)

@@ -263,8 +263,6 @@ struct tide_shard {
     void *appliers[TIDE_SIGNALS];
     uint64_t client_index;  /* Index of the push that is applied; 0: no client waits for it. */
     struct tide_buf record; /* Temporary memory of archive_backlog.c. */
-    int64_t
-        replayed_ms; /* tide_clock_mono_ms() at the end of the last replay; 0: none has ended. */
 
     pthread_mutex_t freeze_lock; /* Level 1. Held while heads are frozen: each has one snapshot. */
 
@@ -286,6 +284,9 @@ struct tide_shard {
     /* What the folders above keep for each replica. Only they see these structs, which begin as all
      * zeros and are freed with the shard. */
     struct replica_part *replica_part;
+    /* Is incremented before this node proposes the blocks of a flush whose items are compared, and
+     * again when it has the result. So it is odd while items are about to leave the heads. */
+    _Atomic uint32_t publications;
     struct blocks_part *blocks_part;
     struct repair_part *repair_part;
     struct service_part *service_part;
@@ -839,6 +840,10 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
 
 /* Returns the time before which items of the signal are being flushed; INT64_MIN: none are. */
 int64_t tide__sealed_before(const struct shard_state *state, enum tide_signal_id signal);
+/* Returns whether each replica keeps the blocks of this time on its disk. */
+bool tide__time_is_recent(int64_t ts_ms);
+/* Returns a time from which on no block of the shard has an item. Threads: any. */
+int64_t tide__flushed_before(struct tide_shard *shard, enum tide_signal_id signal);
 /* Returns whether pushes with such items must be rejected until the flush has ended. */
 bool tide__defer_is_full(const struct shard_state *state);
 /* Notes that a push was rejected for this reason, so that others are rejected before the log. */

@@ -39,7 +39,6 @@ NOW = 1_790_006_400 + 2400
 INTERVAL, SCRAPES, TRACES = 15, 20, 8
 LENGTH = INTERVAL * SCRAPES
 PARTS = OLD, FLUSHED, CHECKPOINTED, LOGGED = NOW - 60 * 86400, NOW - 3 * LENGTH, NOW - 2 * LENGTH, NOW - LENGTH
-LAST_SUM = SCRAPES * len(PARTS)
 LATER_SCRAPES = 6
 # The scrapes of each part that a replica misses, and how many seconds it scrapes after the first one.
 REPLICAS = {"a": (range(4, 8), 0), "b": (range(12, 16), 2)}
@@ -53,7 +52,6 @@ retention: 0s
 logs: {retention: 0s}
 traces: {retention: 0s}
 self_scrape: {interval: 0s}
-otlp: {delta: cumulative}
 ha: {replica_label: replica, cluster_label: cluster}
 ruler: {rule_files: [rules.yml], evaluation_interval: 1s}
 """
@@ -200,13 +198,13 @@ def verify(tide, level, number, start):
     end, window = start + LENGTH - 1, f"[{LENGTH}s]"
     found = {
         "pair": [n for name in ("pair", STICKY) for n in value(tide, f"count_over_time({name}{window})", end)],
-        "sum": value(tide, "sales_total", end),
-        "histogram": value(tide, "histogram_count(waits)", end),
+        "sum": value(tide, f"increase(sales_total{window})", end),
+        "histogram": value(tide, f"histogram_count(increase(waits{window}))", end),
         "samples": value(tide, f"sum(count_over_time(load{window}))", end),
         "lines": len(logs.entries(tide, '{service=~".+"}', (start - 1) * S, end * S, TENANT)),
         "spans": len(traces.search(tide, (start - 1) * S, end * S, TENANT)),
     }
-    total = [SCRAPES * (number + 1)]
+    total = [SCRAPES]
     # Each part has had two calls of delete(), each of which takes one sample, two lines and four spans.
     left = {"samples": [2 * SCRAPES - 2], "lines": 2 * SCRAPES - 4, "spans": 2 * TRACES - 8}
     # Level 8 chooses by the order of arrival, and loses a scrape of each part when it changes the replica.
@@ -215,15 +213,15 @@ def verify(tide, level, number, start):
     assert found == expected, (number, found)
 
 
-def continued(sum_before):
+def continued():
     """Returns the responses after the later writes. They are calculated, and the same whichever replica is chosen."""
     at, window = NOW + LATER_SCRAPES * INTERVAL - 1, f"[{LATER_SCRAPES * INTERVAL}s]"
     values = {
         f"sum(count_over_time(pair{window}))": len(SERVICES) * LATER_SCRAPES,
         f"sum(sum_over_time(pair{window}))": len(SERVICES) * sum(range(LATER_SCRAPES)),
         f"sum(count_over_time({STICKY}{window}))": LATER_SCRAPES,
-        "sum(sales_total)": sum_before + LATER_SCRAPES,
-        "sum(histogram_count(waits))": sum_before + LATER_SCRAPES,
+        f"sum(increase(sales_total{window}))": LATER_SCRAPES,
+        f"sum(histogram_count(increase(waits{window})))": LATER_SCRAPES,
     }
     return {
         get("/api/v1/query", query=query, time=at): json.dumps(
@@ -248,14 +246,14 @@ def saved_alerts(tide, count):
     return golden.alerts(tide)
 
 
-def opening(processes, answers, alerts, *, lost=(), replays=False, promotion=None, sum_before=LAST_SUM):
+def opening(processes, answers, alerts, *, lost=(), replays=False, promotion=None):
     return {
         "processes": processes,
         "lost": lost,
         "replays": replays,
         "promotion": promotion,
         "responses": answers,
-        "continued": continued(sum_before),
+        "continued": continued(),
         "alerts": alerts,
     }
 
@@ -360,7 +358,6 @@ def write(folder, layout, level):
         if layout.has_reader:
             begin_at_level_8(folder, "reader")
     has_archive = layout.archive is not None and level > 8
-    sum_before = LAST_SUM if has_archive else 0  # A takeover does not continue a flushed sum.
 
     with contextlib.ExitStack() as stack:
         writer = stack.enter_context(Installation(PROGRAM, folder, layout.processes, offset_s))
@@ -373,9 +370,7 @@ def write(folder, layout, level):
             read = answers_from_stores(reader.tide, kept_parts(layout, level), answers)
             promotion = ["--set", "blocks.read_only=false", *TAKE_OVER]
             alerts = saved_alerts(reader.tide, 3)
-            openings = {
-                "reader": opening(READER, read, alerts, replays=True, promotion=promotion, sum_before=sum_before)
-            }
+            openings = {"reader": opening(READER, read, alerts, replays=True, promotion=promotion)}
             assert level_of(folder, reader) == level
             reader.kill()
         assert level_of(folder, writer) == level
@@ -393,7 +388,6 @@ def write(folder, layout, level):
             {name: [state, None] for name, (state, _) in alerts.items()},  # The store has no state of alerts.
             lost=["data"],
             replays=True,
-            sum_before=sum_before,
         )
     clock_s = NOW + 120
     assert golden_layouts.clock_offset_s(clock_s) > offset_s, "the machine was too slow"

@@ -75,7 +75,6 @@ struct request {
     const char *authorization; /* The value of that header. NULL: the token of the operator. */
     bool is_balanced;          /* requests_send() may pass it to any process that has the roles. */
     bool may_be_rejected;      /* requests_send() also returns the status 400 or 422. */
-    bool waits_for_replay;     /* It is not served while the WAL archive is being replayed. */
 };
 struct response cluster_request(struct sim_machine *machine, const struct request *request,
                                 int64_t timeout_us);

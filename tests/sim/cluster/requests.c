@@ -7,7 +7,6 @@
 #define ATTEMPTS_MAX 1500
 
 static int64_t expected_since_us;
-static int64_t replaying_us; /* When a response last said that the cluster is replaying. */
 
 void requests_expect_service(bool is_expected)
 {
@@ -62,10 +61,6 @@ struct outcome requests_send(struct sim_machine *named, const struct request *re
         const char *failure = NULL;
         int64_t since_us;
 
-        if (response.is_incomplete && machine != READER)
-            replaying_us = sim_now();
-        if (request->waits_for_replay && replaying_us > start_us)
-            start_us = replaying_us;
         since_us = start_us > expected_since_us ? start_us : expected_since_us;
         if (response.is_incomplete && attempt < ATTEMPTS_MAX) /* A replay takes its time. */
             start_us = sim_now();

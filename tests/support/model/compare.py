@@ -92,7 +92,7 @@ def compare_samples(system, data):
     found = {}
     for tenant in TENANTS:
         for series in samples_of(system, tenant, '{__name__=~".+", __name__!~"result|ALERTS.*"}'):
-            if series["metric"].keys() != {"__name__", "id"}:
+            if series["metric"].keys() - {"__temporality__"} != {"__name__", "id"}:
                 raise Mismatch("series have the labels that were sent", series["metric"])
             found[Series(tenant, series["metric"]["__name__"], series["metric"]["id"])] = points_of(series)
     if PAIR in found:

@@ -118,7 +118,7 @@ class Data:
 
 @dataclasses.dataclass
 class Streams:
-    """How far the HA pair and the sender of deltas have got. A backup holds what the store remembers of them."""
+    """How far the HA pair and the sender of deltas have got."""
 
     pair_scrapes: int = 0  # The number of the next scrape of the HA pair.
     delta_points: int = 0  # The number of the next data point with delta temporality.

@@ -19,7 +19,6 @@ SENDERS_S = 5
 CONFIG = """
 ha: {replica_label: __replica__, cluster_label: id}
 logs: {promote_resource_attributes: [id]}
-otlp: {delta: cumulative}
 span_metrics: {interval: 1s}
 write_relabel_configs: [{regex: padding, action: labeldrop}]
 ruler: {rule_files: ["%s/*.yml"], tenant: rules, max_ingestion_wait: 0s}

@@ -231,12 +231,10 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
     struct tide_slice flush;
-    const uint64_t state_bytes = (uint64_t)integer_param(x, "state_bytes", 0);
+
     enum tide_err err =
         shard_param(x, tide_shard_client_count(api->options.store.client), &listing.shard, &diag);
 
-    listing.state_bytes = state_bytes < TIDE_BACKUP_STATE_BYTES_MAX ? (size_t)state_bytes
-                                                                    : TIDE_BACKUP_STATE_BYTES_MAX;
     if (tide_http_param(x, "flush", &flush))
         listing.flushes = !tide_slice_eq(flush, TIDE_SLICE("false"));
     if (err == TIDE_OK && tide_http_param(x, "tenant", &listing.tenant))

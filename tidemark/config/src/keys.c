@@ -271,10 +271,6 @@ static const struct config_key keys[] = {
              "`otel_scope_*` labels."},
     {"otlp.convert_histograms_to_nhcb", CONFIG_BOOL, AT(otlp.custom_buckets), "false", 0,
      .help = "Stores explicit-bucket histograms as native histograms with custom buckets."},
-    {"otlp.delta", CONFIG_ENUM, AT(otlp.delta), "refuse", 0,
-     .help = "What happens to data points with delta temporality: they are rejected, converted to "
-             "cumulative values, or stored as they are.",
-     .choices = CHOICES("refuse", "cumulative", "native")},
     {"otlp.grpc_listen", CONFIG_ADDRESS, AT(otlp_grpc_listen), NULL, 0,
      .help = "Also receives OTLP over gRPC on this address, such as `:4317`."},
 

@@ -5,6 +5,7 @@
 #include "tide/base/text.h"
 #include "tide/formats/remote_read.h"
 #include "tide/formats/tsdb_block.h"
+#include "tide/formats/tsdb_chunk.h"
 #include "tide/formats/write_encode.h"
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
@@ -29,6 +30,7 @@ static_assert(TIDE_OPTION_TEXTS_MAX <= TIDE_READ_QUERIES_MAX, "each selector nee
 struct tide_export {
     struct tide_client *client;
     const char *dir;
+    bool drops_starts;
     struct tide_promql selectors[TIDE_READ_QUERIES_MAX];
     struct tide_read_query queries[TIDE_READ_QUERIES_MAX]; /* Their matchers, and a slice. */
     const char *texts[TIDE_READ_QUERIES_MAX];              /* The same as text, in `matchers`. */
@@ -94,6 +96,8 @@ static enum tide_err take_bytes(void *context, struct tide_slice bytes, struct t
         err = tide_read_frame_parse(
             (struct tide_slice){export->stream.ptr + done, export->stream.len - done},
             export->frame, &part, &taken, diag);
+        if (err == TIDE_OK && part.omits_starts && !export->drops_starts)
+            err = tide_tsdb_refuse_starts(diag);
         for (size_t i = 0; err == TIDE_OK && i < part.series_count; i++)
             err = add_series(export, &part.series[i], part.query_index, diag);
         if (err == TIDE_OK)
@@ -383,7 +387,8 @@ enum tide_err tide_export_run(struct tide_export *export, const struct tide_expo
     enum tide_err err = tide_client_new(&options->client, &export->client, diag);
 
     export->dir = options->dir;
-    printf("exemplars, metadata and start timestamps are not exported\n");
+    export->drops_starts = options->drops_starts;
+    printf("exemplars and metadata are not exported\n");
     if (err == TIDE_OK)
         err = export_all(export, options->from_ms, options->to_ms, diag);
     tide_tsdb_writer_abort(export->writer);

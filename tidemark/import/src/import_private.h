@@ -204,4 +204,9 @@ int tide__import_send(struct import *import);
 int tide__import_estimate(struct import *import);
 int tide__import_verify(struct import *import);
 
+static inline bool tide__import_refuses_starts(const struct tide_import_options *options)
+{
+    return !options->drops_starts && !options->verify;
+}
+
 #endif

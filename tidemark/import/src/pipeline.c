@@ -146,8 +146,11 @@ static enum tide_err read_server(struct import_reading *reading, struct import_s
                                  struct tide_diag *diag)
 {
     struct import *import = reading->import;
-    enum tide_err err =
-        tide__import_read_remote(&import->options->remote, reading->range, sink, diag);
+    struct tide_import_remote remote = import->options->remote;
+    enum tide_err err;
+
+    remote.refuses_starts = tide__import_refuses_starts(import->options);
+    err = tide__import_read_remote(&remote, reading->range, sink, diag);
 
     if (err == TIDE_ERR_CORRUPT) {
         fprintf(stderr,

@@ -13,9 +13,9 @@
  * 3. Each range becomes a task with all blocks of the resolution that overlap it. A range with a
  *    single large block becomes several tasks, the parts, each of which takes some of its series.
  *
- * In Tidemark, downsampled data hides the raw samples of its series, so it is imported only where
- * there are none. A downsampled copy of a raw block is skipped. Other raw blocks join the tasks of
- * the downsampled ones that they overlap, to say which series to leave out.
+ * Queries prefer raw samples to the downsampled data of their series, so that is imported only
+ * where there are none. A downsampled copy of a raw block is skipped. Other raw blocks join the
+ * tasks of the downsampled ones that they overlap, to say which series to leave out.
  *
  *     raw                |---A---|
  *     raw                    |---B---|           |---D---|
@@ -450,11 +450,9 @@ enum tide_err tide__import_plan_make(const struct tide_import_options *options,
         plan->tasks[i].share /= all;
     if (err == TIDE_OK && !options->verify && has_downsampled_task(plan))
         fputs(
-            "tidemark import: downsampled data hides the raw samples that Tidemark has for the "
-            "same series and time; if it has some, end the import before them with --to\n"
             "tidemark import: downsampled blocks lack the first and last sample of each window, so "
-            "the rate of native histograms is too high after a reset, and a raw sample at the very "
-            "end of a window may be hidden; import raw blocks where they exist\n",
+            "the rate of native histograms is too high after a reset; import raw blocks where they "
+            "exist\n",
             stderr);
     return err;
 }

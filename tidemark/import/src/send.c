@@ -163,7 +163,7 @@ int tide__import_send(struct import *import)
     int status = TIDE_IMPORT_EXIT_FAILED;
 
     if (err == TIDE_OK) {
-        printf("exemplars, metadata and start timestamps are not imported\n");
+        printf("exemplars and metadata are not imported\n");
         tide__import_run(import, import->plan.task_count, send_task, &transfer);
         printf("%s %" PRIu64 " samples, %" PRIu64 " of them refused",
                import->has_failed ? "failed after" : "sent", atomic_load(&import->samples),

@@ -101,7 +101,9 @@ static void report(struct merge *m, struct cursor *c, enum tide_err err,
             "either; run the command again, without this block if it is lost\n",
             c->block->folder->path);
     }
-    c->failures = err == TIDE_ERR_UNAVAILABLE || c->reader == NULL ? FAILURES_MAX : c->failures + 1;
+    c->failures = err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_INVALID || c->reader == NULL
+                      ? FAILURES_MAX
+                      : c->failures + 1;
     if (c->block->failures++ >= FAILURES_PRINTED_MAX && c->failures < FAILURES_MAX)
         return;
     if (c->failures >= FAILURES_MAX)
@@ -177,7 +179,8 @@ static void open_cursor(struct merge *m, struct cursor *c, struct import_block *
         .end_ms = range.end_ms >= block->folder->meta.end_ms ? all.end_ms : range.end_ms,
         .buffer_bytes = TIDE_IMPORT_BUFFER_BYTES / m->reading->import->options->threads / m->count,
         .part = task->part,
-        .part_count = task->part_count};
+        .part_count = task->part_count,
+        .refuses_starts = tide__import_refuses_starts(m->reading->import->options)};
     struct tide_diag why = {""};
     enum tide_err err;
 

@@ -68,6 +68,10 @@ static enum tide_err take_chunks(struct download *d, const struct tide_read_seri
         const struct tide_histogram *before =
             run.count > 0 && run.histograms != NULL ? run.histograms[run.count - 1] : NULL;
 
+        if (d->remote->refuses_starts &&
+            tide_tsdb_chunk_has_starts(series->chunks[i]->encoding,
+                                       tide_proto_slice(series->chunks[i]->data)))
+            return tide_tsdb_refuse_starts(diag);
         tide_arena_reset(d->chunks[i % 2]);
         err = decoded(tide_tsdb_chunk_decode(series->chunks[i]->encoding,
                                              tide_proto_slice(series->chunks[i]->data), before,
@@ -85,6 +89,8 @@ static enum tide_err take_frame(struct download *d, struct tide_slice bytes, siz
     struct tide_read_frame_content frame;
     enum tide_err err = tide_read_frame_parse(bytes, d->record, &frame, taken, diag);
 
+    if (err == TIDE_OK && frame.omits_starts && d->remote->refuses_starts)
+        err = tide_tsdb_refuse_starts(diag);
     for (size_t i = 0; err == TIDE_OK && i < frame.series_count; i++)
         err = take_chunks(d, &frame.series[i], diag);
     return err;

@@ -16,16 +16,9 @@ enum tide_otlp_strategy {
     TIDE_OTLP_UTF8                  /* NoTranslation */
 };
 
-/* Treatment of points that carry only the change since the last one (delta temporality). */
-enum tide_otlp_delta {
-    TIDE_OTLP_DELTA_REFUSE,
-    TIDE_OTLP_DELTA_CUMULATIVE, /* The shard adds them up. */
-    TIDE_OTLP_DELTA_NATIVE      /* They are stored as they are. */
-};
-
 struct tide_otlp_options {
     enum tide_otlp_strategy strategy;
-    enum tide_otlp_delta delta;
+
     /* Resource attributes that become labels of every series; with promote_all, those that do
      * not. */
     const char *const *attributes;
@@ -45,6 +38,7 @@ struct tide_otlp_metric {
     struct tide_slice scope; /* Wire bytes; empty unless scopes are promoted. */
     struct tide_slice schema_url;
     enum tide_metric_kind kind; /* In metadata. */
+    bool is_delta;              /* Its points have delta temporality. */
     enum { TIDE_OTLP_OTHER, TIDE_OTLP_COUNTER, TIDE_OTLP_GAUGE, TIDE_OTLP_TARGET_INFO } suffix;
 };
 
@@ -67,9 +61,10 @@ struct tide_otlp_series {
 /* A sample of a series. */
 struct tide_otlp_sample {
     struct tide_otlp_series series;
-    uint32_t point;    /* Index of its data point in the body. */
-    bool is_delta;     /* The shard must add it to the sum so far. */
-    uint32_t delta_id; /* See tide_push_delta_id(). */
+    uint32_t point; /* Index of its data point in the body. */
+    /* For a delta, this hashes all that distinguishes its data point from others, such as
+     * nanoseconds and attributes that become no labels. A retry has the same. */
+    uint32_t delta_id;
     int64_t ts_ms;
     int64_t start_ms; /* Since when it has been counted; 0: unknown. */
     uint64_t bits;

@@ -44,9 +44,6 @@ struct tide_push_bounds {
     /* The WAL archive may have items up to this time that the head lacks. INT64_MIN: it has none.
      * INT64_MAX: its newest items are among them, so no series is known to be current. */
     int64_t unreplayed_ms;
-    /* A replay has ended within the last hour. Replicas may differ in this, so it is only for
-     * warnings. */
-    bool follows_replay;
     bool vacuums; /* The value that tide_flush_commit.vacuums will have. */
 };
 

@@ -116,3 +116,12 @@ enum tide_err tide_query_count_series(struct tide_query_limits *limits, uint64_t
 {
     return limits == NULL ? TIDE_OK : count(&limits->series, limits->series_max, series);
 }
+
+void tide_query_uncount_series(struct tide_query_limits *limits, uint64_t series)
+{
+    uint64_t counted = limits == NULL ? 0 : atomic_load(&limits->series);
+
+    while (counted > 0 && !atomic_compare_exchange_weak(&limits->series, &counted,
+                                                        counted > series ? counted - series : 0))
+        ;
+}

@@ -2,6 +2,7 @@
 
 #include "tide/signal/admission_ops.h"
 #include "tide/signal/archive_ops.h"
+#include "tide/signal/comparison_ops.h"
 
 #include <string.h>
 
@@ -34,7 +35,7 @@ const char *tide_signal_incomplete_table(const struct tide_signal *signal)
         {TABLE(deletions), REQUIRED},    {TABLE(checkpoints), REQUIRED}, {TABLE(flushes), REQUIRED},
         {TABLE(bulk), OPTIONAL},         {TABLE(references), OPTIONAL},  {TABLE(series), OPTIONAL},
         {TABLE(owners), OPTIONAL},       {TABLE(admission), OPTIONAL},   {TABLE(expiry), OPTIONAL},
-        {TABLE(backups), OPTIONAL},      {TABLE(backfills), OPTIONAL},   {TABLE(vacuums), OPTIONAL},
+        {TABLE(comparisons), OPTIONAL},  {TABLE(backfills), OPTIONAL},   {TABLE(vacuums), OPTIONAL},
         {TABLE(split_copies), OPTIONAL}, {TABLE(repacking), OPTIONAL},   {TABLE(archive), OPTIONAL},
     };
 #undef TABLE

@@ -4,6 +4,7 @@
 #define TIDE_HTTP_EVENT_LOOP_PRIVATE_H
 
 #include "server_private.h"
+#include "tide/base/map.h"
 
 #include <event2/event.h>
 #include <event2/event_struct.h>
@@ -64,7 +65,16 @@ struct tide__http_conn {
     struct tide__http2 *h2;       /* gRPC only. NULL until the client sends something. */
     struct ssl_st *tls;           /* NULL: the connection is plain. */
     struct tide_auth_peer client; /* Constant while a password is checked. */
+
+    /* These are guarded by the lock in open_connections.c. */
+    struct tide_map_node in_open; /* The key is `number`. */
+    uint32_t number;              /* 0: no handler has asked for it. */
+    bool is_closing;
+    int64_t active_ms;
 };
+
+/* Takes a connection out of open_connections.c. Call it before its socket is closed. */
+void tide__http_forget_open(struct tide__http_conn *conn);
 
 struct tide__http_loop {
     struct tide_http_server *server;

@@ -56,6 +56,7 @@ void tide__http_io_set_abortive_close(struct tide__http_conn *conn, bool is_abor
 
 void tide__http_io_close(struct tide__http_conn *conn)
 {
+    tide__http_forget_open(conn);
     if (conn->tls != NULL)
         tide__http_tls_free(conn);
     close(conn->fd);

@@ -22,10 +22,9 @@ struct backup {
     struct tide_arena *arena; /* Holds the manifest. */
     struct tide_backup_result *result;
     struct tide_buf response;
-    struct tide_buf list;   /* The manifest as it was listed, before the copying changed it. */
-    struct tide_buf lost;   /* Names of blocks that cannot be copied, each between two newlines. */
-    struct tide_buf states; /* A Backup with the state of series. */
-    bool lacks_states;
+    struct tide_buf list; /* The manifest as it was listed, before the copying changed it. */
+    struct tide_buf lost; /* Names of blocks that cannot be copied, each between two newlines. */
+
     struct tide_buf relisted_tenant; /* Its blocks have vanished the last `relists` times. */
     uint32_t relists;
     struct tide_map copied; /* The objects that this backup has added. */
@@ -120,51 +119,6 @@ static enum tide_err manifest_refresh(struct backup *backup,
     return TIDE_OK;
 }
 
-/* Flushes a shard, and keeps the state that its series have then. */
-static enum tide_err flush_shard(struct backup *backup, uint32_t shard, struct tide_diag *diag)
-{
-    struct tide_backup_listing listing = {.shard = shard, .flushes = true};
-    Backup__Backup states = BACKUP__BACKUP__INIT;
-    const Backup__Backup *listed;
-    struct tide_arena *arena;
-    enum tide_err err;
-
-    if (!backup->lacks_states)
-        listing.state_bytes = TIDE_BACKUP_STATE_BYTES_MAX - backup->states.len;
-    err = list_shards(backup, listing, diag);
-    if (err != TIDE_OK)
-        return err;
-    listed = tide_proto_read_new(&backup__backup__descriptor, tide_buf_view(&backup->response),
-                                 &arena, &err);
-    if (listed != NULL) {
-        states.n_series_states = listed->n_series_states;
-        states.series_states = listed->series_states;
-        tide_proto_write(&states, &backup->states);
-        backup->lacks_states = backup->lacks_states || listed->lacks_series_states ||
-                               backup->states.len >= TIDE_BACKUP_STATE_BYTES_MAX;
-        err = tide_buf_ok(&backup->states);
-    }
-    tide_arena_free(arena);
-    return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "failed to copy the state of series: %s",
-                                          tide_err_text(err));
-}
-
-static enum tide_err manifest_add_states(struct backup *backup)
-{
-    Backup__Backup *manifest = backup->result->manifest;
-    enum tide_err err;
-    const Backup__Backup *states = tide_proto_read(
-        &backup__backup__descriptor, tide_buf_view(&backup->states), backup->arena, &err);
-
-    if (states == NULL)
-        return err;
-    manifest->n_series_states = states->n_series_states;
-    manifest->series_states = states->series_states;
-    manifest->lacks_series_states = backup->lacks_states;
-    return TIDE_OK;
-}
-
 /* Flushes one shard after the other, because a single request for all could time out, and then
  * gets the manifest. Shards that were split off meanwhile are flushed, too. */
 static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
@@ -172,7 +126,7 @@ static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
     enum tide_err err = manifest_refresh(backup, NULL, diag);
 
     for (uint32_t i = 0; err == TIDE_OK && i < backup->result->manifest->shards; i++) {
-        err = flush_shard(backup, i, diag);
+        err = list_shards(backup, (struct tide_backup_listing){.shard = i, .flushes = true}, diag);
         if (err == TIDE_OK && i + 1 == backup->result->manifest->shards)
             err = manifest_refresh(backup, NULL, diag);
     }
@@ -415,12 +369,11 @@ enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct
         err = copy_blocks(&backup, diag);
     if (err == TIDE_OK)
         err = manifest_add_cursor(&backup);
-    if (err == TIDE_OK)
-        err = manifest_add_states(&backup);
+
     out->verified = backup.scrub.verified;
     tide_map_clear(&backup.scrub.damaged, tide_mem_free);
     tide_map_clear(&backup.copied, tide_mem_free);
-    tide_buf_deinit(&backup.states);
+
     tide_buf_deinit(&backup.response);
     tide_buf_deinit(&backup.list);
     tide_buf_deinit(&backup.relisted_tenant);

@@ -221,14 +221,6 @@ static void report(const struct tide_backup_options *options,
                       cause.text);
         notify(options, &notice);
     }
-    if (result->manifest->lacks_series_states) {
-        notice.text[0] = '\0';
-        tide_diag_set(&notice,
-                      "sums of deltas and the state of HA deduplication take more than %zu MiB. "
-                      "The backup has all samples, but this state only for some series",
-                      TIDE_BACKUP_STATE_BYTES_MAX >> 20);
-        notify(options, &notice);
-    }
 }
 
 enum tide_err tide_backup_run(const struct tide_backup_options *options, struct tide_arena *arena,

@@ -82,45 +82,6 @@ static void filter_tombstone(void *context, const struct tide_tombstone *tombsto
         filter->to.tombstone(filter->to.context, tombstone);
 }
 
-/* Appends the state of a shard's series to a listing that began at `start`. */
-static enum tide_err list_states(const struct store *store,
-                                 const struct tide_backup_listing *listing, uint32_t shard,
-                                 size_t start, struct tide_buf *out, struct tide_diag *diag)
-{
-    const int64_t deadline_ms = tide_clock_mono_ms() + SHARD_MS;
-    /* A request has the cursor of the response before it, so two responses are alive. */
-    struct tide_arena *arenas[2] = {tide_arena_new(0), tide_arena_new(0)};
-    Shard__Request request;
-    enum tide_err err = arenas[0] == NULL || arenas[1] == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    shard__request__init(&request);
-    request.shard = shard;
-    request.ask = SHARD__REQUEST__METHOD__SERIES_STATES;
-    request.tenant = tide_proto_bytes(listing->tenant);
-    for (size_t i = 0; err == TIDE_OK; i ^= 1) {
-        Backup__Backup message = BACKUP__BACKUP__INIT;
-        Shard__Response *response = NULL;
-
-        tide_arena_reset(arenas[i]);
-        err = tide_shard_call(store->options.client, &request, deadline_ms, arenas[i], &response,
-                              diag);
-        if (err != TIDE_OK)
-            break;
-        message.lacks_series_states =
-            response->n_pushes > 0 && out->len - start >= listing->state_bytes;
-        message.n_series_states = message.lacks_series_states ? 0 : response->n_pushes;
-        message.series_states = response->pushes;
-        tide_proto_write(&message, out);
-        err = tide_buf_ok(out);
-        request.cursor = response->cursor;
-        if (request.cursor == NULL || message.lacks_series_states)
-            break;
-    }
-    tide_arena_free(arenas[0]);
-    tide_arena_free(arenas[1]);
-    return err;
-}
-
 /* Appends a Backup with a number that changes when any shard gets a new incarnation. Each value
  * counts once, because both halves of a split have that of their parent. Sorts the list. */
 static void add_incarnation(uint64_t *incarnations, size_t count, struct tide_buf *out)
@@ -134,12 +95,10 @@ static void add_incarnation(uint64_t *incarnations, size_t count, struct tide_bu
     tide_proto_write(&message, out);
 }
 
-/* Afterwards the routing has all shards that had been split from this one. The states come before
- * the blocks, which then have all samples that HA deduplication counts as stored. */
+/* Afterwards the routing has all shards that had been split from this one. */
 static enum tide_err list_shard(const struct store *store,
                                 const struct tide_backup_listing *listing, uint32_t shard,
-                                size_t start, struct tide_buf *out, uint64_t *incarnation,
-                                struct tide_diag *diag)
+                                struct tide_buf *out, uint64_t *incarnation, struct tide_diag *diag)
 {
     struct filter filter = {listing->tenant, tide_catalog_encoder(out)};
     const struct tide_catalog_sink sink = {&filter, filter_block, filter_tombstone};
@@ -154,8 +113,7 @@ static enum tide_err list_shard(const struct store *store,
     request.ask = SHARD__REQUEST__METHOD__FLUSH;
     if (err == TIDE_OK && listing->flushes)
         err = tide_shard_call(store->options.client, &request, deadline_ms, NULL, NULL, diag);
-    if (err == TIDE_OK && listing->state_bytes > 0)
-        err = list_states(store, listing, shard, start, out, diag);
+
     request.ask = SHARD__REQUEST__METHOD__CATALOG;
     request.wants_settings = shard == 0; /* All shards have the same. */
     if (err == TIDE_OK)
@@ -177,7 +135,6 @@ static enum tide_err list_shards(const struct store *store,
                                  struct tide_routing routing, struct tide_buf *out,
                                  struct tide_diag *diag)
 {
-    const size_t start = out->len;
     uint64_t *incarnations;
     enum tide_err err = TIDE_OK;
 
@@ -191,7 +148,7 @@ static enum tide_err list_shards(const struct store *store,
             continue;
         err = listing->is_canceled != NULL && listing->is_canceled(listing->context)
                   ? TIDE_ERR_CANCELED
-                  : list_shard(store, listing, i, start, out, &incarnations[i], diag);
+                  : list_shard(store, listing, i, out, &incarnations[i], diag);
     }
     if (listing->shard == TIDE_BACKUP_ALL_SHARDS)
         add_incarnation(incarnations, routing.shard_count, out);

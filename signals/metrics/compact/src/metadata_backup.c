@@ -195,22 +195,6 @@ static enum tide_err route_exemplars(const struct tide_metadata_store *store,
     return TIDE_OK;
 }
 
-static enum tide_err route_states(const struct tide_metadata_store *store,
-                                  const struct tide_push *push, const struct pushes *pushes,
-                                  struct tide_diag *diag)
-{
-    for (uint32_t i = 0; i < push->series_count; i++) {
-        const struct tide_labels labels = push->series[i].labels;
-        const struct tide_hash128 identity =
-            tide_labels_identity(push->tenant, labels, store->identity_seed);
-
-        if (!tide_push_labels_are_valid(labels))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "series %u has invalid labels", i);
-        tide_push_add_state(&push_of(pushes, identity)->builder, identity, labels, push->states[i]);
-    }
-    return TIDE_OK;
-}
-
 static enum tide_err send_all(const struct tide_push_sink *sink, struct tide_slice tenant,
                               const struct pushes *pushes)
 {
@@ -254,8 +238,7 @@ static enum tide_err restore_once(const struct tide_metadata_store *store,
         err = route_metadata(store, push, arena, &pushes, diag);
     if (err == TIDE_OK)
         err = route_exemplars(store, push, &pushes, diag);
-    if (err == TIDE_OK && push->states != NULL)
-        err = route_states(store, push, &pushes, diag);
+
     if (err == TIDE_OK)
         err = send_all(store->sink, push->tenant, &pushes);
     for (uint32_t i = 0; pushes.list != NULL && i < pushes.routing.count; i++)

@@ -28,8 +28,9 @@ static void series_init(struct series *s, struct tide_head *head, int64_t cut_ms
     s->chooser =
         (struct tide__chooser){.choice = {.mint_ms = INT64_MIN,
                                           .maxt_ms = cut_ms == INT64_MIN ? INT64_MAX : cut_ms - 1,
-                                          .margin_ms = TIDE__MARGIN_MS_MAX,
-                                          .cut_ms = cut_ms}};
+                                          .margin_ms = TIDE__SLOW_MARGIN_MS,
+                                          .cut_ms = cut_ms,
+                                          .present_ms = INT64_MAX}};
 }
 
 /* Reads the records of a series with replicas. The caller holds the lock. */
@@ -111,7 +112,8 @@ static int64_t run_interval(const struct series *s, size_t first, size_t end)
     if (interval_ms < TIDE__INTERVAL_MS_MAX)
         return interval_ms;
     if (end - first < 2) { /* The deferred samples may show it, and must not count as too near. */
-        const int64_t distance_ms = tide__shortest_distance(s->head->replicas, s->ref);
+        const int64_t distance_ms =
+            tide_min_i64(tide__shortest_distance(s->head->replicas, s->ref), TIDE__INTERVAL_MS_MAX);
 
         return distance_ms <= LONE_DISTANCE_MS_MAX ? distance_ms : 0;
     }
@@ -260,6 +262,7 @@ enum tide_err tide_head_prepare_truncation(struct tide_head *head,
     if (tide__replica_set(head->replicas, series->ref) == NULL)
         return TIDE_OK;
     series_init(&s, head, head->truncation->cut_ms);
+    s.chooser.choice.caps_interval = sink->caps_interval;
     tide__head_lock_read(head); /* Keeps chunks from being mapped meanwhile. */
     err = series_read(&s, series->ref, scratch);
     tide__head_unlock(head);

@@ -42,7 +42,7 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
 static void mark_all_changed_locked(struct tide_head *head)
 {
     /* The stale marker of a replica can take effect after its timestamp. */
-    const int64_t reach_ms = tide__replicas_total(head->replicas) > 0 ? TIDE__MARGIN_MS_MAX : 0;
+    const int64_t reach_ms = tide__replicas_total(head->replicas) > 0 ? TIDE__SLOW_MARGIN_MS : 0;
 
     if (head->min_ms <= head->max_ms)
         tide_changes_mark(&head->changes, head->min_ms, head->max_ms + reach_ms);

@@ -55,6 +55,43 @@ void tide_head_note_idle(struct tide_head *head, uint32_t ref, int64_t newest_ms
     tide__head_unlock(head);
 }
 
+/* Returns whether the record has samples. */
+static bool include_past(const struct tide_head *head, uint32_t ref, struct tide_head_past *past)
+{
+    const struct tide__tail *tail = tide__tail(head->replicas, ref);
+    int64_t newest_ms;
+
+    if (tail != NULL)
+        past->newest_ms = tide_max_i64(past->newest_ms, tail->last_ms);
+    if (!tide__newest_ms(head, ref, tide__record(&head->records, ref), &newest_ms))
+        return false;
+    past->newest_ms = tide_max_i64(past->newest_ms, newest_ms);
+    return true;
+}
+
+bool tide_head_past(struct tide_head *head, uint32_t ref, struct tide_head_past *out)
+{
+    const struct tide__record *r;
+    bool exists;
+
+    tide__head_lock_read(head);
+    r = tide__record(&head->records, ref);
+    exists = tide__is_series(r);
+    if (exists) {
+        *out = (struct tide_head_past){.newest_ms = INT64_MIN,
+                                       .is_pair = tide__first_replica(head->replicas, ref) != 0};
+        out->is_frequent = !tide__may_be_slow(head->replicas, ref);
+        out->is_idle = !include_past(head, ref, out);
+        for (uint32_t next = tide__first_replica(head->replicas, ref); next != 0;
+             next = tide__next_replica(head->replicas, next))
+            out->is_idle &= !include_past(head, next, out);
+        if (out->is_idle && out->newest_ms == INT64_MIN)
+            out->newest_ms = r->idle_s == 0 ? INT64_MAX : (int64_t)r->idle_s * 1000;
+    }
+    tide__head_unlock(head);
+    return exists;
+}
+
 /* ---- Walks ---- */
 
 /* Finds the next series of a walk. In each stride of references it has one at a pseudo-random

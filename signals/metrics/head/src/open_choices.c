@@ -1,9 +1,9 @@
 /* Keeps the samples whose choice is still open out of a flush.
  *
- * A flush under memory pressure takes the newest samples, too. If the preferred replica is behind,
- * it would choose those of the other one for good, and only in the series whose queue or shard is
- * behind just then. So the seal defers them, as if they had arrived after it. The flush and its
- * vacuum need to know nothing else. */
+ * A flush on request or under memory pressure takes the newest samples, too. If the preferred
+ * replica is behind, it would choose those of the other one for good, and only in the series whose
+ * queue or shard is behind just then. So the seal defers them, as if they had arrived after it. The
+ * flush and its vacuum need to know nothing else. */
 #include "head_private.h"
 #include "query/replicas_private.h"
 
@@ -72,12 +72,25 @@ static void add_flushed(const struct tide_head *head, const struct tide_head_las
     r->lasts[at] = (struct tide__last_point){.ts_ms = flushed->ts_ms, .is_forgotten = true};
 }
 
+/* Returns a lower bound of the scrape interval. */
+static int64_t interval_of(const struct tide_head *head, uint32_t series, int64_t max_ms)
+{
+    const int64_t distance_ms =
+        tide_min_i64(tide__shortest_distance(head->replicas, series), max_ms);
+
+    /* The distance is rounded up to seconds. */
+    return distance_ms == 0 ? TIDE__INTERVAL_MS_MAX : distance_ms - 1000;
+}
+
+/* The results of rules belong to no scrape, so they need not choose alike. */
+static bool can_wait(const struct tide__replica_set *set)
+{
+    return set->first != 0 && (set->traits & TIDE__TRAIT_STICKY) == 0;
+}
+
 static enum tide_err defer_series(struct tide_head *head, uint32_t series,
                                   struct tide_head_open_choices *open)
 {
-    const int64_t distance_ms = tide__shortest_distance(head->replicas, series);
-    /* The distance is rounded up to seconds. */
-    const int64_t interval_ms = distance_ms == 0 ? TIDE__INTERVAL_MS_MAX : distance_ms - 1000;
     struct tide_head_last_flushed flushed;
     struct replicas r;
     size_t awaited;
@@ -86,7 +99,8 @@ static enum tide_err defer_series(struct tide_head *head, uint32_t series,
     list_replicas(head, series, &r);
     if (open->last_flushed(open->context, series, &flushed))
         add_flushed(head, &flushed, &r);
-    awaited = tide__find_awaited(r.lasts, r.count, open->since_ms, interval_ms);
+    awaited = tide__find_awaited(r.lasts, r.count, open->since_ms,
+                                 interval_of(head, series, TIDE__INTERVAL_MS_MAX));
     for (size_t i = awaited + 1; err == TIDE_OK && i < r.count; i++) {
         const int64_t from_ms = r.lasts[awaited].ts_ms + 1;
         struct tide__deferred_times *times = NULL;
@@ -116,8 +130,7 @@ static enum tide_err defer_slice(struct tide_head *head, uint32_t *ref,
 
         if (set == NULL)
             return TIDE_END;
-        /* The results of rules belong to no scrape, so they need not choose alike. */
-        if (set->first != 0 && (set->traits & TIDE__TRAIT_STICKY) == 0)
+        if (can_wait(set))
             err = defer_series(head, *ref, open);
     }
     return err;
@@ -136,4 +149,36 @@ enum tide_err tide_head_defer_open_choices(struct tide_head *head,
         tide__head_unlock(head);
     }
     return err == TIDE_END ? TIDE_OK : err;
+}
+
+static int64_t awaited_ms_of(const struct tide_head *head, uint32_t series, int64_t since_ms)
+{
+    const int64_t interval_ms = interval_of(head, series, TIDE_HEAD_INTERVAL_MS_MAX);
+    struct replicas r;
+    size_t awaited;
+
+    list_replicas(head, series, &r);
+    awaited = tide__find_awaited(r.lasts, r.count, since_ms, interval_ms);
+    return awaited < r.count ? r.lasts[awaited].ts_ms + interval_ms : INT64_MAX;
+}
+
+int64_t tide_head_awaited_ms(struct tide_head *head, int64_t since_ms)
+{
+    int64_t awaited_ms = INT64_MAX;
+    bool goes_on = true;
+
+    for (uint32_t ref = 0; goes_on;) {
+        tide__head_lock_read(head);
+        goes_on = head->replicas != NULL;
+        for (size_t i = 0; goes_on && i < tide_knobs.head_truncate_slice_series; i++, ref++) {
+            const struct tide__replica_set *set =
+                tide_sparse_next(&head->replicas->sets, &ref, sizeof(*set));
+
+            goes_on = set != NULL;
+            if (goes_on && can_wait(set))
+                awaited_ms = tide_min_i64(awaited_ms, awaited_ms_of(head, ref, since_ms));
+        }
+        tide__head_unlock(head);
+    }
+    return awaited_ms;
 }

@@ -146,7 +146,8 @@ void replicas_truncate(struct tide_head *head, int64_t cut_ms)
     assert_int_equal(tide_head_truncate_begin(head, cut_ms), TIDE_OK);
     for (uint32_t ref = 0; tide_head_next(head, &ref); ref++) {
         int64_t flushed_ms = INT64_MIN;
-        const struct tide_head_run_sink sink = {&flushed_ms, note_run, covers};
+        const struct tide_head_run_sink sink = {&flushed_ms, note_run, covers,
+                                                .caps_interval = false};
         struct tide_head_truncated series = {.ref = ref, .stays = true};
         uint64_t samples;
 

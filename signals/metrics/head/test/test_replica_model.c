@@ -137,16 +137,19 @@ static void world_init(struct world *w, uint64_t seed, bool are_exclusive)
 
 /* ---- The choice over all samples at once ---- */
 
-static void choose_all(const struct world *w, size_t series, struct replica_samples *out)
+/* A read that ends at the last samples gets a stand-in, so the choice knows its time range. */
+static void choose_all(const struct world *w, size_t series, int64_t mint_ms, int64_t maxt_ms,
+                       struct replica_samples *out)
 {
     static struct tide__point points[REPLICAS * SCRAPES];
     static struct tide__chosen chosen[REPLICAS * SCRAPES];
     struct tide__choice choice = {.replica_count = REPLICAS,
                                   .is_sticky = (kinds[series].traits & TIDE__TRAIT_STICKY) != 0,
-                                  .mint_ms = INT64_MIN,
-                                  .maxt_ms = INT64_MAX,
-                                  .margin_ms = TIDE__MARGIN_MS_MAX,
-                                  .cut_ms = w->cut_ms};
+                                  .mint_ms = mint_ms,
+                                  .maxt_ms = maxt_ms,
+                                  .margin_ms = TIDE__SLOW_MARGIN_MS,
+                                  .cut_ms = w->cut_ms,
+                                  .present_ms = mint_ms == INT64_MIN ? INT64_MAX : w->head->max_ms};
     size_t count = 0;
 
     for (uint32_t i = 0; i < w->count; i++) {
@@ -174,16 +177,6 @@ static void choose_all(const struct world *w, size_t series, struct replica_samp
     }
 }
 
-static void keep_between(struct replica_samples *samples, int64_t mint_ms, int64_t maxt_ms)
-{
-    size_t kept = 0;
-
-    for (size_t i = 0; i < samples->count; i++)
-        if (samples->items[i].ts_ms >= mint_ms && samples->items[i].ts_ms <= maxt_ms)
-            samples->items[kept++] = samples->items[i];
-    samples->count = kept;
-}
-
 /* Compares reads of random ranges from from_ms on. */
 static void check_reads(struct world *w, int64_t from_ms)
 {
@@ -195,8 +188,7 @@ static void check_reads(struct world *w, int64_t from_ms)
         const int64_t first_ms = k < SERIES ? from_ms : mint_ms;
         const int64_t last_ms = k < SERIES ? INT64_MAX : maxt_ms;
 
-        choose_all(w, k % SERIES, &expected);
-        keep_between(&expected, first_ms, last_ms);
+        choose_all(w, k % SERIES, first_ms, last_ms, &expected);
         got.count = 0;
         replicas_read(w->head, w->refs[k % SERIES], first_ms, last_ms, INT64_MIN, &got);
         replicas_assert_equal(&expected, &got);
@@ -320,8 +312,7 @@ static void test_replicas__give_the_same_answers_after_a_flush(void **state)
             (void)deliver(w, &w->sent[i]);
         w->cut_ms = CUT_MS;
         for (size_t s = 0; s < SERIES; s++) {
-            choose_all(w, s, &expected);
-            keep_between(&expected, INT64_MIN, CUT_MS - 1);
+            choose_all(w, s, INT64_MIN, CUT_MS - 1, &expected);
             flushed.count = 0;
             replicas_read(w->head, w->refs[s], INT64_MIN, CUT_MS - 1, CUT_MS, &flushed);
             replicas_assert_equal(&expected, &flushed);
@@ -346,7 +337,7 @@ static void test_replicas__leave_no_gap_and_no_false_reset(void **state)
         for (size_t s = 0; s < SERIES; s++) {
             const bool is_counter = kinds[s].traits & TIDE__TRAIT_COUNTER || kinds[s].is_histogram;
 
-            choose_all(w, s, &chosen);
+            choose_all(w, s, INT64_MIN, INT64_MAX, &chosen);
             /* A sticky series may end with a replica whose last scrape is the earlier one. */
             assert_true(is_counter ||
                         chosen.count >= SCRAPES - (kinds[s].traits == TIDE__TRAIT_STICKY));

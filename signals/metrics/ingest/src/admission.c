@@ -194,8 +194,9 @@ static enum tide_err omit(struct tide_admission *admission, struct tide_buf *out
     uint32_t kept = 0;
     enum tide_err err;
 
-    /* The state of a single series cannot be rejected, and a rule range replaces all results. */
-    if (push->states != NULL || push->rule_range != NULL)
+    /* The state of a single series cannot be rejected, and a rule range replaces all results.
+     * The builder cannot make the other kind. */
+    if (push->states != NULL || push->rule_range != NULL || push->deltas)
         return TIDE_ERR_UNAVAILABLE;
     admission->rejects =
         tide_arena_new_array(admission->arena, (size_t)push->sample_count + push->histogram_count,
@@ -205,7 +206,8 @@ static enum tide_err omit(struct tide_admission *admission, struct tide_buf *out
     list_rejects(admission, push);
     for (uint32_t i = 0; i < push->series_count; i++)
         places[i] = admission->series[i].why == TIDE_OK ? kept++ : TIDE_PUSH_NEW;
-    err = tide_push_filter(push, admission->push.ptr[0], places, out);
+    err = tide_push_filter(push, admission->push.ptr[0],
+                           (struct tide_push_omissions){.places = places}, out);
     admission->is_empty = err == TIDE_END;
     return admission->is_empty ? TIDE_OK : err;
 }

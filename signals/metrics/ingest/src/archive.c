@@ -439,7 +439,9 @@ static enum tide_err import_record(void *context, struct tide_record_import *req
                            tide__metadata_key(context, push.tenant, push.metadata[i].metric)))
             tide_push_add_metadata(&importing.builder, &push.metadata[i]);
     request->next_item = importing.end_item;
-    request->overwrites = push.replaces && !push.raises && !push.generated;
+    /* Revisions make the order irrelevant, but pushes of format level 9 have none. */
+    request->overwrites =
+        push.replaces && !push.raises && push.starts_ms == NULL && push.histogram_starts_ms == NULL;
     err = importing.err;
     if (err == TIDE_OK && !tide_push_builder_empty(&importing.builder))
         err = tide_push_encode(&importing.builder, push.tenant, request->clock_ms, request->push);

@@ -1,5 +1,4 @@
-/* Deletes samples and exemplars in a head. The applier of a shard works for all tenants, so the
- * leader cuts a long deletion into steps, between which other items of the Raft log are applied. */
+/* Applies one step of a deletion to the samples and exemplars of a head. */
 #include "ingest_private.h"
 
 #include "tide/base/code_probe.h"
@@ -8,8 +7,6 @@
 
 /* Removing a whole series costs about as much as writing this many samples again. */
 #define SERIES_SAMPLES 50u
-
-/* ---- In a head ---- */
 
 enum tide_err tide__delete_select(struct tide_head *head, const struct tide_tombstone *t,
                                   struct tide_query_limits *limits, struct tide_series_set **out)
@@ -78,19 +75,6 @@ static void warn_of_replicas(const struct tenant *tenant, uint32_t ref)
                  "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
 }
 
-/* Warns if a series that is removed has a sum of deltas. Its older samples may stay in blocks. */
-static void warn_of_sum(const struct tenant *tenant, uint32_t ref)
-{
-    static struct tide_log_limits warnings;
-
-    if (tide__series_table_find(&tenant->tables[TABLE_DELTAS], ref) != NULL &&
-        tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
-        tide_log(
-            TIDE_LOG_WARN, "ingester",
-            "deleted all unflushed points of a series of deltas; its next point begins a new sum",
-            "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
-}
-
 static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
 {
     const struct tide_tombstone *t = d->t;
@@ -102,8 +86,7 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
     tide_head_extent(d->head, ref, &extent);
     if ((is_touched(&extent, t) && is_covered(&extent, t)) ||
         (d->tenant != NULL && tide__idle_ends_within(d->tenant, ref, t->min_ms, t->max_ms))) {
-        if (d->tenant != NULL)
-            warn_of_sum(d->tenant, ref);
+
         d->removed[d->removed_count++] = ref;
         return d->removed_count == tide_knobs.deletion_slice_series ? remove_series(d) : TIDE_OK;
     }
@@ -187,54 +170,5 @@ enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion
         TIDE_CODE_PROBE("head: a deletion meets deferred samples");
         err = delete_in_head(tenant->deferred->head, NULL, t, deletion->keys);
     }
-    return err;
-}
-
-/* ---- Planning the steps ---- */
-
-/* Cuts a deletion in memory into parts: adds the last key of each part but the last to ends
- * (uint32_t). */
-static enum tide_err plan_parts(struct tide_head *head, const struct tide_tombstone *t,
-                                struct tide_buf *ends)
-{
-    struct tide_series_set *set;
-    uint64_t cost = 0;
-    enum tide_err err = tide__delete_select(head, t, NULL, &set);
-
-    if (err != TIDE_OK)
-        return err;
-    for (size_t i = 0; i < set->count; i++) {
-        const uint32_t key = set->ops->order_key(set, i);
-
-        cost += tide__delete_cost(head, tide_head_set_ref(set, i), t);
-        if (cost < tide_knobs.deletion_part_samples || i + 1 == set->count ||
-            set->ops->order_key(set, i + 1) == key)
-            continue;
-        tide_buf_add(ends, &key, sizeof(key));
-        cost = 0;
-    }
-    set->ops->free(set);
-    return tide_buf_ok(ends);
-}
-
-enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
-                                const struct tide_deletion_sink *sink)
-{
-    struct tenant *tenant = head;
-    struct tide_deletion step = {.tombstone = t, .items = true};
-    struct tide_buf ends = {0};
-    enum tide_err err;
-
-    if (tide_tombstone_has_regex(t))
-        return tide__delete_matched(tenant, t, sink);
-    err = plan_parts(tenant->head, t, &ends);
-    if (err == TIDE_ERR_UNAVAILABLE) /* A flush is ending, after which few samples are left. */
-        err = TIDE_OK;
-    for (size_t at = 0; err == TIDE_OK && at < ends.len; at += sizeof(step.keys.last)) {
-        memcpy(&step.keys.last, ends.ptr + at, sizeof(step.keys.last));
-        err = sink->step(sink->context, &step);
-        step.keys.first = step.keys.last + 1;
-    }
-    tide_buf_deinit(&ends);
     return err;
 }

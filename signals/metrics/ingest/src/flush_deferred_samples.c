@@ -407,6 +407,13 @@ enum tide_err tide__defer_open(void *head, int64_t cut_ms, int64_t since_ms, int
     return err;
 }
 
+int64_t tide__awaited_ms(void *head, int64_t since_ms)
+{
+    const struct tenant *tenant = head;
+
+    return tide_head_awaited_ms(tenant->head, since_ms);
+}
+
 void tide__unseal(void *head)
 {
     struct tenant *tenant = head;

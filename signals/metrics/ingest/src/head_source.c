@@ -60,7 +60,8 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
 
     if (err != TIDE_OK)
         return err;
-    if (select->catalog != NULL) /* The blocks stay until the set is freed. */
+    /* The blocks stay until the set is freed. That would make a lookup count as a running query. */
+    if (select->catalog != NULL && select->wanted == NULL)
         tide_pinned_hold_blocks(&pinned);
     err = tide__filter_begin(context, select, &pinned, &filter);
     own = tide__filter_select(&filter, select);
@@ -72,7 +73,7 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     for (size_t i = 0; err == TIDE_OK && i < pinned.count; i++) {
         struct tenant *tenant = tide_pinned_head(&pinned, i);
 
-        if (tenant == NULL)
+        if (tenant == NULL || select->wanted != NULL)
             continue;
         err = tide_head_select(tenant->head, &own, limits, &parts[part_count]);
         if (err == TIDE_OK)

@@ -1,63 +1,18 @@
 /* Idle series: those whose samples have all been flushed to blocks, but which stay in their head.
  *
  * What a write does must not depend on when the last flush was. So a series stays if later writes
- * depend on it: it counts towards a limit, has a sum of deltas, or has the state of HA
- * deduplication. It expires some hours after its last sample, by the time of the Raft log. A
+ * depend on it: it counts towards a limit, or has the last samples of HA
+ * replicas. It expires some hours after its last sample, by the time of the Raft log. A
  * flush on request also keeps the series that would be in the head without it, because a limit may
  * be set later.
  *
  * Labels take most of the memory of series with few samples. So the flushes of a shard that lacks
- * memory evict the series that have ended. Their sums and their state of deduplication are saved:
- * evicted_series.c. Up to format level 9 such a flush keeps all series that were written since the
- * one before, and evicts the others, so that two in a row evict all. */
-#include "ingest_private.h"
+ * memory evict the series that have ended. Up to format level 9 such a flush keeps all series that
+ * were written since the one before, and evicts the others, so that two in a row evict all. */
+#include "idle_table_private.h"
 
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
-
-/* A series expires this long after the end of the partition of its newest sample, which is an hour
- * after the usual flush. Old samples may have just arrived, so it also stays for some time after
- * any flush. */
-#define AFTER_PARTITION_MS (INT64_C(2) * 3600 * 1000)
-#define AFTER_FLUSH_MS (INT64_C(3600) * 1000)
-/* If writes depend on fewer than tide_knobs.idle_evicted_series_min series of a tenant, these are
- * evicted only after so many evicting flushes, which take two minutes or more. */
-#define SPARED_MAX 15u
-
-/* The series was idle after a flush. It may have got samples since. */
-struct idle {
-    uint32_t used;     /* Always 1. */
-    uint32_t spared;   /* Evicting flushes that have left it idle, at most SPARED_MAX. */
-    int64_t newest_ms; /* Its newest sample in blocks. */
-    int64_t expires_ms;
-};
-
-static void write_idle(const void *item, struct tide_buf *out)
-{
-    const struct idle *idle = item;
-
-    tide_buf_uvarint(out, idle->spared);
-    tide_buf_varint(out, idle->newest_ms);
-    tide_buf_varint(out, idle->expires_ms);
-}
-
-static enum tide_err read_idle(struct tide_reader *r, void *item)
-{
-    struct idle *idle = item;
-
-    idle->used = 1;
-    idle->spared = (uint32_t)tide_get_uvarint_max(r, SPARED_MAX);
-    idle->newest_ms = tide_get_varint(r);
-    idle->expires_ms = tide_get_varint(r);
-    return tide_get_ok(r);
-}
-
-const struct series_table_type tide__idle_type = {sizeof(struct idle), NULL, write_idle, read_idle};
-
-static struct idle *idle_of(const struct tenant *tenant, uint32_t ref)
-{
-    return tide__series_table_find(&tenant->tables[TABLE_IDLE], ref);
-}
 
 static bool has_samples(const struct tenant *tenant, uint32_t ref)
 {
@@ -66,53 +21,7 @@ static bool has_samples(const struct tenant *tenant, uint32_t ref)
     return tide_head_newest_ms(tenant->head, ref, &newest_ms);
 }
 
-int64_t tide__series_newest_ms(const struct tenant *tenant, uint32_t ref)
-{
-    const struct idle *idle = idle_of(tenant, ref);
-    int64_t newest_ms;
-
-    if (!tide_head_newest_ms(tenant->head, ref, &newest_ms))
-        newest_ms = INT64_MIN;
-    return idle != NULL && idle->newest_ms > newest_ms ? idle->newest_ms : newest_ms;
-}
-
-enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref, int64_t newest_ms,
-                             int64_t expires_ms)
-{
-    void *item;
-    const enum tide_err err = tide__series_table_add(&tenant->tables[TABLE_IDLE], ref, &item);
-
-    if (err != TIDE_OK)
-        return err;
-    *(struct idle *)item =
-        (struct idle){.used = 1, .newest_ms = newest_ms, .expires_ms = expires_ms};
-    tide_head_allow_empty(tenant->head); /* The push may have only duplicates for it. */
-    tide__idle_note(tenant, ref);
-    return TIDE_OK;
-}
-
-void tide__idle_note(struct tenant *tenant, uint32_t ref)
-{
-    const struct idle *idle = idle_of(tenant, ref);
-
-    if (idle != NULL)
-        tide_head_note_idle(tenant->head, ref, idle->newest_ms);
-}
-
-void tide__idle_note_all(struct tenant *tenant)
-{
-    for (uint32_t ref = 0; tide__series_table_next(&tenant->tables[TABLE_IDLE], &ref) != NULL;
-         ref++)
-        tide__idle_note(tenant, ref);
-    tide__tenant_count_tables(tenant);
-}
-
 /* ---- Removing series ---- */
-
-bool tide__is_idle(const struct tenant *tenant, uint32_t ref)
-{
-    return idle_of(tenant, ref) != NULL;
-}
 
 static bool is_idle(void *tenant, uint32_t ref)
 {
@@ -179,6 +88,7 @@ struct idle_rules tide__idle_rules(const struct tide_flush_commit *commit)
         .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
         .live_since_ms = commit->live_since_ms == 0 ? INT64_MIN : commit->live_since_ms,
         .evicts = commit->evicts,
+        .is_compared = commit->is_compared,
         .is_limited = tide_limits_count_series(commit->limits)};
 }
 
@@ -203,26 +113,6 @@ bool tide__idle_count(const struct tenant *tenant, struct idle_rules *rules, uin
     return false;
 }
 
-static int64_t expiry_of(int64_t newest_ms, int64_t now_ms)
-{
-    const int64_t partition_ms = tide_head_options_default.partition_ms;
-    const int64_t by_sample_ms = (newest_ms / partition_ms + 1) * partition_ms + AFTER_PARTITION_MS;
-
-    return now_ms > by_sample_ms - AFTER_FLUSH_MS && now_ms < INT64_MAX - AFTER_FLUSH_MS
-               ? now_ms + AFTER_FLUSH_MS
-               : by_sample_ms;
-}
-
-enum tide_err tide__idle_restore(struct tenant *tenant, uint32_t ref, int64_t newest_ms,
-                                 int64_t now_ms)
-{
-    const struct idle *before = idle_of(tenant, ref);
-
-    if (before != NULL && before->newest_ms > newest_ms)
-        newest_ms = before->newest_ms;
-    return tide__idle_add(tenant, ref, newest_ms, expiry_of(newest_ms, now_ms));
-}
-
 /* Keeps a series whose last samples are about to leave the head. */
 static enum tide_err keep(struct tenant *tenant, const struct idle_rules *rules, uint32_t ref,
                           int64_t newest_ms)
@@ -239,7 +129,7 @@ static enum tide_err keep(struct tenant *tenant, const struct idle_rules *rules,
     *(struct idle *)item = (struct idle){.used = 1,
                                          .spared = rules->evicts,
                                          .newest_ms = newest_ms,
-                                         .expires_ms = expiry_of(newest_ms, rules->now_ms)};
+                                         .expires_ms = tide__idle_expiry(newest_ms, rules->now_ms)};
     return tide__deltas_save_sum(tenant, ref);
 }
 
@@ -295,18 +185,11 @@ bool tide__has_ended(const struct tenant *tenant, const struct idle_rules *rules
 enum tide_err tide__evict(struct tenant *tenant, uint32_t *refs, size_t count)
 {
     size_t evicted = 0;
-    enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        const struct idle *idle = idle_of(tenant, refs[i]);
-
-        if (idle == NULL || has_samples(tenant, refs[i]))
-            continue;
-        if (tide__series_state_exists(tenant, refs[i]))
-            err = tide__evicted_add(tenant, refs[i], idle->newest_ms, idle->expires_ms);
-        refs[evicted++] = refs[i];
-    }
-    return err == TIDE_OK && evicted > 0 ? tide__tenant_remove(tenant, refs, evicted) : err;
+    for (size_t i = 0; i < count; i++)
+        if (tide__is_idle(tenant, refs[i]) && !has_samples(tenant, refs[i]))
+            refs[evicted++] = refs[i];
+    return evicted > 0 ? tide__tenant_remove(tenant, refs, evicted) : TIDE_OK;
 }
 
 /* ---- Expiry ---- */

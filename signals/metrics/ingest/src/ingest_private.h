@@ -4,7 +4,7 @@
 #ifndef TIDE_INGEST_PRIVATE_H
 #define TIDE_INGEST_PRIVATE_H
 
-#include "ha_private.h"
+#include "pairs/ha_private.h"
 
 #include "tide/base/map.h"
 #include "tide/head/chunk_file.h"
@@ -15,7 +15,9 @@
 #include "tide/ingester/shard.h"
 #include "tide/model/push.h"
 #include "tide/signal/admission_ops.h"
+#include "tide/signal/comparison_ops.h"
 #include "tide/signal/owners.h"
+#include "tide/source/storage.h"
 
 #include <stdatomic.h>
 
@@ -32,6 +34,7 @@ struct ingest {
     uint32_t exemplars_max;             /* This limits one tenant in all shards. */
     struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
     struct tide_source source;
+    struct tide_storage *blocks; /* For stored_samples.c. NULL: the ingester has no store. */
     struct tide__ha_counters ha_counters;
 };
 
@@ -65,8 +68,8 @@ struct deferred {
 
 /* The state of single series beside their samples. Checkpoints have this order. */
 enum tenant_table {
-    TABLE_HA,       /* Flushed time ranges of HA replicas: ha_ranges.c. */
-    TABLE_DELTAS,   /* Sums of deltas: delta_to_cumulative.c. */
+    TABLE_HA,       /* Flushed time ranges of HA replicas: pairs/flushed_ranges.c. */
+    TABLE_DELTAS,   /* Sums of deltas, up to format level 9: legacy/states. */
     TABLE_IDLE,     /* Series that stay without samples: idle_series.c. */
     TABLE_EXEMPT,   /* Series that count towards no limit: exempt_series.c. */
     TABLE_DEFERRED, /* Series with deferred samples: flush_deferred_samples.c. */
@@ -81,7 +84,8 @@ struct idle_rules {
     int64_t live_since_ms;   /* INT64_MIN: no series is evicted for having ended. */
     uint32_t spared;         /* Series that have been idle since the last evicting flush. */
     bool evicts;
-    bool is_limited; /* The tenant has a limit on its series. */
+    bool is_limited;  /* The tenant has a limit on its series. */
+    bool is_compared; /* As in struct tide_flush_commit. */
 };
 
 enum vacuum_phase {
@@ -105,6 +109,15 @@ struct exempt_counts {
     uint32_t series;
 };
 
+/* Says which series the head knows the newest sample of, also among those in blocks. A later one
+ * needs no look into the blocks. It is not replicated, since it only saves work. */
+struct known_series {
+    pthread_mutex_t lock; /* No other lock is taken under it. */
+    uint32_t ref_end;     /* The series with a lower reference have been in the head... */
+    int64_t since_ms;     /* ...since before any of their samples from this time on was flushed. */
+    int64_t noted_ms;     /* When these were set, by tide_clock_mono_ms(). */
+};
+
 /* The data of one tenant in one shard, which the ingester knows as a head. */
 struct tenant {
     struct ingest *ingest;
@@ -118,9 +131,10 @@ struct tenant {
     _Atomic(struct tide_metadata_table *) metadata;
     struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
-    struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
-    struct vacuum *vacuum;                     /* For the applier alone; NULL: there is none. */
+    struct tide_map evicted; /* For the applier alone: legacy/states/evicted_series.c. */
+    struct vacuum *vacuum;   /* For the applier alone; NULL: there is none. */
     struct exempt_counts exempt;
+    struct known_series known;
     _Atomic uint64_t table_bytes; /* What flushes have put into the tables. Relaxed: an estimate. */
 
     /* For the applier alone: series_owners.c. */
@@ -139,9 +153,18 @@ static inline bool tide__is_truncating(const struct tenant *tenant)
     return tenant->vacuum != NULL && tenant->vacuum->phase != VACUUM_EXPIRE;
 }
 
+static inline struct tide_head_options tide__ingest_head_options(const struct ingest *ingest)
+{
+    struct tide_head_options options = tide_head_options_default;
+
+    options.series_max = UINT32_MAX; /* Each push with new series sets the limit. */
+    options.chunk_file = ingest->chunk_file;
+    options.compacts_in_background = true;
+    return options;
+}
+
 /* ---- tenant_head.c, head_hash.c, head_metrics.c ---- */
 
-struct tide_head_options tide__ingest_head_options(const struct ingest *ingest);
 /* Returns a tenant whose `head` the caller must set, or NULL if there is no memory. */
 struct tenant *tide__tenant_alloc(const struct tide_head_spec *spec);
 /* Get a store of a tenant, and create it if necessary. Errors: TIDE_ERR_NO_MEMORY. */
@@ -282,7 +305,7 @@ TIDE_CHECK_RESULT enum tide_err tide__append(struct applier *applier, struct ten
                                              const struct tide__resolved *refs,
                                              const struct tide_head_time_range *range);
 
-/* ---- ha_append.c ---- */
+/* ---- append_pairs.c ---- */
 
 /* Does what tide__append() does for a push that names HA replicas, and also adds its exemplars. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_append(struct applier *applier, struct tenant *tenant,
@@ -291,20 +314,11 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_append(struct applier *applier, struct 
                                                 const struct tide_head_time_range *range,
                                                 uint32_t *exemplar_reject_count);
 
-/* ---- ha_warnings.c ---- */
+/* ---- comparison.c ---- */
 
-/* Warns if a sample that is dropped as flushed would have been chosen before the flush. */
-void tide__ha_warn_if_preferred(const struct tenant *tenant, uint32_t ref, uint32_t replica,
-                                int64_t ts_ms);
-/* Warns if a sample that is dropped as flushed may be in a gap that its series has forgotten. */
-void tide__ha_warn_if_gaps_are_lost(const struct tenant *tenant, uint32_t ref, int64_t ts_ms);
-/* Warns if samples that have just been stored may repeat flushed ones of a series that has expired,
- * or that a replay has created. It may scan the catalog of the shard. */
-void tide__ha_warn_if_forgotten(const struct applier *applier, const struct tenant *tenant,
-                                const struct tide_head_replica_samples *samples);
-/* Warns if the samples of a push, which have no replica, repeat flushed ones of a replica. */
-void tide__ha_warn_if_unnamed(const struct tenant *tenant, const struct tide_push *push,
-                              const struct tide__resolved *refs);
+extern const struct tide_comparison_ops tide__comparison_ops;
+/* Updates tenant->known at the end of a flush. */
+void tide__known_series_note(struct tenant *tenant, int64_t flushed_before_ms);
 
 /* ---- tenant_exemplars.c ---- */
 
@@ -329,7 +343,7 @@ tide__exemplars_find(struct tenant *tenant, const struct tide_select *select,
 /* Turns labels from the ring into those of the series, and returns the HA replica; 0: none. */
 uint32_t tide__exemplars_take_replica(struct tide_labels *labels);
 
-/* ---- delta_to_cumulative.c ---- */
+/* ---- legacy/states/delta_to_cumulative.c ---- */
 
 extern const struct series_table_type tide__deltas_type;
 /* Appends the sums that a push of deltas makes. Sets applier->rejects. Errors:
@@ -356,7 +370,7 @@ TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct applier *applier, struct 
                                                 const struct tide_push *push, const uint32_t *refs,
                                                 const uint32_t *histogram_refs);
 
-/* ---- idle_series.c ---- */
+/* ---- idle_series.c, idle_table.c ---- */
 
 extern const struct series_table_type tide__idle_type;
 struct idle_rules tide__idle_rules(const struct tide_flush_commit *commit);
@@ -404,7 +418,7 @@ TIDE_CHECK_RESULT enum tide_err tide__idle_restore(struct tenant *tenant, uint32
  */
 int64_t tide__series_newest_ms(const struct tenant *tenant, uint32_t ref);
 
-/* ---- series_state.c: the items of a series in TABLE_HA and TABLE_DELTAS ---- */
+/* ---- legacy/states/series_state.c, restored_states.c: items in TABLE_HA and TABLE_DELTAS ---- */
 
 bool tide__series_state_exists(const struct tenant *tenant, uint32_t ref);
 void tide__series_state_encode(const struct tenant *tenant, uint32_t ref, struct tide_buf *out);
@@ -413,8 +427,12 @@ TIDE_CHECK_RESULT enum tide_err tide__series_state_decode(struct tenant *tenant,
                                                           struct tide_slice state);
 /* Checks that a state can be decoded. Errors: the same. */
 TIDE_CHECK_RESULT enum tide_err tide__series_state_check(struct tide_slice state);
-enum tide_err tide__series_states_backup(void *head, uint32_t *position,
-                                         struct tide_buf *push); /* series_states */
+/* Make and free a tenant that holds only copies of states. */
+void tide__state_scratch_init(struct tenant *scratch);
+void tide__state_scratch_deinit(struct tenant *scratch);
+/* Reads a state of a push into the series 0 of scratch. Errors: the same. */
+TIDE_CHECK_RESULT enum tide_err
+tide__state_read_restored(struct tide_slice bytes, struct tenant *scratch, int64_t *newest_ms);
 /* Checks the states of a push. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__series_states_check(const struct tide_push *push);
 /* Creates the series of a checked push, and merges its states into theirs. Errors:
@@ -422,7 +440,7 @@ TIDE_CHECK_RESULT enum tide_err tide__series_states_check(const struct tide_push
 TIDE_CHECK_RESULT enum tide_err tide__series_states_restore(struct tenant *tenant,
                                                             const struct tide_push *push);
 
-/* ---- evicted_series.c ---- */
+/* ---- legacy/states/evicted_series.c ---- */
 
 /* Saves the state of an idle series that is about to be evicted. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__evicted_add(struct tenant *tenant, uint32_t ref,
@@ -452,6 +470,7 @@ TIDE_CHECK_RESULT enum tide_err tide__evicted_restore(struct tenant *tenant,
 
 enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag);
 enum tide_err tide__defer_open(void *head, int64_t cut_ms, int64_t since_ms, int64_t *deferred_ms);
+int64_t tide__awaited_ms(void *head, int64_t since_ms);
 void tide__unseal(void *head);
 uint64_t tide__count_full(void *head, int64_t before_ms, int64_t *last_ms);
 int64_t tide__ended_before(void *context, int64_t old_ms, uint64_t bytes_min);
@@ -520,7 +539,7 @@ enum tide_err tide__copy_update(void *context);
 enum tide_err tide__copy_take(void *context, const struct tide_head_spec *spec, void **out);
 void tide__copy_free(void *context);
 
-/* ---- delete.c, delete_regex.c ---- */
+/* ---- delete.c, delete_plan.c, delete_regex.c ---- */
 
 /* Returns the cost of the deletion for one series, which is at least 1. */
 uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct tide_tombstone *t);

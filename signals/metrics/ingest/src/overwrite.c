@@ -1,7 +1,9 @@
-/* Pushes whose samples replace others. Only samples in the head can be changed. */
+/* Pushes whose samples replace others. Samples in the head are changed. Those in blocks lose
+ * against the revision that the leader has given to the new sample. */
 #include "ingest_private.h"
 #include "legacy/pushes/rule_range_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/search.h"
@@ -36,7 +38,7 @@ struct samples {
     int64_t *times_ms;
     double *values;
     const struct tide_histogram **histograms;
-    int64_t *starts_ms; /* NULL: there are none. */
+    int64_t *starts_ms;
     size_t count;
 };
 
@@ -49,32 +51,51 @@ static enum tide_err copy_samples(const struct tide_series_samples *from, struct
     out->values = tide_arena_new_array(out->arena, count + 1, sizeof(*out->values));
     out->histograms =
         tide_arena_new_array(out->arena, count + 1, sizeof(const struct tide_histogram *));
-    out->starts_ms = from->starts_ms == NULL
-                         ? NULL
-                         : tide_arena_new_array(out->arena, count + 1, sizeof(*out->starts_ms));
+    out->starts_ms = tide_arena_new_array(out->arena, count + 1, sizeof(*out->starts_ms));
     if (out->times_ms == NULL || out->values == NULL || out->histograms == NULL ||
-        (from->starts_ms != NULL && out->starts_ms == NULL))
+        out->starts_ms == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
         out->times_ms[i] = from->times_ms[i];
         out->values[i] = from->values[i];
         out->histograms[i] = from->histograms == NULL ? NULL : from->histograms[i];
-        if (out->starts_ms != NULL)
-            out->starts_ms[i] = from->starts_ms[i];
+        out->starts_ms[i] = from->starts_ms == NULL ? 0 : from->starts_ms[i];
     }
     return TIDE_OK;
 }
 
+static int64_t revision_of(const struct tide_push *push, uint32_t index)
+{
+    const bool is_float = index < push->sample_count;
+    const int64_t *starts_ms = is_float ? push->starts_ms : push->histogram_starts_ms;
+
+    return starts_ms == NULL
+               ? 0
+               : tide_sample_revision(starts_ms[is_float ? index : index - push->sample_count]);
+}
+
+/* The leader gives all samples of a push a revision, or none. */
+static bool has_revisions(const struct tide_push *push)
+{
+    return push->replaces && push->sample_count + push->histogram_count > 0 &&
+           revision_of(push, 0) > 0;
+}
+
 /* Sets the value of one sample to that of the push. */
-static enum tide_err change_sample(struct samples *s, const struct tide_push *push,
+static enum tide_err change_sample(struct samples *s, const struct applier *applier,
                                    const struct change *change)
 {
+    const struct tide_push *push = &applier->push;
+    const int64_t revision = revision_of(push, change->index);
     const bool is_float = change->index < push->sample_count;
     const double value = is_float ? tide_value(push->bits[change->index]) : 0;
     struct tide_histogram *h = NULL;
     const size_t at = tide_search_times(s->times_ms, s->count, change->ts_ms);
 
     if (at == s->count || s->times_ms[at] != change->ts_ms)
+        return TIDE_OK;
+    /* A replay does not keep the order of the log. */
+    if (applier->is_replayed && revision < tide_sample_revision(s->starts_ms[at]))
         return TIDE_OK;
     if (!is_float) {
         struct tide_reader reader =
@@ -94,15 +115,17 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
         return TIDE_OK;
     if (push->raises && !tide_sample_wins(value, h, s->values[at], s->histograms[at]))
         return TIDE_OK;
-    if (s->starts_ms != NULL)
-        s->starts_ms[at] = 0;
+    s->starts_ms[at] =
+        revision == 0
+            ? 0
+            : TIDE_REVISION_BASE + tide_max_i64(revision, tide_sample_revision(s->starts_ms[at]));
     s->values[at] = value;
     s->histograms[at] = h;
     return TIDE_OK;
 }
 
 /* Writes one series again, with `count` changes that are sorted by time. */
-static enum tide_err change_series(struct tide_head *head, const struct tide_push *push,
+static enum tide_err change_series(struct tide_head *head, const struct applier *applier,
                                    const struct change *changes, size_t count)
 {
     struct tide_batch batch = {.arena = tide_arena_new(0)};
@@ -114,7 +137,7 @@ static enum tide_err change_series(struct tide_head *head, const struct tide_pus
     if (err == TIDE_OK)
         err = copy_samples(&batch.series[0], &samples);
     for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        err = change_sample(&samples, push, &changes[i]);
+        err = change_sample(&samples, applier, &changes[i]);
     if (err == TIDE_OK) {
         const struct tide_series_samples with = {.times_ms = samples.times_ms,
                                                  .values = samples.values,
@@ -178,7 +201,7 @@ static enum tide_err replace_in_head(struct applier *applier, const struct tenan
     for (size_t i = 0, end; i < count && err == TIDE_OK; i = end) {
         for (end = i + 1; end < count && changes[end].ref == changes[i].ref;)
             end++;
-        err = change_series(tenant->head, push, changes + i, end - i);
+        err = change_series(tenant->head, applier, changes + i, end - i);
     }
     tide_mem_free(changes);
     tide_metric_add(&replaced_samples, (int64_t)count);
@@ -218,6 +241,9 @@ enum tide_err tide__overwrite_check(const struct applier *applier, const struct 
     /* A flush could drop a raised sample, and keep an earlier one that is higher than the rest. */
     if (push->raises && tide__has_sealed(applier, push))
         return TIDE_ERR_LIMIT;
+    /* The flush may have read the old value already, and would drop the new one. */
+    if (has_revisions(push) && tide__has_sealed(applier, push))
+        return TIDE_ERR_OVERLOADED;
     if (push->rule_range != NULL &&
         !tide__rule_range_can_apply(applier->shard, push, applier->bounds.sealed_ms))
         return TIDE_ERR_LIMIT;
@@ -232,7 +258,7 @@ enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
 {
     /* A replayed sample has replaced one before, but a flush may have overtaken the replay. */
     const int64_t begin_ms =
-        push->rule_range != NULL || push->raises || applier->is_replayed
+        push->rule_range != NULL || push->raises || applier->is_replayed || has_revisions(push)
             ? INT64_MIN
             : tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name);
     enum tide_err err = replace_in_head(applier, tenant, push, refs, histogram_refs, begin_ms);

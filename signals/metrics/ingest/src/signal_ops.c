@@ -8,6 +8,9 @@
 #include "tide/model/push_compression.h"
 #include "tide/readrpc/readrpc.h"
 
+/* The pages that late samples are compared with. */
+#define BLOCK_CACHE_BYTES (UINT64_C(32) << 20)
+
 /* ---- The state for an ingester ---- */
 
 /* The file leaves twice the usual reserve free, so that it stops growing before writes are
@@ -25,11 +28,31 @@ static enum tide_err open_chunk_file(const struct tide_ingester_options *options
     return TIDE_OK;
 }
 
+static enum tide_err open_blocks(struct ingest *ingest, struct tide_objects *objects)
+{
+    const struct tide_storage_options options = {.recent = &ingest->source,
+                                                 .objects = objects,
+                                                 .identity_seed = ingest->identity_seed,
+                                                 .cache_bytes_max = BLOCK_CACHE_BYTES};
+
+    return objects == NULL ? TIDE_OK : tide_storage_new(&options, &ingest->blocks);
+}
+
+static void ingest_close(void *context)
+{
+    struct ingest *ingest = context;
+
+    tide_storage_free(ingest->blocks);
+    tide_chunk_file_close(ingest->chunk_file);
+    tide__ha_counters_deinit(&ingest->ha_counters);
+    tide_mem_free(ingest);
+}
+
 static enum tide_err ingest_open(struct tide_ingester *ingester,
                                  const struct tide_ingester_options *options, void **context)
 {
     struct ingest *ingest = tide_mem_new(sizeof(*ingest));
-    const enum tide_err err =
+    enum tide_err err =
         ingest == NULL ? TIDE_ERR_NO_MEMORY : open_chunk_file(options, &ingest->chunk_file);
 
     if (err != TIDE_OK) {
@@ -41,17 +64,12 @@ static enum tide_err ingest_open(struct tide_ingester *ingester,
     ingest->exemplars_max = options->exemplars_max;
     ingest->source = tide__source(ingest);
     tide__ha_counters_init(&ingest->ha_counters);
-    *context = ingest;
-    return TIDE_OK;
-}
-
-static void ingest_close(void *context)
-{
-    struct ingest *ingest = context;
-
-    tide_chunk_file_close(ingest->chunk_file);
-    tide__ha_counters_deinit(&ingest->ha_counters);
-    tide_mem_free(ingest);
+    err = open_blocks(ingest, options->objects);
+    if (err == TIDE_OK)
+        *context = ingest;
+    else
+        ingest_close(ingest);
+    return err;
 }
 
 /* ---- Heads ---- */
@@ -318,10 +336,6 @@ static const struct tide_expiry_ops expiry_ops = {
     .expire = tide__expire,
 };
 
-static const struct tide_backup_ops backup_ops = {
-    .series_states = tide__series_states_backup,
-};
-
 static const struct tide_backfill_ops backfill_ops = {
     .count_full = tide__count_full,
     .ended_before = tide__ended_before,
@@ -331,6 +345,7 @@ static const struct tide_vacuum_ops vacuum_ops = {
     .is_vacuuming = tide__is_vacuuming,
     .vacuum = tide__vacuum_step,
     .defer_open = tide__defer_open,
+    .awaited_ms = tide__awaited_ms,
 };
 
 static const struct tide_split_copy_ops split_copy_ops = {
@@ -363,7 +378,7 @@ const struct tide_signal tide_metrics_signal = {
     .owners = &owner_ops,
     .admission = &tide__admission_ops,
     .expiry = &expiry_ops,
-    .backups = &backup_ops,
+    .comparisons = &tide__comparison_ops,
     .backfills = &backfill_ops,
     .vacuums = &vacuum_ops,
     .split_copies = &split_copy_ops,

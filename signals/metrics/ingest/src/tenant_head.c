@@ -3,16 +3,6 @@
 
 #include "tide/base/mem.h"
 
-struct tide_head_options tide__ingest_head_options(const struct ingest *ingest)
-{
-    struct tide_head_options options = tide_head_options_default;
-
-    options.series_max = UINT32_MAX; /* Each push with new series sets the limit. */
-    options.chunk_file = ingest->chunk_file;
-    options.compacts_in_background = true;
-    return options;
-}
-
 struct tenant *tide__tenant_alloc(const struct tide_head_spec *spec)
 {
     struct tenant *tenant = tide_mem_new(sizeof(*tenant));
@@ -29,6 +19,7 @@ struct tenant *tide__tenant_alloc(const struct tide_head_spec *spec)
     tenant->tables[TABLE_EXEMPT].type = &tide__exempt_type;
     tenant->tables[TABLE_DEFERRED].type = &tide__deferred_type;
     pthread_mutex_init(&tenant->exempt.lock, NULL);
+    pthread_mutex_init(&tenant->known.lock, NULL);
     return tenant;
 }
 
@@ -61,6 +52,7 @@ void tide__tenant_free(void *head)
     tide_map_clear(&tenant->evicted, tide_mem_free);
     tide_map_clear(&tenant->exempt.metrics, tide_mem_free);
     pthread_mutex_destroy(&tenant->exempt.lock);
+    pthread_mutex_destroy(&tenant->known.lock);
     tide_mem_free(tenant);
 }
 

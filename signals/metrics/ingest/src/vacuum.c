@@ -194,11 +194,7 @@ static bool is_flushed(void *context, uint32_t replica, int64_t ts_ms)
 {
     const struct flushed *flushed = context;
 
-    if (!tide__ha_is_flushed(&flushed->tenant->tables[TABLE_HA], flushed->ref, replica, ts_ms))
-        return false;
-    tide__ha_warn_if_preferred(flushed->tenant, flushed->ref, replica, ts_ms);
-    tide__ha_warn_if_gaps_are_lost(flushed->tenant, flushed->ref, ts_ms);
-    return true;
+    return tide__ha_is_flushed(&flushed->tenant->tables[TABLE_HA], flushed->ref, replica, ts_ms);
 }
 
 /* Notes what the flush has chosen among the HA replicas of a series, if it has any. */
@@ -206,13 +202,16 @@ static enum tide_err prepare_replicas(struct group *group, struct tide_head_trun
                                       int64_t *budget)
 {
     struct flushed flushed = {group->tenant, series->ref};
-    const struct tide_head_run_sink sink = {&flushed, add_run, is_flushed};
+    const struct tide_head_run_sink sink = {
+        &flushed, add_run, is_flushed, .caps_interval = !group->tenant->vacuum->rules.is_compared};
     uint64_t samples = 0;
     enum tide_err err = tide_head_prepare_truncation(
         group->tenant->head, &sink, &group->replica_batch, group->remains, series, &samples);
 
     if (err != TIDE_OK || series->remains == NULL)
         return err;
+    if (group->tenant->vacuum->rules.is_compared)
+        tide__ha_series_forget_gaps(&group->tenant->tables[TABLE_HA], series->ref);
     *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)(samples / REPLICA_SAMPLES_PER_COST);
     return tide__exemplars_drop_unchosen(group->tenant, series->ref,
                                          group->tenant->vacuum->rules.cut_ms,
@@ -396,6 +395,7 @@ enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *com
     enum tide_err err;
 
     TIDE_ASSERT(commit->vacuums);
+    tide__known_series_note(tenant, commit->flushed_before_ms);
     if (commit->evicts || commit->live_since_ms != 0)
         tide__evicted_count_flush(tenant);
     /* Readers that have selected series before may lack the new blocks, and must begin again. */

@@ -297,6 +297,11 @@ void request_send(struct request *request, int64_t now_ms, struct outcome *out)
                          TIDE_OK);
         if (request->store->push_kind != 0)
             bytes.ptr[0] = request->store->push_kind;
+        if (request->are_deltas) {
+            bytes.ptr[0] = TIDE_PUSH_DELTAS;
+            bytes.ptr[1] |= 128;      /* The rules of format level 7 apply... */
+            tide_buf_byte(&bytes, 0); /* ...and no ids follow. */
+        }
         if (request->rule_range != NULL)
             add_rule_range(request->rule_range, &bytes);
         tide_push_builder_reset(&request->builders[i]);

@@ -56,6 +56,7 @@ struct request {
     struct tide_push_builder builders[STORE_SHARDS];
     /* If set, the pushes get this range, as those that rulers of 0.1.0 have left in logs. */
     const struct tide_push_rule_range *rule_range;
+    bool are_deltas; /* The pushes get the kind that deltas had up to format level 9. */
 };
 
 /* The outcome of a write. */

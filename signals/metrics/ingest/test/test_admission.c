@@ -19,7 +19,7 @@ static void check_kinds(const int64_t times_ms[SERIES],
 {
     const struct tide_label name = {TIDE_SLICE("__name__"), TIDE_SLICE("m")};
     struct tide_admission admission = {.arena = tide_arena_new(0), .backfill_ms = BACKFILL_MS};
-    struct tide_push_builder builder = {.deltas = false};
+    struct tide_push_builder builder = {};
     struct tide_buf push = {0};
 
     for (uint32_t i = 0; i < SERIES; i++) {

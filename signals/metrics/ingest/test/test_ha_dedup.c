@@ -276,23 +276,6 @@ static void test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval(void
     assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 102000:2\n");
 }
 
-static void test_ha_dedup__warn_of_a_backlog_for_a_series_with_too_many_gaps(void **state)
-{
-    struct store *store = *state;
-
-    store_open(store);
-    for (int n = 0; n < 2; n++) /* The second series has one gap too many. */
-        for (int run = 0; run <= (int)TIDE__HA_SERIES_GAPS_MAX - 1 + 2 * n; run++)
-            send_scrapes(store, "a", n, 10 + 70 * run, 40 + 70 * run);
-    flush_awaiting(store, 1);
-    for (int n = 0; n < 2; n++) {
-        capture_log();
-        send_scrapes(store, "b", n, 50, 70);
-        assert_int_equal(has_logged("forgotten a short gap"), n == 1);
-    }
-    assert_string_equal(read_all(store, "t", "x"), "x{job=\"0\"} 50000:2 60000:2 70000:2\n");
-}
-
 /* cAdvisor's timestamps have such gaps all the time. */
 static void test_ha_dedup__short_gaps_do_not_pile_up(void **state)
 {
@@ -406,9 +389,6 @@ int main(void)
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(
             test_ha_dedup__a_gap_between_two_flushed_samples_is_no_interval, store_setup,
-            store_teardown),
-        cmocka_unit_test_setup_teardown(
-            test_ha_dedup__warn_of_a_backlog_for_a_series_with_too_many_gaps, store_setup,
             store_teardown),
         cmocka_unit_test_setup_teardown(
             test_ha_dedup__open_samples_from_a_fast_clock_keep_a_gap_of_the_archive_open,

@@ -171,13 +171,12 @@ static void test_idle__heads_list_no_labels_of_idle_series(void **state)
     assert_int_equal(count, 1);
 }
 
-/* ---- Deltas ---- */
+/* ---- Deltas, as logs of format level 9 have them ---- */
 
 static void deltas_init(struct request *request, struct store *store, const char *tenant)
 {
     request_init(request, store, tenant);
-    for (size_t i = 0; i < STORE_SHARDS; i++)
-        request->builders[i].deltas = true;
+    request->are_deltas = true;
 }
 
 static enum tide_err send_delta(struct store *store, int64_t ts_ms, double value)
@@ -316,7 +315,7 @@ static void test_idle__a_gap_soon_after_duplicates_is_filled(void **state)
     flush_and_restart(a);
     for (int64_t second = 130; second <= 170; second += 10)
         send_as(&a->store, "b", second * SECOND_MS);
-    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 160000:2\n");
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 150000:2 160000:2\n");
 }
 
 /* The samples of `a` are flushed, and have no gap. So all later ones of `b` are duplicates. */
@@ -337,7 +336,7 @@ static void test_idle__a_shifted_scrape_leaves_no_gap_in_blocks(void **state)
 
 static void test_idle__a_longer_interval_leaves_no_gap_in_blocks(void **state)
 {
-    check_no_gap(*state, (const int64_t[]){80, 90, 100, 110, 170, 230, 290}, 7);
+    check_no_gap(*state, (const int64_t[]){100, 110, 170, 230, 290, 350}, 6);
 }
 
 /* The head knows only the last three flushed samples of each replica. By those, the interval seems
@@ -419,7 +418,8 @@ static void test_idle__a_replica_fills_only_the_gaps_in_blocks(void **state)
     write_with_gaps(a);
     for (int64_t second = 12; second < 150; second += 10)
         send_as(&a->store, "b", second * SECOND_MS);
-    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 52000:2 112000:2\n");
+    assert_string_equal(read_all(&a->store, "t", "x"),
+                        "x{n=\"0\"} 52000:2 62000:2 112000:2 122000:2\n");
 }
 
 static void test_idle__a_replica_fills_what_was_deleted(void **state)
@@ -444,137 +444,6 @@ static void test_idle__so_it_does_while_the_head_has_only_older_samples(void **s
     delete_range(&a->store, 400 * SECOND_MS, 600 * SECOND_MS);
     send_as(&a->store, "b", 512 * SECOND_MS);
     assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 10000:1 512000:2\n");
-}
-
-/* ---- Backups ---- */
-
-static enum tide_err restore_push(struct store *store, const char *tenant, struct tide_slice push)
-{
-    const struct tide_metadata_store target = {tide_ingest_source(store->ingester),
-                                               tide_ingester_sink(store->ingester),
-                                               tide_ingester_identity_seed(store->ingester)};
-    struct tide_diag diag = {{0}};
-
-    return tide_metadata_restore(&target, tide_slice_str(tenant), push, &diag);
-}
-
-/* Gives the state of the series of one tenant, or of all for "", to the tenant `to`. Returns the
- * number of requests to shards. */
-static uint32_t copy_states(struct store *store, const char *from, const char *to)
-{
-    const struct tide_shard_client client = tide_ingester_shard_client(store->ingester);
-    struct tide_arena *arena = tide_arena_new(0);
-    Shard__Request request = SHARD__REQUEST__INIT;
-    struct tide_buf pushes = {0};
-    struct tide_reader reader;
-    uint32_t requests = 0;
-
-    request.ask = SHARD__REQUEST__METHOD__SERIES_STATES;
-    request.tenant = tide_proto_bytes(tide_slice_str(from));
-    for (; request.shard < STORE_SHARDS; request.shard += request.cursor == NULL, requests++) {
-        Shard__Response *response;
-
-        assert_int_equal(tide_shard_call(&client, &request, INT64_MAX, arena, &response, NULL),
-                         TIDE_OK);
-        for (size_t i = 0; i < response->n_pushes; i++)
-            tide_buf_bytes(&pushes, tide_proto_slice(response->pushes[i]));
-        request.cursor = response->cursor;
-    }
-    for (reader = tide_reader(tide_buf_view(&pushes)); reader.rest.len > 0;)
-        assert_int_equal(restore_push(store, to, tide_get_bytes(&reader)), TIDE_OK);
-    tide_buf_deinit(&pushes);
-    tide_arena_free(arena);
-    return requests;
-}
-
-static void send_delta_to(struct store *store, const char *tenant, int n, int64_t ts_ms,
-                          double value)
-{
-    struct request request;
-
-    deltas_init(&request, store, tenant);
-    request_sample(&request, "x", n, ts_ms, value);
-    assert_int_equal(send_one(&request), TIDE_OK);
-}
-
-static void test_idle__the_newer_sum_goes_on_after_a_restore(void **state)
-{
-    struct flush_store *a = *state;
-    struct store *store = &a->store;
-
-    send_delta_to(store, "t", 1, 1000, 7); /* The store has an older sum, … */
-    send_delta_to(store, "t", 2, 3000, 1); /* … a newer one, and none for the others. */
-    for (int n = 0; n < 3; n++)
-        send_delta_to(store, "old", n, 2000, 50);
-    assert_int_equal(flush_all(a), TIDE_OK);
-    send_delta_to(store, "old", 3, 2000, 50); /* This sum is in the head. */
-    (void)copy_states(store, "old", "t");
-    (void)copy_states(store, "old", "t");
-    flush_and_restart(a);
-    send_delta_to(store, "t", 0, 2000, 50); /* A retry. */
-    for (int n = 0; n < 4; n++)
-        send_delta_to(store, "t", n, 4000, -5);
-    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:45\nx{n=\"1\"} 4000:45\n"
-                                                   "x{n=\"2\"} 4000:-4\nx{n=\"3\"} 4000:45\n");
-}
-
-static void test_idle__a_replica_fills_only_what_a_backup_lacks(void **state)
-{
-    struct flush_store *a = *state;
-
-    write_with_gaps(a);
-    send_as(&a->store, "a", 150 * SECOND_MS); /* It came after the flush of the backup. */
-    send_as(&a->store, "a", 160 * SECOND_MS);
-    send_as(&a->store, "a", 170 * SECOND_MS);
-    send_to(&a->store, "new", "a", 190 * SECOND_MS); /* It came before the restore. */
-    (void)copy_states(&a->store, "t", "new");
-    flush_and_restart(a);
-    for (int64_t second = 12; second < 190; second += 10)
-        send_to(&a->store, "new", "b", second * SECOND_MS);
-    assert_string_equal(read_all(&a->store, "new", "x"),
-                        "x{n=\"0\"} 52000:2 112000:2 152000:2 162000:2 172000:2\n");
-}
-
-static void test_idle__states_are_listed_in_parts(void **state)
-{
-    enum { TENANTS = 3, SERIES = 1500 };
-    struct flush_store *a = *state;
-    char name[2000];
-
-    memset(name, 'x', sizeof(name) - 1);
-    name[sizeof(name) - 1] = '\0';
-    for (int t = 0; t < TENANTS; t++) {
-        const char tenant[] = {(char)('a' + t), '\0'};
-
-        for (int first = 0; first < SERIES; first += 50) {
-            struct request request;
-
-            deltas_init(&request, &a->store, tenant);
-            for (int n = first; n < first + 50; n++)
-                request_sample(&request, name, t * SERIES + n, 1000, 1);
-            assert_int_equal(send_one(&request), TIDE_OK);
-        }
-    }
-    assert_true(copy_states(&a->store, "", "all") > STORE_SHARDS);
-    assert_int_equal(series_in_heads(&a->store, "all"), TENANTS * SERIES);
-    (void)copy_states(&a->store, "b", "one");
-    assert_int_equal(series_in_heads(&a->store, "one"), SERIES);
-}
-
-static void test_idle__an_invalid_state_is_rejected(void **state)
-{
-    struct flush_store *a = *state;
-    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("x")};
-    struct tide_push_builder builder = {0};
-    struct tide_buf push = {0};
-
-    tide_push_add_state(&builder, (struct tide_hash128){0, 0}, (struct tide_labels){&name, 1},
-                        TIDE_SLICE("\2\1\1"));
-    assert_int_equal(tide_push_encode(&builder, TIDE_SLICE("t"), 0, &push), TIDE_OK);
-    assert_int_equal(restore_push(&a->store, "t", tide_buf_view(&push)), TIDE_ERR_INVALID);
-    assert_int_equal(series_in_heads(&a->store, "t"), 0);
-    tide_push_builder_deinit(&builder);
-    tide_buf_deinit(&push);
 }
 
 /* ---- Short memory ---- */
@@ -694,9 +563,11 @@ static void test_idle__a_flush_evicts_the_series_that_a_census_finds_ended(void 
     assert_int_equal(series_in_heads(store, "t"), 1);
 }
 
+/* Evicts as format level 9 does, which saves the state of series. */
 static void evict_all(struct store *store)
 {
-    publish_live(store, NULL, INT64_MAX);
+    for (int i = 0; i < 17 && series_in_heads(store, "t") > 0; i++)
+        flush_evicting(store);
     assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
@@ -729,10 +600,12 @@ static void test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series(void *
     struct flush_store *a = *state;
 
     write_with_gaps(a);
-    evict_all(&a->store);
-    for (int64_t second = 12; second < 150; second += 10)
+    publish_live(&a->store, NULL, INT64_MAX);
+    assert_int_equal(series_in_heads(&a->store, "t"), 0);
+    for (int64_t second = 12; second < 140; second += 10)
         send_as(&a->store, "b", second * SECOND_MS);
-    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 52000:2 112000:2\n");
+    assert_string_equal(read_all(&a->store, "t", "x"),
+                        "x{n=\"0\"} 52000:2 62000:2 112000:2 122000:2\n");
 }
 
 static void delete_metric(struct store *store, enum tide_match_op op, const char *name)
@@ -759,9 +632,7 @@ static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
     evict_all(store);
-    capture_log();
     delete_metric(store, TIDE_MATCH_EQ, "h");
-    assert_true(has_logged("tenant=t cause=deletion"));
     assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 2000, 1), TIDE_OK);
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:51\n");
@@ -816,9 +687,7 @@ static void test_idle__evicted_sums_follow_a_split(void **state)
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
     evict_all(store);
     assert_true(has_heads(store));
-    capture_log();
     tide_ingester_each_head(store->ingester, TIDE_SIGNAL_METRICS, split_all_away, NULL);
-    assert_false(has_logged("lost their state"));
 }
 
 static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
@@ -833,10 +702,8 @@ static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
     evict_all(store);
     assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:2\n");
-    capture_log();
     for (int i = 0; i < 16; i++)
         publish_live(store, NULL, 1);
-    assert_true(has_logged("tenant=t cause=memory"));
     deltas_init(&request, store, "t");
     request_sample(&request, "x", 1, 2000, 1);
     assert_int_equal(send_one(&request), TIDE_OK);
@@ -869,10 +736,6 @@ int main(void)
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),
         FLUSHED(test_idle__so_it_does_while_the_head_has_only_older_samples),
-        FLUSHED(test_idle__the_newer_sum_goes_on_after_a_restore),
-        FLUSHED(test_idle__a_replica_fills_only_what_a_backup_lacks),
-        FLUSHED(test_idle__states_are_listed_in_parts),
-        FLUSHED(test_idle__an_invalid_state_is_rejected),
         FLUSHED(test_idle__evicted_sums_go_on),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series),
         cmocka_unit_test_setup_teardown(test_idle__evicted_sums_follow_a_split, store_setup,

@@ -1,5 +1,4 @@
-/* Pushes that replace samples: the last one counts, also after a restart. In blocks it does so only
- * if the push has all results of a span. */
+/* Pushes that replace samples: the last one counts, also after a restart or a flush. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -158,18 +157,22 @@ static void write_once(struct store *store, int64_t ts_ms, double value, uint32_
     send(&request, flush_now_ms, rejects);
 }
 
-static void test_overwrite__samples_in_blocks_stay(void **state)
+static void test_overwrite__a_flushed_sample_is_replaced_by_the_last_one(void **state)
 {
     struct flush_store *a = *state;
     const int64_t old_ms = flush_now_ms - 24 * HOUR_MS;
+    char expected[80];
 
     write_once(&a->store, old_ms, 1, 0);
     write_once(&a->store, old_ms, 2, 0);
     assert_int_equal(flush_all(a), TIDE_OK);
     write_once(&a->store, flush_now_ms, 3, 0);
     write_once(&a->store, flush_now_ms, 4, 0);
-    write_once(&a->store, old_ms, 5, 1); /* It is stored beside the other one, */
-    write_once(&a->store, old_ms, 6, 1); /* but this one is not. */
+    write_once(&a->store, old_ms, 5, 0);
+    write_once(&a->store, old_ms, 1, 0);
+    snprintf(expected, sizeof(expected), "x{n=\"1\"} %lld:1 %lld:4\n", (long long)old_ms,
+             (long long)flush_now_ms);
+    assert_string_equal(read_all(&a->store, "t", "x"), expected);
 }
 
 /* ---- Results in blocks ---- */
@@ -405,8 +408,9 @@ int main(void)
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__only_a_push_of_level_7_raises_nan,
                                         store_setup, store_teardown),
-        cmocka_unit_test_setup_teardown(test_overwrite__samples_in_blocks_stay, flush_setup,
-                                        flush_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_overwrite__a_flushed_sample_is_replaced_by_the_last_one, flush_setup,
+            flush_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__a_span_replaces_those_in_blocks,
                                         flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__readers_always_find_one, flush_setup,

@@ -51,12 +51,9 @@ static void encode(const struct tide_push *p, struct tide_arena *arena, struct t
     struct tide_push_ha_replica from = {.first_sample = 0};
     struct tide_push_builder b = {0};
 
-    b.deltas = p->deltas;
     for (uint32_t i = 0; i < p->series_count; i++)
-        if (p->states != NULL)
-            tide_push_add_state(&b, p->series[i].identity, p->series[i].labels, p->states[i]);
-        else
-            tide_push_add_series(&b, p->series[i].identity, p->series[i].labels);
+
+        tide_push_add_series(&b, p->series[i].identity, p->series[i].labels);
     for (uint32_t i = 0; i < p->ha_replica_count; i++) {
         encode_part(p, &from, &p->ha_replicas[i], arena, &b);
         from = p->ha_replicas[i];
@@ -85,7 +82,6 @@ static void check_same(const struct tide_push *a, const struct tide_push *b,
     for (uint32_t i = 0; i < a->series_count; i++) {
         TIDE_ASSERT(tide_hash128_eq(a->series[i].identity, b->series[i].identity));
         TIDE_ASSERT(tide_labels_eq(a->series[i].labels, b->series[i].labels));
-        TIDE_ASSERT(a->states == NULL || tide_slice_eq(a->states[i], b->states[i]));
     }
     TIDE_ASSERT(a->sample_count == b->sample_count);
     for (uint32_t i = 0, x = 0, y = 0; i < a->sample_count; i++)

@@ -70,14 +70,6 @@ uint32_t tide_push_add_series(struct tide_push_builder *b, struct tide_hash128 i
     return b->series_count++;
 }
 
-void tide_push_add_state(struct tide_push_builder *b, struct tide_hash128 identity,
-                         struct tide_labels labels, struct tide_slice state)
-{
-    (void)tide_push_add_series(b, identity, labels);
-    tide_buf_bytes(&b->states, state);
-    b->decoded_bytes += sizeof(state);
-}
-
 static void add_histogram_row(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms)
 {
     tide_push_column_add(&b->histogram_refs, &ref, sizeof(ref));
@@ -120,11 +112,6 @@ void tide_push_start(struct tide_push_builder *b, int64_t start_ms)
 void tide_push_histogram_start(struct tide_push_builder *b, int64_t start_ms)
 {
     start_set(&b->histogram_starts, b->histogram_count, start_ms);
-}
-
-void tide_push_delta_id(struct tide_push_builder *b, bool is_histogram, uint32_t id)
-{
-    tide_buf_u32(&b->delta_ids[is_histogram], id);
 }
 
 void tide_push_add_exemplar(struct tide_push_builder *b, uint32_t ref,
@@ -189,8 +176,7 @@ bool tide_push_builder_fits(const struct tide_push_builder *b)
 {
     const size_t encoded =
         b->series.len + b->refs.len + b->values.len + b->histogram_refs.len + b->histograms.len +
-        b->exemplars.len + b->ha_replicas.len + b->states.len + b->delta_ids[0].len +
-        b->delta_ids[1].len +
+        b->exemplars.len + b->ha_replicas.len +
         b->metadata.len; /* Timestamps are not included: their size is known after encoding. */
     const size_t decoded = b->decoded_bytes + b->refs.len + b->times.len + b->values.len +
                            b->histogram_refs.len + b->histogram_times.len +
@@ -203,7 +189,7 @@ bool tide_push_builder_fits(const struct tide_push_builder *b)
 void tide_push_builder_reset(struct tide_push_builder *b)
 {
     tide_buf_reset(&b->series);
-    tide_buf_reset(&b->states);
+
     tide_buf_reset(&b->refs);
     tide_buf_reset(&b->times);
     tide_buf_reset(&b->values);
@@ -212,8 +198,7 @@ void tide_push_builder_reset(struct tide_push_builder *b)
     tide_buf_reset(&b->histogram_times);
     tide_buf_reset(&b->histogram_starts);
     tide_buf_reset(&b->histograms);
-    tide_buf_reset(&b->delta_ids[0]);
-    tide_buf_reset(&b->delta_ids[1]);
+
     tide_buf_reset(&b->exemplars);
     tide_buf_reset(&b->metadata);
     tide_buf_reset(&b->ha_replicas);
@@ -229,7 +214,7 @@ void tide_push_builder_reset(struct tide_push_builder *b)
 void tide_push_builder_deinit(struct tide_push_builder *b)
 {
     tide_buf_deinit(&b->series);
-    tide_buf_deinit(&b->states);
+
     tide_buf_deinit(&b->refs);
     tide_buf_deinit(&b->times);
     tide_buf_deinit(&b->values);
@@ -238,8 +223,7 @@ void tide_push_builder_deinit(struct tide_push_builder *b)
     tide_buf_deinit(&b->histogram_times);
     tide_buf_deinit(&b->histogram_starts);
     tide_buf_deinit(&b->histograms);
-    tide_buf_deinit(&b->delta_ids[0]);
-    tide_buf_deinit(&b->delta_ids[1]);
+
     tide_buf_deinit(&b->exemplars);
     tide_buf_deinit(&b->metadata);
     tide_buf_deinit(&b->ha_replicas);
@@ -271,7 +255,7 @@ static uint8_t parts_of(const struct tide_push_builder *b)
     parts |= b->histogram_count > 0 ? PART_HISTOGRAMS : 0u;
     parts |= has_starts(b) ? PART_STARTS : 0u;
     parts |= b->ha_replica_count > 0 ? PART_HA_REPLICAS : 0u;
-    if (b->deltas || (parts & (PART_EXEMPLARS | PART_HA_REPLICAS)) != 0)
+    if ((parts & (PART_EXEMPLARS | PART_HA_REPLICAS)) != 0)
         parts |= PART_RULES_0_2;
     return (uint8_t)parts;
 }
@@ -287,10 +271,7 @@ static void encode_packed(struct tide_buf *out, uint32_t count, const struct tid
 
 static uint8_t kind_of(const struct tide_push_builder *b)
 {
-    if (b->states.len > 0)
-        return TIDE_PUSH_SERIES_STATES;
-    if (b->deltas)
-        return TIDE_PUSH_DELTAS;
+
     if (b->generated)
         return TIDE_PUSH_GENERATED;
     if (b->raises)
@@ -315,8 +296,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     if (b->series.failed || b->refs.failed || b->times.failed || b->values.failed ||
         b->histogram_refs.failed || b->histogram_times.failed || b->histograms.failed ||
         b->starts.failed || b->histogram_starts.failed || b->exemplars.failed ||
-        b->metadata.failed || b->ha_replicas.failed || b->states.failed || b->delta_ids[0].failed ||
-        b->delta_ids[1].failed)
+        b->metadata.failed || b->ha_replicas.failed)
         return TIDE_ERR_NO_MEMORY;
     if (!tide_push_builder_fits(b))
         return TIDE_ERR_TOO_LARGE;
@@ -330,7 +310,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     tide_buf_bytes(out, tenant);
     tide_buf_varint(out, now_ms);
     encode_packed(out, b->series_count, &b->series);
-    tide_buf_slice(out, tide_buf_view(&b->states));
+
     if (b->sample_count > 0) {
         tide_buf_uvarint(out, b->sample_count);
         tide__push_refs_encode(&b->refs, b->sample_count, out);
@@ -350,11 +330,6 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
         encode_starts(&b->histogram_starts, b->histogram_count, out);
     }
     encode_packed(out, b->ha_replica_count, &b->ha_replicas);
-    if (kind_of(b) == TIDE_PUSH_DELTAS) {
-        tide_buf_uvarint(out, b->delta_ids[0].len + b->delta_ids[1].len);
-        tide_buf_slice(out, tide_buf_view(&b->delta_ids[0]));
-        tide_buf_slice(out, tide_buf_view(&b->delta_ids[1]));
-    }
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
     if (out->len - start > TIDE_PUSH_BYTES_MAX) {
@@ -635,7 +610,7 @@ static enum tide_err decode_start(struct tide_reader *r, uint8_t *parts)
 {
     const uint8_t kind = tide_get_byte(r);
     const bool names_replicas = kind == TIDE_PUSH_HA_REPLICAS || kind == TIDE_PUSH_HA_INTERVALS ||
-                                kind == TIDE_PUSH_HA_KEPT;
+                                kind == TIDE_PUSH_HA_KEPT || kind == TIDE_PUSH_HA_COMPARED;
     const uint8_t possible = names_replicas ? PARTS_ALL | PART_HA_REPLICAS : PARTS_ALL;
 
     if (kind < TIDE_PUSH_SAMPLES || (kind > TIDE_PUSH_KIND_LAST && kind > tide_push_kind_last()))
@@ -655,6 +630,23 @@ bool tide_push_peek(struct tide_slice bytes, struct tide_slice *tenant, bool *so
         return false;
     *some_series = (parts & PART_SERIES) != 0;
     *tenant = tide_get_bytes(&r);
+    return !r.failed;
+}
+
+bool tide_push_peek_oldest(struct tide_slice bytes, int64_t *oldest_ms)
+{
+    struct tide_reader r = tide_reader(bytes);
+    uint8_t parts;
+    size_t count;
+
+    if (decode_start(&r, &parts) != TIDE_OK ||
+        (parts & (PART_SERIES | PART_HISTOGRAMS | PART_SAMPLES)) != PART_SAMPLES)
+        return false;
+    (void)tide_get_bytes(&r);  /* The tenant. */
+    (void)tide_get_varint(&r); /* The clock. */
+    count = get_sample_count(&r);
+    (void)tide__push_column_least(&r, count, sizeof(uint32_t)); /* The references. */
+    *oldest_ms = tide__push_column_least(&r, count, sizeof(int64_t));
     return !r.failed;
 }
 
@@ -680,7 +672,8 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RULE_RESULTS;
     push.has_rules_0_2 = (parts & PART_RULES_0_2) != 0;
     push.has_rules_0_3 = bytes.ptr[0] == TIDE_PUSH_HA_INTERVALS;
-    push.keeps_replicas = bytes.ptr[0] == TIDE_PUSH_HA_KEPT;
+    push.is_compared = bytes.ptr[0] == TIDE_PUSH_HA_COMPARED;
+    push.keeps_replicas = push.is_compared || bytes.ptr[0] == TIDE_PUSH_HA_KEPT;
     push.tenant = tide_get_bytes(&r);
     push.now_ms = tide_get_varint(&r);
     err = tide_get_ok(&r);

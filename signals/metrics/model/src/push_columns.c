@@ -269,6 +269,29 @@ enum tide_err tide__push_refs_decode(struct tide_reader *r, uint32_t *out, size_
     return decode(r, &(struct target){.refs = out}, count);
 }
 
+int64_t tide__push_column_least(struct tide_reader *r, size_t count, size_t item_bytes)
+{
+    const uint8_t form = tide_get_byte(r);
+    int64_t item = 0, least = INT64_MAX;
+
+    if (form == FORM_PACKED) {
+        least = tide_get_varint(r);
+        (void)tide_get_slice(r, ((uint64_t)count * tide_get_kind(r, PACKED_BITS_MAX) + 7) / 8);
+    } else if (form == FORM_RAW) {
+        const struct tide_slice raw = tide_get_slice(r, (uint64_t)count * item_bytes);
+
+        for (size_t at = 0; item_bytes == sizeof(item) && at < raw.len; at += sizeof(item))
+            least = tide_min_i64(least, (int64_t)load(raw.ptr + at, sizeof(item)));
+    } else {
+        for (uint64_t at = 0; at < count && !r->failed;) {
+            item = tide_wrapping_add(item, tide_get_varint(r));
+            least = tide_min_i64(least, item);
+            at += form == FORM_RUNS ? tide_get_uvarint_max(r, count) : 1;
+        }
+    }
+    return least;
+}
+
 enum tide_err tide__push_raw_decode(struct tide_reader *r, void *out, size_t count,
                                     size_t item_bytes)
 {

@@ -22,4 +22,8 @@ TIDE_CHECK_RESULT enum tide_err tide__push_values_decode(struct tide_reader *r, 
 TIDE_CHECK_RESULT enum tide_err tide__push_raw_decode(struct tide_reader *r, void *out,
                                                       size_t count, size_t item_bytes);
 
+/* Skips a column of references or times, whose items have this size. Returns the least of the
+ * times. The reader fails if the column is corrupt. */
+int64_t tide__push_column_least(struct tide_reader *r, size_t count, size_t item_bytes);
+
 #endif

@@ -4,7 +4,7 @@
 
 struct filter {
     const struct tide_push *push;
-    const uint32_t *places;
+    struct tide_push_omissions omissions;
     struct tide_push_builder builder;
     uint32_t sample, histogram, exemplar; /* These are the next ones to be copied. */
 };
@@ -12,24 +12,16 @@ struct filter {
 /* Gets the reference that an item has in the new push. Returns false if the item is omitted. */
 static bool new_ref(const struct filter *filter, uint32_t ref, uint32_t *out)
 {
-    const bool has_labels = (ref & TIDE_PUSH_NEW) != 0;
-    const uint32_t place = has_labels ? filter->places[ref & ~TIDE_PUSH_NEW] : 0;
+    const bool moves = (ref & TIDE_PUSH_NEW) != 0 && filter->omissions.places != NULL;
+    const uint32_t place = moves ? filter->omissions.places[ref & ~TIDE_PUSH_NEW] : 0;
 
-    *out = has_labels ? place | TIDE_PUSH_NEW : ref;
+    *out = moves ? place | TIDE_PUSH_NEW : ref;
     return place != TIDE_PUSH_NEW;
 }
 
-/* Copies the id of a delta, if the push has ids. Those of histograms follow those of samples. */
-static void copy_delta_id(struct filter *filter, bool is_histogram, uint32_t index)
+static bool is_omitted(const struct filter *filter, uint32_t item)
 {
-    const struct tide_slice ids = filter->push->delta_ids;
-    const size_t at = ((size_t)index + (is_histogram ? filter->push->sample_count : 0)) * 4;
-    struct tide_reader reader;
-
-    if (ids.len == 0)
-        return;
-    reader = tide_reader((struct tide_slice){ids.ptr + at, ids.len - at});
-    tide_push_delta_id(&filter->builder, is_histogram, tide_get_u32(&reader));
+    return filter->omissions.items != NULL && filter->omissions.items[item];
 }
 
 static void copy_samples(struct filter *filter, uint32_t end)
@@ -40,12 +32,11 @@ static void copy_samples(struct filter *filter, uint32_t end)
         const uint32_t i = filter->sample;
         uint32_t ref;
 
-        if (!new_ref(filter, push->refs[i], &ref))
+        if (is_omitted(filter, i) || !new_ref(filter, push->refs[i], &ref))
             continue;
         tide_push_add_sample(&filter->builder, ref, push->times_ms[i], push->bits[i]);
         if (push->starts_ms != NULL && push->starts_ms[i] != 0)
             tide_push_start(&filter->builder, push->starts_ms[i]);
-        copy_delta_id(filter, false, i);
     }
 }
 
@@ -58,17 +49,13 @@ static void copy_histograms(struct filter *filter, uint32_t end)
         const uint32_t i = filter->histogram;
         uint32_t ref;
 
-        if (!new_ref(filter, push->histogram_refs[i], &ref))
+        if (is_omitted(filter, push->sample_count + i) ||
+            !new_ref(filter, push->histogram_refs[i], &ref))
             continue;
-        /* tide_push_add_histogram() would need the histogram decoded. */
-        tide_push_column_add(&builder->histogram_refs, &ref, sizeof(ref));
-        tide_push_column_add(&builder->histogram_times, &push->histogram_times_ms[i],
-                             sizeof(push->histogram_times_ms[i]));
-        tide_buf_slice(&builder->histograms, push->histograms[i]);
-        builder->histogram_count++;
+        tide_push_add_encoded_histogram(builder, ref, push->histogram_times_ms[i],
+                                        push->histograms[i]);
         if (push->histogram_starts_ms != NULL && push->histogram_starts_ms[i] != 0)
             tide_push_histogram_start(builder, push->histogram_starts_ms[i]);
-        copy_delta_id(filter, true, i);
     }
 }
 
@@ -102,21 +89,22 @@ static void copy_items(struct filter *filter)
         tide_push_add_metadata(&filter->builder, &push->metadata[i]);
 }
 
-enum tide_err tide_push_filter(const struct tide_push *push, uint8_t kind, const uint32_t *places,
-                               struct tide_buf *out)
+enum tide_err tide_push_filter(const struct tide_push *push, uint8_t kind,
+                               struct tide_push_omissions omissions, struct tide_buf *out)
 {
-    struct filter filter = {.push = push, .places = places, .builder.deltas = push->deltas};
+    struct filter filter = {.push = push, .omissions = omissions};
     enum tide_err err = TIDE_END;
 
     TIDE_ASSERT(push->states == NULL);
+    TIDE_ASSERT(!push->deltas);
     TIDE_ASSERT(push->rule_range == NULL);
     TIDE_ASSERT(out->len == 0);
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_push_series *series = &push->series[i];
 
-        if (places[i] == TIDE_PUSH_NEW)
+        if (omissions.places != NULL && omissions.places[i] == TIDE_PUSH_NEW)
             continue;
-        TIDE_ASSERT(places[i] == filter.builder.series_count);
+        TIDE_ASSERT(omissions.places == NULL || omissions.places[i] == filter.builder.series_count);
         (void)tide_push_add_series(&filter.builder, series->identity, series->labels);
     }
     copy_items(&filter);

@@ -61,3 +61,11 @@ bool tide_values_add_exactly(const double *values, size_t count, double *sum)
     *sum = (double)total;
     return true;
 }
+
+bool tide_metric_is_counter(struct tide_slice name)
+{
+    return tide_slice_ends(name, TIDE_SLICE("_total")) ||
+           tide_slice_ends(name, TIDE_SLICE("_sum")) ||
+           tide_slice_ends(name, TIDE_SLICE("_count")) ||
+           tide_slice_ends(name, TIDE_SLICE("_bucket"));
+}

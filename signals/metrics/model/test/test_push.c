@@ -543,14 +543,6 @@ static void test_push__a_new_version_waits_for_its_level(void **state)
 
 /* ---- Bad bytes ---- */
 
-static void fill_states(struct tide_push_builder *b)
-{
-    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("up")};
-
-    tide_push_add_state(b, (struct tide_hash128){1, 2}, (struct tide_labels){&name, 1},
-                        TIDE_SLICE("state"));
-}
-
 static void check_cuts(void (*make)(struct tide_push_builder *b))
 {
     struct tide_push_builder b = {0};
@@ -579,7 +571,6 @@ static void test_push__every_cut_is_corrupt(void **state)
     check_cuts(fill_histograms);
     check_cuts(fill_starts);
     check_cuts(fill_senders);
-    check_cuts(fill_states);
 }
 
 static void test_push__changed_bytes_never_break_the_decoder(void **state)

@@ -29,8 +29,6 @@ static void add_item(struct tide_push_builder *builder, uint32_t ref, uint64_t b
         tide_push_add_sample(builder, ref, ts_ms, bits);
     if (has_start)
         (is_histogram ? tide_push_histogram_start : tide_push_start)(builder, ts_ms + 1);
-    if (builder->deltas)
-        tide_push_delta_id(builder, is_histogram, (uint32_t)(bits >> 16));
 }
 
 /* Encodes the push of a seed with the series whose bit is set in `kept`, and gets their places. */
@@ -38,7 +36,7 @@ static void encode(uint64_t seed, unsigned kept, uint32_t places[SERIES], struct
 {
     static const char *const names[SERIES] = {"a", "b", "c", "d"}, *const replicas[] = {"", "x",
                                                                                         "y"};
-    struct tide_push_builder builder = {.deltas = seed % 3 == 0, .scraped = seed % 2 == 0};
+    struct tide_push_builder builder = {.scraped = seed % 2 == 0};
     const bool has_replicas = seed % 3 == 1;
 
     for (uint32_t i = 0; i < SERIES; i++) {
@@ -79,7 +77,10 @@ static void test_push_filter__equals_a_push_without_those_series(void **unused)
             encode(seed, ~0u, places, &whole);
             encode(seed, kept, places, &expected);
             assert_int_equal(tide_push_decode(tide_buf_view(&whole), arena, &push), TIDE_OK);
-            assert_int_equal(tide_push_filter(&push, whole.ptr[0], places, &filtered), TIDE_OK);
+            assert_int_equal(tide_push_filter(&push, whole.ptr[0],
+                                              (struct tide_push_omissions){.places = places},
+                                              &filtered),
+                             TIDE_OK);
             assert_int_equal(filtered.len, expected.len);
             assert_memory_equal(filtered.ptr, expected.ptr, expected.len);
             tide_buf_deinit(&whole);

@@ -4,7 +4,6 @@
  *
  * That cannot hold for a series that is flushed during its round. Its first scrapes show whether it
  * was: the other replica sends them before all else, and the preferred one after all else. */
-#define _GNU_SOURCE /* memmem() */
 #include "../model.h"
 #include "../protobuf.h"
 #include "../protocols.h"
@@ -25,8 +24,6 @@
 #define INTERVAL_MS 1000
 #define OFFSET_MS 300
 #define VACUUM_S_MAX 10
-/* No idle series expires sooner after its last sample. */
-#define EXPIRY_US ((2 * 3600 - SCRAPES) * SIM_SECOND)
 
 /* A sample has the number of its replica as its value. */
 enum replica { PREFERRED = 1, OTHER };
@@ -40,8 +37,6 @@ struct round {
 
 static struct round rounds[ROUNDS_MAX];
 static int round_count; /* Those that are acknowledged. */
-/* When the original has last warned that it cannot know what blocks have of a series, or 0. */
-static int64_t warned_us;
 
 static int64_t time_of(const struct round *round, enum replica replica, int scrape)
 {
@@ -136,44 +131,19 @@ static void *send_rounds(void *context)
 
 /* ---- Checking ---- */
 
-static void note_warning(int network, struct tide_slice line)
-{
-    static const char warning[] = "replayed samples of an HA replica";
-
-    if (network == NETWORK_ORIGINAL && memmem(line.ptr, line.len, warning, strlen(warning)) != NULL)
-        warned_us = sim_now();
-}
-
 /* Returns whether the disks may have been rolled back or cloned in the middle of a round. Two
  * copies then choose among different samples, and both choices stay
- * (docs/reference/known-limits.md). The takeover from a clone also replays samples of earlier
- * rounds that a vacuum has dropped. That is a known limit, too, but only with its warning. So
- * is a round that jumps of the clock have made so long that its series have expired. */
+ * (docs/reference/known-limits.md). */
 static bool may_be_doubled(const struct round *round)
 {
     return round->loss_count != model_loss_count() ||
-           model_was_cloned(round->sent_us, round->acknowledged_us) ||
-           model_was_cloned(round->sent_us, warned_us) ||
-           (round->acknowledged_us > round->sent_us + EXPIRY_US &&
-            warned_us > round->sent_us + EXPIRY_US);
+           model_was_cloned(round->sent_us, round->acknowledged_us);
 }
 
 /* Returns whether a series was flushed during its round. The top of this file says why. */
 static bool was_flushed_in_round(const json_t *points)
 {
     return json_whole_number(json_at(points, "0.1")) != PREFERRED;
-}
-
-/* Returns the longest distance between two samples of a series. A replay begins without the flushed
- * samples. If it has at most three others of a series, it cannot know the interval, and takes one
- * for a duplicate. That is a known limit, but only with its warning, and only after a flush in the
- * round. */
-static int64_t distance_max_ms(const struct round *round, const json_t *points)
-{
-    const bool was_replayed =
-        round->loss_count != model_loss_count() && warned_us > round->acknowledged_us;
-
-    return (was_replayed && was_flushed_in_round(points) ? 3 : 2) * INTERVAL_MS;
 }
 
 /* Checks what holds even after a flush in the round: only what was sent, and about one sample for
@@ -193,7 +163,7 @@ static void verify_spacing(int id, const json_t *points)
             sim_fail("series %d of the pair has a sample at %" PRId64 " that nobody sent", id,
                      time_ms);
         if ((time_ms - last_ms < INTERVAL_MS / 2 && !may_be_doubled(round)) ||
-            time_ms - last_ms > distance_max_ms(round, points))
+            time_ms - last_ms > 2 * INTERVAL_MS)
             sim_fail("series %d of the pair has scrape %d %" PRId64 " ms after the one before", id,
                      scrape, time_ms - last_ms);
         last_ms = time_ms;
@@ -299,7 +269,7 @@ static void configure(const struct workload_plan *plan)
 static void start(const struct workload_plan *plan)
 {
     (void)plan;
-    sim_observe_log(note_warning);
+
     stores_add_tenant(TENANT);
     sim_spawn(send_rounds, NULL);
 }

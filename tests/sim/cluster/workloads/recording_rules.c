@@ -199,13 +199,6 @@ static void await_new_result(void)
         sim_fail("the recording rule is not evaluated any more");
 }
 
-/* Returns whether the heads of this seed are flushed every few seconds. Only results that are not
- * flushed are promised to heal (docs/design/late-data.md). */
-static bool flushes_constantly(void)
-{
-    return knobs_drawn()->flush_due_bytes < 1 << 20 || knobs_drawn()->flush_due_samples < 1000000;
-}
-
 /* Makes the client late for a while, and then compares the results of that time with its items. */
 static void check_healing(void)
 {
@@ -222,7 +215,7 @@ static void check_healing(void)
     sim_sleep(HEALING_US);
     verify();
     results = (const void *)seen.ptr;
-    for (size_t i = 0; i < seen.len / sizeof(*results) && !flushes_constantly(); i++)
+    for (size_t i = 0; i < seen.len / sizeof(*results); i++)
         if (results[i].time_ms >= since_ms && results[i].time_ms < since_ms + 3 * LATE_US / SIM_MS)
             check_value(&results[i], sim_now());
     if (count_seen(since_ms, since_ms + 3 * LATE_US / SIM_MS) < 3 * LATE_US / SIM_MS / interval_ms)

@@ -1,6 +1,7 @@
 /* Selects series of a block: by their labels, and then by their times and keys. */
 #include "series_set_private.h"
 #include "time_filter_private.h"
+#include "wanted_series_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/model/presence.h"
@@ -117,7 +118,9 @@ enum tide_err tide__index_candidates(const struct tide_block_index_reader *reade
     *out = (struct tide_ranges){.memory.limits = reader->limits};
     if (tide__time_filter_of(&tide_block_of(reader->block)->info, select).takes_none)
         return TIDE_OK;
-    err = tide_ranges_add(out, 0, reader->block->index.series_count);
+    err = select->wanted != NULL
+              ? tide__index_find_wanted(reader, select->wanted, select->wanted_count, out)
+              : tide_ranges_add(out, 0, reader->block->index.series_count);
     return err == TIDE_OK
                ? tide_block_index_match(reader, select->matchers, select->matcher_count, out)
                : err;

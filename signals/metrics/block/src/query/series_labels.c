@@ -267,6 +267,10 @@ enum tide_err tide__set_label_values(struct tide_series_set *base, size_t first,
     tide__label_reader_init(&lr, set, &diag);
     err = tide_block_index_name(&lr.base.reader, text, &name);
     lr.name = name.id;
+    if (err == TIDE_OK && name.id == TIDE_BLOCK_INDEX_NONE) { /* No series has the label. */
+        memset(out, 0, count * sizeof(*out));
+        count = 0;
+    }
     for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         uint32_t pairs[BATCH_SERIES];
 

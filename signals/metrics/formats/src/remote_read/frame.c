@@ -14,6 +14,7 @@
 
 /* A frame of this size takes no more samples. */
 #define FRAME_BYTES (1u << 20)
+#define FIELD_OMITS_STARTS 100
 
 /* Appends a ChunkedSeries with one chunk of the samples from index i on. Returns how many it took.
  */
@@ -40,6 +41,14 @@ static size_t put_chunk(struct tide_buf *out, const struct tide_series_samples *
     return count;
 }
 
+static bool has_starts(const struct tide_series_samples *s, size_t first, size_t end)
+{
+    for (size_t i = first; s->starts_ms != NULL && i < end; i++)
+        if (s->starts_ms[i] != 0 && !tide_start_is_reserved(s->starts_ms[i]))
+            return true;
+    return false;
+}
+
 size_t tide_read_frame(struct tide_labels labels, const struct tide_series_samples *samples,
                        size_t first, size_t query_index, struct tide_buf *chunks,
                        struct tide_buf *out)
@@ -59,6 +68,10 @@ size_t tide_read_frame(struct tide_labels labels, const struct tide_series_sampl
     if (query_index > 0) {
         tide_buf_uvarint(&message, TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT));
         tide_buf_uvarint(&message, query_index);
+    }
+    if (has_starts(samples, first, i)) {
+        tide_buf_uvarint(&message, TIDE_WIRE_TAG(FIELD_OMITS_STARTS, TIDE_WIRE_VARINT));
+        tide_buf_uvarint(&message, 1);
     }
     tide_buf_uvarint(out, message.len);
     crc = tide_crc32c(0, tide_buf_view(&message));
@@ -109,6 +122,7 @@ static enum tide_err take_message(struct tide_slice bytes, struct tide_arena *ar
     if (message == NULL)
         return err == TIDE_ERR_CORRUPT ? malformed("it is not a ChunkedReadResponse", diag) : err;
     out->query_index = message->query_index;
+    out->omits_starts = message->omits_start_timestamps;
     out->series_count = message->n_series;
     out->series = tide_arena_new_array(arena, message->n_series, sizeof(*out->series));
     if (out->series == NULL)

@@ -236,7 +236,10 @@ static bool put_histogram(struct printer *p, struct tide_slice message)
     struct tide_histogram h;
     const size_t start = p->out->len;
     const enum tide_err err =
-        p->natives == NULL ? TIDE_END : tide__family_histogram_read(message, p->sides, &h, &p->why);
+        p->natives == NULL ||
+                (p->natives->skips_classic && !tide__family_histogram_is_only_native(message))
+            ? TIDE_END
+            : tide__family_histogram_read(message, p->sides, &h, &p->why);
 
     if (p->natives == NULL && tide__family_histogram_is_only_native(message))
         p->dropped_count++;

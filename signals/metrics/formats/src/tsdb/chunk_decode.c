@@ -498,6 +498,20 @@ enum tide_err tide_tsdb_chunk_decode(unsigned encoding, struct tide_slice data,
     return decode_histograms(&histograms, count, before, out);
 }
 
+bool tide_tsdb_chunk_has_starts(unsigned encoding, struct tide_slice data)
+{
+    /* In all three encodings, their header follows two bytes with the number of samples. */
+    return encoding >= TIDE_TSDB_XOR2 && encoding <= TIDE_TSDB_FLOAT_HISTOGRAM_ST && data.len > 2 &&
+           data.ptr[2] != 0;
+}
+
+enum tide_err tide_tsdb_refuse_starts(struct tide_diag *diag)
+{
+    return tide_diag_err(diag, TIDE_ERR_INVALID,
+                         "samples have start timestamps, which would be lost; add "
+                         "--drop-start-timestamps to go on without them");
+}
+
 enum tide_err tide__tsdb_counter_decode(struct tide_slice data, struct tide_arena *arena,
                                         struct tide_series_samples *out, struct tide_diag *diag)
 {

@@ -224,6 +224,9 @@ static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_dia
 
     if (err != TIDE_OK)
         return err;
+    if (reader->options.refuses_starts &&
+        tide_tsdb_chunk_has_starts(chunk.ptr[0], tide_slice_from(chunk, 1)))
+        return tide_tsdb_refuse_starts(diag);
     reader->turn ^= 1;
     tide_arena_reset(reader->chunks[reader->turn]);
     err = tide_tsdb_chunk_decode(chunk.ptr[0], tide_slice_from(chunk, 1), before,

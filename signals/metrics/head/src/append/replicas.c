@@ -6,12 +6,8 @@
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 
-#include <inttypes.h>
-
 /* Samples whose memory is prefetched together. */
 #define GROUP_SAMPLES 64u
-/* Two distances between regular scrapes differ by less, although one is rounded up to seconds. */
-#define INTERVAL_JITTER_MS 2000
 
 /* ---- Replica records ---- */
 
@@ -48,8 +44,7 @@ static uint32_t traits_of(struct tide_head *head, uint32_t ref)
     const struct tide_slice name = tide_index_label(index, ref, TIDE_SLICE(TIDE_LABEL_METRIC));
     uint32_t traits = 0;
 
-    if (tide_slice_ends(name, TIDE_SLICE("_total")) || tide_slice_ends(name, TIDE_SLICE("_sum")) ||
-        tide_slice_ends(name, TIDE_SLICE("_count")) || tide_slice_ends(name, TIDE_SLICE("_bucket")))
+    if (tide_metric_is_counter(name))
         traits |= TIDE__TRAIT_COUNTER;
     if (tide_slice_eq(name, TIDE_SLICE("up")) ||
         tide_slice_eq(name, TIDE_SLICE("scrape_samples_scraped")) ||
@@ -167,9 +162,18 @@ static void mark_changed(struct appending *a)
 }
 
 /* Returns the last time whose choice a new sample may change. */
-static int64_t changed_until(uint32_t traits, int64_t ts_ms)
+static int64_t changed_until(uint32_t traits, bool is_slow, int64_t ts_ms)
 {
-    return traits & TIDE__TRAIT_STICKY ? INT64_MAX : ts_ms + TIDE__MARGIN_MS_MAX;
+    if (traits & TIDE__TRAIT_STICKY)
+        return INT64_MAX;
+    return ts_ms + (is_slow ? TIDE__SLOW_MARGIN_MS : TIDE__MARGIN_MS_MAX);
+}
+
+/* Returns the first such time. */
+static int64_t changed_from(bool is_slow, int64_t ts_ms)
+{
+    return ts_ms -
+           TIDE__CONTEXT_SAMPLES * (is_slow ? TIDE_HEAD_INTERVAL_MS_MAX : TIDE__INTERVAL_MS_MAX);
 }
 
 void tide__mark_choice_changed(struct tide_head *head, const uint32_t *refs,
@@ -177,11 +181,12 @@ void tide__mark_choice_changed(struct tide_head *head, const uint32_t *refs,
 {
     for (size_t i = 0; head->replicas != NULL && i < count; i++) {
         const struct tide__replica_set *set = tide__replica_set(head->replicas, refs[i]);
+        const bool is_slow = set != NULL && tide__may_be_slow(head->replicas, refs[i]);
 
         if (set != NULL && times_ms[i] >= -TIDE_HEAD_TIME_MS_MAX &&
             times_ms[i] <= TIDE_HEAD_TIME_MS_MAX)
-            tide_changes_mark(&head->changes, times_ms[i] - TIDE__CONTEXT_MS_MAX,
-                              changed_until(set->traits, times_ms[i]));
+            tide_changes_mark(&head->changes, changed_from(is_slow, times_ms[i]),
+                              changed_until(set->traits, is_slow, times_ms[i]));
     }
 }
 
@@ -191,8 +196,11 @@ static void note_changed(struct appending *a, const struct tide__replica *replic
                          int64_t last_ms)
 {
     const uint32_t traits = tide__replica_set(a->head->replicas, replica->series)->traits;
-    const int64_t max_ms = changed_until(traits, ts_ms);
-    int64_t min_ms = ts_ms - TIDE__CONTEXT_MS_MAX;
+    const bool is_slow = replica->distances_s[0] == 0 ||
+                         replica->distances_s[0] > TIDE__INTERVAL_MS_MAX / 1000 ||
+                         (last_ms < ts_ms && last_ms < ts_ms - TIDE__INTERVAL_MS_MAX);
+    const int64_t max_ms = changed_until(traits, is_slow, ts_ms);
+    int64_t min_ms = changed_from(is_slow, ts_ms);
 
     if (last_ms < ts_ms && last_ms > min_ms && replica->distances_s[1] > 0) {
         const int64_t earlier_ms =
@@ -238,19 +246,6 @@ static bool counts_as_usage(struct tide__replica_set *set, const struct tide__re
     return true;
 }
 
-/* Returns whether a replica scrapes so rarely that each interval counts as a gap, which the other
- * replica then fills. Only series like `up` have every scrape, and an outage is not as long as the
- * distance before it. */
-static bool is_interval_too_long(const struct tide__replica_set *set,
-                                 const struct tide__replica *replica, int64_t distance_ms)
-{
-    const int64_t previous_ms = INT64_C(1000) * replica->distances_s[0];
-
-    return tide__is_gap(distance_ms, TIDE__INTERVAL_MS_MAX) &&
-           (set->traits & TIDE__TRAIT_UP) != 0 &&
-           imaxabs(distance_ms - previous_ms) <= INTERVAL_JITTER_MS;
-}
-
 static void note_distance(struct tide__replica *replica, int64_t distance_ms)
 {
     replica->distances_s[1] = replica->distances_s[0];
@@ -288,8 +283,7 @@ static enum tide_err note_stored(struct appending *a, uint32_t ref, int64_t ts_m
     note_changed(a, replica, ts_ms, last_ms);
     if (!counts_as_usage(set, replica, is_alone, ts_ms, distance_ms))
         *why = TIDE_ERR_EXISTS;
-    if (!is_alone && is_interval_too_long(set, replica, distance_ms))
-        a->samples->long_interval_ms = distance_ms;
+
     if (distance_ms > 0)
         note_distance(replica, distance_ms);
     return ts_ms < a->samples->sealed_ms ? note_deferred(a, ref, ts_ms, newest_ms) : TIDE_OK;

@@ -80,7 +80,10 @@ static enum presence test_replicas(const struct slice *s, uint32_t ref)
 
     if (!tide_head_newest_ms(s->head, ref, &newest_ms) || newest_ms < s->mint_ms)
         return ABSENT;
-    if (newest_ms - TIDE__MARGIN_MS_MAX >= s->mint_ms && newest_ms <= s->maxt_ms)
+    if (newest_ms - (tide__may_be_slow(s->head->replicas, ref) ? TIDE__SLOW_MARGIN_MS
+                                                               : TIDE__MARGIN_MS_MAX) >=
+            s->mint_ms &&
+        newest_ms <= s->maxt_ms)
         return PRESENT;
     return UNCERTAIN;
 }

@@ -14,6 +14,8 @@
 #include "replicas_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -234,7 +236,7 @@ static enum tide_err run_pass(struct slice *s, enum pass pass)
     struct tide__choice *choice = &s->chooser.choice;
     enum tide_err err = TIDE_OK;
 
-    choice->margin_ms = pass < PASS_WIDE ? s->margin_ms : TIDE__MARGIN_MS_MAX;
+    choice->margin_ms = pass < PASS_WIDE ? s->margin_ms : TIDE__SLOW_MARGIN_MS;
     for (size_t first = 0, end; err == TIDE_OK && first < s->count; first = end) {
         size_t count = 0;
 
@@ -286,7 +288,7 @@ static enum tide_err run_sticky_pass(struct slice *s)
     struct tide_arena *scratch = NULL;
     enum tide_err err = TIDE_OK;
 
-    s->chooser.choice.margin_ms = TIDE__MARGIN_MS_MAX;
+    s->chooser.choice.margin_ms = TIDE__SLOW_MARGIN_MS;
     for (size_t i = 0; err == TIDE_OK && i < s->count; i++) {
         if (s->passes[i] != PASS_STICKY)
             continue;
@@ -334,6 +336,12 @@ static bool plan_passes(struct slice *s)
     return has_replicas;
 }
 
+/* One sender with a wrong clock must not move the present. */
+static int64_t present_of(const struct tide_head *head)
+{
+    return tide_min_i64(tide_max_i64(head->max_ms, -TIDE_HEAD_TIME_MS_MAX), tide_clock_wall_ms());
+}
+
 enum tide_err tide__read_chosen_slice(struct tide__reader *rd,
                                       const struct tide__read_request *read, size_t *done)
 {
@@ -353,7 +361,11 @@ enum tide_err tide__read_chosen_slice(struct tide__reader *rd,
     s->count = read->count < series_max ? read->count : series_max;
     s->out = read->out;
     s->chooser = (struct tide__chooser){
-        .choice = {.mint_ms = read->mint_ms, .maxt_ms = read->maxt_ms, .cut_ms = rd->sealed_ms}};
+        .choice = {.mint_ms = read->mint_ms,
+                   .maxt_ms = read->maxt_ms,
+                   .cut_ms = rd->sealed_ms,
+                   .present_ms = rd->sealed_ms != INT64_MIN ? INT64_MAX : present_of(rd->head),
+                   .caps_interval = rd->sealed_ms != INT64_MIN && tide_format() < TIDE_FORMAT_0_5}};
     if (plan_passes(s)) {
         *done = s->count;
         for (enum pass pass = PASS_STEADY; err == TIDE_OK && pass < PASS_STICKY; pass++) {

@@ -150,8 +150,11 @@ enum tide_err tide_head_read(struct tide_head *head, uint32_t ref, struct tide_b
 enum tide_err tide_head_read_range(struct tide_head *head, const uint32_t *refs, size_t count,
                                    int64_t min_ms, int64_t max_ms, struct tide_batch *batch)
 {
-    const struct tide__view view = {tide__read_stored_slice, head->flushes, INT64_MIN};
+    struct tide__view view = {tide__read_stored_slice, .sealed_ms = INT64_MIN};
 
+    tide__head_lock_read(head);
+    view.flushes = head->flushes;
+    tide__head_unlock(head);
     return tide__head_read(head, refs, count, min_ms, max_ms, &view, NULL, batch);
 }
 

@@ -22,6 +22,10 @@
 #include "tide/base/integer.h"
 #include "tide/base/search.h"
 
+/* rate() extrapolates by up to 1.1 times the mean distance. With more distances than this, one that
+ * is half as long cannot lower that below the interval. */
+#define SHORT_RANGE_INTERVALS 7
+
 /* The state of a pass over the points. */
 struct scan {
     struct tide__choice *choice;
@@ -92,6 +96,36 @@ static bool bridges(const struct scan *scan, size_t replica, int64_t interval_ms
 
 /* ---- The scrape interval ---- */
 
+/* Returns the interval of a target that is scraped more rarely than TIDE__INTERVAL_MS_MAX, or else
+ * that. It takes two distances that are about equal, since one long one is usually a gap. */
+static int64_t estimate_slow_interval(const struct scan *scan)
+{
+    int64_t shortest_ms = INT64_MAX, second_ms = INT64_MAX;
+
+    for (size_t replica = 0; replica < scan->choice->replica_count; replica++) {
+        const struct tide__points *points = &scan->choice->replicas[replica];
+        const size_t passed = scan->passed[replica], end = passed + TIDE__CONTEXT_SAMPLES;
+        const size_t first = passed < TIDE__CONTEXT_SAMPLES ? 0 : passed - TIDE__CONTEXT_SAMPLES;
+
+        for (size_t i = first; i + 1 < end && i + 1 < points->count; i++) {
+            const struct tide__point *from = &points->items[i], *to = from + 1;
+            const int64_t far_ms = tide_max_i64(distance_to(scan, from), distance_to(scan, to));
+            const int64_t distance_ms = tide__distance(from->ts_ms, to->ts_ms);
+
+            if (to->type == TIDE__POINT_MARKER || from->type == TIDE__POINT_MARKER ||
+                distance_ms <= TIDE__INTERVAL_MS_MAX ||
+                far_ms >
+                    TIDE__CONTEXT_SAMPLES * tide_min_i64(distance_ms, TIDE_HEAD_INTERVAL_MS_MAX))
+                continue;
+            second_ms = tide_min_i64(second_ms, tide_max_i64(shortest_ms, distance_ms));
+            shortest_ms = tide_min_i64(shortest_ms, distance_ms);
+        }
+    }
+    if (second_ms == INT64_MAX || second_ms - shortest_ms > shortest_ms / 16)
+        return TIDE__INTERVAL_MS_MAX;
+    return tide_min_i64(second_ms, TIDE_HEAD_INTERVAL_MS_MAX);
+}
+
 /* Returns the second shortest distance between the points around the time of the scan. A distance
  * counts as no shorter than a third of how far away it is. That bounds what the result depends on:
  * nothing that is more than three intervals away. The distance to a marker can confirm the
@@ -124,7 +158,9 @@ static int64_t estimate_interval(const struct scan *scan)
     }
     second_ms = tide_min_i64(second_ms, tide_max_i64(shortest_ms, to_marker_ms));
     TIDE_ASSERT(second_ms > 0);
-    return second_ms;
+    return second_ms < TIDE__INTERVAL_MS_MAX || scan->choice->caps_interval
+               ? second_ms
+               : estimate_slow_interval(scan);
 }
 
 int64_t tide__interval_at(const struct tide__choice *choice, int64_t ts_ms)
@@ -201,6 +237,31 @@ static int64_t half_of(int64_t interval_ms)
     return interval_ms * 7 / 16;
 }
 
+/* Returns whether a query ends so near to the present that it sees all later samples. */
+static bool reads_present(const struct tide__choice *choice, int64_t interval_ms)
+{
+    return choice->present_ms != INT64_MAX &&
+           choice->maxt_ms >= choice->present_ms - TIDE__CONTEXT_SAMPLES * interval_ms;
+}
+
+/* Returns whether a query of the present ends after the next scrape of a replica was due, whose
+ * last one was at last_ms. That replica may have been stopped. */
+static bool is_overdue(const struct tide__choice *choice, int64_t last_ms, int64_t interval_ms)
+{
+    return reads_present(choice, interval_ms) && last_ms < choice->maxt_ms &&
+           tide__distance(last_ms, choice->maxt_ms) > interval_ms + interval_ms / 16;
+}
+
+/* Returns whether a query reads the present, and a replica has the newest value of the series,
+ * while a higher one is overdue. Nothing shows yet that the series goes on. But without that value,
+ * the series would seem to have ended, and rates would dip. */
+static bool stands_in(const struct scan *scan, size_t replica, size_t higher)
+{
+    return after(scan, replica) == NULL && after(scan, higher) == NULL &&
+           is_overdue(scan->choice, before(scan, higher)->ts_ms, scan->interval_ms) &&
+           !is_overdue(scan->choice, scan->ts_ms, scan->interval_ms);
+}
+
 /* Returns whether the value of a replica is too near to a value of one that outranks it. */
 static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, enum side side)
 {
@@ -215,6 +276,8 @@ static bool is_too_near(const struct scan *scan, size_t replica, size_t higher, 
     /* With few samples, the estimate of the interval can be a gap. But if two scrapes of this
      * replica fit into the distance, the other one has missed some. */
     if (is_value(own) && distance_to(scan, own) <= distance_ms / 2)
+        return false;
+    if (side == EARLIER && stands_in(scan, replica, higher))
         return false;
     return !goes_on(scan, replica, side == EARLIER ? LATER : EARLIER);
 }
@@ -378,6 +441,9 @@ static void check_margin(struct pass *pass, const struct tide__point *point)
 {
     const struct scan *scan = &pass->scan;
     const struct tide__choice *choice = scan->choice;
+    /* Points beyond the margin may prove a longer interval. */
+    const int64_t interval_ms =
+        scan->interval_ms < TIDE__INTERVAL_MS_MAX ? scan->interval_ms : TIDE_HEAD_INTERVAL_MS_MAX;
     int64_t early_ms = 0;
 
     if (point->ts_ms < choice->mint_ms) {
@@ -385,7 +451,7 @@ static void check_margin(struct pass *pass, const struct tide__point *point)
         if (tide__is_gap(early_ms, scan->interval_ms))
             return;
     }
-    if (early_ms + TIDE__CONTEXT_SAMPLES * scan->interval_ms > choice->margin_ms)
+    if (early_ms + TIDE__CONTEXT_SAMPLES * interval_ms > choice->margin_ms)
         pass->is_certain = false;
 }
 
@@ -481,6 +547,50 @@ static void choose_at(struct pass *pass)
     }
 }
 
+/* Returns whether a replica has values without a gap from before the range until its end, which is
+ * the present. The range has few scrapes. */
+static bool fills_short_range(const struct tide__choice *choice, const struct tide__points *points,
+                              int64_t interval_ms)
+{
+    const struct tide__point *point = &points->items[points->count - 1];
+
+    if (!reads_present(choice, interval_ms) || point->ts_ms > choice->maxt_ms ||
+        is_overdue(choice, point->ts_ms, interval_ms) ||
+        tide__distance(choice->mint_ms, choice->maxt_ms) > SHORT_RANGE_INTERVALS * interval_ms)
+        return false;
+    for (; is_value(point) && point->ts_ms >= choice->mint_ms && point > points->items; point--)
+        if (tide__is_gap(tide__distance(point[-1].ts_ms, point->ts_ms), interval_ms))
+            return false;
+    return is_value(point) && point->ts_ms < choice->mint_ms;
+}
+
+/* Returns the replica that gets the first place. A change of replica shortens one distance. Among
+ * few samples, rate() then takes the interval for shorter than it is, and does not extrapolate to
+ * the start of its window. So once the leader has stopped, a short query of the present follows
+ * another replica from its start. */
+static size_t leader_of(const struct tide__choice *choice)
+{
+    const struct tide__points *leading = &choice->replicas[choice->leader];
+
+    if (choice->is_sticky || choice->present_ms == INT64_MAX || leading->count == 0)
+        return choice->leader;
+    for (size_t i = 0; i < choice->replica_count; i++) {
+        const struct tide__points *points = &choice->replicas[i];
+        const int64_t stopped_ms = leading->items[leading->count - 1].ts_ms;
+        const int64_t last_ms =
+            points->count == 0 ? INT64_MIN : points->items[points->count - 1].ts_ms;
+        int64_t interval_ms;
+
+        if (last_ms <= stopped_ms || stopped_ms < choice->mint_ms)
+            continue;
+        interval_ms = tide__interval_at(choice, last_ms);
+        if (tide__distance(stopped_ms, last_ms) > interval_ms &&
+            fills_short_range(choice, points, interval_ms))
+            return i;
+    }
+    return choice->leader;
+}
+
 bool tide__choose(struct tide__choice *choice, struct tide__chosen *out, size_t *count)
 {
     struct pass pass = {.scan.choice = choice,
@@ -490,9 +600,10 @@ bool tide__choose(struct tide__choice *choice, struct tide__chosen *out, size_t 
 
     TIDE_ASSERT(choice->replica_count <= TIDE__REPLICAS_MAX);
     TIDE_ASSERT(choice->leader < choice->replica_count);
+    choice->leader = leader_of(choice);
     while (advance(&pass.scan))
         choose_at(&pass);
-    TIDE_ASSERT(pass.is_certain || choice->margin_ms < TIDE__MARGIN_MS_MAX);
+    TIDE_ASSERT(pass.is_certain || choice->margin_ms < TIDE__SLOW_MARGIN_MS);
     *count = pass.count;
     return pass.is_certain;
 }
@@ -579,6 +690,9 @@ static bool ends_steadily(const struct tide__spacing *replicas, size_t count,
             continue;
         if (other->before_last_ms > last_ms ||
             tide__distance(last_ms, other->last_ms) >= edge_distance(choice, interval_ms, EARLIER))
+            return false;
+        if (is_overdue(choice, last_ms, interval_ms) &&
+            tide__distance(last_ms, other->last_ms) > half_of(interval_ms))
             return false;
         /* A marker would take effect more than an interval after the last value. */
         if (!other->ends_with_value && tide__distance(last_ms, choice->maxt_ms) >= interval_ms)

@@ -8,16 +8,18 @@
 /* The samples without a replica label count as one more replica. */
 #define TIDE__REPLICAS_MAX (TIDE_HEAD_REPLICAS_MAX + 1)
 
-/* The longest scrape interval that is assumed. It is the default lookback delta of PromQL, after
- * which a series counts as absent. */
+/* The longest scrape interval that is assumed, unless regular samples prove a longer one. It is the
+ * default lookback delta of PromQL, after which a series counts as absent. */
 #define TIDE__INTERVAL_MS_MAX INT64_C(300000)
 /* The choice at a time depends on so many samples of each replica before and after it, and on none
  * that is more than so many intervals away. */
 #define TIDE__CONTEXT_SAMPLES 3
 #define TIDE__CONTEXT_MS_MAX (TIDE__CONTEXT_SAMPLES * TIDE__INTERVAL_MS_MAX)
-/* A margin that is enough for any time range. A sample shortly before the range can have an effect
- * within it, and needs its own context. */
+/* A margin that is enough for any time range with such an interval. A sample shortly before the
+ * range can have an effect within it, and needs its own context. */
 #define TIDE__MARGIN_MS_MAX (TIDE__CONTEXT_MS_MAX + 2 * TIDE__INTERVAL_MS_MAX)
+/* The same for the longer intervals. */
+#define TIDE__SLOW_MARGIN_MS ((TIDE__CONTEXT_SAMPLES + 2) * TIDE_HEAD_INTERVAL_MS_MAX)
 
 /* Checkpoints have these numbers. All but the first are failures. */
 enum tide__point_type { TIDE__POINT_VALUE, TIDE__POINT_DOWN, TIDE__POINT_MARKER };
@@ -54,6 +56,11 @@ struct tide__choice {
     /* The cut of the flush that chooses, or INT64_MIN. A marker before it takes effect before it,
      * because the head does not have it afterwards. */
     int64_t cut_ms;
+    /* The time of the newest sample of the head. A query near it cannot wait for a replica that may
+     * have stopped. INT64_MAX: a flush chooses. */
+    int64_t present_ms;
+    /* Flushes of format level 9 know no interval above TIDE__INTERVAL_MS_MAX. */
+    bool caps_interval;
 };
 
 struct tide__chosen {
@@ -65,10 +72,10 @@ struct tide__chosen {
 
 /* Gets the chosen samples of the time range, by rising time. `out` has room for all points. Returns
  * false if the result is uncertain because the margin is too short for the scrape interval. That
- * never happens with TIDE__MARGIN_MS_MAX. */
+ * never happens with TIDE__SLOW_MARGIN_MS. */
 bool tide__choose(struct tide__choice *choice, struct tide__chosen *out, size_t *count);
 
-/* Returns the scrape interval at a time, from 1 to TIDE__INTERVAL_MS_MAX. */
+/* Returns the scrape interval at a time, from 1 to TIDE_HEAD_INTERVAL_MS_MAX. */
 int64_t tide__interval_at(const struct tide__choice *choice, int64_t ts_ms);
 
 /* Returns the longest distance between two samples that is no gap. */

@@ -31,7 +31,14 @@ int64_t tide__shortest_distance(const struct tide__replica_table *table, uint32_
         for (size_t i = 0; i < 2 && replica->distances_s[i] > 0; i++)
             shortest_ms = tide_min_i64(shortest_ms, INT64_C(1000) * replica->distances_s[i]);
     }
-    return shortest_ms == INT64_MAX ? 0 : tide_min_i64(shortest_ms, TIDE__INTERVAL_MS_MAX);
+    return shortest_ms == INT64_MAX ? 0 : shortest_ms;
+}
+
+bool tide__may_be_slow(const struct tide__replica_table *table, uint32_t series)
+{
+    const int64_t shortest_ms = tide__shortest_distance(table, series);
+
+    return shortest_ms == 0 || shortest_ms > TIDE__INTERVAL_MS_MAX;
 }
 
 /* Returns the link of a series' list that points to the first replica whose id is not below id. */

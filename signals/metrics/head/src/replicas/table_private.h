@@ -139,8 +139,10 @@ void tide__replicas_remove(struct tide__replica_table *table, uint32_t ref);
 uint32_t tide__replicas_count(const struct tide__replica_table *table, uint32_t series);
 
 /* Returns the shortest recent distance between two samples of any one replica of a series. It is in
- * ms, but rounded up to seconds, and at most TIDE__INTERVAL_MS_MAX. 0: none is known. */
+ * ms, but rounded up to seconds. 0: none is known. */
 int64_t tide__shortest_distance(const struct tide__replica_table *table, uint32_t series);
+/* Returns whether the scrape interval of a series may be above TIDE__INTERVAL_MS_MAX. */
+bool tide__may_be_slow(const struct tide__replica_table *table, uint32_t series);
 
 /* Replaces the tail of a record. One that is not used removes it. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__tail_set(struct tide__replica_table *table, uint32_t ref,

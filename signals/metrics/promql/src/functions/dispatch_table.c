@@ -9,6 +9,7 @@
 #define CODE_MIXED(name, kernel) CODE_RANGE(name), .mixed = tide__mixed_##kernel
 #define CODE_PREPARED(name, plan) CODE_MIXED(name, name), .prepare = tide__##plan##_prepare
 #define CODE_SLIDING(name, code) CODE_##code, .slide = tide__slide_##name
+#define CODE_DELTAS(kind, code) CODE_##code, .of_deltas = &tide__deltas_##kind
 #define CODE_MAP(name) .map = tide__fn_##name
 #define CODE_OF_HISTOGRAM(name) .of_histogram = tide__fn_##name
 #define CODE_MATRIX(name) .matrix = tide__fn_##name

@@ -111,6 +111,8 @@ struct tide__range_args {
 
 /* ---- The table ---- */
 
+struct tide__delta_function;
+
 /* The code of a function. One of range, map, of_histogram, matrix and scalar is set, unless
  * the function has an operator of its own in the plan. */
 struct tide__function {
@@ -131,6 +133,9 @@ struct tide__function {
      * done anything, if the series must be computed window by window; as tide__range_run(). */
     enum tide_err (*slide)(const struct tide__function *function,
                            const struct tide__range_args *args);
+
+    /* Optional, with `range`. Replaces the whole function for selected series of deltas. */
+    const struct tide__delta_function *of_deltas;
 
     /* Computes each value on its own. Changes the values of one row in place, and removes an
      * element by clearing its bit in `present`. Scalar arguments are at their positions in
@@ -158,15 +163,28 @@ struct tide__function {
     enum tide_err (*check_range)(const struct tide__range_args *args);
 };
 
+/* What a function computes from deltas (TIDE_LABEL_TEMPORALITY). Each is the difference to the
+ * sample before already, so nothing is subtracted or extrapolated. */
+struct tide__delta_function {
+    struct tide__function code;
+    bool adds_up; /* It needs only the sum of each window. */
+    enum { TIDE__PER_NOTHING, TIDE__PER_WINDOW, TIDE__PER_LAST_DISTANCE } divisor;
+};
+extern const struct tide__delta_function tide__deltas_total, tide__deltas_rate, tide__deltas_last,
+    tide__deltas_last_rate;
+/* Divides the results of function->code. Returns false if there is no memory. */
+bool tide__deltas_divide(const struct tide__delta_function *function,
+                         const struct tide__range_args *args);
+
 /* Returns the code of a function. */
 const struct tide__function *tide__function(enum tide_fn fn);
 
 /* The last column of the table names the member that computes a function, and these macros declare
  * the code as tide__fn_NAME(). With CHECKED, tide__fn_NAME_check() validates the parameters. MIXED
  * names the member `mixed`, as tide__mixed_KERNEL(). With PREPARED, that is tide__mixed_NAME(), and
- * `prepare` is tide__PLAN_prepare(). SLIDING adds tide__slide_NAME() to other code. DISTINCT sets
- * keeps_rows_distinct. OPERATOR names no code: plan/build.c chooses the operator by the properties
- * of the function. */
+ * `prepare` is tide__PLAN_prepare(). SLIDING adds tide__slide_NAME() to other code. DELTAS adds
+ * tide__deltas_KIND as `of_deltas`. DISTINCT sets keeps_rows_distinct. OPERATOR names no code:
+ * plan/build.c chooses the operator by the properties of the function. */
 #define TIDE__DECLARE_RANGE(name) void tide__fn_##name(const struct tide__range_args *args);
 #define TIDE__DECLARE_CHECKED_RANGE(name)                                                          \
     TIDE__DECLARE_RANGE(name)                                                                      \
@@ -176,6 +194,7 @@ const struct tide__function *tide__function(enum tide_fn fn);
 #define TIDE__DECLARE_SLIDING(name, code)                                                          \
     TIDE__DECLARE_##code enum tide_err tide__slide_##name(const struct tide__function *function,   \
                                                           const struct tide__range_args *args);
+#define TIDE__DECLARE_DELTAS(kind, code) TIDE__DECLARE_##code
 #define TIDE__DECLARE_MAP(name)                                                                    \
     void tide__fn_##name(const struct tide__call *call, double *values, uint64_t *present);
 #define TIDE__DECLARE_OF_HISTOGRAM(name) double tide__fn_##name(const struct tide_histogram *h);

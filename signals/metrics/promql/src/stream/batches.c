@@ -6,6 +6,7 @@
 #include "stream_histograms_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -31,9 +32,10 @@ struct window_slot {
 
 struct tide__stream_worker {
     struct tide_batch batch;
-    struct tide_query_memory memory; /* Owns the arena of the batch, and `stats`. */
-    size_t read_end;                 /* Number of series in the batch that were read. */
-    size_t read_from;                /* The first series of the last read. */
+    const struct tide__stream_part *part; /* The batch has read from this one last. */
+    struct tide_query_memory memory;      /* Owns the arena of the batch, and `stats`. */
+    size_t read_end;                      /* Number of series in the batch that were read. */
+    size_t read_from;                     /* The first series of the last read. */
     size_t row_samples; /* Samples of each series in the last read. 0 before the first read. */
     uint64_t scrape_ms; /* The shortest distance of samples that was seen. 0: none. */
     bool times_kept;    /* Whether the last read kept its timestamps. */
@@ -293,6 +295,34 @@ static bool any_float(const uint64_t *present, const struct tide_histogram *cons
     return false;
 }
 
+static bool is_delta(const struct tide__stream *stream, size_t i)
+{
+    return stream->deltas.set != NULL && i >= stream->deltas.first;
+}
+
+/* A tide__range_kernel for series without histograms. */
+static bool floats_alone(const struct tide__function *function, const struct tide__range_args *args)
+{
+    function->range(args);
+    return true;
+}
+
+/* Applies the function of a stream to series i. */
+static enum tide_err run_function(const struct tide__stream *stream, size_t i,
+                                  const struct tide__range_args *args)
+{
+    const struct tide__delta_function *of_deltas =
+        is_delta(stream, i) ? stream->function->of_deltas : NULL;
+    const struct tide__function *function = of_deltas != NULL ? &of_deltas->code : stream->function;
+    const tide__range_kernel mixed = function->mixed != NULL ? function->mixed : tide__range_floats;
+    const enum tide_err err =
+        tide__range_run(function, args->histograms != NULL ? mixed : floats_alone, args);
+
+    if (err != TIDE_OK || of_deltas == NULL)
+        return err;
+    return tide__deltas_divide(of_deltas, args) ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+}
+
 /* Returns whether the function of a stream gets the start timestamps of its samples. */
 static bool sees_starts(const struct tide__stream *stream)
 {
@@ -339,7 +369,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
         .out = out, .out_present = out_present, .arena = worker->private.arena};
     const struct tide__mixed_options options = {
         .drop_stale = stream->kind == TIDE__STREAM_RANGE || stream->smoothed,
-        .finds_resets = stream->finds_resets,
+        .finds_resets = stream->finds_resets && !is_delta(stream, run->first + k),
     };
     bool dropped = false;
     bool ok;
@@ -364,7 +394,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
         return err;
     args.call = tide__call_narrow(&stream->call, row->first, steps, &room);
     args.out_histograms = picked;
-    args.omits_buckets = stream->finds_resets;
+    args.omits_buckets = options.finds_resets;
     args.keeps_empty_buckets = stream->is_summed && stream->op_count == 0;
     args.windows = windows;
     args.values = s->samples.values;
@@ -372,9 +402,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     args.starts_ms = sees_starts(stream) ? s->samples.starts_ms : NULL;
     args.scratch = worker->scratch;
     if (stream->kind == TIDE__STREAM_RANGE) {
-        err = tide__range_run(
-            stream->function,
-            stream->function->mixed != NULL ? stream->function->mixed : tide__range_floats, &args);
+        err = run_function(stream, run->first + k, &args);
         if (err != TIDE_OK && err != TIDE_ERR_NO_MEMORY)
             return err;
         ok = err == TIDE_OK;
@@ -460,10 +488,20 @@ static enum tide_err read_more(struct tide__batch_run *run)
     struct tide__stream *stream = run->stream;
     struct tide__stream_worker *worker = run->worker;
     struct tide_batch *batch = &worker->batch;
-    size_t left = run->count - worker->read_end, count = left, samples = worker->row_samples;
+    const size_t first = run->first + worker->read_end;
+    const struct tide__stream_part *part =
+        is_delta(stream, first) ? &stream->deltas : &stream->ordinary;
+    const size_t left =
+        tide_min_u64(run->count - worker->read_end, part->first + part->set->count - first);
+    size_t count = left, samples = worker->row_samples;
     enum tide_err err;
 
     TIDE_ASSERT(left > 0);
+    if (worker->part != part) {
+        tide_batch_end(batch);
+        worker->times_kept = false;
+        worker->part = part;
+    }
     if (samples == 0 && stream->maxt_ms > stream->mint_ms)
         samples = tide__stream_samples(stream);
     if (samples > tide_knobs.query_read_samples / left)
@@ -472,9 +510,9 @@ static enum tide_err read_more(struct tide__batch_run *run)
     TIDE_ASSERT(count > 0);
     batch->ahead = worker->read_end == 0 ? left - count : 0;
     batch->times_kept = false;
-    batch->edges = stream->edges.count > 0 ? &stream->edges : NULL;
-    err = tide__read(stream->eval, stream->set, run->first + worker->read_end, count,
-                     stream->mint_ms, stream->maxt_ms, batch);
+    batch->edges = part->edges.count > 0 ? &part->edges : NULL;
+    err = tide__read(stream->eval, part->set, first - part->first, count, stream->mint_ms,
+                     stream->maxt_ms, batch);
     if (err != TIDE_OK)
         return err;
     /* If series do not share their timestamps, a small cache at least stays in that of the CPU. */
@@ -494,13 +532,6 @@ static enum tide_err read_more(struct tide__batch_run *run)
     worker->read_from = worker->read_end;
     worker->read_end += count;
     return tide_query_memory_charge(&worker->memory, 0);
-}
-
-/* A tide__range_kernel for series without histograms. */
-static bool floats_alone(const struct tide__function *function, const struct tide__range_args *args)
-{
-    function->range(args);
-    return true;
 }
 
 /* Computes a row from samples, into the arrays of the worker. */
@@ -552,7 +583,7 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, struct ti
             err = tide__stream_metric(stream, run->first + k, &args.name);
         }
         if (err == TIDE_OK)
-            err = tide__range_run(stream->function, floats_alone, &args);
+            err = run_function(stream, run->first + k, &args);
         if (err != TIDE_OK)
             return err;
         if (atomic_load_explicit(&stream->counter_check, memory_order_relaxed) &&

@@ -102,6 +102,24 @@ struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *s
     return use;
 }
 
+/* The sum of deltas must be exact, so only windows of whole intervals do without raw samples. */
+struct tide_downsample_hints tide__downsample_hints_of_sums(const struct tide__stream *stream)
+{
+    const size_t steps = stream->grid->step_count;
+    struct tide_downsample_hints use = {
+        .aggregates = TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM),
+        .windows = {.start_ms = stream->start_ms, .end_ms = stream->end_ms, .count = steps},
+        .need = TIDE_DOWNSAMPLE_NEEDS_VALUES,
+        .window_ms = stream->range_ms};
+
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+        if (tide_resolutions_ms[i] <= stream->scan->resolution_max_ms &&
+            all_multiples(stream->start_ms, steps, tide_resolutions_ms[i]) &&
+            all_multiples(stream->end_ms, steps, tide_resolutions_ms[i]))
+            use.resolution_max_ms = tide_resolutions_ms[i];
+    return use;
+}
+
 /* ---- Whether a result is an estimate ---- */
 
 /* A window of this many intervals cuts at most two, which are a small part of a total. */

@@ -63,32 +63,21 @@ static enum tide_err source_failed(struct tide__eval *eval, enum tide_err err,
                : err;
 }
 
-enum tide_err tide__select(struct tide__storage *storage, const struct tide__node *scan,
-                           int64_t mint_ms, int64_t maxt_ms, const struct tide__stream *stream,
-                           struct tide_series_set **out)
+/* Selects series, unless the query has done the same before. `key` stands for the matchers. */
+static enum tide_err select_once(struct tide__storage *storage, const struct tide__node *scan,
+                                 const struct tide__stream *stream, struct tide_select select,
+                                 struct tide_hash128 key, struct tide_series_set **out)
 {
-    const struct tide_downsample_hints downsample =
-        stream != NULL ? tide__downsample_hints(stream) : (struct tide_downsample_hints){0};
+    const struct tide_downsample_hints downsample = select.downsample;
+    const int64_t mint_ms = select.mint_ms, maxt_ms = select.maxt_ms;
     struct tide__eval *eval = storage->eval;
-    const struct tide_selector *selector = &scan->scan->selector;
     struct tide__set_entry *entry;
-    struct tide_hash128 key;
     struct tide_diag diag = {""};
-    struct tide_select select = {
-        .tenant = eval->settings.tenant,
-        .matchers = selector->matchers,
-        .matcher_count = selector->matcher_count,
-        .mint_ms = mint_ms,
-        .maxt_ms = maxt_ms,
-        .any_order = true, /* No operator depends on it. */
-        .downsample = downsample,
-    };
-    enum tide_err err = tide__selection_hash(scan->scan, &key);
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err;
+    select.tenant = eval->settings.tenant;
+    select.any_order = true; /* No operator depends on it. */
     storage->reads_downsampled = storage->reads_downsampled || downsample.resolution_max_ms > 0;
-    /* Equal selectors share one selection. */
     for (entry = storage->sets; entry != NULL; entry = entry->next) {
         if (tide_hash128_eq(entry->key, key) && entry->mint_ms == mint_ms &&
             entry->maxt_ms == maxt_ms && is_same_use(entry->downsample, downsample)) {
@@ -114,6 +103,49 @@ enum tide_err tide__select(struct tide__storage *storage, const struct tide__nod
     warn_resolution(storage, scan->expr, stream, entry);
     *out = entry->set;
     return TIDE_OK;
+}
+
+enum tide_err tide__select(struct tide__storage *storage, const struct tide__node *scan,
+                           int64_t mint_ms, int64_t maxt_ms, const struct tide__stream *stream,
+                           struct tide_series_set **out)
+{
+    const struct tide_select select = {.matchers = scan->scan->selector.matchers,
+                                       .matcher_count = scan->scan->selector.matcher_count,
+                                       .mint_ms = mint_ms,
+                                       .maxt_ms = maxt_ms,
+                                       .downsample = stream != NULL
+                                                         ? tide__downsample_hints(stream)
+                                                         : (struct tide_downsample_hints){0}};
+    struct tide_hash128 key;
+    const enum tide_err err = tide__selection_hash(scan->scan, &key);
+
+    return err == TIDE_OK ? select_once(storage, scan, stream, select, key, out) : err;
+}
+
+enum tide_err tide__select_part(struct tide__storage *storage, const struct tide__node *scan,
+                                const struct tide__stream *stream,
+                                const struct tide_matcher *matcher,
+                                struct tide_downsample_hints downsample,
+                                struct tide_series_set **out)
+{
+    const struct tide_selector *selector = &scan->scan->selector;
+    struct tide_matcher *matchers =
+        tide__eval_alloc(storage->eval, (selector->matcher_count + 1) * sizeof(*matchers));
+    const struct tide_select select = {.matchers = matchers,
+                                       .matcher_count = selector->matcher_count + 1,
+                                       .mint_ms = stream->mint_ms,
+                                       .maxt_ms = stream->maxt_ms,
+                                       .downsample = downsample};
+    struct tide_hash128 key;
+    const enum tide_err err = matchers == NULL ? tide__eval_no_memory(storage->eval)
+                                               : tide__selection_hash(scan->scan, &key);
+
+    if (err != TIDE_OK)
+        return err;
+    tide_copy(matchers, selector->matchers, selector->matcher_count * sizeof(*matchers));
+    matchers[selector->matcher_count] = *matcher;
+    key.lo = tide_hash64(matcher->value, tide_hash64(matcher->name, key.lo + matcher->op));
+    return select_once(storage, scan, stream, select, key, out);
 }
 
 void tide__storage_drop(struct tide__storage *storage, const struct tide__set_entry *last)
@@ -247,6 +279,9 @@ static enum tide_err select_series(struct tide__stream *stream, struct tide__sto
     if (err == TIDE_OK && eval->settings.explains)
         return tide__explain_reading(eval, stream->node, stream->set, stream->mint_ms,
                                      stream->maxt_ms);
+    stream->ordinary.set = stream->set;
+    if (err == TIDE_OK && stream->function != NULL && stream->function->of_deltas != NULL)
+        err = tide__stream_split_deltas(stream, storage, scan);
     if (err == TIDE_OK)
         stream->series_count = stream->set->count;
     return err;

@@ -60,14 +60,15 @@ void tide__edges_set(struct tide__stream *stream)
 {
     const bool is_range = stream->kind == TIDE__STREAM_RANGE;
 
-    stream->edges = (struct tide_window_edges){.count = 0};
+    stream->ordinary.edges = (struct tide_window_edges){.count = 0};
     if (!stream->scan->uses_summaries)
         return;
-    stream->edges = (struct tide_window_edges){.end_ms = stream->end_ms,
-                                               .start_ms = is_range ? stream->start_ms : NULL,
-                                               .count = stream->grid->step_count,
-                                               .summary = stream->scan->summary,
-                                               .omits_buckets = stream->finds_resets};
+    stream->ordinary.edges =
+        (struct tide_window_edges){.end_ms = stream->end_ms,
+                                   .start_ms = is_range ? stream->start_ms : NULL,
+                                   .count = stream->grid->step_count,
+                                   .summary = stream->scan->summary,
+                                   .omits_buckets = stream->finds_resets};
 }
 
 /* Returns tide__windows.raw_before for reduced samples, or NULL if there is no memory. */
@@ -229,7 +230,9 @@ void tide__pick_start(const struct tide__windows *w, const int64_t *starts_ms, d
 {
     for (size_t s = 0; s < w->step_count; s++)
         if (tide__bit(present, s))
-            out[s] = starts_ms == NULL ? 0 : (double)starts_ms[w->hi[s] - 1] / 1000;
+            out[s] = starts_ms == NULL || tide_start_is_reserved(starts_ms[w->hi[s] - 1])
+                         ? 0
+                         : (double)starts_ms[w->hi[s] - 1] / 1000;
 }
 
 void tide__pick_smoothed(const struct tide__windows *w, const double *values, double *out,

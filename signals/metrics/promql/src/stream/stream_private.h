@@ -66,6 +66,13 @@ enum tide__stream_kind {
     TIDE__STREAM_ROWS       /* The rows of a matrix. */
 };
 
+/* Some of the selected series of a stream, which are read alike. */
+struct tide__stream_part {
+    struct tide_series_set *set;
+    size_t first;                   /* The number that its first series has in the stream. */
+    struct tide_window_edges edges; /* The samples that are needed. If count is 0, all are. */
+};
+
 struct tide__stream {
     struct tide__eval *eval;
     const struct tide__grid *grid;
@@ -89,12 +96,14 @@ struct tide__stream {
     int64_t range_ms;
     const int64_t *start_ms; /* For each step: the window (start, end]. */
     const int64_t *end_ms;
-    struct tide_window_edges edges; /* The samples that are needed. If count is 0, all are. */
-    bool smoothed;                  /* INSTANT: interpolate between samples. */
-    bool extended;                  /* The selector is `anchored` or `smoothed`. */
-    bool finds_resets;              /* See struct tide__scan. */
-    bool is_summed;   /* The rows go only into an aggregation, which drops empty buckets. */
-    bool floats_only; /* Used for info series: a histogram is an error. */
+    /* `set` has the series of both. The second has a set only if the function treats deltas in
+     * another way, and some were selected. */
+    struct tide__stream_part ordinary, deltas;
+    bool smoothed;     /* INSTANT: interpolate between samples. */
+    bool extended;     /* The selector is `anchored` or `smoothed`. */
+    bool finds_resets; /* See struct tide__scan. */
+    bool is_summed;    /* The rows go only into an aggregation, which drops empty buckets. */
+    bool floats_only;  /* Used for info series: a histogram is an error. */
     const struct tide__function *function;
     struct tide__call call;
 
@@ -151,6 +160,15 @@ TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__storage *storage,
                                              const struct tide__node *scan, int64_t mint_ms,
                                              int64_t maxt_ms, const struct tide__stream *stream,
                                              struct tide_series_set **out);
+/* Does the same for a stream, with one more matcher and with other hints. */
+TIDE_CHECK_RESULT enum tide_err
+tide__select_part(struct tide__storage *storage, const struct tide__node *scan,
+                  const struct tide__stream *stream, const struct tide_matcher *matcher,
+                  struct tide_downsample_hints downsample, struct tide_series_set **out);
+/* deltas.c. If a stream has selected series of deltas, makes them its second part. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_split_deltas(struct tide__stream *stream,
+                                                          struct tide__storage *storage,
+                                                          const struct tide__node *scan);
 /* Frees the selections that are newer than `last`, which may be NULL. */
 void tide__storage_drop(struct tide__storage *storage, const struct tide__set_entry *last);
 /* guards.c. Checks the guards of a scan, and then selects its series with its dynamic filters.
@@ -162,6 +180,8 @@ TIDE_CHECK_RESULT enum tide_err tide__guarded_select(struct tide__storage *stora
                                                      struct tide_diag *diag);
 /* downsample_hints.c. Returns how a stream can use downsampled data. Its windows must be set. */
 struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *stream);
+/* Returns the same for its deltas, if it adds them up. */
+struct tide_downsample_hints tide__downsample_hints_of_sums(const struct tide__stream *stream);
 /* Returns whether a stream gets an estimate from tide_resolutions_ms[resolution], by what its
  * source has reported. stream is NULL for a range selector without a function. */
 bool tide__is_estimate(const struct tide__stream *stream,

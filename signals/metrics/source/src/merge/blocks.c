@@ -219,7 +219,8 @@ static void conflict_add(struct tide_conflicts *conflicts, struct tide_labels la
     tide_buf_deinit(&text);
 }
 
-/* Counts the samples of the fragments whose values the joined series does not have. */
+/* Counts the samples of the fragments whose values the joined series does not have, unless they
+ * were replaced on purpose. */
 static void conflicts_count(const struct tide_block_merge *m, const struct tide__merge_times *times,
                             const struct tide_series_samples *joined)
 {
@@ -227,7 +228,9 @@ static void conflicts_count(const struct tide_block_merge *m, const struct tide_
         const struct tide__merge_run *run = &times->runs[i];
 
         for (size_t k = 0; k < run->count; k++)
-            if (!same_value(&m->fragments.of[run->fragment], run->from + k, joined, run->to + k))
+            if (!same_value(&m->fragments.of[run->fragment], run->from + k, joined, run->to + k) &&
+                (joined->starts_ms == NULL ||
+                 tide_sample_revision(joined->starts_ms[run->to + k]) == 0))
                 conflict_add(m->options.conflicts, m->current->labels,
                              joined->times_ms[run->to + k]);
     }

@@ -141,8 +141,39 @@ static enum tide_err fragments_delete(struct reader *rd, const struct tide__merg
 
 /* ---- Downsampled data that overrides samples ---- */
 
+/* Returns whether raw samples stand for an interval, although downsampled data has it, too. They
+ * are then the same data in more detail. But a single one is a late sample beside all those that
+ * the aggregates stand for, unless the range that is read has only a part of the interval. */
+static bool has_raw_samples(const struct reader *rd, int64_t ts_ms, int64_t resolution_ms)
+{
+    const int64_t begin_ms = tide_downsample_interval_start(ts_ms, resolution_ms);
+    const int64_t end_ms = tide_downsample_interval_end(ts_ms, resolution_ms);
+    size_t count = 0;
+
+    for (const struct share *share = rd->shares; share < rd->shares + rd->share_count; share++) {
+        for (size_t k = share->fragment_first;
+             share->input->resolution_ms == 0 && k < share->fragment_end; k++)
+            count += tide__time_find(&rd->fragments.of[k], end_ms + 1) -
+                     tide__time_find(&rd->fragments.of[k], begin_ms);
+    }
+    return count > (begin_ms >= rd->mint_ms && end_ms <= rd->maxt_ms ? 1 : 0);
+}
+
+/* Marks the samples of a downsampled fragment whose intervals have raw samples. */
+static void mark_raw_intervals(const struct reader *rd, const struct tide_series_samples *fragment,
+                               int64_t resolution_ms, uint8_t *marks)
+{
+    for (size_t i = 0; i < fragment->count;) {
+        const int64_t end_ms = tide_downsample_interval_end(fragment->times_ms[i], resolution_ms);
+        const bool is_raw = has_raw_samples(rd, fragment->times_ms[i], resolution_ms);
+
+        for (; i < fragment->count && fragment->times_ms[i] <= end_ms; i++)
+            marks[i] |= is_raw;
+    }
+}
+
 /* Marks the samples of a fragment that are in the same interval as a sample of `downsampled`. */
-static void mark_replaced(const struct tide_series_samples *fragment,
+static void mark_replaced(const struct reader *rd, const struct tide_series_samples *fragment,
                           const struct tide__merge_input *input,
                           const struct tide_series_samples *downsampled,
                           const struct tide__merge_input *by, uint8_t *marks)
@@ -160,15 +191,17 @@ static void mark_replaced(const struct tide_series_samples *fragment,
                           tide_downsample_interval_start(downsampled->times_ms[i], resolution_ms),
                       end_ms =
                           tide_downsample_interval_end(downsampled->times_ms[i], resolution_ms);
+        const bool overrides =
+            at < fragment->count && fragment->times_ms[at] <= end_ms &&
+            (input->resolution_ms > 0 || !has_raw_samples(rd, end_ms, resolution_ms));
 
         for (; at < fragment->count && fragment->times_ms[at] <= end_ms; at++)
-            marks[at] |= fragment->times_ms[at] >= begin_ms && fragment->times_ms[at] >= min_ms &&
-                         fragment->times_ms[at] <= max_ms;
+            marks[at] |= overrides && fragment->times_ms[at] >= begin_ms &&
+                         fragment->times_ms[at] >= min_ms && fragment->times_ms[at] <= max_ms;
     }
 }
 
-/* Gets which samples of a fragment the downsampled data of other inputs overrides. *marks is NULL
- * if there is none nearby. */
+/* Gets which samples of a fragment the data of other inputs overrides. */
 static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_input *input,
                                    const struct tide_series_samples *fragment, uint8_t **marks)
 {
@@ -177,28 +210,26 @@ static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_i
                   max_ms = tide_saturating_add(fragment->times_ms[fragment->count - 1],
                                                TIDE_MERGE_RESOLUTION_MS_MAX);
 
-    *marks = NULL;
+    *marks = tide_buf_reserve(&rd->replaced, fragment->count);
+    if (*marks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    memset(*marks, 0, fragment->count);
+    if (input->resolution_ms > 0)
+        mark_raw_intervals(rd, fragment, input->resolution_ms, *marks);
     for (size_t i = 0; input->overridden && i < rd->share_count; i++) {
         const struct share *share = &rd->shares[i];
         const struct tide__merge_input *by = share->input;
 
         if (by->precedence <= input->precedence || by->min_ms > max_ms || by->max_ms < min_ms)
             continue;
-        for (size_t k = share->fragment_first; k < share->fragment_end; k++) {
-            if (*marks == NULL) {
-                *marks = tide_buf_reserve(&rd->replaced, fragment->count);
-                if (*marks == NULL)
-                    return TIDE_ERR_NO_MEMORY;
-                memset(*marks, 0, fragment->count);
-            }
-            mark_replaced(fragment, input, &rd->fragments.of[k], by, *marks);
-        }
+        for (size_t k = share->fragment_first; k < share->fragment_end; k++)
+            mark_replaced(rd, fragment, input, &rd->fragments.of[k], by, *marks);
     }
     return TIDE_OK;
 }
 
 /* Adds what is left of a fragment as new fragments: the samples in the requested range, unless
- * downsampled data overrides them. */
+ * other data overrides them. */
 static enum tide_err fragment_keep(struct reader *rd, const struct tide__merge_input *input,
                                    size_t i)
 {
@@ -210,7 +241,7 @@ static enum tide_err fragment_keep(struct reader *rd, const struct tide__merge_i
     enum tide_err err = replaced_find(rd, input, &fragment, &marks);
 
     while (err == TIDE_OK && low < high) {
-        size_t end = marks == NULL ? high : low;
+        size_t end = low;
 
         while (end < high && !marks[end])
             end++;

@@ -158,8 +158,14 @@ static void run_compare(const struct columns *out, const struct tide_series_samp
         /* Equal samples keep the latest start timestamp, and equal sums the most samples. */
         const bool is_later = (out->starts_ms != NULL && start_ms > out->starts_ms[to]) ||
                               (out->weights != NULL && weight > out->weights[to]);
+        const int64_t revision = tide_sample_revision(start_ms);
+        const int64_t revision_there =
+            out->starts_ms == NULL ? 0 : tide_sample_revision(out->starts_ms[to]);
 
-        if (tide_sample_wins(fragment->values[from], here, out->values[to], there))
+        if (revision < revision_there)
+            continue;
+        if (revision > revision_there ||
+            tide_sample_wins(fragment->values[from], here, out->values[to], there))
             run_copy(out, fragment, from, to, 1);
         else if (!is_later ||
                  tide_sample_wins(out->values[to], there, fragment->values[from], here))

@@ -18,6 +18,7 @@ struct tide_export_options {
     struct tide_client_options client;
     const char *dir;        /* Gets the blocks. It is created if necessary. */
     int64_t from_ms, to_ms; /* The end is exclusive. */
+    bool drops_starts;      /* Otherwise samples with start timestamps end the export. */
 };
 
 /* Writes a block for each two hours that have samples. Prints each block and a summary on standard

@@ -38,6 +38,7 @@ struct tide_import_remote {
     const struct tide_import_selectors *selectors; /* The server gets a request for each. */
     size_t response_bytes_max;                     /* For responses that are not streamed. */
     bool is_victoria;                              /* Otherwise remote read. */
+    bool refuses_starts; /* Samples with start timestamps end the import. */
 };
 
 /* All pointers are borrowed. The `canceled` of both clients is not used. */
@@ -67,6 +68,7 @@ struct tide_import_options {
     uint64_t fingerprint;   /* A hash of all options that decide what is written where. */
     uint32_t threads;       /* From 1 to TIDE_THREAD_PARALLEL_MAX. */
     bool within_limits;     /* The series count towards the tenant's limits. */
+    bool drops_starts;      /* Otherwise samples with start timestamps fail the import. */
     bool dry_run, verify;   /* At most one is set. Both write nothing. */
     struct tide_import_selectors verify_match; /* Selects by the labels in Tidemark. */
 };

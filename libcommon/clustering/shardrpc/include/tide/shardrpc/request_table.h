@@ -33,7 +33,6 @@
     X(QUOTAS, handle_quotas, NODE, INGESTER, ANY, WAITS, ROUTINE)                                  \
     X(QUOTA_DEMAND, handle_quota_demand, NODE, INGESTER, ANY, WAITS, ROUTINE)                      \
     X(USAGE, tide__handle_usage, NODE, DISTRIBUTOR, RPC_ONLY, WAITS, ROUTINE)                      \
-    X(SERIES_STATES, tide__handle_series_states, ONE_SHARD, OTHER, ANY, WAITS, ROUTINE)            \
     X(FORGET_BLOCK, handle_forget_block, ONE_SHARD, OTHER, ANY, WAITS, AUDITED)                    \
     X(UNDELETE, handle_undelete, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                           \
     X(PURGE, handle_purge, ALL_SHARDS, OTHER, ANY, WAITS, AUDITED)                                 \

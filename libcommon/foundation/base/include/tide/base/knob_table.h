@@ -410,12 +410,6 @@
       "Each block is verified once in this time, unless that exceeds the rate of repair.")         \
     X(restore_group_blocks_max, uint32_t, 64, 1, 4, "blocks",                                      \
       "A thread of a restore reads so many at once.")                                              \
-    X(backup_state_push_bytes, uint32_t, 256 << 10, 16, 512, "bytes",                              \
-      "Writes wait while a push with the states of series is made.")                               \
-    X(backup_state_push_series, uint32_t, 65536, 1, 16, "series",                                  \
-      "Writes wait while so many are visited for such a push.")                                    \
-    X(backup_state_response_pushes, uint32_t, 256, 1, 4, "pushes",                                 \
-      "Bounds one response with the states of series.")                                            \
     X(kv_response_bytes, size_t, 4 << 20, 1, 256, "bytes",                                         \
       "Bounds the values in one response to a listing.")                                           \
     /* ---- Reading blocks ---- */                                                                 \

@@ -119,5 +119,7 @@ TIDE_CHECK_RESULT enum tide_err tide_query_count_samples(struct tide_query_limit
                                                          uint64_t samples);
 TIDE_CHECK_RESULT enum tide_err tide_query_count_series(struct tide_query_limits *limits,
                                                         uint64_t series);
+/* Takes back at most so many series that were counted. limits may be NULL. */
+void tide_query_uncount_series(struct tide_query_limits *limits, uint64_t series);
 
 #endif

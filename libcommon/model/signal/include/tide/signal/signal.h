@@ -132,6 +132,10 @@ struct tide_flush_commit {
     int64_t active_since_ms; /* Series with an item from this time on stay, too. 0: none. */
     /* Series are evicted unless they were live at this time or later. 0: none are. */
     int64_t live_since_ms;
+    /* Leaders compare late items with the blocks, so the head need not remember what it has
+     * flushed. */
+    bool is_compared;
+    int64_t flushed_before_ms; /* The earlier blocks of the shard have no item from this time on. */
     const struct tide_shard_limits *limits; /* The tenant's limits on series. */
 };
 
@@ -338,15 +342,6 @@ struct tide_expiry_ops {
     enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
 };
 
-/* Puts into a backup what a head keeps beside its items. */
-struct tide_backup_ops {
-    /* Appends a push that gives another store what later pushes depend on, for some series from
-     * *position on, which begins at 0. It advances *position, and may append nothing. Returns
-     * TIDE_END if no series is left. Errors: TIDE_ERR_NO_MEMORY. On the applier; it changes
-     * nothing. */
-    enum tide_err (*series_states)(void *head, uint32_t *position, struct tide_buf *push);
-};
-
 /* Gives hints for cutting a head while a backfill still writes to it. Threads: any. */
 struct tide_backfill_ops {
     /* Returns the number of items before before_ms in full chunks, and sets *last_ms to the start
@@ -369,6 +364,8 @@ struct tide_vacuum_ops {
      * may yet replace, if it has written from since_ms on. Lowers *deferred_ms to a time before
      * which there are none of those. Errors: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*defer_open)(void *head, int64_t cut_ms, int64_t since_ms, int64_t *deferred_ms);
+    /* Returns the earliest time for which such a replica is awaited, or INT64_MAX. Threads: any. */
+    int64_t (*awaited_ms)(void *head, int64_t since_ms);
 };
 
 /* Makes the split of a large head short. Copies of its halves are made ahead of the split, and
@@ -428,7 +425,7 @@ struct tide_signal {
     const struct tide_owner_ops *owners;
     const struct tide_admission_ops *admission; /* tide/signal/admission_ops.h */
     const struct tide_expiry_ops *expiry;
-    const struct tide_backup_ops *backups;
+    const struct tide_comparison_ops *comparisons; /* tide/signal/comparison_ops.h */
     const struct tide_backfill_ops *backfills;
     const struct tide_vacuum_ops *vacuums;
     const struct tide_split_copy_ops *split_copies;

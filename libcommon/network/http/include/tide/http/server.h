@@ -236,6 +236,13 @@ bool tide_http_param_next(const struct tide_http_exchange *x, const char *name, 
  * before changing anything by a parameter that may be any text. */
 TIDE_CHECK_RESULT enum tide_err tide_http_params_check(const struct tide_http_exchange *x,
                                                        struct tide_diag *diag);
+/* Returns a number for the connection of a request, and notes that it is active. Returns 0 if it is
+ * closed or ends with the response, and for gRPC, where a client can give up a call without
+ * closing. */
+uint32_t tide_http_connection(struct tide_http_exchange *x);
+/* Returns whether the client still has that connection open, and it was active within so much time.
+ * Threads: any. */
+bool tide_http_is_active(uint32_t connection, int64_t within_ms);
 /* Returns whether the client has disconnected, so that the response will be discarded. */
 bool tide_http_disconnected(const struct tide_http_exchange *x);
 /* Sets a function to call if the client disconnects before the response is complete, which is

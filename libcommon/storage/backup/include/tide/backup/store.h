@@ -14,8 +14,7 @@ struct Backup__Backup;
 
 /* Most bytes of a block that one read returns. */
 #define TIDE_BACKUP_READ_BYTES_MAX ((size_t)16 << 20)
-/* Limit for the state of series in a backup, which is enough for 250,000 to 500,000. Metadata and
- * exemplars may take as much again. A manifest is read and written as a whole. */
+/* Limit for the metadata and exemplars in a backup. A manifest is read and written as a whole. */
 #define TIDE_BACKUP_STATE_BYTES_MAX ((size_t)128 << 20)
 #define TIDE_BACKUP_ALL_SHARDS UINT32_MAX
 
@@ -23,8 +22,6 @@ struct tide_backup_listing {
     struct tide_slice tenant; /* Empty: all tenants. */
     uint32_t shard;           /* Or TIDE_BACKUP_ALL_SHARDS. */
     bool flushes;             /* Flushes the heads into blocks first, which may take minutes. */
-    /* Also lists the state of series, until that has about this size. 0: none. */
-    size_t state_bytes;
     /* Ends the listing with TIDE_ERR_CANCELED if it returns true. May be NULL. */
     bool (*is_canceled)(void *context);
     void *context;

@@ -14,6 +14,7 @@ struct tide_native_histogram_sink {
     enum tide_err (*take)(void *context, const struct tide_exposition_item *item,
                           const struct tide_histogram *histogram);
     bool keeps_classic; /* The classic buckets of such a histogram are written, too. */
+    bool skips_classic; /* A histogram that also has classic buckets is not taken. */
 };
 
 /* Appends the metrics as TIDE_EXPOSITION_LENIENT, without start timestamps.

@@ -60,6 +60,7 @@ struct tide_read_frame_content {
     struct tide_read_series *series;
     size_t series_count;
     size_t query_index;
+    bool omits_starts; /* The sender is a Tidemark, and has start timestamps for these samples. */
 };
 /* Decodes the frame at the beginning of bytes, and sets *taken to its length. The result is in
  * arena. Returns TIDE_END if the frame is incomplete. Errors: TIDE_ERR_CORRUPT, with the reason in

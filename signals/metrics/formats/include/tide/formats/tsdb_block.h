@@ -80,6 +80,7 @@ struct tide_tsdb_read_options {
     int64_t start_ms, end_ms;    /* Chunks without a sample in [start_ms, end_ms) may be skipped. */
     size_t buffer_bytes;         /* For reading ahead and for cached symbols. */
     uint32_t part, part_count; /* Reads only this one of so many equal ranges of series, from 0. */
+    bool refuses_starts;       /* A chunk with start timestamps fails with TIDE_ERR_INVALID. */
 };
 /* Does the same with options. */
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_open_with(const char *dir,

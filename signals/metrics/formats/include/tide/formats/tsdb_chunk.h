@@ -39,5 +39,9 @@ TIDE_CHECK_RESULT enum tide_err tide_tsdb_chunk_decode(unsigned encoding, struct
                                                        struct tide_arena *arena,
                                                        struct tide_series_samples *out,
                                                        struct tide_diag *diag);
+/* Returns whether a chunk has start timestamps, which decoding it leaves out. */
+bool tide_tsdb_chunk_has_starts(unsigned encoding, struct tide_slice data);
+/* Returns TIDE_ERR_INVALID, and says in diag that a command would lose start timestamps. */
+enum tide_err tide_tsdb_refuse_starts(struct tide_diag *diag);
 
 #endif

@@ -140,14 +140,15 @@ struct tide_head_replica_samples {
      */
     int64_t sealed_ms;
     uint64_t late_count; /* Is raised for each deferred sample that is out of order. */
-    /* Is set to the scrape interval of a target if that is too long for a choice of one replica. */
-    int64_t long_interval_ms;
 };
 /* Appends the samples of a replica, in any order. Errors: those of tide_head_append_histograms().
  */
 TIDE_CHECK_RESULT enum tide_err
 tide_head_append_replica(struct tide_head *head, struct tide_head_replica_samples *samples,
                          const struct tide_head_time_range *time_range);
+
+/* The longest scrape interval of an HA pair. */
+#define TIDE_HEAD_INTERVAL_MS_MAX INT64_C(3600000)
 
 /* The newest sample of a series in blocks. */
 struct tide_head_last_flushed {
@@ -167,6 +168,9 @@ struct tide_head_open_choices {
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_defer_open_choices(struct tide_head *head,
                                                              struct tide_head_open_choices *open);
+/* Returns the earliest time of a scrape for which a series waits in that way, or INT64_MAX. It
+ * changes nothing. Threads: any. */
+int64_t tide_head_awaited_ms(struct tide_head *head, int64_t since_ms);
 /* Forgets which samples of replicas are deferred. */
 void tide_head_unseal(struct tide_head *head);
 
@@ -225,13 +229,14 @@ struct tide_head_run {
     int64_t first_ms, last_ms;
     size_t
         samples; /* With fewer than three, a gap before the run may make the interval too long. */
-    int64_t interval_ms; /* The scrape interval at its end, at most five minutes; 0: unknown. */
+    int64_t interval_ms; /* The scrape interval at its end; 0: unknown. */
 };
 struct tide_head_run_sink {
     void *context;
     enum tide_err (*add)(void *context, const struct tide_head_run *run);
     /* Returns whether flushed samples make one of this replica at this time a duplicate. */
     bool (*covers)(void *context, uint32_t replica, int64_t ts_ms);
+    bool caps_interval; /* The flush is of format level 9, which knows none above five minutes. */
 };
 /* Prepares the truncation of a series at the end of a flush, if it has replicas. It gives the sink
  * the runs that the flush has written, in the order of time. Then it sets series->remains to the
@@ -267,6 +272,18 @@ uint32_t tide_head_order_key(struct tide_head *head, uint32_t ref);
  * does not exist. Only for the writer. */
 bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms);
 
+/* What the head remembers of the past of a series. */
+struct tide_head_past {
+    /* No sample that the series has got since it was created is later, also none that is flushed.
+     */
+    int64_t newest_ms;
+    bool is_idle;     /* All of them are flushed. */
+    bool is_pair;     /* HA replicas have written it. */
+    bool is_frequent; /* They are known to scrape at least every five minutes. */
+};
+/* Returns false if the head does not have the series. Threads: any. */
+bool tide_head_past(struct tide_head *head, uint32_t ref, struct tide_head_past *out);
+
 /* Number and time range of a series' samples, of all replicas. */
 struct tide_head_extent {
     uint64_t samples; /* Includes histograms. If 0, the times have no meaning. */
@@ -279,7 +296,8 @@ void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_ext
  * tide_head_flush_begin() and tide_head_flush_end(). Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_read(struct tide_head *head, uint32_t ref,
                                                struct tide_batch *batch);
-/* Does the same for the samples of several series from min_ms to max_ms. */
+/* Does the same for the samples of several series from min_ms to max_ms. Other threads than the
+ * writer can also get TIDE_ERR_UNAVAILABLE, if a flush ends meanwhile. */
 TIDE_CHECK_RESULT enum tide_err tide_head_read_range(struct tide_head *head, const uint32_t *refs,
                                                      size_t count, int64_t min_ms, int64_t max_ms,
                                                      struct tide_batch *batch);

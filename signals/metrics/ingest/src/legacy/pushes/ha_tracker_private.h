@@ -3,7 +3,7 @@
 #ifndef TIDE_INGEST_LEGACY_HA_TRACKER_PRIVATE_H
 #define TIDE_INGEST_LEGACY_HA_TRACKER_PRIVATE_H
 
-#include "ha_private.h"
+#include "pairs/ha_private.h"
 
 /* The rules by which a sample is decided. A push names them. Each has the changes of those before.
  */

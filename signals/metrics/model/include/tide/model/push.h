@@ -12,7 +12,7 @@
 /* The first byte of a push is its kind. A new kind needs a format level (tide/base/format.h).
  * This is the usual one. */
 #define TIDE_PUSH_SAMPLES 4
-/* The kind of pushes whose samples are deltas. Otherwise it is encoded in the same way. */
+/* The kind of pushes whose samples the shard adds up, up to format level 9. It is only read. */
 #define TIDE_PUSH_DELTAS 5
 /* The kinds of pushes with results of rules, and of those whose samples replace earlier results
  * of the same series and time. Otherwise they are encoded in the same way. */
@@ -24,7 +24,8 @@
 #define TIDE_PUSH_RULE_RANGE 9
 /* The kind of pushes whose samples only raise earlier ones. */
 #define TIDE_PUSH_RAISES 10
-/* The kind of pushes that have only series, each with its state from a backup. */
+/* The kind of pushes that have only series, each with its state from a backup, up to format level
+ * 9. It is only read. */
 #define TIDE_PUSH_SERIES_STATES 11
 /* The kind of pushes with series that Tidemark generates. */
 #define TIDE_PUSH_GENERATED 12
@@ -35,8 +36,10 @@
 #define TIDE_PUSH_HA_INTERVALS 14
 /* The kind of pushes that name their HA replicas. The shard keeps the samples of all of them. */
 #define TIDE_PUSH_HA_KEPT 15
+/* The kind of such pushes after the leader has compared them with the blocks. Format level 10. */
+#define TIDE_PUSH_HA_COMPARED 16
 /* The newest kind. */
-#define TIDE_PUSH_KIND_LAST TIDE_PUSH_HA_KEPT
+#define TIDE_PUSH_KIND_LAST TIDE_PUSH_HA_COMPARED
 /* Returns the newest kind that this program reads: TIDE_PUSH_KIND_LAST, except in tests that
  * simulate a later version. */
 uint8_t tide_push_kind_last(void);
@@ -59,16 +62,11 @@ struct tide_push_rule_range {
 /* Collects the parts of a push and encodes them. A zeroed builder is empty;
  * tide_push_builder_reset() makes it reusable. One thread at a time. */
 struct tide_push_builder {
-    /* The samples and histograms are deltas: the shard adds each to the newest one of its series.
-     * It skips those that it has added before, so that a push can be retried, and rejects others
-     * that are not newer with TIDE_ERR_OUT_OF_ORDER. Stays set after a reset. */
-    bool deltas;
     /* The samples are rule results, so they do not count in the arrival statistics. */
     bool results;
     /* Rule results that replace earlier ones. The samples and histograms replace those of the same
-     * time, if these are not in blocks yet. If a block may have another value, the sample is stored
-     * beside it and rejected with TIDE_ERR_EXISTS. Not together with deltas. Stays set after a
-     * reset. */
+     * time. At format level 9, a sample for which a block may have another value is stored beside
+     * it, and rejected with TIDE_ERR_EXISTS. Stays set after a reset. */
     bool replaces;
     /* Works like `replaces`, but the higher value stays, as it does among blocks. So it does not
      * matter in which order the revisions of a counter arrive. Stays set after a reset. */
@@ -82,7 +80,7 @@ struct tide_push_builder {
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;
     uint32_t series_count;
-    struct tide_buf states; /* Packed: one for each new series, or none at all. */
+
     struct tide_buf refs;   /* uint32_t[sample_count] in host byte order. */
     struct tide_buf times;  /* int64_t[sample_count] */
     struct tide_buf values; /* uint64_t[sample_count] */
@@ -94,8 +92,8 @@ struct tide_push_builder {
     struct tide_buf histogram_starts; /* Works like starts. */
     struct tide_buf histograms;       /* Encoded one after the other. */
     uint32_t histogram_count;
-    struct tide_buf delta_ids[2]; /* Packed: those of the samples, and of the histograms. */
-    struct tide_buf exemplars;    /* Packed. */
+
+    struct tide_buf exemplars; /* Packed. */
     uint32_t exemplar_count;
     struct tide_buf metadata; /* Packed. */
     uint32_t metadata_count;
@@ -115,10 +113,6 @@ bool tide_push_labels_are_valid(struct tide_labels labels);
  * as reference. */
 uint32_t tide_push_add_series(struct tide_push_builder *b, struct tide_hash128 identity,
                               struct tide_labels labels);
-/* Adds a series with its sum of deltas and its state of HA deduplication, as the shard encodes
- * them. A push with such series has nothing else. */
-void tide_push_add_state(struct tide_push_builder *b, struct tide_hash128 identity,
-                         struct tide_labels labels, struct tide_slice state);
 /* Appends one value to a column. Calls a function only if the buffer is full. */
 static inline void tide_push_column_add(struct tide_buf *column, const void *value, size_t bytes)
 {
@@ -145,16 +139,12 @@ void tide_push_add_encoded_histogram(struct tide_push_builder *b, uint32_t ref, 
  * counter started. Must not be 0. */
 void tide_push_start(struct tide_push_builder *b, int64_t start_ms);
 void tide_push_histogram_start(struct tide_push_builder *b, int64_t start_ms);
-/* Adds the id of the next delta: a hash of what distinguishes its data point from others of the
- * same series and millisecond, such as nanoseconds and dropped labels. A retry must have the same
- * id. Call it for all deltas of a push, or for none; then all ids are 0. */
-void tide_push_delta_id(struct tide_push_builder *b, bool is_histogram, uint32_t id);
 void tide_push_add_exemplar(struct tide_push_builder *b, uint32_t ref,
                             const struct tide_exemplar *e);
 void tide_push_add_metadata(struct tide_push_builder *b, const struct tide_metadata *m);
 /* Sets the HA replica of everything that is added from now on. The replicas of a cluster are
  * Prometheus servers that write the same series, which the shard deduplicates. Empty names mean
- * that the following series need no deduplication. Not for deltas. */
+ * that the following series need no deduplication. */
 void tide_push_ha_replica(struct tide_push_builder *b, struct tide_slice cluster,
                           struct tide_slice replica);
 bool tide_push_builder_empty(const struct tide_push_builder *b);
@@ -191,8 +181,8 @@ struct tide_push_ha_replica {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool deltas; /* See struct tide_push_builder for these six. */
-    bool results;
+    bool deltas;  /* It has the kind TIDE_PUSH_DELTAS. */
+    bool results; /* See struct tide_push_builder for these five. */
     bool replaces;
     bool raises;
     bool generated;
@@ -203,6 +193,7 @@ struct tide_push {
     bool has_rules_0_3;
     /* The samples of all HA replicas are stored, as from format level 9 on. */
     bool keeps_replicas;
+    bool is_compared; /* It has the kind TIDE_PUSH_HA_COMPARED. */
     /* NULL: none. The samples replace all results of this range, also results in blocks. If a
      * sample is rejected, the results in blocks stay. Implies `replaces`. */
     const struct tide_push_rule_range *rule_range;
@@ -238,6 +229,10 @@ TIDE_CHECK_RESULT enum tide_err tide_push_now_set(struct tide_buf *push, int64_t
 /* Reads the first bytes of a push: its tenant, which borrows from bytes, and whether it may contain
  * new series. Returns false if the push is unreadable. */
 bool tide_push_peek(struct tide_slice bytes, struct tide_slice *tenant, bool *some_series);
+
+/* Gets the earliest timestamp of a push that has only floats of known series, without decoding it.
+ * Returns false for any other push. */
+bool tide_push_peek_oldest(struct tide_slice bytes, int64_t *oldest_ms);
 
 /* Decodes a push. Errors: TIDE_ERR_NEWER, its version is later than this program knows;
  * TIDE_ERR_CORRUPT (bounds, unsorted labels, a new index past series_count, bytes left over);

@@ -10,6 +10,10 @@
 /* The NaN that results from arithmetic. */
 #define TIDE_NAN_BITS 0x7ff8000000000001ULL
 
+/* Each sample of a series with this label is a delta: what was counted since the sample before. */
+#define TIDE_LABEL_TEMPORALITY "__temporality__"
+#define TIDE_TEMPORALITY_DELTA "delta"
+
 static inline uint64_t tide_value_bits(double v)
 {
     uint64_t bits;
@@ -26,6 +30,28 @@ static inline bool tide_value_is_stale(double v)
 {
     return tide_value_bits(v) == TIDE_STALE_BITS;
 }
+
+/* A sample that replaces another one has a revision in place of its start timestamp, because the
+ * other one may be in a block, which does not change. Of two samples with one timestamp, that with
+ * the higher revision stays. No real sample starts this early; the range below it is that of
+ * TIDE_DOWNSAMPLE_COUNT_BASE. */
+#define TIDE_REVISION_BASE (INT64_MIN + (INT64_C(1) << 40))
+#define TIDE_REVISION_MAX (INT64_C(1) << 46)
+/* Returns the revision that a start timestamp stands for, or 0. */
+static inline int64_t tide_sample_revision(int64_t start_ms)
+{
+    return start_ms > TIDE_REVISION_BASE && start_ms <= TIDE_REVISION_BASE + TIDE_REVISION_MAX
+               ? start_ms - TIDE_REVISION_BASE
+               : 0;
+}
+/* Returns whether a start timestamp is in one of these two ranges, and so is no time. */
+static inline bool tide_start_is_reserved(int64_t start_ms)
+{
+    return start_ms <= TIDE_REVISION_BASE + TIDE_REVISION_MAX;
+}
+
+/* Returns whether a metric name is that of a counter, by its ending. */
+bool tide_metric_is_counter(struct tide_slice name);
 
 struct tide_sample {
     int64_t ts_ms;

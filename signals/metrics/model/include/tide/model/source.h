@@ -172,6 +172,12 @@ TIDE_CHECK_RESULT static inline enum tide_err tide_series_label_values(struct ti
     return TIDE_OK;
 }
 
+/* A series that is looked up. A few others may have the same two fields. */
+struct tide_wanted_series {
+    struct tide_slice metric;
+    uint32_t key; /* The top 32 bits of its identity. */
+};
+
 struct tide_select {
     struct tide_slice tenant;
     const struct tide_matcher *matchers;
@@ -192,6 +198,10 @@ struct tide_select {
     /* Restricts a selection in a block to these order keys, the top 32 bits of identities. NULL
      * means all. */
     const struct tide_key_range *keys;
+    /* If not NULL, only these series are selected, and only in blocks. They are sorted by metric
+     * name, and then by key. Only a source of this process supports this. */
+    const struct tide_wanted_series *wanted;
+    size_t wanted_count;
     /* Receives the blocks that have samples between mint_ms and maxt_ms, because the source itself
      * reads only heads. Heads and blocks are a consistent snapshot. If samples are flushed later,
      * reads of the set fail with TIDE_ERR_UNAVAILABLE, and the caller must select again. NULL if

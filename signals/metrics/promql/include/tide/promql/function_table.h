@@ -78,7 +78,7 @@
       EACH, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, INPUT, MAP(deg))             \
     X(DELTA, delta, "m", 0, 'v', STABLE,                                                           \
       EACH, ARGUMENTS, DIFFERENCE, SMOOTHED, AS_RESULT, QUIET, ANY, INCREASE, WHOLE,               \
-      PREPARED(delta, increase))                                                                   \
+      DELTAS(total, PREPARED(delta, increase)))                                                    \
     X(DERIV, deriv, "m", 0, 'v', STABLE,                                                           \
       EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE, NEVER, RANGE(deriv))           \
     X(DOUBLE_EXPONENTIAL_SMOOTHING, double_exponential_smoothing, "mss", 0, 'v', EXPERIMENTAL,     \
@@ -120,16 +120,18 @@
     X(HOUR, hour, "v", 1, 'v', STABLE,                                                             \
       EACH, STEP, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, INPUT, MAP(hour))                 \
     X(IDELTA, idelta, "m", 0, 'v', STABLE,                                                         \
-      EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE, NEVER, MIXED(idelta, idelta))  \
+      EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, QUIET, ANY, NONE, NEVER,                         \
+      DELTAS(last, MIXED(idelta, idelta)))                                                         \
     X(INCREASE, increase, "m", 0, 'v', STABLE,                                                     \
       EACH, ARGUMENTS, COUNTER, SMOOTHED, AS_RESULT, NAME, COUNTS, INCREASE, LONG,                 \
-      SLIDING(increase, PREPARED(increase, increase)))                                             \
+      DELTAS(total, SLIDING(increase, PREPARED(increase, increase))))                              \
     X(INFO, info, "vv", 1, 'v', EXPERIMENTAL,                                                      \
       JOINED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, INPUT, OPERATOR)           \
     X(INTEGRAL, integral, "ms", 1, 'v', EXPERIMENTAL,                                              \
       EACH, ARGUMENTS, SAMPLES, PLAIN, AS_RESULT, PARAMETER, ANY, NONE, NEVER, RANGE(integral))    \
     X(IRATE, irate, "m", 0, 'v', STABLE,                                                           \
-      EACH, ARGUMENTS, RESETS, PLAIN, AS_RESULT, QUIET, ANY, NONE, NEVER, MIXED(irate, irate))     \
+      EACH, ARGUMENTS, RESETS, PLAIN, AS_RESULT, QUIET, ANY, NONE, NEVER,                          \
+      DELTAS(last_rate, MIXED(irate, irate)))                                                      \
     X(LABEL_JOIN, label_join, "vttt", -1, 'v', STABLE,                                             \
       RELABELED, ARGUMENTS, NO_WINDOW, PLAIN, AS_RESULT, QUIET, FOLLOWS, INPUT, INPUT,             \
       CHECKED_MATRIX(label_join))                                                                  \
@@ -177,7 +179,7 @@
       NO_INPUT, QUERY, NO_WINDOW, PLAIN, AS_RESULT, QUIET, ANY, NONE, INPUT, SCALAR(range))        \
     X(RATE, rate, "m", 0, 'v', STABLE,                                                             \
       EACH, ARGUMENTS, COUNTER, SMOOTHED, AS_RESULT, NAME, COUNTS, RATE, LONG,                     \
-      SLIDING(rate, PREPARED(rate, rate)))                                                         \
+      DELTAS(rate, SLIDING(rate, PREPARED(rate, rate))))                                           \
     X(RESETS, resets, "m", 0, 'v', STABLE,                                                         \
       EACH, ARGUMENTS, RESETS, ANCHORED, AS_RESULT, QUIET, COUNTS, NONE, NEVER,                    \
       SLIDING(resets, MIXED(resets, resets)))                                                      \

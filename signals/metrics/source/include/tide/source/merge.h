@@ -37,8 +37,9 @@ struct tide_merge_input {
     int64_t min_ms, max_ms;
     /* Above 0: the set is downsampled to this resolution (tide/model/downsample.h), from raw
      * samples between min_ms and samples_max_ms. If a series has data for an interval, inputs with
-     * a lower precedence add nothing to that interval, so that no sample counts twice. The set must
-     * be readable for TIDE_MERGE_RESOLUTION_MS_MAX beyond both ends of what is read. */
+     * a lower precedence add nothing to that interval, so that no sample counts twice. Only several
+     * raw samples take the interval for themselves. The set must be readable for
+     * TIDE_MERGE_RESOLUTION_MS_MAX beyond both ends of what is read. */
     int64_t resolution_ms, samples_max_ms;
     uint32_t precedence; /* Above 0 for downsampled data, 0 for raw samples. */
     bool present; /* All its series have samples in the range of tide_merge_options.present. */
@@ -60,10 +61,10 @@ struct tide_merge_options {
 };
 
 /* Makes a set with each series once, and the samples of all inputs that have it in time order. Of
- * several samples at one time tide_sample_wins() chooses one; equal samples keep the latest start
- * timestamp. The result depends on the samples alone, not on which input has them. Inputs in the
- * order of their time are read fastest. A series whose samples are all deleted stays, without
- * samples.
+ * several samples at one time, that with the highest revision stays, or else the one that
+ * tide_sample_wins() chooses; equal samples keep the latest start timestamp. The result depends on
+ * the samples alone, not on which input has them. Inputs in the order of their time are read
+ * fastest. A series whose samples are all deleted stays, without samples.
  *
  * Reading is fast with batch->keeps: samples that only one input has are then passed through
  * without a copy. Series that share timestamps in their inputs share them in the merged set, too.

@@ -2,7 +2,6 @@
 #include "ingest_private.h"
 #include "legacy/pushes/ha_tracker_private.h"
 
-#include "tide/base/log.h"
 #include "tide/base/mem.h"
 
 /* Appends some samples of a push as if they had no replica. Their rejects get the indexes that they
@@ -50,21 +49,8 @@ static enum tide_err append_unnamed(struct applier *applier, struct tenant *tena
     err = tide__ha_subset(m, places, counts, &subset);
     if (err != TIDE_OK)
         return err;
-    tide__ha_warn_if_unnamed(tenant, &subset.push,
-                             &(struct tide__resolved){subset.refs, subset.histogram_refs});
+
     return append_subset(applier, tenant, &subset, m->range);
-}
-
-static void warn_of_long_interval(const struct tenant *tenant, int64_t interval_ms)
-{
-    static struct tide_log_limits warnings;
-
-    if (tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "an HA pair scrapes a target so rarely that the samples of both replicas can "
-                 "stay; scrape at least every five minutes",
-                 "tenant=%.*s interval_seconds=%lld", TIDE_SLICE_ARGS(tenant->name),
-                 (long long)interval_ms / 1000);
 }
 
 /* Notes what has become of the samples of a replica, the first of which has this index. */
@@ -73,9 +59,6 @@ static enum tide_err note_outcomes(struct applier *applier, struct tenant *tenan
 {
     struct tide_head_rejects *rejects = &applier->rejects;
 
-    if (samples->long_interval_ms > 0)
-        warn_of_long_interval(tenant, samples->long_interval_ms);
-    tide__ha_warn_if_forgotten(applier, tenant, samples);
     if (samples->late_count > 0)
         tide_shard_deferred_add(applier->shard, samples->late_count);
     for (size_t i = 0; i < samples->count; i++) {
@@ -96,6 +79,17 @@ static enum tide_err note_outcomes(struct applier *applier, struct tenant *tenan
     return TIDE_OK;
 }
 
+static bool repeats_flushed(const struct tide__ha_push *m, uint32_t ref, uint32_t replica,
+                            int64_t ts_ms)
+{
+    const struct tide__ha_series *flushed = tide__series_table_find(m->table, ref);
+
+    /* The leader has found a gap for it in the blocks, which know more than the ranges. */
+    if (flushed == NULL || (m->push->is_compared && ts_ms <= flushed->newest.to_ms))
+        return false;
+    return !tide__ha_series_has_room(flushed, replica, ts_ms, false);
+}
+
 /* Appends the floats or the histograms of one replica, unless their time has been flushed. */
 static enum tide_err append_samples(struct applier *applier, struct tenant *tenant,
                                     const struct tide__ha_push *m,
@@ -111,17 +105,12 @@ static enum tide_err append_samples(struct applier *applier, struct tenant *tena
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < samples->count; i++) {
         const int64_t ts_ms = samples->times_ms[i];
-        const bool is_flushed =
-            tide_head_time_range_check(m->range, ts_ms) == TIDE_OK &&
-            tide__ha_is_flushed(m->table, samples->refs[i], samples->replica, ts_ms);
+        const bool is_flushed = tide_head_time_range_check(m->range, ts_ms) == TIDE_OK &&
+                                repeats_flushed(m, samples->refs[i], samples->replica, ts_ms);
 
         samples->whys[i] = is_flushed ? TIDE_ERR_EXISTS : TIDE_OK;
-        if (!is_flushed)
-            continue;
-        /* A replay would not know that another replica's sample is in a block. */
-        tide__record_skip(applier, index + (uint32_t)i);
-        tide__ha_warn_if_preferred(tenant, samples->refs[i], samples->replica, ts_ms);
-        tide__ha_warn_if_gaps_are_lost(tenant, samples->refs[i], ts_ms);
+        if (is_flushed)
+            tide__record_skip(applier, index + (uint32_t)i);
     }
     err = tide_head_append_replica(tenant->head, samples, m->range);
     return err == TIDE_OK ? note_outcomes(applier, tenant, samples, index) : err;

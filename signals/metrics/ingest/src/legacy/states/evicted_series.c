@@ -1,4 +1,4 @@
-/* Keeps the sums of deltas and the state of HA deduplication of evicted series (idle_series.c).
+/* Keeps the state (series_state.c) of the series that a flush of format level 9 has evicted.
  *
  * The labels of such a series are freed. Its state stays under its identity, encoded as in
  * checkpoints, until the series is written again or would have expired. Memory must drain in any
@@ -6,15 +6,9 @@
 #include "ingest_private.h"
 
 #include "tide/base/knobs.h"
-#include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/base/metrics.h"
 
-TIDE_COUNTER(lost_states, "tide_ingester_evicted_series_states_lost_total", "",
-             "Evicted series that lost their sum of deltas or their state of HA deduplication, "
-             "because memory stayed short.");
-
-/* Otherwise it outlasts this many evicting flushes. */
+/* A state among many outlasts this many evicting flushes. */
 #define FLUSHES_MAX 15u
 
 struct evicted {
@@ -113,29 +107,13 @@ enum tide_err tide__evicted_resume(struct tenant *tenant, struct tide_hash128 id
 
 /* ---- Forgetting ---- */
 
-/* Forgets a series that may still be written. */
-static void forget_early(struct tenant *tenant, struct evicted *series,
-                         struct tide_log_limits *warnings, const char *cause)
-{
-    forget(tenant, series);
-    if (tide_log_is_due_for(warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "evicted series have lost their state; their sums of deltas begin again, and "
-                 "repeated samples of an HA pair may count twice",
-                 "tenant=%.*s cause=%s", TIDE_SLICE_ARGS(tenant->name), cause);
-}
-
 void tide__evicted_count_flush(struct tenant *tenant)
 {
-    static struct tide_log_limits warnings;
-
     if (tenant->evicted.count < tide_knobs.evicted_states_min)
         return;
     TIDE_MAP_EACH (struct evicted, series, &tenant->evicted)
-        if (series->flushes++ == FLUSHES_MAX) {
-            tide_metric_add(&lost_states, 1);
-            forget_early(tenant, series, &warnings, "memory");
-        }
+        if (series->flushes++ == FLUSHES_MAX)
+            forget(tenant, series);
 }
 
 bool tide__evicted_expire(struct tenant *tenant, int64_t now_ms, int64_t before_ms)
@@ -166,12 +144,10 @@ static bool may_match(const struct tide_tombstone *t, uint32_t name_hash)
 void tide__evicted_delete(struct tenant *tenant, const struct tide_tombstone *t,
                           struct tide_key_range keys)
 {
-    static struct tide_log_limits warnings;
-
     TIDE_MAP_EACH (struct evicted, series, &tenant->evicted)
         if (tide_keys_have(keys, key_of(series)) && series->newest_ms >= t->min_ms &&
             may_match(t, series->name_hash))
-            forget_early(tenant, series, &warnings, "deletion");
+            forget(tenant, series);
 }
 
 void tide__evicted_split(struct tenant *tenant, struct tide_key_range other_keys)

@@ -315,6 +315,17 @@ enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
     return err == TIDE_OK ? close_old_short_gaps(m) : err;
 }
 
+void tide__ha_series_forget_gaps(struct series_table *table, uint32_t ref)
+{
+    struct tide__ha_series *m = tide__series_table_find(table, ref);
+
+    if (m == NULL)
+        return;
+    tide_mem_free(m->older);
+    m->older = NULL;
+    m->older_count = 0;
+}
+
 enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, int64_t min_ms,
                                      int64_t max_ms)
 {

@@ -1,12 +1,13 @@
 /* What a tenant keeps beside its head for series that several HA replicas write.
  *
  * The head has the samples of all replicas, and chooses among them when they are read or flushed
- * (docs/design/ha-deduplication.md). Blocks then have the chosen ones for good, and applying a push
- * cannot read blocks. So each series remembers the time ranges that it has flushed. A later sample
- * is stored if it is outside of these ranges and an interval away from the samples of other
- * replicas, or within a range that only its own replica has written. */
-#ifndef TIDE_INGEST_HA_PRIVATE_H
-#define TIDE_INGEST_HA_PRIVATE_H
+ * (docs/design/ha-deduplication.md). Blocks then have the chosen ones for good. The leader compares
+ * a late sample with them, but it cannot do so for one that arrives during the flush. So a flush
+ * notes the time ranges that it has written. Such a sample stays if it is outside of these ranges
+ * and an interval away from the samples of other replicas, or within a range that only its own
+ * replica has written. From format level 10 on, a series afterwards keeps only the newest range. */
+#ifndef TIDE_INGEST_PAIRS_HA_PRIVATE_H
+#define TIDE_INGEST_PAIRS_HA_PRIVATE_H
 
 #include "series_table_private.h"
 
@@ -83,6 +84,8 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_series_get(struct series_table *table, 
 /* Adds samples that a flush has written. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_add_run(struct series_table *table, uint32_t ref,
                                                         const struct tide_head_run *run);
+/* Keeps only the newest range of a series. */
+void tide__ha_series_forget_gaps(struct series_table *table, uint32_t ref);
 /* Returns whether the flushed samples of a series make one of a replica a duplicate. */
 static inline bool tide__ha_is_flushed(const struct series_table *table, uint32_t ref,
                                        uint32_t replica, int64_t ts_ms)

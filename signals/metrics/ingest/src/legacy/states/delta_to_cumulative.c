@@ -1,6 +1,6 @@
-/* Running sums of deltas: data points of OpenTelemetry with delta temporality. The newest sample of
- * a series is its sum so far, of which a copy stays when that sample is flushed. So the sum is on
- * all replicas and in checkpoints.
+/* Running sums of deltas, which pushes up to format level 9 have: data points of OpenTelemetry with
+ * delta temporality. The newest sample of a series is its sum so far, of which a copy stays when
+ * that sample is flushed. So the sum is on all replicas and in checkpoints.
  *
  * Only a delta that is newer than the sum is added. An older one is either a retry, which must
  * count once, or out of order, which must be reported to its sender. The samples do not distinguish
@@ -12,12 +12,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/binary.h"
-#include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/base/metrics.h"
-
-TIDE_COUNTER(repeated_deltas, "tide_ingester_delta_points_deduplicated_total", "",
-             "OTLP delta points dropped as duplicates.");
 
 /* A series remembers this many deltas more than any one push had for it, up to the limit. */
 #define REMEMBERED_MIN 32u
@@ -370,29 +365,6 @@ struct adding {
     size_t earlier;  /* Groups of the same series that came before in this push. */
 };
 
-static void warn_of_new_sum(const struct tenant *tenant)
-{
-    static struct tide_log_limits warnings;
-
-    if (tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "a delta begins a new sum during the replay of the WAL archive; if the replay "
-                 "brings an earlier sum of its series, increase() may be too low once",
-                 "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
-}
-
-/* Blocks do not say which of their series are sums, so a replay knows only the unflushed ones. */
-static void warn_of_flushed_sum(const struct tenant *tenant)
-{
-    static struct tide_log_limits warnings;
-
-    if (tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "a sum of deltas begins soon after a takeover; if a handover or a backup had "
-                 "flushed an earlier sum of its series, increase() may be too low once",
-                 "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
-}
-
 /* Adds one group. *why: the reason to reject it, or TIDE_OK. */
 static enum tide_err add(struct adding *a, const struct group *group, enum tide_err *why)
 {
@@ -411,7 +383,7 @@ static enum tide_err add(struct adding *a, const struct group *group, enum tide_
     is_old = last.is_there && delta->ts_ms <= last.ts_ms;
     if (is_old) {
         *why = check_old(deltas, group, a->has_groups);
-        tide_metric_add(&repeated_deltas, *why == TIDE_OK ? (int64_t)group->count : 0);
+
         a->applier->duplicates += *why == TIDE_OK ? (uint32_t)group->count : 0;
         if (*why == TIDE_OK || !a->has_groups || !can_follow(deltas, group, last.ts_ms))
             return TIDE_OK;
@@ -419,12 +391,8 @@ static enum tide_err add(struct adding *a, const struct group *group, enum tide_
     /* The series was silent in the newest periods of a replay, whose older ones may still bring a
      * larger sum. After that one, a small delta is a harmless reset, but a sum that has gone on
      * from an earlier one would count as a whole again. */
-    if ((last.is_there ? last.ts_ms : INT64_MIN) < a->applier->bounds.unreplayed_ms) {
-        warn_of_new_sum(a->tenant);
+    if ((last.is_there ? last.ts_ms : INT64_MIN) < a->applier->bounds.unreplayed_ms)
         last.has_value = false;
-    } else if (!last.is_there && a->applier->bounds.follows_replay) {
-        warn_of_flushed_sum(a->tenant);
-    }
     err = make_group_sum(last, group, &a->sum);
     a->sum.ts_ms = is_old ? last.ts_ms + 1 : delta->ts_ms;
     if (err == TIDE_OK)
